@@ -16,6 +16,7 @@ use futures::future::BoxFuture;
 pub use database::postgres::{PostgresOptions, PostgresSink, query_postgres};
 pub use database::sqlite::{SqliteOptions, SqliteSink};
 pub use iceberg::{IcebergOptions, IcebergSink, read_lake};
+use limits::HOPELESS_ROWS;
 
 /// The next offset to read, by partition.
 pub type Positions = BTreeMap<i32, i64>;
@@ -46,6 +47,16 @@ pub struct Changes {
     pub rows: RecordBatch,
     /// True where a row is deleted.
     pub deleted: BooleanArray,
+}
+
+/// A row that a sink can't store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RefusedRow {
+    /// The index of its [`Changes`] in the commit.
+    pub changes: usize,
+    /// Its index there.
+    pub row: usize,
+    pub cause: String,
 }
 
 /// Why a sink failed.
@@ -79,6 +90,17 @@ pub enum SinkError {
         found: String,
         wanted: String,
     },
+    /// The table has a column that rows must fill, and they don't have it.
+    #[error(
+        "column \"{column}\" of table {table} is NOT NULL without a DEFAULT, and the rows don't have it"
+    )]
+    Required { table: String, column: String },
+    /// Some rows can't be stored, so nothing was. Leave them out and commit again; this needs no claim.
+    #[error("{} rows can't be stored; the first one: {}", rows.len(), first_cause(rows))]
+    Refused { rows: Vec<RefusedRow> },
+    /// None of many rows can be stored, so the table is wrong, not the rows.
+    #[error("table {table} accepts no row: {cause}")]
+    NoRow { table: String, cause: String },
     /// The database cuts off names of this length.
     #[error("the name {name} has more than {bytes_max} bytes")]
     LongName { name: String, bytes_max: usize },
@@ -88,10 +110,18 @@ pub enum SinkError {
     /// The database can't store this value.
     #[error("the value {value} can't be stored: {why}")]
     Value { value: String, why: &'static str },
+    /// Somebody deleted the database while the sink used it. A new sink creates it again.
+    #[error("{path} was deleted or replaced")]
+    Deleted { path: String },
+    #[error("the URL of a PostgreSQL server must start with postgres://")]
+    NoUrl,
+    /// A secret that the options refer to is missing on this machine.
+    #[error("{reference} can't be read where the sink runs: {cause}")]
+    Secret { reference: String, cause: String },
     /// The sink must claim its job first, also after an error.
     #[error("the job isn't claimed")]
     Unclaimed,
-    #[error("no response for {} s", after.as_secs())]
+    #[error("PostgreSQL hasn't responded for {} s", after.as_secs())]
     NoResponse { after: std::time::Duration },
     #[error("PostgreSQL: {}", database::postgres::describe(.0))]
     Postgres(#[from] tokio_postgres::Error),
@@ -110,12 +140,23 @@ impl SinkError {
     /// True if a new claim and a retry may succeed: another process uses the database, the disk is full, or the connection was lost.
     pub fn is_retriable(&self) -> bool {
         match self {
-            Self::Unclaimed | Self::NoResponse { .. } => true,
+            Self::Unclaimed | Self::NoResponse { .. } | Self::Deleted { .. } => true,
             Self::Postgres(error) => database::postgres::may_pass(error),
-            Self::Sqlite(error) => is_busy(error),
-            Self::Iceberg(error) => error.retryable(),
-            Self::File { cause, .. } => cause.kind() == std::io::ErrorKind::StorageFull,
+            Self::Sqlite(error) => is_busy(error) || database::sqlite::is_missing_row(error),
+            Self::Iceberg(error) => error.retryable() || is_disk_full(error.as_ref()),
+            Self::File { cause, .. } => is_disk_full(cause),
             _ => false,
+        }
+    }
+
+    /// Reports refused rows. `accepted` is the number of rows that could be stored.
+    fn refused(table: &str, rows: Vec<RefusedRow>, accepted: usize) -> Self {
+        match rows.first() {
+            Some(first) if accepted == 0 && rows.len() >= HOPELESS_ROWS => Self::NoRow {
+                table: table.to_owned(),
+                cause: first.cause.clone(),
+            },
+            _ => Self::Refused { rows },
         }
     }
 
@@ -133,12 +174,28 @@ impl SinkError {
     }
 }
 
+fn first_cause(rows: &[RefusedRow]) -> &str {
+    rows.first().map_or("", |row| &row.cause)
+}
+
 fn is_busy(error: &rusqlite::Error) -> bool {
-    use rusqlite::ErrorCode::{DatabaseBusy, DatabaseLocked, DiskFull};
+    use rusqlite::ErrorCode::{DatabaseBusy, DatabaseLocked, DiskFull, SystemIoFailure};
     matches!(
         error.sqlite_error_code(),
-        Some(DatabaseBusy | DatabaseLocked | DiskFull)
+        Some(DatabaseBusy | DatabaseLocked | DiskFull | SystemIoFailure)
     )
+}
+
+/// True if an error, or one of its causes, says that the disk is full.
+fn is_disk_full(error: &(dyn std::error::Error + 'static)) -> bool {
+    use std::io::ErrorKind::{QuotaExceeded, StorageFull};
+    std::iter::successors(Some(error), |error| error.source()).any(|error| {
+        match error.downcast_ref::<std::io::Error>() {
+            Some(error) => matches!(error.kind(), StorageFull | QuotaExceeded),
+            // The iceberg crate keeps only the text of the cause.
+            None => error.to_string().contains("No space left on device"),
+        }
+    })
 }
 
 impl From<::iceberg::Error> for SinkError {
@@ -153,10 +210,31 @@ pub trait Sink: Send {
 
     /// Writes changes and positions in one atomic step.
     ///
-    /// After an error, the step may be done or not. So claim again, and continue at the positions.
+    /// After an error, the step may be done or not. So claim again, and continue at the positions. Only after [`SinkError::Refused`] it's known that
+    /// nothing was stored.
     fn commit<'a>(
         &'a mut self,
         changes: &'a [Changes],
         positions: &'a Positions,
     ) -> BoxFuture<'a, Result<(), SinkError>>;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Error, ErrorKind};
+
+    use super::SinkError;
+
+    #[test]
+    fn a_lake_waits_for_a_full_disk() {
+        let failed = |kind| {
+            let cause = ::iceberg::Error::new(::iceberg::ErrorKind::Unexpected, "not written");
+            SinkError::from(cause.with_source(Error::from(kind)))
+        };
+        assert!(failed(ErrorKind::StorageFull).is_retriable());
+        let text = "Failed to write to file: No space left on device (os error 28)";
+        let written = ::iceberg::Error::new(::iceberg::ErrorKind::Unexpected, text);
+        assert!(SinkError::from(written).is_retriable());
+        assert!(!failed(ErrorKind::PermissionDenied).is_retriable());
+    }
 }

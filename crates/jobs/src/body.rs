@@ -6,17 +6,23 @@ use crate::{Output, State};
 
 /// The computation of a job.
 ///
-/// It is pure: no clock, no I/O, no randomness. The same steps over the same records always give the same state and output, because after a
-/// crash the runtime repeats a step that wasn't committed.
+/// It is pure: no I/O, no randomness, and the clock is an argument. The same steps over the same records always give the same state and output,
+/// because after a crash the runtime repeats a step that wasn't committed.
 pub trait Body: Send {
     /// Why a job can't go on. One bad record is no reason: reject it with [`Output::reject`].
     type Error: std::error::Error + Send + Sync + 'static;
 
-    /// Processes the records of one transaction. Records of a partition are in the order of their offsets.
+    /// Processes the records of one transaction. Records of a partition are in the order of their offsets. `now` is the time in milliseconds.
     fn step(
         &mut self,
         records: &[Record],
+        now: i64,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), Self::Error>;
+
+    /// True if a step failed because its records change too much at once. The runtime repeats it with fewer records.
+    fn is_too_large(_: &Self::Error) -> bool {
+        false
+    }
 }

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use mainstem_client::Record;
 use mainstem_protocol::Str;
 
 use crate::job::{Job, JobError};
@@ -64,13 +65,15 @@ impl Inputs {
     }
 
     /// Continues where the job's last step ended, and reports records that were deleted since.
+    ///
+    /// Fails if a table that was read is another one now: the state has its rows, and no record will ever delete them.
     pub(crate) fn open(
         log: &mut impl Log,
         job: &Job,
         topics: BTreeMap<Str, Topic>,
         (stored, skipped): (&[Position], u64),
         status: &Status,
-    ) -> Self {
+    ) -> Result<Self, JobError> {
         let mut tables_read = Ends::of(&topics);
         tables_read
             .0
@@ -86,8 +89,14 @@ impl Inputs {
             topics,
         };
         for topic in inputs.topics.values() {
-            let mut positions = stored.iter();
-            if positions.any(|old| old.topic == topic.name && old.topic_id != topic.id) {
+            let is_other = |old: &&Position| old.topic == topic.name && old.topic_id != topic.id;
+            let replaced = stored.iter().filter(is_other);
+            let was_read = replaced.clone().any(|old| old.next > 0);
+            if was_read && job.tables.contains(&topic.name) {
+                let (job, topic) = (job.name.clone(), topic.name.clone());
+                return Err(JobError::TableReplaced { job, topic });
+            }
+            if replaced.count() > 0 {
                 status.warn(format!(
                     "topic {} was deleted and created again; {} reads it from its start",
                     topic.name, job.name
@@ -110,7 +119,7 @@ impl Inputs {
         status.set_skipped(inputs.skipped);
         inputs.assign(log);
         inputs.advance(log);
-        inputs
+        Ok(inputs)
     }
 
     fn assign(&self, log: &mut impl Log) {
@@ -197,15 +206,20 @@ impl Inputs {
         self.skipped
     }
 
-    /// The positions, with the ids of their topics.
-    pub(crate) fn progress(&self) -> Vec<Position> {
+    /// The positions before `unprocessed` records, with the ids of their topics.
+    pub(crate) fn progress(&self, unprocessed: &[Record]) -> Vec<Position> {
+        let mut first: BTreeMap<(&Str, i32), i64> = BTreeMap::new();
+        for record in unprocessed {
+            let place = (&record.topic, record.partition);
+            first.entry(place).or_insert(record.offset);
+        }
         let positions = self.positions.iter().map(|((topic, partition), next)| {
             let found = self.topics.get(topic);
             Position {
                 topic_id: found.map(|found| found.id.clone()).unwrap_or_default(),
                 topic: topic.clone(),
                 partition: *partition,
-                next: *next,
+                next: first.get(&(topic, *partition)).copied().unwrap_or(*next),
             }
         });
         positions.collect()

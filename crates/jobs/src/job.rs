@@ -52,6 +52,26 @@ pub enum JobError {
         cause: Box<dyn std::error::Error + Send + Sync>,
         is_retriable: bool,
     },
+    /// The job has rows of a deleted table, and nobody can tell which ones are gone.
+    #[error(
+        "topic {topic} was deleted and created again, and {job} still has the rows of the old one; drop {job}, delete the topic that it writes, and create it again"
+    )]
+    TableReplaced { job: Str, topic: Str },
+    /// The job has read records before, but what it computed from them is gone. From the start, it would write everything again.
+    #[error(
+        "the state of {job} is gone, because topic {topic} was deleted; drop {job}, delete the topic that it writes, and create it again"
+    )]
+    StateLost { job: Str, topic: Str },
+    /// The result of one record doesn't fit into a transaction.
+    #[error(
+        "the record at offset {offset} of {topic}-{partition} changes too much at once: {cause}"
+    )]
+    TooLarge {
+        topic: Str,
+        partition: i32,
+        offset: i64,
+        cause: String,
+    },
     /// Another worker runs the job now.
     #[error("another worker has taken over {job}")]
     TakenOver { job: Str },

@@ -41,8 +41,14 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    /// Reads the state topic to its end, and creates it if necessary. Call it after the claim, so that no transaction is open.
-    pub(crate) async fn read(log: &mut impl Log, job: &Job) -> Result<Self, JobError> {
+    /// Reads the state topic to its end. Call it after the claim, so that no transaction is open.
+    ///
+    /// Creates the topic for a new job. A job that `has_state` isn't new if it has published offsets.
+    pub(crate) async fn read(
+        log: &mut impl Log,
+        job: &Job,
+        has_state: bool,
+    ) -> Result<Self, JobError> {
         let name = job.state_topic();
         let mut ledger = Self {
             topic: name.clone(),
@@ -51,6 +57,16 @@ impl Ledger {
             progress: Progress::default(),
         };
         let Some(topic) = log.find(&name).await? else {
+            if has_state
+                && log
+                    .committed(&job.id())
+                    .await?
+                    .values()
+                    .any(|next| *next > 0)
+            {
+                let (job, topic) = (job.name.clone(), name);
+                return Err(JobError::StateLost { job, topic });
+            }
             log.create(&new_topic(&name, &CONFIGS)).await?;
             return Ok(ledger);
         };

@@ -4,6 +4,10 @@ use std::time::Duration;
 
 /// Memory for the records of one step.
 pub const STEP_BYTES: usize = 16 * 1024 * 1024;
+/// Output of one step. If there is more, the step is repeated with fewer records.
+pub const OUTPUT_BYTES: usize = 64 * 1024 * 1024;
+/// Output of a step with a single record. If there is more, the job fails.
+pub const RECORD_OUTPUT_BYTES: usize = 256 * 1024 * 1024;
 /// How long records are gathered for one step.
 pub const STEP_TIME: Duration = Duration::from_millis(100);
 /// The shortest time between two commits.
@@ -22,6 +26,8 @@ pub const OFFSETS_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 pub const TRANSACTION_TIME: Duration = Duration::from_secs(10);
 /// The shortest and the longest wait before a job starts again.
 pub const RESTART: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
+/// How long a sink may take for a commit before the job reports it.
+pub const SINK_SLOW: Duration = Duration::from_secs(10);
 /// How long a stopped job may take to end its transaction.
 pub const STOP_TIME: Duration = Duration::from_secs(5);
 /// Starts in a row without a commit after which the log in memory gives up. There, nobody else can solve a problem.

@@ -4,6 +4,8 @@ use bytes::Bytes;
 use mainstem_client::{NewRecord, Record};
 use mainstem_protocol::Str;
 
+use crate::limits::OUTPUT_BYTES;
+
 /// A record for a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutputRecord {
@@ -27,16 +29,60 @@ pub enum Rejected {
 }
 
 /// The output of a step. It becomes visible together with the step's state and positions, or not at all.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Output {
     records: Vec<OutputRecord>,
     rejected: Vec<Rejected>,
+    warnings: Vec<String>,
+    /// Bytes that may still be written.
+    room: usize,
+    is_full: bool,
+}
+
+impl Default for Output {
+    fn default() -> Self {
+        Self::with_room(OUTPUT_BYTES)
+    }
 }
 
 impl Output {
-    /// Writes a record.
+    /// An output for a limited number of bytes.
+    pub fn with_room(bytes: usize) -> Self {
+        Self {
+            records: Vec::new(),
+            rejected: Vec::new(),
+            warnings: Vec::new(),
+            room: bytes,
+            is_full: false,
+        }
+    }
+
+    /// Bytes that may still be written.
+    pub fn room(&self) -> usize {
+        self.room
+    }
+
+    /// True if a record didn't fit. The step can't be committed then, so it should end.
+    pub fn is_full(&self) -> bool {
+        self.is_full
+    }
+
+    /// Writes a record, unless the output is full.
     pub fn write(&mut self, record: OutputRecord) {
-        self.records.push(record);
+        let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+        let size = size_of::<OutputRecord>() + length(&record.key) + length(&record.value);
+        match self.room.checked_sub(size) {
+            Some(room) if !self.is_full => {
+                self.room = room;
+                self.records.push(record);
+            }
+            _ => self.is_full = true,
+        }
+    }
+
+    /// Reports a problem that doesn't stop the job.
+    pub fn warn(&mut self, problem: String) {
+        self.warnings.push(problem);
     }
 
     /// Puts a record into the topic for dead letters.
@@ -54,6 +100,11 @@ impl Output {
     /// What was written, in order.
     pub fn records(&self) -> &[OutputRecord] {
         &self.records
+    }
+
+    /// Problems that don't stop the job.
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
     }
 
     /// What was rejected, in order.

@@ -7,10 +7,12 @@ use mainstem_protocol::Str;
 
 use crate::body::Body;
 use crate::job::{Job, JobError};
+use crate::limits::{OUTPUT_BYTES, RECORD_OUTPUT_BYTES};
 use crate::log::{Log, Topic};
 use crate::output::Output;
 use crate::progress::Position;
 use crate::session::Session;
+use crate::state::State;
 use crate::status::Status;
 use crate::task::{self, Claimed, Work};
 
@@ -26,7 +28,41 @@ pub async fn run<L: Log, B: Body>(
 
 struct Query<B>(B);
 
+impl<B: Body> Query<B> {
+    /// Computes a step. `None` if its result is too large, and fewer records may have a smaller one.
+    fn compute(
+        &mut self,
+        records: &[Record],
+        now: i64,
+        state: &mut State,
+    ) -> Result<Option<Output>, JobError> {
+        let room = match records.len() {
+            ..=1 => RECORD_OUTPUT_BYTES,
+            _ => OUTPUT_BYTES,
+        };
+        let mut output = Output::with_room(room);
+        let cause = match self.0.step(records, now, state, &mut output) {
+            Ok(()) if !output.is_full() => return Ok(Some(output)),
+            Ok(()) => format!("its result has more than {} MB", room >> 20),
+            Err(error) if B::is_too_large(&error) => error.to_string(),
+            Err(error) => return Err(JobError::Body(Box::new(error))),
+        };
+        state.abort();
+        match records {
+            [only] => Err(JobError::TooLarge {
+                topic: only.topic.clone(),
+                partition: only.partition,
+                offset: only.offset,
+                cause,
+            }),
+            _ => Ok(None),
+        }
+    }
+}
+
 impl<B: Body> Work for Query<B> {
+    const HAS_STATE: bool = true;
+
     async fn claim(
         &mut self,
         _: &BTreeMap<Str, Topic>,
@@ -38,6 +74,7 @@ impl<B: Body> Work for Query<B> {
         })
     }
 
+    /// Commits the records in one transaction, or in several if their result is large.
     async fn step(
         &mut self,
         log: &mut impl Log,
@@ -45,18 +82,23 @@ impl<B: Body> Work for Query<B> {
         records: &[Record],
         _: bool,
     ) -> Result<usize, JobError> {
-        let Some(oldest) = records.iter().map(|record| record.timestamp).min() else {
-            return Ok(0);
-        };
-        let mut output = Output::default();
-        let done = self.0.step(records, &mut session.ledger.state, &mut output);
-        done.map_err(|error| JobError::Body(Box::new(error)))?;
-        let (written, rejected) = (output.records(), output.rejected());
-        session.commit(log, written, rejected).await?;
-        let committed_at = session.committed_at;
-        session
-            .status
-            .note_committed(written.len(), oldest, committed_at);
+        let (mut left, mut count) = (records, records.len());
+        while !left.is_empty() {
+            let (part, after) = left.split_at(count.min(left.len()));
+            let Some(output) = self.compute(part, log.now(), &mut session.ledger.state)? else {
+                count = part.len() / 2;
+                continue;
+            };
+            let written = (output.records(), output.rejected());
+            session.commit(log, written, after).await?;
+            let oldest = part.iter().map(|record| record.timestamp).min();
+            let (status, now) = (session.status, session.committed_at);
+            status.note_committed(written.0.len(), oldest.unwrap_or(now), now);
+            for problem in output.warnings() {
+                status.warn(format!("{}: {problem}", session.job.name));
+            }
+            left = after;
+        }
         Ok(0)
     }
 }

@@ -1,6 +1,6 @@
 //! What a job has while it runs: its state topic, its inputs, and one way to commit.
 
-use mainstem_client::NewRecord;
+use mainstem_client::{NewRecord, Record};
 
 use crate::inputs::Inputs;
 use crate::job::{Job, JobError};
@@ -48,21 +48,22 @@ impl<'a> Session<'a> {
     /// Tells other workers that this one runs the job now.
     pub(crate) async fn introduce(&mut self, log: &mut impl Log) -> Result<(), JobError> {
         self.ledger.progress.worker += 1;
-        self.commit(log, &[], &[]).await
+        self.commit(log, (&[], &[]), &[]).await
     }
 
-    /// Commits records, dead letters, the changes of the state and the positions in one transaction.
+    /// Commits records, dead letters, the changes of the state and the positions in one transaction. Records that are `unprocessed` will be read
+    /// again after a crash.
     pub(crate) async fn commit(
         &mut self,
         log: &mut impl Log,
-        records: &[OutputRecord],
-        rejected: &[Rejected],
+        (records, rejected): (&[OutputRecord], &[Rejected]),
+        unprocessed: &[Record],
     ) -> Result<(), JobError> {
         if !rejected.is_empty() {
             self.create_letters_topic(log).await?;
             self.ledger.count(rejected.iter().map(Rejected::cause));
         }
-        let mut positions = self.inputs.progress();
+        let mut positions = self.inputs.progress(unprocessed);
         for position in &mut positions {
             if let Some(topic) = self.inputs.topics().get(&position.topic)
                 && let Some(least) = next(&self.least, topic, position.partition)

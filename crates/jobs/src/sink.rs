@@ -2,20 +2,29 @@
 //!
 //! Dead letters still go to the log, before the sink gets its rows. The state topic holds the positions up to which they are written. So after
 //! a crash between the two, no letter is written again.
+//!
+//! Some records are refused only when the sink stores them, such as by a constraint of a database. The state has an entry for each of them until
+//! the rest is stored.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::time::Duration;
 
+use bytes::Bytes;
 use mainstem_client::Record;
 use mainstem_protocol::Str;
 
 use crate::job::{Job, JobError};
+use crate::limits::SINK_SLOW;
 use crate::log::{Log, Topic};
 use crate::output::Rejected;
 use crate::progress::{Position, next};
 use crate::session::Session;
 use crate::status::Status;
 use crate::task::{self, Claimed, Work};
+
+/// A record that a sink can't store, and the cause.
+pub type Refused = (Record, String);
 
 /// A place outside the log.
 pub trait Sink {
@@ -36,7 +45,12 @@ pub trait Sink {
     fn is_due(&self, since: Duration) -> bool;
 
     /// Stores what was added, and the positions, in one atomic step. Fails if another worker has taken over the job.
-    fn commit(&mut self, positions: &[Position]) -> impl Future<Output = Result<(), Self::Error>>;
+    ///
+    /// If some records can't be stored, it stores nothing and returns them. The next call leaves them out.
+    fn commit(
+        &mut self,
+        positions: &[Position],
+    ) -> impl Future<Output = Result<Vec<Refused>, Self::Error>>;
 
     /// True if the sink may succeed when the job starts again.
     fn is_retriable(error: &Self::Error) -> bool;
@@ -86,9 +100,69 @@ impl<S: Sink> Copying<S> {
             },
         }
     }
+
+    /// Stores everything that can be stored, and writes a dead letter for each other record.
+    async fn commit(
+        &mut self,
+        log: &mut impl Log,
+        session: &mut Session<'_>,
+    ) -> Result<(), JobError> {
+        let positions = session.inputs.progress(&[]);
+        loop {
+            let committed = self.sink.commit(&positions);
+            let committed = report_if_slow(log, session, committed).await;
+            let refused = committed.map_err(|error| self.failed(error))?;
+            if refused.is_empty() {
+                break;
+            }
+            self.rejected += refused.len();
+            let mut letters = Vec::new();
+            for (record, cause) in refused {
+                let topic = session.inputs.topics().get(&record.topic);
+                let id = topic.map_or("", |topic| &topic.id);
+                let key = format!("{id} {} {}", record.partition, record.offset);
+                // After a crash, the same record is refused again.
+                if session.ledger.state.get(key.as_bytes()).is_none() {
+                    session.ledger.state.put(key.into(), Bytes::new());
+                    letters.push(Rejected::Record { record, cause });
+                }
+            }
+            if !letters.is_empty() {
+                session.commit(log, (&[], &letters), &[]).await?;
+            }
+        }
+        // The next transaction stores this. Until then, the entries have no effect.
+        for (key, _) in session.ledger.state.scan(b"") {
+            session.ledger.state.remove(key);
+        }
+        Ok(())
+    }
+}
+
+/// Waits for a sink. Its own timeouts may be long, so the status tells what the job waits for.
+async fn report_if_slow<T>(
+    log: &mut impl Log,
+    session: &Session<'_>,
+    work: impl Future<Output = T>,
+) -> T {
+    let mut work = pin!(work);
+    let mut waited = Duration::ZERO;
+    loop {
+        tokio::select! {
+            biased;
+            done = &mut work => return done,
+            () = log.sleep(SINK_SLOW) => {}
+        }
+        waited += SINK_SLOW;
+        let (job, seconds) = (&session.job.name, waited.as_secs());
+        let problem = format!("{job}: the sink hasn't responded for {seconds} s");
+        session.status.interrupt(problem);
+    }
 }
 
 impl<S: Sink> Work for Copying<S> {
+    const HAS_STATE: bool = false;
+
     async fn claim(
         &mut self,
         topics: &BTreeMap<Str, Topic>,
@@ -125,14 +199,12 @@ impl<S: Sink> Work for Copying<S> {
         });
         let letters: Vec<Rejected> = letters.collect();
         if !letters.is_empty() {
-            session.commit(log, &[], &letters).await?;
+            session.commit(log, (&[], &letters), &[]).await?;
         }
         let since = log.now() - *self.committed_at.get_or_insert(log.now());
         let since = Duration::from_millis(since.unsigned_abs());
         if self.added > 0 && (must_commit || self.sink.is_due(since)) {
-            let positions = session.inputs.progress();
-            let committed = self.sink.commit(&positions).await;
-            committed.map_err(|error| self.failed(error))?;
+            self.commit(log, session).await?;
             session.committed_at = log.now();
             self.committed_at = Some(session.committed_at);
             let written = self.added - self.rejected;

@@ -32,7 +32,7 @@ impl State {
 
     /// The first entry whose key starts with `prefix`, with the changes of this step.
     pub fn first(&self, prefix: &[u8]) -> Option<(Bytes, Bytes)> {
-        self.merged(prefix).next()
+        self.entries(prefix).next()
     }
 
     /// Sets the value of a key.
@@ -47,7 +47,7 @@ impl State {
 
     /// The entries whose keys start with `prefix`, in order, with the changes of this step.
     pub fn scan(&self, prefix: &[u8]) -> Vec<(Bytes, Bytes)> {
-        self.merged(prefix).collect()
+        self.entries(prefix).collect()
     }
 
     /// The entries whose keys started with `prefix` before this step, in order.
@@ -66,8 +66,8 @@ impl State {
         starting_with(&self.changes, prefix)
     }
 
-    /// Merges committed entries with the changes.
-    fn merged<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = (Bytes, Bytes)> {
+    /// The same entries, one after the other.
+    pub fn entries<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = (Bytes, Bytes)> {
         let mut committed = starting_with(&self.committed, prefix).peekable();
         let mut changed = self.changed(prefix).peekable();
         let next = move || {

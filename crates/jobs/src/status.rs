@@ -32,6 +32,10 @@ pub(crate) struct Wanted {
 #[derive(Debug, Default)]
 struct Messages {
     problem: Option<String>,
+    /// The problem, unless the job got over it.
+    open: Option<String>,
+    /// True if the problem is over as soon as the job works again.
+    is_interruption: bool,
     failure: Option<String>,
 }
 
@@ -128,6 +132,11 @@ impl Status {
     /// The last problem that didn't end the job.
     pub fn problem(&self) -> Option<String> {
         lock(&self.messages).problem.clone()
+    }
+
+    /// The last problem, unless it was an interruption that the job got over.
+    pub fn open_problem(&self) -> Option<String> {
+        lock(&self.messages).open.clone()
     }
 
     /// Why the job ended, if it failed.
@@ -243,6 +252,7 @@ impl Status {
         let delay = now.saturating_sub(oldest).max(0);
         self.delay_ms.store(delay, Ordering::Relaxed);
         self.committed_ms.store(now, Ordering::Relaxed);
+        self.recover();
     }
 
     pub(crate) fn set_processed(&self, offsets: u64) {
@@ -263,8 +273,28 @@ impl Status {
 
     /// Reports a problem that doesn't end the job.
     pub(crate) fn warn(&self, problem: String) {
+        self.note(problem, false);
+    }
+
+    /// Reports a problem that ends as soon as the job works again.
+    pub(crate) fn interrupt(&self, problem: String) {
+        self.note(problem, true);
+    }
+
+    fn note(&self, problem: String, is_interruption: bool) {
         tracing::warn!("{problem}");
-        lock(&self.messages).problem = Some(problem);
+        let mut messages = lock(&self.messages);
+        messages.problem = Some(problem.clone());
+        messages.open = Some(problem);
+        messages.is_interruption = is_interruption;
+    }
+
+    /// Called when the job works, possibly after an interruption.
+    pub(crate) fn recover(&self) {
+        let mut messages = lock(&self.messages);
+        if std::mem::take(&mut messages.is_interruption) {
+            messages.open = None;
+        }
     }
 
     /// Reports why the job ends.

@@ -31,6 +31,9 @@ pub(crate) struct Claimed {
 
 /// What a job does with its records.
 pub(crate) trait Work {
+    /// Whether the job computes with what it has read before. Then it can't go on without its state topic.
+    const HAS_STATE: bool;
+
     /// Finds the positions to continue at. `stored` are those in the state topic.
     async fn claim(
         &mut self,
@@ -61,7 +64,7 @@ pub(crate) async fn run<L: Log, W: Work>(
         let before = status.committed_at();
         match attempt(log, job, work(), status, &mut fenced).await {
             Err(error) if error.is_retriable() => {
-                status.warn(format!("{}: {error}; starting again", job.name));
+                status.interrupt(format!("{}: {error}; starting again", job.name));
             }
             done => return done,
         }
@@ -79,16 +82,16 @@ pub(crate) async fn run<L: Log, W: Work>(
 /// Runs a job until something fails. `fenced` is the number of this worker, after another one has claimed the job.
 ///
 /// Only a start can be stopped anywhere. Later, an open transaction would hold back all readers of the output until it times out.
-async fn attempt(
+async fn attempt<W: Work>(
     log: &mut impl Log,
     job: &Job,
-    work: impl Work,
+    work: W,
     status: &Status,
     fenced: &mut Option<u64>,
 ) -> Result<(), JobError> {
     let start = async {
         if let Some(worker) = *fenced {
-            check_worker(log, job, worker).await?;
+            check_worker(log, job, worker, W::HAS_STATE).await?;
         }
         *fenced = None;
         Task::start(log, job, work, status).await
@@ -106,8 +109,13 @@ async fn attempt(
 }
 
 /// Fails if another worker has started the job since. The transactional id alone can't tell, because it also expires.
-async fn check_worker(log: &mut impl Log, job: &Job, worker: u64) -> Result<(), JobError> {
-    let ledger = Ledger::read(log, job).await?;
+async fn check_worker(
+    log: &mut impl Log,
+    job: &Job,
+    worker: u64,
+    has_state: bool,
+) -> Result<(), JobError> {
+    let ledger = Ledger::read(log, job, has_state).await?;
     if ledger.progress.worker > worker {
         let job = job.name.clone();
         return Err(JobError::TakenOver { job });
@@ -146,13 +154,13 @@ impl<'a, W: Work> Task<'a, W> {
         status: &'a Status,
     ) -> Result<Self, JobError> {
         log.claim(&job.id()).await?;
-        let ledger = Ledger::read(log, job).await?;
+        let ledger = Ledger::read(log, job, W::HAS_STATE).await?;
         let mut wanted = status.wanted();
         let request = wanted.borrow_and_update().request;
         let topics = Inputs::find(log, job).await?;
         let claimed = work.claim(&topics, &ledger.progress.positions).await?;
         let skipped = ledger.progress.skipped;
-        let inputs = Inputs::open(log, job, topics, (&claimed.positions, skipped), status);
+        let inputs = Inputs::open(log, job, topics, (&claimed.positions, skipped), status)?;
         let mut session = Session::new(job, status, ledger, inputs, claimed.least);
         session.introduce(log).await?;
         Ok(Self {
@@ -190,6 +198,9 @@ impl<'a, W: Work> Task<'a, W> {
             let step = self.work.step(log, &mut self.session, &records, is_awaited);
             let pending = step.await?;
             status.set_lag(self.session.inputs.lag() + u64::try_from(pending).unwrap_or(0));
+            if status.lag() == 0 {
+                status.recover();
+            }
             if pending == 0 {
                 let offsets = self.session.inputs.positions().values();
                 status.set_processed(offsets.sum::<i64>().unsigned_abs());

@@ -85,7 +85,8 @@ fn main() {
             let begin = Instant::now();
             for step in &steps {
                 let mut output = Output::default();
-                view.step(step, &mut state, &mut output).expect("computes");
+                view.step(step, i64::MAX, &mut state, &mut output)
+                    .expect("computes");
                 state.commit();
                 read += step.len();
                 written += output.records().len();

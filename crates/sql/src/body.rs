@@ -19,7 +19,7 @@ use crate::error::SqlError;
 use crate::now::run_now;
 use crate::plan::{Explained, Pipeline, Plan};
 use crate::schema::{Column, Format, TimestampUnit, TopicSchema};
-use crate::stage::{Changes, Failed, Place, StepError};
+use crate::stage::{Changes, Failed, Place, StepError, Time};
 
 /// The key of the state's entry that has the layout of all others.
 const LAYOUT: [u8; 3] = [codec::VERSION, 0xFF, 0xFF];
@@ -36,6 +36,9 @@ pub enum BodyError {
         "the state was written by another query or version; drop the view with its state, and create it again"
     )]
     OtherLayout,
+    /// The result of a step doesn't fit into its output.
+    #[error("its result has more than {} MB", room >> 20)]
+    TooLarge { room: usize },
 }
 
 /// A topic that a view reads.
@@ -165,6 +168,11 @@ impl ViewBody {
             RecordBatch::try_new(self.columns.clone(), rows.columns().to_vec())
         };
         let (added, removed) = (&named(&changes.added)?, &named(&changes.removed)?);
+        let room = output.room();
+        let fits = |output: &Output| match output.is_full() {
+            true => Err(BodyError::TooLarge { room }),
+            false => Ok(()),
+        };
         let values = Cells::new(added)?;
         let record = |key: Option<String>, value: Option<String>| OutputRecord {
             topic: self.topic.clone(),
@@ -176,6 +184,7 @@ impl ViewBody {
         if self.key.is_empty() {
             for row in 0..added.num_rows() {
                 output.write(record(None, Some(values.json(row)?)));
+                fits(output)?;
             }
             return Ok(());
         }
@@ -183,6 +192,7 @@ impl ViewBody {
         let keys = Cells::new(&keys)?;
         for row in 0..added.num_rows() {
             output.write(record(Some(keys.json(row)?), Some(values.json(row)?)));
+            fits(output)?;
         }
         if removed.num_rows() == 0 {
             return Ok(());
@@ -194,6 +204,7 @@ impl ViewBody {
         for (row, key) in self.keys(removed)?.enumerate() {
             if !replaced.contains(&key) {
                 output.write(record(Some(cells.json(row)?), None));
+                fits(output)?;
             }
         }
         Ok(())
@@ -254,10 +265,12 @@ impl Body for ViewBody {
     fn step(
         &mut self,
         records: &[Record],
+        now: i64,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), BodyError> {
         self.check_layout(state)?;
+        self.origins.iter_mut().for_each(Vec::clear);
         self.decode(records, output);
         let mut inputs = Vec::new();
         for (_, decoder) in &mut self.decoders {
@@ -266,25 +279,36 @@ impl Body for ViewBody {
         }
         let mut times: Vec<i64> = records.iter().map(|record| record.timestamp).collect();
         let time = times.iter().copied().max().unwrap_or(0);
-        // A few wrong clocks don't change the median.
         let middle = times.len() / 2;
         let median = match times.is_empty() {
             true => 0,
             false => *times.select_nth_unstable(middle).1,
         };
-        let (changes, failed) = self.pipeline.step(inputs, median, state)?;
-        if let Some(changes) = changes {
-            self.write(&changes, time, output)?;
+        let clocks = Time {
+            records: median,
+            now,
+        };
+        let stepped = self.pipeline.step(inputs, (clocks, output.room()), state)?;
+        if let Some(changes) = &stepped.changes {
+            self.write(changes, time, output)?;
         }
+        let warnings = stepped.warnings.into_iter();
+        warnings.for_each(|warning| output.warn(warning));
         let mut rejected = HashSet::new();
-        for failed in &failed {
+        for failed in &stepped.failed {
             // A query can read a record several times.
             if rejected.insert(self.origin(failed)) {
                 self.reject(failed, records, output);
             }
         }
-        self.origins.iter_mut().for_each(Vec::clear);
         Ok(())
+    }
+
+    fn is_too_large(error: &BodyError) -> bool {
+        match error {
+            BodyError::Step(error) => error.is_too_large(),
+            error => matches!(error, BodyError::TooLarge { .. }),
+        }
     }
 }
 

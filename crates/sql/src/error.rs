@@ -3,6 +3,8 @@
 use mainstem_client::ClientError;
 use mainstem_protocol::ErrorCode;
 
+use crate::secret::hide_passwords;
+
 /// A range of characters in one line of the SQL text. Lines and columns count from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Place {
@@ -34,9 +36,10 @@ pub enum Unavailable {
 }
 
 impl SqlError {
+    /// Hides passwords, because a message can quote the statement.
     pub fn new(message: impl Into<String>) -> Self {
         Self {
-            message: message.into(),
+            message: hide_passwords(&message.into()),
             place: None,
             hint: None,
             cluster: None,

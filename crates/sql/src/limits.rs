@@ -8,6 +8,12 @@ pub const BATCHES_AHEAD: usize = 2;
 pub const CAUSES_MAX: usize = 100;
 /// Places of broken records that are stored for each cause.
 pub const PLACES_MAX: usize = 3;
+/// Bytes of the result of one key of a view, or of one row that looks up tables.
+pub const RESULT_BYTES: usize = 256 * 1024 * 1024;
+/// Memory for sorting and grouping the rows of a view's key.
+pub const VIEW_MEMORY: usize = 1024 * 1024 * 1024;
+/// A view that computes so many rows for each change of a key reports the key.
+pub const KEY_ROWS: usize = 10_000;
 /// Rows in one commit of a sink.
 pub const SINK_ROWS_MAX: usize = 100_000;
 /// Bytes of records in one commit of a sink, or in one batch of a table.

@@ -27,7 +27,9 @@ pub(crate) fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
             SqlError::new(format!("not supported yet: {message}"))
         }
         DataFusionError::ArrowError(cause, _) => SqlError::new(cause.to_string()),
-        DataFusionError::Execution(message) => SqlError::new(message.clone()),
+        DataFusionError::Execution(message) | DataFusionError::ResourcesExhausted(message) => {
+            SqlError::new(message.clone())
+        }
         other => SqlError::new(other.strip_backtrace()),
     }
 }

@@ -10,6 +10,7 @@ use datafusion::arrow::datatypes::Schema;
 use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::{Result, exec_err};
 use datafusion::execution::SendableRecordBatchStream;
+use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
 use datafusion::prelude::{DataFrame, SessionConfig, SessionContext};
 use datafusion::sql::parser::Statement;
@@ -112,6 +113,11 @@ fn run(frame: DataFrame, sender: &Sender<Result<RecordBatch>>) {
 
 /// Creates a planner and executor with exact arithmetic that runs everything in one task.
 pub(crate) fn planner() -> SessionContext {
+    planner_with(Arc::default())
+}
+
+/// The same, with limits for memory.
+pub(crate) fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
     let mut config = SessionConfig::new()
         .with_target_partitions(1)
         .with_batch_size(BATCH_ROWS);
@@ -119,7 +125,7 @@ pub(crate) fn planner() -> SessionContext {
     parser.parse_float_as_decimal = true;
     parser.collect_spans = true;
     parser.map_string_types_to_utf8view = false;
-    let context = SessionContext::new_with_config(config);
+    let context = SessionContext::new_with_config_rt(config, memory);
     exact::install(&context);
     context
 }

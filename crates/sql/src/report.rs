@@ -59,7 +59,7 @@ pub struct Report {
     pub delay_ms: u64,
     /// Dead letters by cause, since the job was created.
     pub dead_letters: BTreeMap<String, u64>,
-    /// Why it failed, or the last problem that it got over.
+    /// Why it failed, or the last problem that needs attention.
     pub problem: Option<String>,
 }
 
@@ -92,7 +92,7 @@ impl Report {
             lag: status.lag(),
             delay_ms: u64::try_from(status.delay().as_millis()).unwrap_or(u64::MAX),
             dead_letters: status.dead_letters(),
-            problem: failure.or_else(|| status.problem()),
+            problem: failure.or_else(|| status.open_problem()),
         }
     }
 }

@@ -5,21 +5,23 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::array::{AsArray, BooleanArray, RecordBatch};
+use datafusion::arrow::compute::{filter, filter_record_batch};
 use datafusion::arrow::datatypes::Schema;
 use datafusion::arrow::error::ArrowError;
 use mainstem_client::{ClusterOptions, Record};
 use mainstem_connect::{
-    Changes, IcebergOptions, IcebergSink, Job, Layout, PostgresOptions, PostgresSink, Sink,
-    SinkError, SqliteOptions, SqliteSink,
+    Changes, IcebergOptions, IcebergSink, Job, Layout, PostgresOptions, PostgresSink, RefusedRow,
+    Sink, SinkError, SqliteOptions, SqliteSink,
 };
-use mainstem_jobs::{ClusterLog, JobError, Position, Status, Topic};
+use mainstem_jobs::{ClusterLog, JobError, Position, Refused, Status, Topic};
 use mainstem_protocol::Str;
 
 use crate::decode::Decoder;
 use crate::error::SqlError;
 use crate::limits::{BATCH_BYTES, SINK_ROWS_MAX};
 use crate::schema::TopicSchema;
+use crate::secret::{Reference, SecretUrl};
 use crate::statement::{Name, Options};
 
 /// How often a lake gets new files by default. A few large files are faster to read than many small ones.
@@ -28,7 +30,7 @@ const LAKE_INTERVAL_MS: u64 = 10_000;
 #[derive(Clone, Debug)]
 enum Target {
     Sqlite(SqliteOptions),
-    Postgres(Box<PostgresOptions>),
+    Postgres { url: SecretUrl, table: String },
     Iceberg(IcebergOptions),
 }
 
@@ -73,10 +75,11 @@ impl SinkJob {
                 (Target::Sqlite(SqliteOptions { path, table }), 0)
             }
             Connector::Postgres => {
-                let url = options.require("url", "postgres://user:password@host/database")?;
-                let server = PostgresOptions::new(&url, table);
-                let server = server.map_err(|error| SqlError::new(error.to_string()))?;
-                (Target::Postgres(Box::new(server)), 0)
+                let url = options.require("url", "postgres://user:${env:MAINSTEM_DB_PASSWORD}@host/database")?;
+                let url = SecretUrl::parse(&url).map_err(SqlError::new)?;
+                let server = PostgresOptions::new(&url.example(), table.clone());
+                server.map_err(|error| SqlError::new(error.to_string()))?;
+                (Target::Postgres { url, table }, 0)
             }
             Connector::Iceberg => {
                 let warehouse = directory.join(options.require("warehouse", "lake")?);
@@ -112,8 +115,16 @@ impl SinkJob {
     pub(crate) fn file(&self) -> Option<&Path> {
         match &self.target {
             Target::Sqlite(options) => Some(&options.path),
-            Target::Postgres(_) => None,
+            Target::Postgres { .. } => None,
             Target::Iceberg(options) => Some(&options.warehouse),
+        }
+    }
+
+    /// The secrets that it needs on the machine where it runs.
+    pub(crate) fn secrets(&self) -> Vec<&Reference> {
+        match &self.target {
+            Target::Postgres { url, .. } => url.references().collect(),
+            Target::Sqlite(_) | Target::Iceberg(_) => Vec::new(),
         }
     }
 
@@ -125,7 +136,10 @@ impl SinkJob {
         };
         Ok(match &self.target {
             Target::Sqlite(options) => Box::new(SqliteSink::open(options, job, self.layout())?),
-            Target::Postgres(options) => Box::new(PostgresSink::open(options, job, self.layout())?),
+            Target::Postgres { url, table } => {
+                let options = PostgresOptions::new(&url.resolve()?, table.clone())?;
+                Box::new(PostgresSink::open(&options, job, self.layout())?)
+            }
             Target::Iceberg(options) => Box::new(IcebergSink::open(options, job, &self.layout())?),
         })
     }
@@ -134,7 +148,7 @@ impl SinkJob {
     fn layout(&self) -> Layout {
         let all = self.from.arrow();
         let count = match self.target {
-            Target::Sqlite(_) | Target::Postgres(_) => self.from.columns.len(),
+            Target::Sqlite(_) | Target::Postgres { .. } => self.from.columns.len(),
             Target::Iceberg(_) => all.fields().len(),
         };
         let fields = all.fields().iter().take(count);
@@ -157,6 +171,8 @@ impl SinkJob {
         };
         let copy = || Copy {
             decoder: Decoder::new(self.rows()),
+            records: Vec::new(),
+            changes: None,
             job: &self,
             target: None,
         };
@@ -189,8 +205,39 @@ impl SinkJob {
 struct Copy<'a> {
     job: &'a SinkJob,
     decoder: Decoder,
+    /// The records of the rows that aren't stored yet. Empty for a lake, which accepts every row.
+    records: Vec<Record>,
+    /// The rows of a commit that was refused.
+    changes: Option<Changes>,
     /// `None` before the claim.
     target: Option<Box<dyn Sink>>,
+}
+
+impl Copy<'_> {
+    /// Leaves out rows that can't be stored. Returns their records.
+    fn leave_out(
+        &mut self,
+        rows: Vec<RefusedRow>,
+        changes: Changes,
+    ) -> Result<Vec<Refused>, SinkError> {
+        let mut is_kept = vec![true; changes.rows.num_rows()];
+        let mut refused = Vec::new();
+        for RefusedRow { row, cause, .. } in rows {
+            if let (Some(is_kept), Some(record)) = (is_kept.get_mut(row), self.records.get(row)) {
+                *is_kept = false;
+                refused.push((record.clone(), cause));
+            }
+        }
+        let mut kept = is_kept.iter();
+        self.records
+            .retain(|_| kept.next().is_none_or(|is_kept| *is_kept));
+        let is_kept = BooleanArray::from(is_kept);
+        self.changes = Some(Changes {
+            rows: filter_record_batch(&changes.rows, &is_kept)?,
+            deleted: filter(&changes.deleted, &is_kept)?.as_boolean().clone(),
+        });
+        Ok(refused)
+    }
 }
 
 impl mainstem_jobs::Sink for Copy<'_> {
@@ -212,11 +259,16 @@ impl mainstem_jobs::Sink for Copy<'_> {
     }
 
     fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, SinkError> {
-        let added = records.iter().map(|record| self.decoder.push(record));
-        let rejected = added
-            .enumerate()
-            .filter_map(|(at, added)| Some((at, added.err()?.to_string())));
-        Ok(rejected.collect())
+        let is_strict = !matches!(self.job.target, Target::Iceberg(_));
+        let mut rejected = Vec::new();
+        for (at, record) in records.iter().enumerate() {
+            match self.decoder.push(record) {
+                Ok(()) if is_strict => self.records.push(record.clone()),
+                Ok(()) => {}
+                Err(cause) => rejected.push((at, cause.to_string())),
+            }
+        }
+        Ok(rejected)
     }
 
     fn is_due(&self, since: Duration) -> bool {
@@ -225,15 +277,27 @@ impl mainstem_jobs::Sink for Copy<'_> {
             || self.decoder.bytes() >= BATCH_BYTES
     }
 
-    async fn commit(&mut self, positions: &[Position]) -> Result<(), SinkError> {
+    async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused>, SinkError> {
         let Some(target) = &mut self.target else {
-            return Ok(()); // there is no topic to copy
+            return Ok(Vec::new()); // there is no topic to copy
         };
-        let changes = self.job.visible(self.decoder.finish()?)?;
+        let changes = match self.changes.take() {
+            Some(changes) => changes,
+            None => self.job.visible(self.decoder.finish()?)?,
+        };
         let positions = positions
             .iter()
             .map(|position| (position.partition, position.next));
-        target.commit(&[changes], &positions.collect()).await
+        let positions = positions.collect();
+        let committed = target.commit(std::slice::from_ref(&changes), &positions);
+        match committed.await {
+            Err(SinkError::Refused { rows }) => self.leave_out(rows, changes),
+            done => {
+                done?;
+                self.records.clear();
+                Ok(Vec::new())
+            }
+        }
     }
 
     fn is_fenced(error: &SinkError) -> bool {

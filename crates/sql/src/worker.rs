@@ -19,6 +19,7 @@ use tokio::sync::Notify;
 use crate::definitions::{Catalog, DEFINITIONS, Definition};
 use crate::error::SqlError;
 use crate::report::{JobState, Report, Reporter};
+use crate::secret::Reference;
 use crate::sink::SinkJob;
 use crate::statement::{self, Statement};
 use crate::view::View;
@@ -31,6 +32,9 @@ const COUNTERS: Duration = Duration::from_secs(1);
 const LOOK: Duration = Duration::from_millis(250);
 /// The pause after an error.
 const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
+
+/// Sinks that others create may read only environment variables with this prefix.
+const SHARED: &str = "MAINSTEM_";
 
 /// Where sinks may write files.
 #[derive(Clone, Debug)]
@@ -58,6 +62,22 @@ impl Files {
             "this worker can't write to {}; allow it with --files DIR when you start it",
             path.display()
         ))
+    }
+
+    /// Checks whether a sink may use a secret of this machine. It could send the secret anywhere.
+    fn check_secret(&self, secret: &Reference) -> Result<(), String> {
+        match (self, secret) {
+            (Self::Anywhere, _) => Ok(()),
+            (Self::Below(_), Reference::File(path)) => self.check(path).map_err(|_| {
+                format!(
+                    "this worker can't read {secret}; allow it with --files DIR when you start it"
+                )
+            }),
+            (Self::Below(_), Reference::Variable(name)) if name.starts_with(SHARED) => Ok(()),
+            (Self::Below(_), Reference::Variable(_)) => Err(format!(
+                "others can create sinks here, too, so {secret} needs a name that starts with {SHARED}"
+            )),
+        }
     }
 }
 
@@ -396,6 +416,8 @@ fn start(
             let source = source.ok_or_else(|| format!("{} doesn't exist", from.text))?;
             let sink = SinkJob::new(&sink, source, options, directory).map_err(explain)?;
             sink.file().map_or(Ok(()), |path| files.check(path))?;
+            let mut secrets = sink.secrets().into_iter();
+            secrets.try_for_each(|secret| files.check_secret(secret))?;
             RunningJob::start(name, move |status| async move {
                 noted(sink.run(cluster, status).await)
             })
@@ -408,6 +430,7 @@ fn start(
 #[cfg(test)]
 mod tests {
     use super::Files;
+    use crate::secret::SecretUrl;
 
     #[test]
     fn other_machines_choose_no_path() {
@@ -418,5 +441,31 @@ mod tests {
         assert!(!allowed("/srv/lake/../../etc/passwd"));
         assert!(!allowed("/srv/lakes"));
         assert!(Files::Anywhere.check("/etc/x".as_ref()).is_ok());
+    }
+
+    #[test]
+    fn other_machines_read_no_secret_that_isnt_meant_for_them() {
+        let check = |files: &Files, reference: &str| {
+            let url = SecretUrl::parse(reference).expect("valid");
+            let mut checked = url.references().map(|secret| files.check_secret(secret));
+            checked.next().expect("a reference")
+        };
+        let files = Files::Below(vec!["/srv/lake".into()]);
+        for allowed in ["${env:MAINSTEM_DB}", "${file:/srv/lake/password}"] {
+            assert_eq!(check(&files, allowed), Ok(()));
+        }
+        for (refused, wanted) in [
+            (
+                "${env:AWS_SECRET_ACCESS_KEY}",
+                "others can create sinks here, too, so ${env:AWS_SECRET_ACCESS_KEY} needs a name that starts with MAINSTEM_",
+            ),
+            (
+                "${file:/etc/shadow}",
+                "this worker can't read ${file:/etc/shadow}; allow it with --files DIR when you start it",
+            ),
+        ] {
+            assert_eq!(check(&files, refused), Err(wanted.to_owned()));
+            assert_eq!(check(&Files::Anywhere, refused), Ok(()));
+        }
     }
 }

@@ -180,6 +180,13 @@ pub async fn a_server_that_hangs(server: &Postgres) -> Result<()> {
     );
     server.query("ROLLBACK").await?;
     ensure!(sink.claim().await? == at(1));
+
+    // A server that accepts connections, and never says anything.
+    let folder = tempfile::tempdir()?;
+    let _listener = UnixListener::bind(folder.path().join(SOCKET))?;
+    let mut sink = server.open_with(folder.path(), short, "silent", orders(&[0]))?;
+    let error = sink.claim().await.expect_err("no response");
+    ensure!(error.is_retriable() && error.to_string() == "PostgreSQL hasn't responded for 0 s");
     Ok(())
 }
 

@@ -9,7 +9,7 @@ mod scenarios;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use mainstem_connect::{Changes, Job, Layout, PostgresOptions, PostgresSink, Sink, SinkError};
 use scenarios::{Rows, Target, at, changes, check, job, layout, orders};
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
@@ -99,13 +99,51 @@ async fn main() -> Result<()> {
     speed(&server).await
 }
 
+/// A commit with one row that can't be stored. The others can, as soon as it's left out.
+async fn check_refused(server: &Postgres, table: &str, bad: &str, wanted: &str) -> Result<()> {
+    let mut sink = server.open_keyed(table)?;
+    sink.claim().await?;
+    let rows = |ids: std::ops::Range<i64>| {
+        let rows = ids.map(|id| (id, Some(if id == 37 { bad } else { "ok" })));
+        [changes(&rows.collect::<Vec<_>>())]
+    };
+    let stored = sink.commit(&rows(0..100), &at(100)).await;
+    let Err(SinkError::Refused { rows: refused }) = stored else {
+        bail!("{table}: {stored:?}");
+    };
+    let found: Vec<_> = refused.iter().map(|row| (row.changes, row.row)).collect();
+    ensure!(found == [(0, 37)], "{table}: {refused:?}");
+    let cause = &refused[0].cause;
+    ensure!(cause.contains(wanted), "{table}: {cause}");
+    // It needs no new claim.
+    sink.commit(&[rows(0..37), rows(38..100)].concat(), &at(100))
+        .await?;
+    let count = format!("SELECT count(*), max(status) FROM {table}");
+    check(server, &count, &[("99", Some("ok"))]).await
+}
+
 /// What PostgreSQL would change or refuse gets a clear error.
 async fn unsuitable_values(server: &Postgres) -> Result<()> {
-    let row = [changes(&[(1, Some("a\0b"))])];
-    let mut sink = server.open_keyed("nul")?;
-    sink.claim().await?;
-    let stored = sink.commit(&row, &at(1)).await;
-    ensure!(matches!(stored, Err(SinkError::Value { .. })), "{stored:?}");
+    check_refused(server, "nul", "a\0b", "it contains a NUL character").await?;
+    for (table, column, wanted) in [
+        ("short", "VARCHAR(3)", "too long"),
+        (
+            "checked",
+            "TEXT CHECK (status <> 'long text')",
+            "violates check",
+        ),
+        (
+            "needed",
+            "TEXT NOT NULL CHECK (length(status) < 5)",
+            "violates check",
+        ),
+    ] {
+        let create = format!("CREATE TABLE {table} (id BIGINT PRIMARY KEY, status {column})");
+        server.query(&create).await?;
+        check_refused(server, table, "long text", wanted).await?;
+    }
+    table_that_accepts_nothing(server).await?;
+    row_that_waits_for_another(server).await?;
     server
         .query("CREATE TABLE narrow (id BIGINT PRIMARY KEY, amount NUMERIC(10,1))")
         .await?;
@@ -118,6 +156,40 @@ async fn unsuitable_values(server: &Postgres) -> Result<()> {
         "{claimed:?}"
     );
     println!("CHECK unsuitable_values");
+    Ok(())
+}
+
+async fn table_that_accepts_nothing(server: &Postgres) -> Result<()> {
+    let create = "CREATE TABLE hopeless (id BIGINT PRIMARY KEY, status TEXT CHECK (status = 'x'));
+        CREATE TABLE wanting (id BIGINT PRIMARY KEY, status TEXT, shop TEXT NOT NULL)";
+    server.query(create).await?;
+    let mut sink = server.open_keyed("hopeless")?;
+    sink.claim().await?;
+    let rows: Vec<_> = (0..5000).map(|id| (id, Some("y"))).collect();
+    let stored = sink.commit(&[changes(&rows)], &at(5000)).await;
+    ensure!(matches!(stored, Err(SinkError::NoRow { .. })), "{stored:?}");
+    let claimed = server.open_keyed("wanting")?.claim().await;
+    ensure!(
+        matches!(&claimed, Err(SinkError::Required { column, .. }) if column == "shop"),
+        "{claimed:?}"
+    );
+    Ok(())
+}
+
+/// Another sink may write the row that a foreign key refers to.
+async fn row_that_waits_for_another(server: &Postgres) -> Result<()> {
+    let create = "CREATE TABLE parents (status TEXT PRIMARY KEY);
+        CREATE TABLE children (id BIGINT PRIMARY KEY, status TEXT REFERENCES parents)";
+    server.query(create).await?;
+    let mut sink = server.open_keyed("children")?;
+    sink.claim().await?;
+    let row = [changes(&[(1, Some("a"))])];
+    let stored = sink.commit(&row, &at(1)).await;
+    let waits = stored.as_ref().is_err_and(SinkError::is_retriable);
+    ensure!(waits, "{stored:?}");
+    server.query("INSERT INTO parents VALUES ('a')").await?;
+    sink.claim().await?;
+    sink.commit(&row, &at(1)).await?;
     Ok(())
 }
 

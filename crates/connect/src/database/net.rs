@@ -11,20 +11,31 @@ use std::cmp::Ordering;
 use arrow_array::ArrayRef;
 
 use super::value::Value;
-use crate::{Changes, Layout, SinkError};
+use crate::{Changes, Layout, RefusedRow, SinkError};
 
 /// One row of a batch.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Row<'a> {
     columns: &'a [ArrayRef],
-    index: usize,
+    /// The index of the batch, and the one in it.
+    place: (usize, usize),
 }
 
 impl<'a> Row<'a> {
     /// The cells of some columns.
     pub(super) fn values(self, columns: &[usize]) -> impl Iterator<Item = Value<'a>> {
         let columns = columns.iter().filter_map(move |at| self.columns.get(*at));
-        columns.map(move |column| Value::at(column, self.index))
+        columns.map(move |column| Value::at(column, self.place.1))
+    }
+
+    pub(super) fn refused(self, cause: &SinkError) -> RefusedRow {
+        let (changes, row) = self.place;
+        let cause = cause.to_string();
+        RefusedRow {
+            changes,
+            row,
+            cause,
+        }
     }
 }
 
@@ -38,7 +49,7 @@ pub(super) struct Net<'a> {
 impl<'a> Net<'a> {
     pub(super) fn of(changes: &'a [Changes], layout: &Layout) -> Result<Self, SinkError> {
         let mut rows = Vec::new();
-        for changes in changes {
+        for (batch, changes) in changes.iter().enumerate() {
             let found = changes.rows.schema();
             let found = found.fields().iter().map(|field| field.data_type());
             let wanted = layout.schema.fields().iter();
@@ -49,7 +60,8 @@ impl<'a> Net<'a> {
             let columns = changes.rows.columns();
             rows.extend((0..changes.rows.num_rows()).map(|index| {
                 let is_deleted = changes.deleted.value(index);
-                (Row { columns, index }, is_deleted)
+                let place = (batch, index);
+                (Row { columns, place }, is_deleted)
             }));
         }
         let key = &layout.primary_key;

@@ -15,8 +15,10 @@ use super::net::{Net, Row};
 use super::table::{Column, Dialect, Table};
 use super::value::Value;
 use super::{CHECK_EPOCH, FORGET_POSITIONS, JOB_TABLES, RAISE_EPOCH, READ_POSITIONS, SET_TOPIC};
-use crate::limits::{COMMIT_ATTEMPTS, POSTGRES_PATIENCE};
-use crate::{Changes, Job, Layout, Positions, Sink, SinkError};
+use crate::limits::{
+    COMMIT_ATTEMPTS, CONNECT_PATIENCE, HOPELESS_ROWS, POSTGRES_PATIENCE, REFUSED_MAX,
+};
+use crate::{Changes, Job, Layout, Positions, RefusedRow, Sink, SinkError};
 
 /// Parameters: job, partitions, offsets.
 const STORE_POSITIONS: &str = "INSERT INTO mainstem_positions
@@ -26,7 +28,8 @@ const STORE_POSITIONS: &str = "INSERT INTO mainstem_positions
 /// Only one sink at a time may create or widen tables. Two would fail, even with `IF NOT EXISTS`.
 const LOCK_TABLES: &str = "SELECT pg_advisory_xact_lock(hashtext('mainstem'))";
 
-const COLUMNS: &str = "SELECT attname::text, format_type(atttypid, atttypmod), format_type(atttypid, -1)
+const COLUMNS: &str = "SELECT attname::text, format_type(atttypid, atttypmod), format_type(atttypid, -1),
+        attnotnull AND NOT atthasdef AND attidentity = ''
     FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped ORDER BY attnum";
 
 /// Where the table is.
@@ -42,6 +45,10 @@ impl PostgresOptions {
     /// Reads a URL such as `postgres://user:password@host:5432/shop`. The table may have a schema: `public.orders`. It's created if it doesn't
     /// exist.
     pub fn new(url: &str, table: String) -> Result<Self, SinkError> {
+        let prefixes = ["postgres://", "postgresql://"];
+        if !prefixes.iter().any(|prefix| url.starts_with(prefix)) {
+            return Err(SinkError::NoUrl);
+        }
         let mut server: Config = url.parse()?;
         // Otherwise it takes hours to notice that a server has gone.
         server.keepalives_idle(Duration::from_secs(30));
@@ -107,7 +114,11 @@ impl PostgresSink {
     }
 
     async fn connect(&self) -> Result<Client, SinkError> {
-        let (client, connection) = self.options.server.connect(NoTls).await?;
+        // A server that hangs still accepts connections.
+        let limit = CONNECT_PATIENCE.min(self.options.patience);
+        let connected = tokio::time::timeout(limit, self.options.server.connect(NoTls)).await;
+        let no_response = |_| SinkError::NoResponse { after: limit };
+        let (client, connection) = connected.map_err(no_response)??;
         // Ends with the client, which also reports the errors.
         tokio::spawn(connection);
         let patience = self.options.patience.as_millis();
@@ -208,9 +219,63 @@ impl PostgresSink {
                 {
                     attempt += 1;
                 }
+                Err(error) if is_refusal(&error) && attempt < COMMIT_ATTEMPTS => {
+                    attempt += 1;
+                    let (refused, accepted) = self.refused(session, &net).await?;
+                    // Otherwise another transaction has changed the table meanwhile.
+                    if !refused.is_empty() {
+                        return Err(SinkError::refused(&self.options.table, refused, accepted));
+                    }
+                }
                 done => return done,
             }
         }
+    }
+
+    /// Finds rows that the server refuses, and counts the others. One refused row fails a whole statement, so a failed part is halved until the row
+    /// is alone. Stores nothing.
+    async fn refused(
+        &self,
+        session: &mut Session,
+        net: &Net<'_>,
+    ) -> Result<(Vec<RefusedRow>, usize), SinkError> {
+        let (mut refused, mut accepted) = (Vec::new(), 0);
+        let transaction = session.client.transaction().await?;
+        let at_once = "SET CONSTRAINTS ALL IMMEDIATE";
+        transaction.batch_execute(at_once).await?;
+        let all = self.all_columns();
+        // The last part comes first.
+        let mut parts = vec![(&session.write, &net.written[..], &all)];
+        if let Some(delete) = &session.delete {
+            let key = &self.table.layout.primary_key;
+            parts.push((delete, &net.deleted[..], key));
+        }
+        while let Some((statement, rows, columns)) = parts.pop() {
+            let is_hopeless = accepted == 0 && refused.len() >= HOPELESS_ROWS;
+            if is_hopeless || refused.len() >= REFUSED_MAX {
+                break;
+            }
+            transaction.batch_execute("SAVEPOINT part").await?;
+            let cause = match run(&transaction, statement, rows, columns).await {
+                Err(error) if is_refusal(&error) => error,
+                done => {
+                    done?;
+                    accepted += rows.len();
+                    continue;
+                }
+            };
+            let undo = "ROLLBACK TO SAVEPOINT part";
+            transaction.batch_execute(undo).await?;
+            if let [row] = rows {
+                refused.push(row.refused(&cause));
+                continue;
+            }
+            let (first, second) = rows.split_at(rows.len() / 2);
+            parts.push((statement, second, columns));
+            parts.push((statement, first, columns));
+        }
+        transaction.rollback().await?;
+        Ok((refused, accepted))
     }
 
     async fn attempt(
@@ -279,6 +344,7 @@ async fn columns(transaction: &Transaction<'_>, table: &Table) -> Result<Vec<Col
             name: row.try_get(0)?,
             data_type: row.try_get(1)?,
             cast: row.try_get(2)?,
+            is_required: row.try_get(3)?,
         })
     });
     columns.collect()
@@ -332,10 +398,12 @@ impl Sink for PostgresSink {
         Box::pin(async {
             // After an error the transaction may be committed or not. Only a claim can tell.
             let mut session = self.session.take().ok_or(SinkError::Unclaimed)?;
-            self.within(self.write(&mut session, changes, positions))
-                .await?;
-            self.session = Some(session);
-            Ok(())
+            let work = self.write(&mut session, changes, positions);
+            let written = self.within(work).await;
+            if let Ok(()) | Err(SinkError::Refused { .. }) = &written {
+                self.session = Some(session);
+            }
+            written
         })
     }
 }
@@ -349,6 +417,19 @@ fn is_conflict(error: &tokio_postgres::Error) -> bool {
     error.code().is_some_and(|code| conflicts.contains(code))
 }
 
+/// True if the values of some row are the problem.
+fn is_refusal(error: &SinkError) -> bool {
+    match error {
+        SinkError::Value { .. } => true,
+        // Wrong data, and constraints
+        SinkError::Postgres(error) => error.code().is_some_and(|code| {
+            let is_in = |class: &str| code.code().starts_with(class);
+            (is_in("22") || is_in("23")) && !may_pass(error)
+        }),
+        _ => false,
+    }
+}
+
 /// True if the same work may succeed later.
 pub(crate) fn may_pass(error: &tokio_postgres::Error) -> bool {
     let Some(code) = error.code() else {
@@ -357,12 +438,16 @@ pub(crate) fn may_pass(error: &tokio_postgres::Error) -> bool {
     };
     // Connection lost, transaction rolled back, resources missing, stopped by an operator, and a failure of the system.
     let classes = ["08", "40", "53", "57", "58"];
-    let timeouts = [
+    let others = [
         SqlState::LOCK_NOT_AVAILABLE,
         SqlState::IDLE_IN_TRANSACTION_SESSION_TIMEOUT,
+        // The server has become a standby.
+        SqlState::READ_ONLY_SQL_TRANSACTION,
+        // Another sink may still write the row that this one refers to.
+        SqlState::FOREIGN_KEY_VIOLATION,
     ];
     let is_in = |class: &&str| code.code().starts_with(*class);
-    classes.iter().any(is_in) || timeouts.contains(code)
+    classes.iter().any(is_in) || others.contains(code)
 }
 
 /// The message of the server, or of the network.

@@ -1,6 +1,7 @@
 //! The driver for SQLite.
 
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -11,7 +12,7 @@ use super::net::{Net, Row};
 use super::table::{Column, Dialect, Table};
 use super::value::{Double, Value};
 use super::{CHECK_EPOCH, FORGET_POSITIONS, JOB_TABLES, RAISE_EPOCH, READ_POSITIONS, SET_TOPIC};
-use crate::{Changes, Job, Layout, Positions, Sink, SinkError};
+use crate::{Changes, Job, Layout, Positions, RefusedRow, Sink, SinkError};
 
 const STORE_POSITION: &str = "INSERT INTO mainstem_positions VALUES ($1, $2, $3)
     ON CONFLICT (job, partition) DO UPDATE SET next_offset = excluded.next_offset";
@@ -25,9 +26,20 @@ pub struct SqliteOptions {
     pub table: String,
 }
 
+/// The device and the number of a file.
+type FileId = (u64, u64);
+
+fn file_at(path: &Path) -> Option<FileId> {
+    let found = std::fs::metadata(path).ok()?;
+    Some((found.dev(), found.ino()))
+}
+
 /// Writes to one table.
 pub struct SqliteSink {
     connection: Connection,
+    path: PathBuf,
+    /// What was at the path when it was opened.
+    file: Option<FileId>,
     job: Job,
     /// The job and its table. So a job with a new table starts from the beginning.
     id: String,
@@ -48,6 +60,8 @@ impl SqliteSink {
         connection.execute_batch(JOB_TABLES)?;
         Ok(Self {
             connection,
+            path: options.path.clone(),
+            file: file_at(&options.path),
             id: format!("{}/{}", options.table, job.name),
             name: options.table.clone(),
             job,
@@ -88,6 +102,12 @@ impl SqliteSink {
     }
 
     fn write(&mut self, changes: &[Changes], positions: &Positions) -> Result<(), SinkError> {
+        // SQLite would write to a deleted file without an error.
+        if file_at(&self.path) != self.file {
+            return Err(SinkError::Deleted {
+                path: self.path.display().to_string(),
+            });
+        }
         let net = Net::of(changes, &self.table.layout)?;
         let transaction = self
             .connection
@@ -96,12 +116,22 @@ impl SqliteSink {
         if transaction.execute(CHECK_EPOCH, params![self.id, self.epoch])? == 0 {
             return Err(SinkError::fenced(&self.job));
         }
+        let mut refused = Vec::new();
         if let Some(delete) = self.table.delete(&[]) {
             let key = &self.table.layout.primary_key;
-            run(&transaction, &delete, &net.deleted, key)?;
+            refused.extend(run(&transaction, &delete, &net.deleted, key)?);
         }
         let all: Vec<usize> = (0..self.table.layout.schema.fields().len()).collect();
-        run(&transaction, &self.table.write(&[]), &net.written, &all)?;
+        refused.extend(run(
+            &transaction,
+            &self.table.write(&[]),
+            &net.written,
+            &all,
+        )?);
+        if !refused.is_empty() {
+            let accepted = net.deleted.len() + net.written.len() - refused.len();
+            return Err(SinkError::refused(&self.name, refused, accepted));
+        }
         let mut store = transaction.prepare_cached(STORE_POSITION)?;
         for (partition, next_offset) in positions {
             store.execute(params![self.id, partition, next_offset])?;
@@ -111,29 +141,54 @@ impl SqliteSink {
     }
 }
 
-/// Runs a statement once per row.
+/// Runs a statement once per row. Returns the rows that the database refuses.
 fn run(
     transaction: &Transaction<'_>,
     statement: &str,
     rows: &[Row<'_>],
     columns: &[usize],
-) -> Result<(), SinkError> {
+) -> Result<Vec<RefusedRow>, SinkError> {
     let mut statement = transaction.prepare_cached(statement)?;
+    let mut refused = Vec::new();
     for row in rows {
-        statement.execute(params_from_iter(row.values(columns)))?;
+        match statement.execute(params_from_iter(row.values(columns))) {
+            Err(error) if is_refusal(&error) => refused.push(row.refused(&error.into())),
+            done => drop(done?),
+        }
     }
-    Ok(())
+    Ok(refused)
+}
+
+/// True if the values of the row are the problem. Rows that refer to a missing row of another table can be stored later.
+fn is_refusal(error: &rusqlite::Error) -> bool {
+    use rusqlite::ErrorCode::{ConstraintViolation, TooBig, TypeMismatch};
+    let is_value = matches!(error, rusqlite::Error::ToSqlConversionFailure(_));
+    let code = error.sqlite_error_code();
+    is_value
+        || (matches!(code, Some(ConstraintViolation | TooBig | TypeMismatch))
+            && !is_missing_row(error))
+}
+
+/// True if the row refers to a row of another table that isn't there yet.
+pub(crate) fn is_missing_row(error: &rusqlite::Error) -> bool {
+    let error = error.sqlite_error();
+    error.is_some_and(|error| {
+        error.extended_code.get() == rusqlite::ffi::SQLITE_CONSTRAINT_FOREIGNKEY
+    })
 }
 
 /// Empty if the table doesn't exist.
 fn columns(transaction: &Transaction<'_>, table: &str) -> Result<Vec<Column>, SinkError> {
-    let mut read = transaction.prepare("SELECT name FROM pragma_table_info(?1)")?;
+    let mut read = transaction.prepare(
+        "SELECT name, \"notnull\" AND dflt_value IS NULL AND pk = 0 FROM pragma_table_info(?1)",
+    )?;
     // SQLite stores any value in any column.
     let found = read.query_map([table], |row| {
         Ok(Column {
             name: row.get(0)?,
             data_type: String::new(),
             cast: String::new(),
+            is_required: row.get(1)?,
         })
     })?;
     Ok(found.collect::<Result<_, _>>()?)
@@ -185,9 +240,7 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn a_busy_database_is_retried() {
-        let dir = tempfile::tempdir().expect("a directory");
+    fn open(dir: &tempfile::TempDir) -> (SqliteOptions, SqliteSink) {
         let options = SqliteOptions {
             path: dir.path().join("live.db"),
             table: "orders".to_owned(),
@@ -203,6 +256,58 @@ mod tests {
         };
         let mut sink = SqliteSink::open(&options, job, layout).expect("opens");
         block_on(sink.claim()).expect("claims");
+        (options, sink)
+    }
+
+    #[test]
+    fn a_full_disk_is_retried() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let (_, mut sink) = open(&dir);
+        let ids = arrow_array::Int64Array::from_iter_values(0..100_000);
+        let changes = Changes {
+            deleted: vec![false; ids.len()].into(),
+            rows: arrow_array::RecordBatch::try_new(
+                sink.table.layout.schema.clone(),
+                vec![Arc::new(ids)],
+            )
+            .expect("a column"),
+        };
+        let set = |sink: &SqliteSink, pages: i64| {
+            let set =
+                sink.connection
+                    .pragma_update_and_check(None, "max_page_count", pages, |_| Ok(()));
+            set.expect("a setting");
+        };
+        set(&sink, 20);
+        let positions = Positions::from([(0, 100_000)]);
+        let error = block_on(sink.commit(std::slice::from_ref(&changes), &positions));
+        let error = error.expect_err("full");
+        assert!(error.is_retriable(), "{error}");
+        assert_eq!(error.to_string(), "SQLite: database or disk is full");
+        set(&sink, 100_000);
+        assert_eq!(block_on(sink.claim()).expect("claims"), Positions::new());
+        block_on(sink.commit(&[changes], &positions)).expect("commits");
+    }
+
+    #[test]
+    fn a_deleted_database_is_noticed() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let (options, mut sink) = open(&dir);
+        let positions = Positions::from([(0, 1)]);
+        block_on(sink.commit(&[], &positions)).expect("commits");
+        std::fs::remove_file(&options.path).expect("deletes");
+        let (_, mut other) = open(&dir);
+        let error = block_on(sink.commit(&[], &positions)).expect_err("deleted");
+        assert!(error.is_retriable(), "{error}");
+        assert!(error.to_string().ends_with("live.db was deleted or replaced"));
+        // A new one starts from the beginning.
+        assert_eq!(block_on(other.claim()).expect("claims"), Positions::new());
+    }
+
+    #[test]
+    fn a_busy_database_is_retried() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let (options, mut sink) = open(&dir);
         sink.connection
             .busy_timeout(Duration::ZERO)
             .expect("a setting");

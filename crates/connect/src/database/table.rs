@@ -22,6 +22,8 @@ pub(super) struct Column {
     pub(super) data_type: String,
     /// The type without its limits, such as `numeric`. A cast to it never cuts off a value.
     pub(super) cast: String,
+    /// True if it's NOT NULL without a DEFAULT.
+    pub(super) is_required: bool,
 }
 
 /// A table, as the user calls it, and the rows that it gets.
@@ -95,6 +97,14 @@ impl Table {
                 table: self.name.clone(),
                 found: names.collect::<Vec<_>>().join(", "),
                 wanted: self.columns.join(", "),
+            });
+        }
+        let is_ours = |column: &&Column| self.columns.contains(&column.name);
+        let mut others = found.iter().filter(|column| !is_ours(column));
+        if let Some(column) = others.find(|column| column.is_required) {
+            return Err(SinkError::Required {
+                table: self.name.clone(),
+                column: column.name.clone(),
             });
         }
         let mut missing = Vec::new();

@@ -22,6 +22,7 @@ fn columns(columns: &[(&str, &str, &str)]) -> Vec<Column> {
         name: (*name).to_owned(),
         data_type: (*data_type).to_owned(),
         cast: (*cast).to_owned(),
+        is_required: *name == "required",
     });
     columns.collect()
 }
@@ -110,6 +111,11 @@ fn tables_are_widened_or_refused() {
         let found = widen(&[("id", "bigint"), ("at", narrow)]);
         assert!(matches!(found, Err(SinkError::Narrow { .. })), "{narrow}");
     }
+    let required = widen(&[("id", "bigint"), ("required", "text")]);
+    assert_eq!(
+        required.expect_err("nothing fills it").to_string(),
+        "column \"required\" of table orders is NOT NULL without a DEFAULT, and the rows don't have it"
+    );
     for other in [&[("at", at)][..], &[]] {
         let found = widen(other);
         assert!(matches!(found, Err(SinkError::OtherColumns { .. })));

@@ -2,10 +2,10 @@
 
 mod scenarios;
 
-use anyhow::Result;
+use anyhow::{Result, bail, ensure};
 use mainstem_connect::{Job, Layout, Sink, SinkError, SqliteOptions, SqliteSink};
 use rusqlite::types::ValueRef;
-use scenarios::{Rows, Target};
+use scenarios::{Rows, Target, at, changes, job, orders};
 
 struct Sqlite(tempfile::TempDir);
 
@@ -64,3 +64,54 @@ scenarios!(
     a_table_gains_the_columns_of_its_source,
     values_are_exact,
 );
+
+/// The status of some rows breaks a constraint.
+#[tokio::test]
+async fn refused_rows_are_named_and_the_others_can_be_stored() -> Result<()> {
+    let target = Sqlite(tempfile::tempdir()?);
+    let create = "CREATE TABLE picky (id INTEGER PRIMARY KEY, status TEXT CHECK (status <> 'bad'))";
+    target.query(create).await?;
+    let mut sink = target.open("picky", job("picky"), orders(&[0]))?;
+    sink.claim().await?;
+    let rows = changes(&[
+        (2, Some("ok")),
+        (1, Some("bad")),
+        (3, None),
+        (4, Some("bad")),
+    ]);
+    let stored = sink.commit(&[changes(&[]), rows], &at(4)).await;
+    let Err(SinkError::Refused { rows }) = stored else {
+        bail!("{stored:?}");
+    };
+    let found: Vec<_> = rows.iter().map(|row| (row.changes, row.row)).collect();
+    ensure!(found == [(1, 1), (1, 3)], "{rows:?}");
+    let cause = "SQLite: CHECK constraint failed: status <> 'bad'";
+    ensure!(rows[0].cause == cause, "{rows:?}");
+    ensure!(target.query("SELECT * FROM picky").await?.is_empty());
+    sink.commit(&[changes(&[(2, Some("ok"))])], &at(4)).await?;
+
+    let all: Vec<_> = (0..100).map(|id| (id, Some("bad"))).collect();
+    let error = sink.commit(&[changes(&all)], &at(104)).await;
+    let error = error.expect_err("the table accepts nothing").to_string();
+    ensure!(
+        error == format!("table picky accepts no row: {cause}"),
+        "{error}"
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_column_that_nothing_fills_is_named() -> Result<()> {
+    let target = Sqlite(tempfile::tempdir()?);
+    let create = "CREATE TABLE wide (id INTEGER PRIMARY KEY, shop TEXT NOT NULL, at TEXT NOT NULL DEFAULT '')";
+    target.query(create).await?;
+    let claimed = target
+        .open("wide", job("wide"), orders(&[0]))?
+        .claim()
+        .await;
+    ensure!(
+        matches!(&claimed, Err(SinkError::Required { column, .. }) if column == "shop"),
+        "{claimed:?}"
+    );
+    Ok(())
+}

@@ -177,6 +177,10 @@ impl Log for ClusterLog {
         }
     }
 
+    async fn committed(&mut self, group: &Str) -> Result<BTreeMap<Place, i64>, LogError> {
+        Ok(self.claimed().cluster.committed(group).await?)
+    }
+
     async fn publish(
         &mut self,
         group: &Str,

@@ -64,6 +64,12 @@ pub trait Log {
         records: impl Iterator<Item = NewRecord<'a>>,
     ) -> impl Future<Output = Result<(), LogError>>;
 
+    /// The offsets of a consumer group. Empty if it doesn't exist.
+    fn committed(
+        &mut self,
+        group: &Str,
+    ) -> impl Future<Output = Result<BTreeMap<Place, i64>, LogError>>;
+
     /// Publishes positions as the offsets of a consumer group, for tools that show lag.
     fn publish(
         &mut self,

@@ -248,6 +248,10 @@ impl Log for MemoryClient {
         }
     }
 
+    async fn committed(&mut self, group: &Str) -> Result<BTreeMap<Place, i64>, LogError> {
+        self.call(|_, contents| Ok(contents.groups.get(group).cloned().unwrap_or_default()))
+    }
+
     async fn publish(
         &mut self,
         group: &Str,

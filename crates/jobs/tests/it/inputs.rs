@@ -6,7 +6,9 @@ use bytes::Bytes;
 use futures::executor::block_on;
 use futures::future::join;
 use mainstem_client::Record;
-use mainstem_jobs::{Body, Faults, Job, MemoryLog, Output, OutputRecord, State, Status, run};
+use mainstem_jobs::{
+    Body, Faults, Job, JobError, MemoryLog, Output, OutputRecord, State, Status, run,
+};
 use mainstem_protocol::Str;
 
 use crate::totals::{self, Totals};
@@ -100,6 +102,7 @@ impl Body for Names {
     fn step(
         &mut self,
         records: &[Record],
+        _: i64,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), Infallible> {
@@ -121,17 +124,82 @@ impl Body for Names {
     }
 }
 
+/// A log with the topics of [`Names`], and its job.
+fn names() -> (MemoryLog, Job) {
+    let log = MemoryLog::default();
+    for topic in ["names", "events", "named"] {
+        log.create(topic, 3);
+    }
+    let job = Job {
+        tables: vec![Str::from_static("names")],
+        ..Job::new("names", &["events"])
+    };
+    (log, job)
+}
+
+fn run_names(log: &MemoryLog, job: &Job) -> Result<(), JobError> {
+    let status = Status::default();
+    status.finish();
+    block_on(run(&mut log.client(Faults::None), job, || Names, &status))
+}
+
+/// Otherwise the state would keep rows that nobody can delete any more.
+#[test]
+fn a_table_that_was_created_again_ends_the_job() {
+    let wanted = "topic names was deleted and created again, and names still has the rows of the old one; \
+        drop names, delete the topic that it writes, and create it again";
+    let replace = |log: &MemoryLog| {
+        log.delete("names");
+        log.create("names", 3);
+    };
+    let (log, job) = names();
+    // Nothing was read from the first one.
+    run_names(&log, &job).unwrap();
+    replace(&log);
+    log.write("names", Some(b"1"), Some(b"ada"));
+    run_names(&log, &job).unwrap();
+    replace(&log);
+    for _ in 0..2 {
+        let error = run_names(&log, &job).unwrap_err();
+        assert!(!error.is_retriable());
+        assert_eq!(error.to_string(), wanted);
+    }
+    // The same while the job runs
+    let (log, job) = names();
+    log.write("names", Some(b"1"), Some(b"ada"));
+    let status = Status::default();
+    let script = async {
+        status.catch_up().await;
+        replace(&log);
+    };
+    let mut client = log.client(Faults::None);
+    let (done, ()) = block_on(join(run(&mut client, &job, || Names, &status), script));
+    assert_eq!(done.unwrap_err().to_string(), wanted);
+}
+
+#[test]
+fn a_job_does_not_start_over_when_its_state_is_deleted() {
+    let log = totals::log(10);
+    finish(&log);
+    let written = log.records("totals").len();
+    log.delete("mainstem.totals.state");
+    let job = Job::new("totals", &["numbers"]);
+    for _ in 0..2 {
+        let mut client = log.client(Faults::None);
+        let error = block_on(run(&mut client, &job, || Totals, &Status::default())).unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "the state of totals is gone, because topic mainstem.totals.state was deleted; \
+            drop totals, delete the topic that it writes, and create it again"
+        );
+    }
+    assert_eq!(log.records("totals").len(), written);
+}
+
 #[test]
 fn tables_are_read_before_streams() {
     for seed in 0..50 {
-        let log = MemoryLog::default();
-        for topic in ["names", "events", "named"] {
-            log.create(topic, 3);
-        }
-        let job = Job {
-            tables: vec![Str::from_static("names")],
-            ..Job::new("names", &["events"])
-        };
+        let (log, job) = names();
         // The second start has positions, and new names.
         for start in 0..2 {
             for number in 0..20 {

@@ -5,5 +5,6 @@
 mod control;
 mod crashes;
 mod inputs;
+mod large;
 mod sinks;
 mod totals;

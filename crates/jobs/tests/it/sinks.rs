@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::task::Poll;
 use std::time::Duration;
 
 use futures::executor::block_on;
 use mainstem_client::Record;
-use mainstem_jobs::{Faults, Job, Position, Sink, Status, Topic, run_sink};
+use mainstem_jobs::{Faults, Job, Position, Refused, Sink, Status, Topic, run_sink};
 use mainstem_protocol::Str;
 
 use crate::totals;
@@ -22,6 +23,11 @@ struct Table {
 #[derive(Debug, thiserror::Error)]
 #[error("the connection to the table was lost")]
 struct Lost;
+
+/// The table has a constraint, so it refuses these numbers when it stores them.
+fn is_refused(number: i64) -> bool {
+    number % 10 == 3
+}
 
 struct TableSink {
     table: Arc<Mutex<Table>>,
@@ -66,12 +72,21 @@ impl Sink for TableSink {
         self.added.len() >= 20 || since > Duration::from_millis(200)
     }
 
-    async fn commit(&mut self, positions: &[Position]) -> Result<(), Lost> {
+    async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused>, Lost> {
+        let is_refused = |(_, number): &mut (Record, i64)| is_refused(*number);
+        let refused = self.added.extract_if(.., is_refused);
+        let refused = refused.map(|(record, _)| (record, "refused by the table".to_owned()));
+        let refused: Vec<Refused> = refused.collect();
+        if !refused.is_empty() {
+            self.call(|_| ())?;
+            return Ok(refused);
+        }
         let added = std::mem::take(&mut self.added);
         self.call(|table| {
             table.rows.extend(added);
             table.positions = positions.to_vec();
-        })
+        })?;
+        Ok(refused)
     }
 
     fn is_fenced(_: &Lost) -> bool {
@@ -112,8 +127,9 @@ fn check(faults: Faults, fails: (u64, bool)) -> (u64, u64) {
         positions.any(|old| old.partition == record.partition && record.offset < old.next)
     };
     let records = log.records("numbers").into_iter().filter(seen);
-    let (wanted, rejected): (Vec<_>, Vec<_>) =
-        records.partition(|record| totals::number(record.value.as_ref()).is_some());
+    let is_stored =
+        |record: &Record| totals::number(record.value.as_ref()).is_some_and(|n| !is_refused(n));
+    let (wanted, rejected): (Vec<_>, Vec<_>) = records.partition(is_stored);
     assert_eq!(wanted.len() + rejected.len(), 70, "{context}");
     assert_eq!(copied, wanted, "{context}");
     assert_eq!(log.records("dlq.copy").len(), rejected.len(), "{context}");
@@ -153,4 +169,60 @@ fn many_crashes_change_nothing() {
             (seed % 10, seed % 2 == 0),
         );
     }
+}
+
+/// Responds only after a while.
+struct SlowSink(u64);
+
+impl Sink for SlowSink {
+    type Error = Lost;
+
+    async fn claim(&mut self, _: &BTreeMap<Str, Topic>) -> Result<Vec<Position>, Lost> {
+        Ok(Vec::new())
+    }
+
+    fn add(&mut self, _: &[Record]) -> Result<Vec<(usize, String)>, Lost> {
+        Ok(Vec::new())
+    }
+
+    fn is_due(&self, _: Duration) -> bool {
+        true
+    }
+
+    async fn commit(&mut self, _: &[Position]) -> Result<Vec<Refused>, Lost> {
+        std::future::poll_fn(|context| {
+            context.waker().wake_by_ref();
+            self.0 = self.0.saturating_sub(1);
+            match self.0 {
+                0 => Poll::Ready(()),
+                _ => Poll::Pending,
+            }
+        })
+        .await;
+        Ok(Vec::new())
+    }
+
+    fn is_fenced(_: &Lost) -> bool {
+        false
+    }
+
+    fn is_retriable(_: &Lost) -> bool {
+        true
+    }
+}
+
+#[test]
+fn the_status_names_a_sink_that_hangs() {
+    let (log, job) = (totals::log(5), Job::new("copy", &["numbers"]));
+    let status = Status::default();
+    status.finish();
+    let mut client = log.client(Faults::None);
+    block_on(run_sink(&mut client, &job, || SlowSink(20), &status)).unwrap();
+    let problem = status.problem().unwrap();
+    assert!(
+        problem.starts_with("copy: the sink hasn't responded for "),
+        "{problem}"
+    );
+    // It responded in the end.
+    assert_eq!(status.open_problem(), None);
 }

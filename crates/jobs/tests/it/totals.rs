@@ -21,6 +21,7 @@ impl Body for Totals {
     fn step(
         &mut self,
         records: &[Record],
+        _: i64,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), Infallible> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use mainstem_client::ClusterOptions;
-use mainstem_sql::{BrokenRecords, Outcome, Rows, Session, SqlError, Unavailable};
+use mainstem_sql::{BrokenRecords, Outcome, Rows, Session, SqlError, Unavailable, hide_passwords};
 use serde_json::Value;
 
 use crate::cli::{Global, SqlOptions};
@@ -176,6 +176,7 @@ fn failure(error: &SqlError, text: &str) -> Failure {
     if let Some(place) = error.place
         && let Some(line) = text.lines().nth(place.line - 1)
     {
+        let line = hide_passwords(line);
         let (number, marks) = (place.line.to_string(), "^".repeat(place.width));
         let margin = " ".repeat(number.len());
         let column = place.column - 1;
@@ -217,5 +218,12 @@ mod tests {
             "a statement can't start with \"SELCT\"\n  2 | \tSELCT 2\n    | \t^^^^^"
         );
         assert_eq!(hint.as_deref(), Some("did you mean SELECT?"));
+        let text = "CREATE SINK x FROM y WITH (url 'postgres://app:s3cret@db/app')";
+        let error = mainstem_sql::parse(text).expect_err("without =");
+        let Failure::No { message, .. } = failure(&error, text) else {
+            panic!("the statement is wrong, not the cluster");
+        };
+        assert!(!message.contains("s3cret"), "{message}");
+        assert_eq!(message.matches("app:******@db").count(), 2, "{message}");
     }
 }

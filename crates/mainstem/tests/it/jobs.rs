@@ -30,6 +30,7 @@ impl Body for Counts {
     fn step(
         &mut self,
         records: &[Record],
+        _: i64,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), Infallible> {

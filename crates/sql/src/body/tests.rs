@@ -19,12 +19,15 @@ use crate::query::planner;
 use crate::schema::TopicSchema;
 use crate::statement::{Statement, parse};
 
+mod hostile;
+
 const TOPICS: &str = "
     CREATE TABLE a (id BIGINT PRIMARY KEY, k BIGINT, x TEXT);
     CREATE TABLE b (id BIGINT PRIMARY KEY, k BIGINT, x TEXT);
     CREATE TABLE c (id BIGINT, k BIGINT, x TEXT, PRIMARY KEY (id, k));
     CREATE TABLE d (id BIGINT PRIMARY KEY, k BIGINT, x TEXT, v DOUBLE, m DECIMAL(10,2));
     CREATE SOURCE s (id BIGINT, k BIGINT, x TEXT);
+    CREATE SOURCE e (id BIGINT NOT NULL, at TIMESTAMP, m DECIMAL(10,2));
 ";
 
 fn topics() -> BTreeMap<String, TopicSchema> {
@@ -54,6 +57,11 @@ struct Running {
     /// Values without a key.
     events: Vec<String>,
     rejected: Vec<String>,
+    warnings: Vec<String>,
+    /// Records of the result with a key.
+    written: usize,
+    /// The clock of the job, in milliseconds.
+    now: i64,
 }
 
 impl Running {
@@ -66,6 +74,9 @@ impl Running {
             rows: BTreeMap::new(),
             events: Vec::new(),
             rejected: Vec::new(),
+            warnings: Vec::new(),
+            written: 0,
+            now: i64::MAX,
         }
     }
 
@@ -74,12 +85,13 @@ impl Running {
         // The first transaction fails, so it must leave no trace.
         let mut lost = Output::default();
         self.body
-            .step(records, &mut self.state, &mut lost)
+            .step(records, self.now, &mut self.state, &mut lost)
             .expect("computes");
         self.state.abort();
+        self.warnings.extend_from_slice(lost.warnings());
         let mut output = Output::default();
         self.body
-            .step(records, &mut self.state, &mut output)
+            .step(records, self.now, &mut self.state, &mut output)
             .expect("computes");
         self.state.commit();
         assert_eq!(output.records(), lost.records());
@@ -100,6 +112,7 @@ impl Running {
             }
             written.push((key, value));
         }
+        self.written += written.len();
         self.rejected
             .extend(output.rejected().iter().map(|rejected| match rejected {
                 Rejected::Record { record, cause } => format!("{}: {cause}", record.offset),
@@ -219,6 +232,9 @@ const QUERIES: &[&str] = &[
     "SELECT b.id, a.x FROM a RIGHT JOIN b ON a.id = b.id WHERE b.x IS NOT NULL",
     "SELECT coalesce(a.id, b.id) AS id, a.x, b.x AS y FROM a FULL JOIN b ON a.id = b.id",
     "SELECT a.id, b.id AS other, a.x, b.x AS y FROM a FULL JOIN b ON a.id = b.id",
+    "SELECT l.k, r.k AS other, l.n, r.n AS m FROM (SELECT k, count(*) AS n FROM a WHERE k IS NOT NULL GROUP BY k) l \
+        FULL JOIN (SELECT k, count(*) AS n FROM b GROUP BY k) r ON l.k = r.k",
+    "SELECT l.k, r.id, l.x, r.x AS y FROM (SELECT k, max(x) AS x FROM a GROUP BY k) l FULL JOIN b AS r ON l.x = r.x",
     "SELECT a.id, a.x, b.x AS y, c.x AS z, c.k FROM a JOIN b ON a.id = b.id LEFT JOIN c ON b.id = c.id",
     "WITH t AS (SELECT id AS j, upper(x) AS x FROM a) SELECT t.j, t.x, b.x AS y FROM t JOIN b ON t.j = b.id",
     // Joins by other columns
@@ -475,7 +491,54 @@ fn the_first_copy_wins_for_a_day() {
         view.rows.values().collect::<Vec<_>>(),
         [r#"{"k":7,"x":"first"}"#, r#"{"k":8,"x":"other"}"#]
     );
+    // One step isn't enough to believe that a day has passed.
+    assert_eq!(view.step(&[event(25 * hour, 7, "a copy")]).len(), 0);
     assert_eq!(view.step(&[event(25 * hour, 7, "new")]).len(), 1);
+    assert_eq!(view.step(&[event(25 * hour, 8, "a copy")]).len(), 0);
+}
+
+#[test]
+fn wrong_clocks_do_not_let_copies_count_twice() {
+    let hour = 3600;
+    let (day, now) = (24 * hour, 1000 * hour);
+    // The time of each record, and the key that it has. Each key counts once.
+    let scripts: [&[(i64, i64)]; 4] = [
+        // One producer is two days ahead, or two days behind.
+        &[(now, 1), (now + 2 * day, 2), (now, 1), (now, 2), (now, 1)],
+        &[(now, 1), (now - 2 * day, 2), (now, 1), (now, 2), (now, 2)],
+        // All of them are ahead for a while. The clock of the job knows better.
+        &[(now, 1), (now + 2 * day, 2), (now + 2 * day, 2), (now, 1)],
+        // The same in old records that are read again
+        &[(day, 1), (9 * day, 2), (day, 1), (day, 2), (day, 1)],
+    ];
+    for script in scripts {
+        let mut view = Running::new("SELECT DISTINCT ON (k) k, x FROM s");
+        view.now = now * 1000;
+        for (time, k) in script {
+            view.step(&[event(*time, *k, "x")]);
+        }
+        let written = view.written;
+        assert_eq!(written, 2, "{script:?}");
+    }
+}
+
+/// A replay brings many minutes at once, and the keys of a day ago must still go.
+#[test]
+fn the_state_has_the_keys_of_a_day() {
+    let mut view = Running::new("SELECT DISTINCT ON (k) k, x FROM s");
+    for day in 0..6 {
+        for part in 0..4 {
+            let hours = (0..6).flat_map(|hour| (0..500).map(move |row| (hour, row)));
+            let events = hours.map(|(hour, row)| {
+                let time = (day * 24 + part * 6 + hour) * 3600;
+                event(time, time * 1000 + row, "x")
+            });
+            view.step(&events.collect::<Vec<_>>());
+        }
+    }
+    // Two entries for each key
+    let kept = view.state.scan(b"").len() / 2;
+    assert!((12_000..20_000).contains(&kept), "{kept}");
 }
 
 #[test]

@@ -15,7 +15,7 @@ use crate::error::SqlError;
 use crate::schema::TopicSchema;
 use crate::stage::{
     Aggregate, Changes, Dedupe, Failed, Flow, Keyed, KeyedInput, Lookup, Place, Runner, Stage,
-    StepError, Store, Streamed, Unkeyed,
+    StepError, Store, Streamed, Time, Unkeyed,
 };
 
 /// A topic that the query reads.
@@ -39,6 +39,15 @@ impl Source {
     }
 }
 
+/// What a step has computed.
+pub(crate) struct Stepped {
+    /// The changes of the result.
+    pub(crate) changes: Option<Changes>,
+    /// Rows that can't be computed.
+    pub(crate) failed: Vec<Failed>,
+    pub(crate) warnings: Vec<String>,
+}
+
 /// All stages of a query.
 pub(crate) struct Pipeline {
     pub(crate) sources: Vec<Source>,
@@ -52,19 +61,22 @@ pub(crate) struct Pipeline {
 }
 
 impl Pipeline {
-    /// Passes decoded records through the stages: for each source, its rows and which of them are deletions. Returns the changes of the result,
-    /// and the rows that can't be computed.
+    /// Passes decoded records through the stages: for each source, its rows and which of them are deletions.
+    ///
+    /// Fails if a stage changes more than `room` bytes of rows.
     pub(crate) fn step(
         &mut self,
         inputs: Vec<(RecordBatch, BooleanArray)>,
-        time: i64,
+        (time, room): (Time, usize),
         state: &mut State,
-    ) -> Result<(Option<Changes>, Vec<Failed>), StepError> {
+    ) -> Result<Stepped, StepError> {
         let mut flow = Flow {
             state,
             relations: Vec::new(),
             failed: Vec::new(),
+            warnings: Vec::new(),
             time,
+            room,
         };
         for (source, (rows, deleted)) in self.sources.iter().zip(inputs) {
             let rows = rows.project(&source.columns)?;
@@ -72,6 +84,7 @@ impl Pipeline {
         }
         for stage in &mut self.stages {
             let changes = stage.step(&mut flow)?;
+            flow.check_room(changes.bytes())?;
             flow.finish(changes);
         }
         let failed = std::mem::take(&mut flow.failed).into_iter();
@@ -82,8 +95,11 @@ impl Pipeline {
             .relations
             .get(*relation)
             .and_then(|relation| relation.changes.as_ref());
-        let result = result.map(|changes| changes.project(columns)).transpose()?;
-        Ok((result, failed))
+        Ok(Stepped {
+            changes: result.map(|changes| changes.project(columns)).transpose()?,
+            failed,
+            warnings: flow.warnings,
+        })
     }
 
     /// Only rows of a SOURCE can be reported as records. Others are reported by their key.

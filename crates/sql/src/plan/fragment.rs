@@ -72,6 +72,8 @@ pub(super) struct Fragment {
     pub(super) unique: Vec<Vec<usize>>,
     /// Columns that would identify a row, but that the query left out.
     pub(super) missing: Vec<String>,
+    /// Columns of a FULL JOIN that would identify a row if one of them had no nulls.
+    pub(super) ambiguous: Vec<String>,
     pub(super) growth: Growth,
     /// It only reads columns of one relation.
     pub(super) is_scan: bool,

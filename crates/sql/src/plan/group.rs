@@ -60,6 +60,7 @@ impl Walker {
             columns,
             unique: Vec::new(),
             missing: Vec::new(),
+            ambiguous: Vec::new(),
             ..over(plan, input)?
         };
         result.combines_rows();

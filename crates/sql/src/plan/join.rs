@@ -238,6 +238,7 @@ fn joined(
         _ => joined,
     };
     let unique = unique(join_type, &left, &right, pairs);
+    let nullable = nullable_identity(join_type, &left, &right).unwrap_or_default();
     let (left_share, right_share) = shares(join_type);
     // With other conditions, some rows of a key can have a partner, and some not. Then a column that can be null isn't the key any more.
     let is_partial = matches!(plan, LogicalPlan::Join(join) if join.filter.is_some())
@@ -281,6 +282,7 @@ fn joined(
         columns,
         unique: Vec::new(),
         missing: left.missing.into_iter().chain(right.missing).collect(),
+        ambiguous: [nullable, left.ambiguous, right.ambiguous].concat(),
         growth: Growth {
             is_bounded: left.growth.is_bounded && right.growth.is_bounded,
             is_append_only: !(left.growth.is_bounded && right.growth.is_bounded),
@@ -351,6 +353,27 @@ fn side_column(column: &Column, key: Option<Origin>, share: Share) -> Column {
     }
 }
 
+/// The columns that identify the rows of both sides, if they can be null on both sides of a FULL JOIN.
+///
+/// Then a row of the left side without a partner and one of the right side can have the same key, in which everything is null. Example: the groups
+/// without a status of two tables.
+fn nullable_identity(
+    join_type: JoinType,
+    left: &Fragment,
+    right: &Fragment,
+) -> Option<Vec<String>> {
+    let (lefts, rights) = (left.identity()?, right.identity()?);
+    let has_value = |side: &Fragment, columns: &[usize]| {
+        columns.iter().any(|at| side.columns[*at].is_null_free)
+    };
+    if join_type != JoinType::Full || has_value(left, lefts) || has_value(right, rights) {
+        return None;
+    }
+    let names = lefts.iter().map(|at| left.name(*at));
+    let names = names.chain(rights.iter().map(|at| right.name(*at)));
+    Some(names.collect())
+}
+
 /// The sets of columns that identify a row of the result.
 fn unique(
     join_type: JoinType,
@@ -368,15 +391,7 @@ fn unique(
         JoinType::RightSemi | JoinType::RightAnti | JoinType::RightMark => {
             return right.unique.clone();
         }
-        // Rows with a null on both sides don't match, so both would have the same key.
-        JoinType::Full => {
-            let is_null_free = |side: &Fragment, columns: &[usize]| {
-                columns.iter().all(|at| side.columns[*at].is_null_free)
-            };
-            if !is_null_free(left, &lefts) && !is_null_free(right, &rights) {
-                return found;
-            }
-        }
+        JoinType::Full if nullable_identity(join_type, left, right).is_some() => return found,
         _ => {}
     }
     if matches!(join_type, JoinType::Inner | JoinType::Left) && has_one_right {

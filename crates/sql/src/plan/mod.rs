@@ -8,6 +8,7 @@ mod describe;
 mod fragment;
 mod group;
 mod join;
+mod known;
 mod result;
 mod totals;
 mod walk;
@@ -25,8 +26,9 @@ use datafusion::sql::sqlparser::ast;
 
 use crate::error::SqlError;
 use crate::planner_error::explain;
-use crate::query::{names_system_column, planner, quoted};
+use crate::query::{names_system_column, planner_with, quoted};
 use crate::schema::{Column, TopicSchema};
+use crate::stage::memory;
 pub(crate) use build::Pipeline;
 pub use describe::Explained;
 use fragment::{Fragment, Growth};
@@ -53,7 +55,7 @@ pub(crate) async fn plan(
     topics: &BTreeMap<String, TopicSchema>,
 ) -> Result<Plan, SqlError> {
     let names: Vec<&str> = topics.keys().map(String::as_str).collect();
-    let context = planner();
+    let context = planner_with(memory().map_err(failed)?);
     let with_system_columns = names_system_column(query);
     let plan = optimized(&context, query, topics).await;
     let plan = plan.map_err(|error| explain(&error, &names))?;
@@ -167,6 +169,14 @@ fn primary_key(result: &Fragment) -> Result<Vec<usize>, SqlError> {
     match result.identity() {
         Some(key) if !key.is_empty() => Ok(key.clone()),
         None if result.growth.is_append_only => Ok(Vec::new()),
+        None if !result.ambiguous.is_empty() => {
+            let columns = result.ambiguous.join(" and ");
+            let message = format!(
+                "two rows of this FULL JOIN can have the same key, because {columns} can be null"
+            );
+            let hint = "leave out nulls on one side: WHERE ... IS NOT NULL";
+            Err(SqlError::new(message).hint(hint))
+        }
         None if !result.missing.is_empty() => {
             let message = "the rows of the result have no key, so they couldn't be changed later";
             let missing = result.missing.join(", ");

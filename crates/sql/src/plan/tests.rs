@@ -57,6 +57,12 @@ fn what_isnt_served_is_refused_with_a_remedy() {
             "SELECT id FROM orders WHERE id NOT IN (SELECT order_id FROM payments)",
             "NOT IN with a subquery isn't supported in a materialized view | use NOT EXISTS, or LEFT ANTI JOIN",
         ),
+        // The group without a customer of one side, and that of the other, would both have the key (null, null).
+        (
+            "SELECT l.customer, r.customer AS other, l.high FROM (SELECT customer, max(amount) AS high FROM orders GROUP BY customer HAVING max(amount) IS NOT NULL) l
+             FULL JOIN (SELECT customer, max(amount) AS high FROM orders GROUP BY customer HAVING max(amount) IS NOT NULL) r ON l.high = r.high",
+            "two rows of this FULL JOIN can have the same key, because l.customer and r.customer can be null | leave out nulls on one side: WHERE ... IS NOT NULL",
+        ),
         (
             "SELECT id, row_number() OVER (ORDER BY id) AS n FROM orders",
             "without PARTITION BY, every change would compute the whole table again | add PARTITION BY and a column",

@@ -6,12 +6,10 @@ use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::{Column as Name, DFSchema, Result as PlanResult, ScalarValue};
 use datafusion::datasource::provider_as_source;
-use datafusion::logical_expr::utils::split_conjunction;
-use datafusion::logical_expr::{
-    BinaryExpr, Expr, LogicalPlan, LogicalPlanBuilder, Operator, Projection, TableScan, Union,
-};
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan, Union};
 
 use super::fragment::{Column, Fragment, Growth, Input, Share};
+use super::known::{note_conditions, project};
 use super::unsupported;
 use crate::codec::Kind;
 use crate::error::SqlError;
@@ -154,6 +152,7 @@ impl Walker {
             key: None,
             unique: Vec::new(),
             missing: Vec::new(),
+            ambiguous: Vec::new(),
             growth: read.growth,
             is_scan: true,
             is_tie_sensitive: false,
@@ -185,7 +184,7 @@ impl Walker {
             return Ok(fragment);
         }
         let (columns, unique) = (fragment.columns.clone(), fragment.unique.clone());
-        let missing = fragment.missing.clone();
+        let (missing, ambiguous) = (fragment.missing.clone(), fragment.ambiguous.clone());
         let schema = fragment.plan.schema().clone();
         let relation = self.finish(fragment)?;
         let read = self.read_again(relation, &schema)?;
@@ -198,6 +197,7 @@ impl Walker {
             columns: known.collect(),
             unique,
             missing,
+            ambiguous,
             ..read
         })
     }
@@ -310,6 +310,7 @@ impl Walker {
             columns,
             unique: Vec::new(),
             missing: Vec::new(),
+            ambiguous: Vec::new(),
             growth,
             is_scan: false,
             is_tie_sensitive: parts.iter().any(|part| part.is_tie_sensitive),
@@ -367,139 +368,4 @@ pub(super) fn over(node: &LogicalPlan, input: Fragment) -> Result<Fragment, SqlE
         .with_new_exprs(node.expressions(), vec![input.plan.clone()])
         .map_err(failed)?;
     Ok(Fragment { plan, ..input })
-}
-
-/// Learns from a condition: which columns have only one value, and which have no nulls.
-fn note_conditions(fragment: &mut Fragment, predicate: &Expr) {
-    let schema = fragment.plan.schema().clone();
-    for condition in split_conjunction(predicate) {
-        if let Expr::IsNotNull(expr) = condition
-            && let Some(at) = index_of(&schema, expr)
-        {
-            fragment.columns[at].is_null_free = true;
-        }
-        let Expr::BinaryExpr(BinaryExpr { left, op, right }) = condition else {
-            continue;
-        };
-        let (Some(at), Expr::Literal(value, _)) = (index_of(&schema, left), &**right) else {
-            continue;
-        };
-        let column = &mut fragment.columns[at];
-        let is_first = column.is_row_number
-            && match (op, value) {
-                (Operator::LtEq, ScalarValue::UInt64(Some(limit))) => *limit == 1,
-                (Operator::Lt, ScalarValue::UInt64(Some(limit))) => *limit == 2,
-                _ => false,
-            };
-        if *op == Operator::Eq || is_first {
-            column.constant = Some(value.clone());
-        }
-    }
-    for unique in std::mem::take(&mut fragment.unique) {
-        fragment.add_unique(unique);
-    }
-}
-
-fn project(
-    plan: &LogicalPlan,
-    projection: &Projection,
-    input: Fragment,
-) -> Result<Fragment, SqlError> {
-    let schema = input.plan.schema().clone();
-    let columns: Vec<Column> = projection
-        .expr
-        .iter()
-        .map(|expr| computed(&schema, &input, expr))
-        .collect();
-    let copies = projection.expr.iter().map(|expr| index_of(&schema, expr));
-    let copies: Vec<Option<usize>> = copies.collect();
-    let is_scan = input.is_scan && copies.iter().all(Option::is_some);
-    let unique = input.unique.clone();
-    let before = input.columns.clone();
-    let lost = input
-        .identity()
-        .map(|unique| unique.iter().map(|at| input.name(*at)).collect());
-    let mut projected = Fragment {
-        columns,
-        is_scan,
-        unique: Vec::new(),
-        ..over(plan, input)?
-    };
-    for unique in unique {
-        // Instead of the column itself, the result can have one with the same value.
-        let place = |at: &usize| {
-            let same = copies.iter().position(|copy| *copy == Some(*at));
-            let origin = before[*at].origin.as_ref().map(|(origin, _)| origin);
-            let equal = || {
-                let mut columns = projected.columns.iter();
-                columns.position(|column| origin.is_some() && column.source() == origin)
-            };
-            same.or_else(equal)
-        };
-        if let Some(unique) = unique.iter().map(place).collect::<Option<Vec<usize>>>() {
-            projected.add_unique(unique);
-        }
-    }
-    if let Some(lost) = lost {
-        projected.missing = lost;
-    }
-    Ok(projected)
-}
-
-/// What is known about an expression.
-fn computed(schema: &DFSchema, input: &Fragment, expr: &Expr) -> Column {
-    if let Some(at) = index_of(schema, expr) {
-        return input.columns[at].clone();
-    }
-    match expr {
-        Expr::Alias(alias) => computed(schema, input, &alias.expr),
-        Expr::Literal(value, _) => Column {
-            constant: Some(value.clone()),
-            ..Column::default()
-        },
-        _ => match alternatives(expr) {
-            Some(parts) => coalesced(schema, input, &parts),
-            None => Column::default(),
-        },
-    }
-}
-
-/// The arguments of `coalesce`, which the optimizer writes as `CASE WHEN a IS NOT NULL THEN a ELSE b END`.
-fn alternatives(expr: &Expr) -> Option<Vec<&Expr>> {
-    match expr {
-        Expr::ScalarFunction(call) if call.func.name() == "coalesce" => {
-            Some(call.args.iter().collect())
-        }
-        Expr::Case(case) if case.expr.is_none() => {
-            let chosen = case
-                .when_then_expr
-                .iter()
-                .map(|(when, then)| match &**when {
-                    Expr::IsNotNull(tested) if tested == then => Some(&**then),
-                    _ => None,
-                });
-            chosen.chain([case.else_expr.as_deref()]).collect()
-        }
-        _ => None,
-    }
-}
-
-/// After a FULL JOIN, `coalesce(a.id, b.id)` is the whole key.
-fn coalesced(schema: &DFSchema, input: &Fragment, parts: &[&Expr]) -> Column {
-    let parts = parts.iter().map(|part| {
-        let column = &input.columns[index_of(schema, part)?];
-        column.origin.as_ref()
-    });
-    let Some(parts) = parts.collect::<Option<Vec<_>>>() else {
-        return Column::default();
-    };
-    let has = |share| parts.iter().any(|(_, found)| *found == share);
-    let is_whole = has(Share::Whole) || (has(Share::Left) && has(Share::Right));
-    let origin = parts.first().map(|(origin, _)| origin);
-    let is_same = parts.iter().all(|(found, _)| Some(found) == origin);
-    let origin = origin.filter(|_| is_whole && is_same);
-    Column {
-        origin: origin.map(|origin| (origin.clone(), Share::Whole)),
-        ..Column::default()
-    }
 }

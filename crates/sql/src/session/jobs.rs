@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use mainstem_client::{LogTable, OffsetSpec};
 use mainstem_jobs::Job;
-use mainstem_protocol::Str;
+use mainstem_protocol::{ErrorCode, Str};
 
 use super::{GLANCE, JobListing, Outcome, Session, places, unknown};
 use crate::definitions::{Catalog, Definition};
@@ -158,7 +158,13 @@ impl Session {
                 .remove(vec![name.text.clone()])
                 .await?;
         }
-        let state = Job::new(&name.text, &[]).state_topic();
+        let job = Job::new(&name.text, &[]);
+        let state = job.state_topic();
+        // Its offsets say that the job has a state. A job that hasn't processed anything has no group.
+        match cluster.delete_group(&job.id()).await {
+            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {}
+            deleted => deleted?,
+        }
         if cluster.find_topic(&state).await?.is_some() {
             cluster.delete_topic(&state).await?;
         }

@@ -5,6 +5,8 @@ use datafusion::arrow::compute::concat_batches;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::arrow::error::ArrowError;
 
+use super::run::size;
+
 /// A change of a row removes the old one and adds the new one. Equal rows can be there several times.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Changes {
@@ -22,6 +24,11 @@ impl Changes {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.removed.num_rows() + self.added.num_rows() == 0
+    }
+
+    /// Bytes of the cells.
+    pub(crate) fn bytes(&self) -> usize {
+        size(&self.removed) + size(&self.added)
     }
 
     pub(crate) fn project(&self, columns: &[usize]) -> Result<Self, ArrowError> {

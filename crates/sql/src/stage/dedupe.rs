@@ -15,6 +15,19 @@ use crate::codec::{self, Corrupt, RowWriter};
 const KEPT: i64 = 24 * 60 * 60 * 1000;
 /// Keys are forgotten minute by minute.
 const MINUTE: i64 = 60 * 1000;
+/// Keys that a step may forget, however few rows it has.
+const FORGOTTEN_MIN: usize = 1000;
+
+/// The time by which keys are forgotten, in minutes.
+///
+/// A producer with a wrong clock must not make it jump, or copies would count twice. So it never falls, never passes the clock of the job, and
+/// advances only as far as two steps in a row agree.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Clock {
+    reached: i64,
+    /// The time of the last step.
+    latest: i64,
+}
 
 pub(crate) struct Dedupe {
     pub(crate) relation: usize,
@@ -35,12 +48,13 @@ impl Dedupe {
 
     pub(super) fn step(&mut self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
         let mut found = Changes::none(&self.schema);
-        let minute = flow.time.div_euclid(MINUTE);
-        self.forget(minute - KEPT / MINUTE, flow)?;
         let Some(changes) = &flow.relations[self.relation].changes else {
             return Ok(found);
         };
         let rows = changes.added.project(&self.columns)?;
+        let clock = self.clock(flow)?;
+        self.forget(clock.reached - KEPT / MINUTE, rows.num_rows(), flow)?;
+        let minute = clock.reached.max(clock.latest);
         let keys = RowWriter::new(rows.columns().iter().take(self.key))?;
         let mut first = Vec::new();
         for (at, row) in (0_u32..).zip(0..rows.num_rows()) {
@@ -61,23 +75,63 @@ impl Dedupe {
         Ok(found)
     }
 
-    /// Forgets the keys of the oldest minute, if it's before `horizon`.
-    fn forget(&self, horizon: i64, flow: &mut Flow<'_>) -> Result<(), StepError> {
-        let all = self.entry(1);
-        let Some((oldest, _)) = flow.state.first(&all) else {
-            return Ok(());
+    /// Advances the clock by the time of this step. Its entry has no key, so it differs from all others.
+    fn clock(&self, flow: &mut Flow<'_>) -> Result<Clock, StepError> {
+        let entry = self.entry(0);
+        let time = flow.time.records.min(flow.time.now).div_euclid(MINUTE);
+        let before = match flow.state.get(&entry) {
+            Some(stored) => Some(Clock::read(&stored)?),
+            None => None,
         };
-        let (minute, key) = codec::read_integer(oldest.get(PREFIX..).ok_or(Corrupt)?)?;
-        if minute >= horizon.into() {
-            return Ok(());
+        let clock = match before {
+            Some(before) => Clock {
+                reached: before.reached.max(before.latest.min(time)),
+                latest: time,
+            },
+            None => Clock {
+                reached: time,
+                latest: time,
+            },
+        };
+        if before != Some(clock) {
+            flow.state.put(entry.into(), clock.written().into());
         }
-        let same_minute = &oldest[..oldest.len() - key.len()];
-        for (due, _) in flow.state.scan(same_minute) {
+        Ok(clock)
+    }
+
+    /// Forgets the keys of the minutes before `horizon`, the oldest first. More go than `rows` can add, so they don't pile up.
+    fn forget(&self, horizon: i64, rows: usize, flow: &mut Flow<'_>) -> Result<(), StepError> {
+        let all = self.entry(1);
+        let mut old = Vec::new();
+        for (due, _) in flow.state.entries(&all).take(FORGOTTEN_MIN + 2 * rows) {
+            let (minute, key) = codec::read_integer(due.get(PREFIX..).ok_or(Corrupt)?)?;
+            if minute >= horizon.into() {
+                break;
+            }
             let mut entry = self.entry(0);
-            entry.extend_from_slice(&due[same_minute.len()..]);
-            flow.state.remove(entry.into());
-            flow.state.remove(due);
+            entry.extend_from_slice(key);
+            old.extend([entry.into(), due]);
         }
+        old.into_iter().for_each(|entry| flow.state.remove(entry));
         Ok(())
+    }
+}
+
+impl Clock {
+    fn read(stored: &[u8]) -> Result<Self, Corrupt> {
+        let (reached, rest) = codec::read_integer(stored)?;
+        let (latest, _) = codec::read_integer(rest)?;
+        let minute = |value: i128| i64::try_from(value).map_err(|_| Corrupt);
+        Ok(Self {
+            reached: minute(reached)?,
+            latest: minute(latest)?,
+        })
+    }
+
+    fn written(self) -> Vec<u8> {
+        let mut written = Vec::new();
+        codec::write_integer(self.reached.into(), &mut written);
+        codec::write_integer(self.latest.into(), &mut written);
+        written
     }
 }

@@ -14,12 +14,12 @@ use datafusion::arrow::error::ArrowError;
 use mainstem_jobs::State;
 
 use super::difference::Difference;
-use super::run::Runner;
+use super::run::{Runner, is_exhausted};
 use super::store::{PREFIX, RowReader, Store, Touched};
 use super::{Changes, Failed, Flow, Place, StepError};
 use crate::codec::{ColumnReader, Corrupt, Kind};
 use crate::encode::Cells;
-use crate::limits::BATCH_ROWS;
+use crate::limits::{BATCH_ROWS, KEY_ROWS};
 use crate::planner_error::explain;
 
 /// Where the rows of an input are stored.
@@ -112,33 +112,36 @@ impl KeyedInput {
         Ok(())
     }
 
+    /// Returns how many rows had to be read that haven't changed.
     fn gather(
         &mut self,
         key: &[u8],
         touched: &[Touched],
         is_alone: bool,
         state: &State,
-    ) -> Result<(), Corrupt> {
+    ) -> Result<usize, Corrupt> {
         if !touched.is_empty() && (self.is_unique || (self.is_linear && is_alone)) {
             for entry in touched {
                 self.before.push(&entry.key, entry.before.as_ref())?;
                 self.now.push(&entry.key, entry.now.as_ref())?;
             }
-            return Ok(());
+            return Ok(0);
         }
         let entry = [&self.prefix, key].concat();
         if self.is_unique {
             let value = state.get_before(&entry);
             self.before.push(&entry, value.as_ref())?;
-            return self.now.push(&entry, value.as_ref());
+            self.now.push(&entry, value.as_ref())?;
+            return Ok(0);
         }
+        let rows = self.now.rows();
         for (entry, value) in state.scan_before(&entry) {
             self.before.push(&entry, Some(&value))?;
         }
         for (entry, value) in state.scan(&entry) {
             self.now.push(&entry, Some(&value))?;
         }
-        Ok(())
+        Ok((self.now.rows() - rows).saturating_sub(touched.len()))
     }
 
     pub(super) fn finish(&mut self) -> Result<RecordBatch, ArrowError> {
@@ -207,6 +210,8 @@ pub(crate) struct Keyed {
     difference: Difference,
     /// Keys in one run of the plan.
     keys_max: usize,
+    /// A key with so many rows is reported.
+    reported: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -227,6 +232,7 @@ impl Keyed {
             difference: Difference::new(runner.schema())?,
             runner,
             keys_max: if one_by_one { 1 } else { BATCH_ROWS },
+            reported: KEY_ROWS,
         })
     }
 
@@ -250,8 +256,9 @@ impl Keyed {
             state: flow.state,
             known: BTreeSet::new(),
             failed: Vec::new(),
+            largest: (0, 0),
         };
-        let mut parts = Vec::new();
+        let (mut parts, mut bytes) = (Vec::new(), 0);
         let mut from = 0;
         while from < keys.keys.len() {
             let all = from..keys.keys.len().min(from + run.stage.keys_max);
@@ -259,8 +266,20 @@ impl Keyed {
             let range = from..from + read;
             let before = run.result(Side::Before, before, range.clone())?;
             let now = run.result(Side::Now, now, range)?;
-            parts.push(run.stage.difference.between(before, now)?);
+            let part = run.stage.difference.between(before, now)?;
+            bytes += part.bytes();
+            flow.check_room(bytes)?;
+            parts.push(part);
             from += read;
+        }
+        let (key, rows) = run.largest;
+        if rows >= run.stage.reported {
+            // The next report comes when a key has twice as many.
+            run.stage.reported = 2 * rows;
+            let key = run.show(key)?;
+            flow.warnings.push(format!(
+                "the key {key} has more than {rows} rows, and each change computes all of them again"
+            ));
         }
         let failed = run.failed;
         flow.failed.extend(failed);
@@ -277,6 +296,8 @@ struct Run<'a> {
     /// Keys that couldn't be computed before this step either. They were reported then.
     known: BTreeSet<usize>,
     failed: Vec<Failed>,
+    /// The key for which the most unchanged rows were read, and their number.
+    largest: (usize, usize),
 }
 
 type Gathered = (usize, Vec<RecordBatch>, Vec<RecordBatch>);
@@ -288,13 +309,17 @@ impl Run<'_> {
         let count = inputs.len();
         let mut read = 0;
         for at in keys {
+            let mut unchanged = 0;
             let entries = &self.keys.entries[at * count..(at + 1) * count];
             let is_alone = entries.iter().filter(|entries| !entries.is_empty()).count() == 1;
             for ((input, entries), touched) in inputs.iter_mut().zip(entries).zip(self.touched) {
                 let touched = &touched[entries.clone()];
-                input.gather(self.keys.keys[at], touched, is_alone, self.state)?;
+                unchanged += input.gather(self.keys.keys[at], touched, is_alone, self.state)?;
             }
             read += 1;
+            if unchanged > self.largest.1 {
+                self.largest = (at, unchanged);
+            }
             if inputs
                 .iter()
                 .any(|input| input.now.rows() >= 4 * BATCH_ROWS)
@@ -326,6 +351,12 @@ impl Run<'_> {
             Err(error) => error,
         };
         if keys.len() <= 1 {
+            if is_exhausted(&error) {
+                return Err(StepError::Key {
+                    key: self.show(keys.start)?,
+                    cause: explain(&error, &[]).message,
+                });
+            }
             if side == Side::Before {
                 self.known.insert(keys.start);
             } else if !self.known.contains(&keys.start) {

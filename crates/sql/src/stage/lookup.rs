@@ -8,7 +8,7 @@ use datafusion::arrow::array::RecordBatch;
 use mainstem_jobs::State;
 
 use super::keyed::KeyedInput;
-use super::run::Runner;
+use super::run::{Runner, size};
 use super::{Changes, Failed, Flow, Place, StepError};
 use crate::codec::RowWriter;
 use crate::planner_error::explain;
@@ -56,6 +56,7 @@ impl Lookup {
             stage: self,
             state: flow.state,
             failed: Vec::new(),
+            room: flow.room,
         };
         let parts = run.result(0..rows.num_rows())?;
         let failed = run.failed.into_iter().map(|(row, cause)| Failed {
@@ -74,6 +75,8 @@ struct Run<'a> {
     rows: RecordBatch,
     state: &'a State,
     failed: Vec<(usize, String)>,
+    /// Bytes that the result may still take.
+    room: usize,
 }
 
 impl Run<'_> {
@@ -93,7 +96,11 @@ impl Run<'_> {
         let rows = self.rows.slice(range.start, range.len());
         inputs.insert(self.stage.source.leaf, rows);
         match self.stage.runner.run(inputs) {
-            Ok(found) => Ok(vec![found]),
+            Ok(found) => {
+                let room = self.room.checked_sub(size(&found));
+                self.room = room.ok_or(StepError::TooLarge { room: self.room })?;
+                Ok(vec![found])
+            }
             Err(error) if range.len() == 1 => {
                 self.failed
                     .push((range.start, explain(&error, &[]).message));

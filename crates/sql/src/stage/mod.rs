@@ -26,7 +26,7 @@ pub(crate) use dedupe::Dedupe;
 pub(crate) use keyed::{Keyed, KeyedInput};
 pub(crate) use lookup::{Lookup, Streamed};
 pub(crate) use rows::Unkeyed;
-pub(crate) use run::{Leaf, Runner};
+pub(crate) use run::{Leaf, Runner, memory};
 pub(crate) use store::{Store, Touched};
 pub(crate) use total::Function;
 
@@ -39,6 +39,28 @@ pub enum StepError {
     Arrow(#[from] ArrowError),
     #[error("{0}")]
     Query(#[from] DataFusionError),
+    /// The rows with this key can't be computed within the limits of [`crate::limits`].
+    #[error("the rows with the key {key} are too many: {cause}")]
+    Key { key: String, cause: String },
+    /// The changes of a step don't fit into its output.
+    #[error("more than {} MB of rows change", room >> 20)]
+    TooLarge { room: usize },
+}
+
+impl StepError {
+    /// True if fewer records may change fewer rows.
+    pub(crate) fn is_too_large(&self) -> bool {
+        matches!(self, Self::Key { .. } | Self::TooLarge { .. })
+    }
+}
+
+/// What a step knows about time, in milliseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Time {
+    /// The median of the records' timestamps. A few wrong clocks don't change it.
+    pub(crate) records: i64,
+    /// The clock of the job.
+    pub(crate) now: i64,
 }
 
 /// A row that can't be computed.
@@ -72,8 +94,11 @@ pub(crate) struct Flow<'a> {
     /// The topics, then the results of the stages so far.
     pub(crate) relations: Vec<Relation>,
     pub(crate) failed: Vec<Failed>,
-    /// The time of the newest record of this step, in milliseconds.
-    pub(crate) time: i64,
+    /// Problems that don't stop the view.
+    pub(crate) warnings: Vec<String>,
+    pub(crate) time: Time,
+    /// Bytes of rows that each stage may change.
+    pub(crate) room: usize,
 }
 
 impl Flow<'_> {
@@ -102,6 +127,15 @@ impl Flow<'_> {
         };
         self.relations.push(relation);
         Ok(())
+    }
+
+    /// Fails if a stage changes more bytes than it may.
+    pub(crate) fn check_room(&self, bytes: usize) -> Result<(), StepError> {
+        let room = self.room;
+        match bytes > room {
+            true => Err(StepError::TooLarge { room }),
+            false => Ok(()),
+        }
     }
 
     /// Adds the result of a stage.

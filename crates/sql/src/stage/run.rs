@@ -2,18 +2,46 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
+use datafusion::arrow::array::{Array, RecordBatch, RecordBatchOptions};
 use datafusion::arrow::compute::concat_batches;
 use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::common::Result;
+use datafusion::common::{Result, resources_err};
+use datafusion::error::DataFusionError;
+use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
+use datafusion::execution::memory_pool::GreedyMemoryPool;
+use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_plan::common::collect;
 use datafusion::physical_plan::execution_plan::reset_plan_states;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::PartitionStream;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
+use futures::StreamExt;
 
+use crate::limits::{RESULT_BYTES, VIEW_MEMORY};
 use crate::now::run_now;
+
+/// Memory for the plans of a view. They can't use the disk, because that needs tasks.
+pub(crate) fn memory() -> Result<Arc<RuntimeEnv>> {
+    let disk = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled);
+    RuntimeEnvBuilder::new()
+        .with_memory_pool(Arc::new(GreedyMemoryPool::new(VIEW_MEMORY)))
+        .with_disk_manager_builder(disk)
+        .build_arc()
+}
+
+/// True if a plan failed because of its limits, not because of a row.
+pub(super) fn is_exhausted(error: &DataFusionError) -> bool {
+    matches!(error.find_root(), DataFusionError::ResourcesExhausted(_))
+}
+
+/// Bytes of the cells of a batch.
+pub(super) fn size(batch: &RecordBatch) -> usize {
+    let columns = batch.columns().iter().map(|column| {
+        let size = column.to_data().get_slice_memory_size();
+        size.unwrap_or_else(|_| column.get_array_memory_size())
+    });
+    columns.sum()
+}
 
 /// A leaf of a plan. Each run reads its current batch.
 #[derive(Debug)]
@@ -78,18 +106,24 @@ impl Runner {
         self.leaves.iter().map(|leaf| &leaf.schema)
     }
 
-    /// Runs the plan over one batch for each leaf.
+    /// Runs the plan over one batch for each leaf. Fails if the result has more than [`RESULT_BYTES`].
     pub(crate) fn run(&self, inputs: Vec<RecordBatch>) -> Result<RecordBatch> {
         for (leaf, batch) in self.leaves.iter().zip(inputs) {
             leaf.set(batch);
         }
         // Without the reset, a join would reuse the hash table of the previous run, and rows would be missing without an error.
         let plan = reset_plan_states(self.plan.clone())?;
-        let mut batches = Vec::new();
+        let (mut batches, mut bytes) = (Vec::new(), 0);
         // A union has a partition for each input. DataFusion would read them with a task for each.
         for partition in 0..plan.output_partitioning().partition_count() {
-            let rows = plan.execute(partition, self.task.clone())?;
-            batches.extend(run_now(collect(rows))?);
+            let mut rows = plan.execute(partition, self.task.clone())?;
+            while let Some(batch) = run_now(rows.next()).transpose()? {
+                bytes += size(&batch);
+                if bytes > RESULT_BYTES {
+                    return resources_err!("the result has more than {} MB", RESULT_BYTES >> 20);
+                }
+                batches.push(batch);
+            }
         }
         let batch = match &batches[..] {
             [only] => only.clone(),

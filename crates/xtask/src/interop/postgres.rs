@@ -111,12 +111,15 @@ fn sink(server: &Server, which: Which, profile: Profile) -> Result<()> {
             input,
         )
     };
+    let password = dir.path().join("password");
+    std::fs::write(&password, "any\n")?;
     let url = format!(
-        "postgres://postgres@/postgres?host={}",
+        "postgres://postgres:${{file:{}}}@/postgres?host={}",
+        password.display(),
         server.dir.path().display()
     );
     let script = format!(
-        "CREATE TABLE orders (id BIGINT PRIMARY KEY, amount DECIMAL(10,2));
+        "CREATE TABLE orders (id BIGINT PRIMARY KEY, amount DECIMAL(10,2), note TEXT);
          CREATE SOURCE clicks (page TEXT) WITH (topic = 'orders');
          CREATE SINK live FROM orders WITH (connector = 'postgres', url = '{url}');
          CREATE SINK history FROM clicks WITH (connector = 'postgres', url = '{url}', table = 'public.clicks');"
@@ -125,13 +128,18 @@ fn sink(server: &Server, which: Which, profile: Profile) -> Result<()> {
         &["produce", "orders"],
         "{\"id\":1,\"amount\":12.50}\n{\"id\":2,\"amount\":1}\n",
     )?;
+    // PostgreSQL can't store a NUL character, so this row becomes a dead letter.
+    run(
+        &["produce", "orders"],
+        "{\"id\":3,\"note\":\"a\\u0000b\"}\n",
+    )?;
     run(&["sql", "--wait"], &script)?;
     run(&["produce", "orders"], "{\"id\":1,\"amount\":13.75}\n")?;
     run(&["sql", "--wait"], &script)?;
     let found = server.query("SELECT * FROM live ORDER BY id")?;
-    ensure!(found == "1|13.75\n2|1.00\n", "live has {found:?}");
+    ensure!(found == "1|13.75|\n2|1.00|\n", "live has {found:?}");
     let found = server.query("SELECT count(*) FROM clicks")?;
-    ensure!(found == "3\n", "clicks has {found:?} rows");
+    ensure!(found == "4\n", "clicks has {found:?} rows");
     node.stop()?;
     println!("CHECK mainstem sql copies to PostgreSQL");
     Ok(())

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use mainstem_sql::Session;
+use mainstem_sql::{Session, hide_passwords};
 use rustyline::error::ReadlineError;
 use rustyline::{DefaultEditor, Result as LineResult};
 
@@ -63,7 +63,7 @@ pub(super) async fn run(global: &Global, session: &mut Session) -> Result<(), Fa
             continue;
         }
         // If this fails, only the history lacks the line.
-        let _ = editor.add_history_entry(text.trim());
+        let _ = editor.add_history_entry(hide_passwords(text.trim()));
         let statement = std::mem::take(&mut text);
         tokio::select! {
             result = execute(global, session, &statement) => {

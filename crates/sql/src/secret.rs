@@ -1,0 +1,235 @@
+//! Secrets in options: references that the worker resolves, and what is hidden when a statement is shown.
+//!
+//! Definitions are stored in a topic, so a password in them is readable for everybody who can read the cluster. `${env:NAME}` and
+//! `${file:/path}` keep it where the sink runs.
+
+use std::path::{Path, PathBuf};
+
+use mainstem_connect::SinkError;
+
+/// Where a secret is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Reference {
+    /// An environment variable.
+    Variable(String),
+    /// The content of a file, without the line break at its end.
+    File(PathBuf),
+}
+
+impl std::fmt::Display for Reference {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Variable(name) => write!(out, "${{env:{name}}}"),
+            Self::File(path) => write!(out, "${{file:{}}}", path.display()),
+        }
+    }
+}
+
+impl Reference {
+    fn parse(text: &str) -> Result<Self, String> {
+        match text.split_once(':') {
+            Some(("env", name)) if !name.is_empty() => Ok(Self::Variable(name.to_owned())),
+            Some(("file", path)) if Path::new(path).is_absolute() => Ok(Self::File(path.into())),
+            Some(("file", _)) => Err(format!("the path in ${{{text}}} must be absolute")),
+            _ => Err(format!(
+                "${{{text}}} isn't known; use ${{env:NAME}} or ${{file:/path}}"
+            )),
+        }
+    }
+
+    /// Reads the secret from this machine.
+    fn read(&self) -> Result<String, SinkError> {
+        let failed = |cause: String| SinkError::Secret {
+            reference: self.to_string(),
+            cause,
+        };
+        match self {
+            Self::Variable(name) => {
+                std::env::var(name).map_err(|_| failed("the variable isn't set".to_owned()))
+            }
+            Self::File(path) => {
+                let text = std::fs::read_to_string(path);
+                let text = text.map_err(|error| failed(error.to_string()))?;
+                Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+            }
+        }
+    }
+}
+
+/// A URL with references to secrets.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct SecretUrl {
+    /// Each text is followed by a reference.
+    parts: Vec<(String, Reference)>,
+    rest: String,
+}
+
+/// The URL may have a password.
+impl std::fmt::Debug for SecretUrl {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("SecretUrl")
+    }
+}
+
+impl SecretUrl {
+    pub(crate) fn parse(url: &str) -> Result<Self, String> {
+        let (mut parts, mut rest) = (Vec::new(), url);
+        while let Some((before, after)) = rest.split_once("${") {
+            let (reference, after) = after.split_once('}').ok_or("\"${\" needs a \"}\"")?;
+            parts.push((before.to_owned(), Reference::parse(reference)?));
+            rest = after;
+        }
+        Ok(Self {
+            parts,
+            rest: rest.to_owned(),
+        })
+    }
+
+    pub(crate) fn references(&self) -> impl Iterator<Item = &Reference> {
+        self.parts.iter().map(|(_, reference)| reference)
+    }
+
+    /// The URL with the secrets of this machine.
+    pub(crate) fn resolve(&self) -> Result<String, SinkError> {
+        self.with(Reference::read)
+    }
+
+    /// The URL with a word in place of each secret, to check the rest of it.
+    pub(crate) fn example(&self) -> String {
+        match self.is_whole() {
+            true => "postgres://host/database".to_owned(),
+            false => self.with(|_| Ok("1".to_owned())).unwrap_or_default(),
+        }
+    }
+
+    /// True if the whole URL is a secret.
+    fn is_whole(&self) -> bool {
+        let before = self.parts.iter().map(|(before, _)| before.len());
+        self.parts.len() == 1 && self.rest.len() + before.sum::<usize>() == 0
+    }
+
+    fn with(
+        &self,
+        secret: impl Fn(&Reference) -> Result<String, SinkError>,
+    ) -> Result<String, SinkError> {
+        let mut url = String::new();
+        for (before, reference) in &self.parts {
+            url.push_str(before);
+            let secret = secret(reference)?;
+            match self.is_whole() {
+                true => url.push_str(&secret),
+                false => url.extend(secret.bytes().map(encoded)),
+            }
+        }
+        Ok(url + &self.rest)
+    }
+}
+
+/// A byte in a part of a URL. Example: `%40` for `@`.
+fn encoded(byte: u8) -> String {
+    match byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~') {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    }
+}
+
+/// Replaces the passwords of URLs in a text by as many stars, so that it can be shown. References stay.
+pub fn hide_passwords(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once("://") {
+        let is_end = |character: char| character.is_whitespace() || matches!(character, '\'' | '"');
+        let (url, after) = after.split_at(after.find(is_end).unwrap_or(after.len()));
+        shown.push_str(before);
+        shown.push_str("://");
+        // A password may contain unescaped characters, so it ends at the last @.
+        let (login, place) = url.split_at(url.rfind('@').unwrap_or_default());
+        match login.split_once(':') {
+            Some((user, password)) => shown.extend([user, ":", &stars(password)]),
+            None => shown.push_str(login),
+        }
+        let mut parameters = place.split_inclusive("password=");
+        shown.push_str(parameters.next().unwrap_or_default());
+        for parameter in parameters {
+            let end = parameter.find('&').unwrap_or(parameter.len());
+            let (password, others) = parameter.split_at(end);
+            shown.extend([&stars(password), others]);
+        }
+        rest = after;
+    }
+    shown + rest
+}
+
+fn stars(password: &str) -> String {
+    match password.starts_with("${") && password.ends_with('}') {
+        true => password.to_owned(),
+        false => "*".repeat(password.chars().count()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{SecretUrl, hide_passwords};
+
+    #[test]
+    fn passwords_are_hidden() {
+        for (text, wanted) in [
+            (
+                "url = 'postgres://app:s3cret@db/app', table = 'x'",
+                "url = 'postgres://app:******@db/app', table = 'x'",
+            ),
+            (
+                "postgres://app:a@b:c/d@db a@b",
+                "postgres://app:*******@db a@b",
+            ),
+            (
+                "postgres://app:${env:PGPASSWORD}@db/app",
+                "postgres://app:${env:PGPASSWORD}@db/app",
+            ),
+            (
+                "postgres://app@db, http://x:1/",
+                "postgres://app@db, http://x:1/",
+            ),
+            (
+                "postgres://db/app?user=app&password=s3cret&port=1",
+                "postgres://db/app?user=app&password=******&port=1",
+            ),
+            ("SELECT 'ä:b@c', password=b", "SELECT 'ä:b@c', password=b"),
+        ] {
+            assert_eq!(hide_passwords(text), wanted);
+        }
+    }
+
+    #[test]
+    fn references_are_resolved_where_the_sink_runs() {
+        let dir = std::env::temp_dir().join(format!("mainstem-secret-{}", std::process::id()));
+        std::fs::write(&dir, "p@ss/wörd\n").expect("a file");
+        let reference = format!("${{file:{}}}", dir.display());
+        let url = SecretUrl::parse(&format!("postgres://app:{reference}@db/app")).expect("valid");
+        let resolved = url.resolve().expect("a secret");
+        assert_eq!(resolved, "postgres://app:p%40ss%2Fw%C3%B6rd@db/app");
+        assert_eq!(url.example(), "postgres://app:1@db/app");
+        // The whole URL can be secret.
+        let whole = SecretUrl::parse(&reference).expect("valid");
+        assert_eq!(whole.resolve().expect("a secret"), "p@ss/wörd");
+        std::fs::remove_file(&dir).expect("removes");
+        let missing = url.resolve().expect_err("no file").to_string();
+        assert!(missing.starts_with(&format!("{reference} can't be read where the sink runs: ")));
+        for (url, wanted) in [
+            (
+                "${env:NO_SUCH_VARIABLE}",
+                "${env:NO_SUCH_VARIABLE} can't be read where the sink runs: the variable isn't set",
+            ),
+            (
+                "${vault:x}",
+                "${vault:x} isn't known; use ${env:NAME} or ${file:/path}",
+            ),
+            ("${file:x}", "the path in ${file:x} must be absolute"),
+            ("${env:x", "\"${\" needs a \"}\""),
+        ] {
+            let resolved = SecretUrl::parse(url)
+                .and_then(|url| url.resolve().map_err(|error| error.to_string()));
+            assert_eq!(resolved, Err(wanted.to_owned()));
+        }
+    }
+}
