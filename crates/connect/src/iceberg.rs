@@ -4,6 +4,7 @@
 
 mod catalog;
 mod durable;
+mod read;
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -23,11 +24,11 @@ use ::iceberg::writer::{IcebergWriter, IcebergWriterBuilder};
 use ::iceberg::{Catalog, ErrorKind, NamespaceIdent, TableCreation, TableIdent};
 use arrow_array::{RecordBatch, new_null_array};
 use arrow_schema::{DataType, Field, Schema, SchemaRef};
-use futures::TryStreamExt;
 use futures::future::BoxFuture;
 
 use crate::{Changes, Job, Layout, Positions, Sink, SinkError};
 use catalog::SqliteCatalog;
+pub use read::{LakeTable, read_lake};
 
 /// The column that marks deleted rows.
 pub const DELETED: &str = "_deleted";
@@ -246,18 +247,6 @@ fn columns(schema: &Schema) -> String {
     let fields = schema.fields().iter();
     let columns = fields.map(|field| format!("{} {}", field.name(), field.data_type()));
     columns.collect::<Vec<_>>().join(", ")
-}
-
-/// Reads all rows of a table.
-pub async fn read_lake(options: &IcebergOptions) -> Result<Vec<RecordBatch>, SinkError> {
-    let catalog = SqliteCatalog::open(&options.warehouse)?;
-    let table = TableIdent::new(
-        NamespaceIdent::new(options.namespace.clone()),
-        options.table.clone(),
-    );
-    let table = catalog.load_table(&table).await?;
-    let batches = table.scan().select_all().build()?.to_arrow().await?;
-    Ok(batches.try_collect().await?)
 }
 
 impl Sink for IcebergSink {

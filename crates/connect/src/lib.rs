@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 
 pub use database::postgres::{PostgresOptions, PostgresSink, query_postgres};
 pub use database::sqlite::{SqliteOptions, SqliteSink};
-pub use iceberg::{IcebergOptions, IcebergSink, read_lake};
+pub use iceberg::{IcebergOptions, IcebergSink, LakeTable, read_lake};
 use limits::HOPELESS_ROWS;
 
 /// The next offset to read, by partition.

@@ -12,16 +12,19 @@ use datafusion::common::{Result, exec_err};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
+use datafusion::physical_plan::streaming::PartitionStream as _;
 use datafusion::prelude::{DataFrame, SessionConfig, SessionContext};
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 use futures::StreamExt;
 use mainstem_client::ClusterOptions;
+use mainstem_connect::LakeTable;
 use tokio::sync::mpsc::Sender;
 
 use crate::broken::Broken;
 use crate::exact;
 use crate::history::History;
+use crate::lake::LakeRows;
 use crate::limits::{BATCH_ROWS, BATCHES_AHEAD, STACK_BYTES};
 use crate::schema::{SYSTEM_COLUMNS, TopicSchema};
 
@@ -32,10 +35,11 @@ pub struct Rows {
     pub broken: Arc<Broken>,
 }
 
-/// Starts a query over these sources, tables and views.
+/// Starts a query over these sources, tables and views, and over tables in lakes.
 pub(crate) async fn start(
     mut query: Box<ast::Query>,
     topics: &BTreeMap<String, TopicSchema>,
+    lakes: Vec<(String, LakeTable)>,
     cluster: &ClusterOptions,
 ) -> Result<Rows> {
     let broken = Arc::new(Broken::default());
@@ -56,6 +60,11 @@ pub(crate) async fn start(
         };
         let table = StreamingTable::try_new(visible, vec![Arc::new(history)])?;
         context.register_table(quoted(name), Arc::new(table))?;
+    }
+    for (name, table) in lakes {
+        let rows = LakeRows::new(table, with_system_columns)?;
+        let table = StreamingTable::try_new(rows.schema().clone(), vec![Arc::new(rows)])?;
+        context.register_table(quoted(&name), Arc::new(table))?;
     }
     if with_system_columns {
         hide_system_columns(&mut query);

@@ -18,11 +18,12 @@ use mainstem_jobs::{ClusterLog, JobError, Position, Refused, Status, Topic};
 use mainstem_protocol::Str;
 
 use crate::decode::Decoder;
+use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
 use crate::limits::{BATCH_BYTES, SINK_ROWS_MAX};
 use crate::schema::TopicSchema;
 use crate::secret::{Reference, SecretUrl};
-use crate::statement::{Name, Options};
+use crate::statement::{self, Name, Options, Statement};
 
 /// How often a lake gets new files by default. A few large files are faster to read than many small ones.
 const LAKE_INTERVAL_MS: u64 = 10_000;
@@ -109,6 +110,31 @@ impl SinkJob {
             interval: Duration::from_millis(interval),
             dead_letters,
         })
+    }
+
+    /// The sink that a definition stores.
+    pub(crate) fn stored(definition: &Definition, catalog: &Catalog) -> Result<Self, SqlError> {
+        let parsed = statement::parse(&definition.statement)?.into_iter().next();
+        let Some(Statement::CreateSink {
+            name,
+            from,
+            options,
+        }) = parsed.map(|parsed| parsed.statement)
+        else {
+            return Err(SqlError::new("this isn't a sink"));
+        };
+        let source = catalog.topics().remove(&from.text);
+        let source =
+            source.ok_or_else(|| SqlError::new(format!("{} doesn't exist", from.text)))?;
+        Self::new(&name, source, options, definition.directory.as_ref())
+    }
+
+    /// The table that it writes to, if that is in a lake.
+    pub(crate) fn lake(&self) -> Option<&IcebergOptions> {
+        match &self.target {
+            Target::Iceberg(options) => Some(options),
+            Target::Sqlite(_) | Target::Postgres(_) => None,
+        }
     }
 
     /// The file or directory that it writes.

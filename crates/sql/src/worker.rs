@@ -406,15 +406,8 @@ fn start(
                 noted(view.run(cluster, status).await)
             })
         }
-        Some(Statement::CreateSink {
-            name: sink,
-            from,
-            options,
-        }) => {
-            let directory = definition.directory.as_ref();
-            let source = catalog.topics().remove(&from.text);
-            let source = source.ok_or_else(|| format!("{} doesn't exist", from.text))?;
-            let sink = SinkJob::new(&sink, source, options, directory).map_err(explain)?;
+        Some(Statement::CreateSink { .. }) => {
+            let sink = SinkJob::stored(definition, catalog).map_err(explain)?;
             sink.file().map_or(Ok(()), |path| files.check(path))?;
             let mut secrets = sink.secrets().into_iter();
             secrets.try_for_each(|secret| files.check_secret(secret))?;

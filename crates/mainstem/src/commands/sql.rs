@@ -49,11 +49,7 @@ pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Fai
     }
     let mut problems = Problems::default();
     if options.wait {
-        session
-            .catch_up()
-            .await
-            .map_err(|error| failure(&error, ""))?;
-        return problems.report(&mut session).await;
+        return problems.settle(&mut session).await;
     }
     if session.works() {
         say(
@@ -76,7 +72,16 @@ struct Problems {
 }
 
 impl Problems {
-    /// Warns about new problems. Returns an error if a job has failed.
+    /// Waits until the jobs have processed everything, if the session waits. Then reports new problems.
+    async fn settle(&mut self, session: &mut Session) -> Result<(), Failure> {
+        if session.waits {
+            let settled = session.catch_up().await;
+            settled.map_err(|error| failure(&error, ""))?;
+        }
+        self.report(session).await
+    }
+
+    /// Warns about new problems. Returns an error if a job has failed since the last call.
     async fn report(&mut self, session: &mut Session) -> Result<(), Failure> {
         let jobs = session.jobs().await;
         for job in jobs.map_err(|error| failure(&error, ""))? {
@@ -84,7 +89,13 @@ impl Problems {
                 continue;
             };
             if let Some(cause) = report.failure() {
-                return Err(Failure::no(format!("{name} has failed: {cause}")));
+                let cause = cause.to_owned();
+                if self.texts.get(&name) == Some(&cause) {
+                    continue;
+                }
+                let failure = Failure::no(format!("{name} has failed: {cause}"));
+                self.texts.insert(name, cause);
+                return Err(failure);
             }
             let dead = report.dead_letters.values().sum();
             let before = self.dead_letters.insert(name.clone(), dead);

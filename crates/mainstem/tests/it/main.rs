@@ -9,6 +9,8 @@ mod demo;
 mod directories;
 mod end_to_end;
 mod errors;
+#[cfg(feature = "sql")]
+mod examples;
 mod help;
 mod http_sql;
 mod invalid_arguments;
@@ -27,7 +29,6 @@ mod serving;
 mod sql;
 mod storage;
 mod terminal;
-mod tutorial;
 mod txn;
 mod verify;
 mod wire;

@@ -1,8 +1,6 @@
 //! `mainstem sql` against a real node.
 
-use std::path::Path;
-
-use crate::node::{BINARY, Done, Node, run};
+use crate::node::{Done, Node};
 
 fn sql(node: &Node, arguments: &[&str], script: &str) -> Done {
     let arguments = [&["sql"], arguments].concat();
@@ -41,44 +39,6 @@ fn the_first_query_works_as_written() {
     );
     let done = sql(&node, &["--json", "-e", statements], "");
     assert_eq!(done.out, "{\"n\":2,\"s\":12}\n", "{done:?}");
-}
-
-/// The blocks of a page in one language.
-fn blocks(page: &str, language: &str) -> Vec<String> {
-    let begin = format!("```{language}\n");
-    let blocks = page.split(&begin).skip(1);
-    let blocks = blocks.filter_map(|block| block.split("```").next());
-    blocks.map(str::to_owned).collect()
-}
-
-#[test]
-fn the_guide_works() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/sql.md");
-    let page = std::fs::read_to_string(page).unwrap();
-    let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(&dir.path().join("node"));
-    for block in blocks(&page, "sh") {
-        let mut shell = std::process::Command::new("sh");
-        let block = block.replace("mainstem ", &format!("{BINARY} "));
-        shell.args(["-e", "-c", &block]);
-        shell.env("MAINSTEM_BOOTSTRAP", &node.address);
-        assert_eq!(run(shell, "").code, Some(0), "{block}");
-    }
-    let mut command = node.command(&["sql", "--json", "--wait"]);
-    command.current_dir(dir.path());
-    let done = run(command, &blocks(&page, "sql").concat());
-    assert_eq!(done.code, Some(0), "{done:?}");
-    assert_eq!(done.out, blocks(&page, "json").concat(), "{done:?}");
-    assert!(
-        done.err
-            .contains("1 record of orders left out: \"amount\" isn't a DECIMAL(10,2)"),
-        "{}",
-        done.err
-    );
-    let database = rusqlite::Connection::open(dir.path().join("live.db")).unwrap();
-    let count = database.query_row("SELECT count(*) FROM live", [], |row| row.get::<_, i64>(0));
-    assert_eq!(count.unwrap(), 2);
-    assert!(dir.path().join("lake/catalog.db").exists());
 }
 
 #[test]

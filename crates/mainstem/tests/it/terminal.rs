@@ -66,11 +66,15 @@ impl Terminal {
         }
     }
 
-    /// The word that follows another one on the screen.
-    pub(crate) fn word_after(&self, word: &str) -> Option<String> {
-        let mut words = self.screen.split_whitespace();
-        words.find(|found| *found == word)?;
-        words.next().map(str::to_owned)
+    /// Waits for something on the screen. Returns everything since the last call.
+    pub(crate) fn read_until(&mut self, is_there: impl Fn(&str) -> bool) -> String {
+        let mut some = [0; 1_024];
+        let mut shown = Vec::new();
+        while !std::str::from_utf8(&shown).is_ok_and(&is_there) {
+            let count = self.ours.read(&mut some).unwrap();
+            shown.extend_from_slice(&some[..count]);
+        }
+        String::from_utf8(shown).unwrap()
     }
 
     /// Everything that the screen showed, once no process uses the terminal.

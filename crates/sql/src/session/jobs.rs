@@ -72,9 +72,15 @@ impl Session {
         Ok(catalog.jobs().into_iter().map(listing).collect())
     }
 
-    /// Waits until the views and sinks of this session have processed everything that exists now.
+    /// Waits until the views and sinks of this session have processed everything that exists now. Those that are paused or have failed don't
+    /// count.
     pub async fn catch_up(&mut self) -> Result<(), SqlError> {
-        let jobs = self.jobs.clone();
+        let reports = self.reports().await?;
+        let mut jobs = self.jobs.clone();
+        jobs.retain(|name| {
+            let report = reports.get(name);
+            report.is_none_or(|report| report.state == JobState::Running)
+        });
         self.wait_for(&jobs).await
     }
 

@@ -4,6 +4,7 @@
 
 mod create;
 mod jobs;
+mod lakes;
 mod show;
 
 use std::collections::BTreeSet;
@@ -153,11 +154,13 @@ impl Session {
         let catalog = self.catalog().await?;
         let topics = catalog.topics();
         if self.waits {
-            let read = topics.keys().filter(|name| names_table(&query, name));
-            let views = catalog.origins(read.cloned());
-            self.wait_for(&views).await?;
+            let all = catalog.in_order().into_iter().map(|(name, _)| name);
+            let read = all.filter(|name| names_table(&query, name));
+            let jobs = catalog.origins(read.map(str::to_owned));
+            self.wait_for(&jobs).await?;
         }
-        let rows = query::start(query, &topics, &self.options).await;
+        let lakes = lakes::open(&catalog, &query).await?;
+        let rows = query::start(query, &topics, lakes, &self.options).await;
         let names: Vec<&str> = topics.keys().map(String::as_str).collect();
         rows.map_err(|error| explain(&error, &names))
     }

@@ -1,4 +1,4 @@
-//! Rules about documentation: the list of crates, the list of dependencies, and paths.
+//! Rules about documentation: the list of crates, the list of dependencies, paths and links.
 
 use std::path::Path;
 
@@ -18,7 +18,7 @@ pub(super) fn check(root: &Path) -> Result<Vec<Finding>> {
         "interop/judges/README.md".to_owned(),
         "fuzz/README.md".to_owned(),
     ];
-    for folder in ["docs", "docs/adr"] {
+    for folder in ["docs", "docs/adr", "docs/sql"] {
         for entry in std::fs::read_dir(root.join(folder))? {
             let name = entry?.file_name().to_string_lossy().into_owned();
             if name.ends_with(".md") {
@@ -29,6 +29,13 @@ pub(super) fn check(root: &Path) -> Result<Vec<Finding>> {
     for document in documents {
         let text = std::fs::read_to_string(root.join(&document))?;
         found.extend(paths(&document, &text, |path| root.join(path).exists()));
+        let folder = root.join(&document).with_file_name("");
+        found.extend(links(&document, &text, |path| {
+            let path = folder.join(path);
+            // A folder has no headings.
+            path.exists()
+                .then(|| std::fs::read_to_string(path).unwrap_or_default())
+        }));
     }
     Ok(found)
 }
@@ -122,4 +129,44 @@ pub(super) fn paths(document: &str, text: &str, exists: impl Fn(&str) -> bool) -
         }
     }
     found
+}
+
+/// Links to other pages and to headings must lead somewhere. `read` returns the text of a page, if it exists.
+pub(super) fn links(
+    document: &str,
+    text: &str,
+    read: impl Fn(&str) -> Option<String>,
+) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for (number, line) in (1..).zip(text.lines()) {
+        let targets = line.split("](").skip(1);
+        for target in targets.filter_map(|rest| rest.split(')').next()) {
+            if target.contains("://") {
+                continue;
+            }
+            let (path, heading) = target.split_once('#').unwrap_or((target, ""));
+            let page = match path {
+                "" => Some(text.to_owned()),
+                _ => read(path),
+            };
+            let has_heading = |page: String| {
+                let mut headings = page.lines().filter(|line| line.starts_with('#'));
+                heading.is_empty() || headings.any(|line| anchor(line) == heading)
+            };
+            if !page.is_some_and(has_heading) {
+                let place = format!("{document}:{number}");
+                found.push(Finding::new(place, format!("{target} leads nowhere")));
+            }
+        }
+    }
+    found
+}
+
+/// The name that GitHub gives to a heading: `## Read as a group` becomes `read-as-a-group`.
+fn anchor(heading: &str) -> String {
+    let heading = heading.trim_start_matches('#').trim().to_lowercase();
+    let kept = heading
+        .chars()
+        .filter(|character| character.is_alphanumeric() || " -_".contains(*character));
+    kept.collect::<String>().replace(' ', "-")
 }

@@ -1,7 +1,7 @@
 //! Checks that the repository is tidy, and that every rule detects a violation.
 
 use super::cycles;
-use super::documents::paths;
+use super::documents::{links, paths};
 use super::layers::banned;
 use super::{sleeping, text};
 
@@ -121,6 +121,17 @@ fn paths_in_documents_must_exist() {
     );
     assert_eq!(found.len(), 1);
     assert_eq!(found[0].what, "docs/x.md does not exist");
+}
+
+#[test]
+fn links_in_documents_must_lead_somewhere() {
+    let text = "# A & b: c\n[1](#a--b-c) [2](x.md#one) [3](x.md#two)\n[4](y.md) [5](https://y.md)\n";
+    let read = |path: &str| (path == "x.md").then(|| "## One\n".to_owned());
+    let found: Vec<String> = links("README.md", text, read)
+        .into_iter()
+        .map(|finding| finding.what)
+        .collect();
+    assert_eq!(found, ["x.md#two leads nowhere", "y.md leads nowhere"]);
 }
 
 /// Everything above the log is an optional feature, so that work on the broker builds fast.

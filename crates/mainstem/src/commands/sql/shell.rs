@@ -6,7 +6,7 @@ use mainstem_sql::{Session, hide_passwords};
 use rustyline::error::ReadlineError;
 use rustyline::{DefaultEditor, Result as LineResult};
 
-use super::execute;
+use super::{Problems, execute};
 use crate::cli::Global;
 use crate::failure::Failure;
 use crate::output::say;
@@ -36,6 +36,7 @@ pub(super) async fn run(global: &Global, session: &mut Session) -> Result<(), Fa
     }
     say(global, HELP);
     let mut text = String::new();
+    let mut problems = Problems::default();
     loop {
         let prompt = if text.is_empty() { "sql> " } else { "  -> " };
         // Reading a line blocks the thread.
@@ -65,8 +66,12 @@ pub(super) async fn run(global: &Global, session: &mut Session) -> Result<(), Fa
         // If this fails, only the history lacks the line.
         let _ = editor.add_history_entry(hide_passwords(text.trim()));
         let statement = std::mem::take(&mut text);
+        let run = async {
+            execute(global, session, &statement).await?;
+            problems.settle(session).await
+        };
         tokio::select! {
-            result = execute(global, session, &statement) => {
+            result = run => {
                 if let Err(failure) = result {
                     failure.report();
                 }

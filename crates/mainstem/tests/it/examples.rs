@@ -1,0 +1,257 @@
+//! Runs the examples of the documentation as a reader does: every block, word for word, in three terminals. One has the node, one has the SQL
+//! shell, and one runs everything else.
+//!
+//! Only the surroundings differ: free ports replace the usual ones, and `cargo` finds the binary that is already built. `UPDATE=1` writes what
+//! the examples print into the pages.
+
+mod page;
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+
+use rusqlite::types::ValueRef;
+
+use crate::node::BINARY;
+use crate::terminal::Terminal;
+use page::Language;
+
+const KAFKA: &str = "127.0.0.1:9092";
+const HTTP: &str = "127.0.0.1:8080";
+/// What the SQL shell prints when it waits for a line.
+const PROMPTS: [&str; 2] = ["sql> ", "  -> "];
+const CARGO: &str = r#"#!/bin/sh
+case "$*" in
+    "install --locked --path crates/mainstem") ;;
+    "run --release -- "*) shift 3; exec mainstem "$@" ;;
+    *) exit 1 ;;
+esac
+"#;
+
+/// A terminal with a program that goes on.
+struct Busy {
+    terminal: Terminal,
+    process: Child,
+}
+
+/// Someone who tries what a page says.
+struct Reader {
+    dir: tempfile::TempDir,
+    node: Option<Busy>,
+    /// Where the node listens: for Kafka clients, and for HTTP.
+    addresses: (String, String),
+    shell: Option<Busy>,
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        for mut busy in self.shell.take().into_iter().chain(self.node.take()) {
+            busy.terminal.press("\x1c"); // Ctrl-\
+            let _ = busy.process.wait();
+        }
+    }
+}
+
+impl Reader {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let bin = dir.path().join("bin");
+        std::fs::create_dir(&bin).unwrap();
+        std::os::unix::fs::symlink(BINARY, bin.join("mainstem")).unwrap();
+        std::fs::write(bin.join("cargo"), CARGO).unwrap();
+        let executable = std::fs::Permissions::from_mode(0o755);
+        std::fs::set_permissions(bin.join("cargo"), executable).unwrap();
+        Self {
+            dir,
+            node: None,
+            addresses: ("127.0.0.1:0".to_owned(), "127.0.0.1:0".to_owned()),
+            shell: None,
+        }
+    }
+
+    /// Pastes a command into a new terminal.
+    fn paste(&self, command: &str) -> Busy {
+        let path = std::env::var("PATH").unwrap();
+        let (kafka, http) = &self.addresses;
+        let command = command.replace(KAFKA, kafka).replace(HTTP, http);
+        let mut sh = Command::new("sh");
+        sh.args(["-c", &command]);
+        sh.env("PATH", format!("{}/bin:{path}", self.dir.path().display()));
+        sh.env("MAINSTEM_LISTEN", kafka).env("MAINSTEM_HTTP", http);
+        sh.env("MAINSTEM_BOOTSTRAP", kafka);
+        sh.env("XDG_STATE_HOME", self.dir.path());
+        sh.env("NO_COLOR", "1").env("TERM", "dumb");
+        let terminal = Terminal::new();
+        let mut process = terminal.run(&sh);
+        let process = process.current_dir(self.dir.path()).spawn().unwrap();
+        Busy { terminal, process }
+    }
+
+    /// Starts a node, or kills it and starts it again.
+    fn start_node(&mut self, command: &str) -> String {
+        if let Some(mut node) = self.node.take() {
+            node.terminal.press("\x1c");
+            assert!(!node.process.wait().unwrap().success());
+        }
+        let mut node = self.paste(command);
+        let shown = node.terminal.read_until(|shown| {
+            let last = if shown.contains("(new)") { "try:" } else { "ready in " };
+            shown.ends_with('\n') && shown.contains(last)
+        });
+        let address = |name: &str| {
+            let mut words = shown.split_whitespace().skip_while(|word| *word != name);
+            let address = words.nth(1).expect("the node shows its address");
+            let address = address.trim_start_matches("http://");
+            address.split('/').next().unwrap().to_owned()
+        };
+        self.addresses = (address("kafka"), address("health"));
+        self.node = Some(node);
+        shown
+    }
+
+    fn start_shell(&mut self, command: &str) -> String {
+        let mut shell = self.paste(command);
+        let shown = until_prompt(&mut shell.terminal);
+        self.shell = Some(shell);
+        shown
+    }
+
+    /// Types lines into the SQL shell.
+    fn ask(&mut self, lines: &str) -> String {
+        if self.shell.is_none() {
+            self.start_shell("mainstem sql --wait");
+        }
+        let shell = self.shell.as_mut().expect("it was started");
+        let mut shown = String::new();
+        for line in lines.lines() {
+            shell.terminal.press(&format!("{line}\n"));
+            let more = until_prompt(&mut shell.terminal);
+            let (_, printed) = more.split_once('\n').expect("a terminal shows what is typed");
+            shown.push_str(printed);
+        }
+        shown
+    }
+
+    fn run(&self, command: &str) -> String {
+        if let Some(arguments) = command.strip_prefix("sqlite3 ") {
+            return sqlite3(self.dir.path(), arguments.trim());
+        }
+        let mut done = self.paste(command);
+        let shown = done.terminal.rest();
+        done.process.wait().unwrap();
+        shown
+    }
+
+    /// Runs an example, and returns what appears in its terminal.
+    fn follow(&mut self, example: &page::Example) -> String {
+        let text = &example.text;
+        let shown = match example.language {
+            Language::Sql => self.ask(text),
+            Language::Sh if text.ends_with(" server\n") => self.start_node(text),
+            Language::Sh if text.starts_with("mainstem sql\n") => self.start_shell(text),
+            Language::Sh if text == "mainstem sql --wait\n" => self.start_shell(text),
+            Language::Sh => self.run(text),
+        };
+        let (kafka, http) = &self.addresses;
+        let shown = shown.replace('\r', "");
+        let shown = shown.replace(&format!(" --bootstrap {kafka}"), "");
+        let shown = shown.replace(kafka, KAFKA).replace(http, HTTP);
+        let lines = shown.lines().flat_map(|line| [line.trim_end(), "\n"]);
+        lines.collect()
+    }
+}
+
+fn until_prompt(terminal: &mut Terminal) -> String {
+    let is_prompt = |shown: &str| PROMPTS.iter().any(|prompt| shown.ends_with(prompt));
+    let shown = terminal.read_until(is_prompt);
+    let prompt = PROMPTS.iter().find_map(|prompt| shown.strip_suffix(prompt));
+    prompt.unwrap_or_default().to_owned()
+}
+
+/// `sqlite3 FILE "QUERY"`, also where this program isn't installed.
+fn sqlite3(dir: &Path, arguments: &str) -> String {
+    let (file, query) = arguments.split_once(' ').expect("a file and a query");
+    let database = rusqlite::Connection::open(dir.join(file)).unwrap();
+    let mut query = database.prepare(query.trim_matches('"')).unwrap();
+    let count = query.column_count();
+    let mut rows = query.query([]).unwrap();
+    let mut shown = String::new();
+    while let Some(row) = rows.next().unwrap() {
+        let cell = |at| match row.get_ref(at).unwrap() {
+            ValueRef::Null => String::new(),
+            ValueRef::Integer(number) => number.to_string(),
+            ValueRef::Real(number) => format!("{number:?}"),
+            ValueRef::Text(text) | ValueRef::Blob(text) => String::from_utf8_lossy(text).into(),
+        };
+        shown += &(0..count).map(cell).collect::<Vec<_>>().join("|");
+        shown.push('\n');
+    }
+    shown
+}
+
+/// Follows a page. `skipped` examples aren't run.
+fn check(path: &str, skipped: usize) {
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..").join(path);
+    let text = std::fs::read_to_string(&path).unwrap();
+    let (examples, found) = page::examples(&text);
+    assert_eq!(found, skipped, "skipped examples of {}", path.display());
+    let mut reader = Reader::new();
+    let mut updates = Vec::new();
+    for example in examples {
+        let printed = reader.follow(&example);
+        let Some(output) = example.output else {
+            assert!(!printed.contains("error: "), "{}\n{printed}", example.text);
+            continue;
+        };
+        if page::matches(&output.lines, &printed.lines().collect::<Vec<_>>()) {
+            continue;
+        }
+        match output.place {
+            Some(place) if std::env::var_os("UPDATE").is_some() => updates.push((place, printed)),
+            _ => panic!(
+                "an example of {}:\n{}prints\n{printed}instead of\n{}",
+                path.display(),
+                example.text,
+                output.lines.join("\n")
+            ),
+        }
+    }
+    if !updates.is_empty() {
+        std::fs::write(path, page::with_outputs(&text, updates)).unwrap();
+    }
+}
+
+#[test]
+fn the_readme_works() {
+    check("README.md", 2);
+}
+
+#[test]
+fn the_tutorial_works() {
+    check("docs/tutorial.md", 0);
+}
+
+#[test]
+fn the_page_about_groups_works() {
+    check("docs/groups.md", 0);
+}
+
+#[test]
+fn the_introduction_to_sql_works() {
+    check("docs/sql/README.md", 0);
+}
+
+#[test]
+fn the_reference_of_sql_works() {
+    check("docs/sql/reference.md", 2);
+}
+
+#[test]
+fn the_semantics_of_sql_work() {
+    check("docs/sql/semantics.md", 0);
+}
+
+#[test]
+fn the_guarantees_of_sql_work() {
+    check("docs/sql/guarantees.md", 0);
+}

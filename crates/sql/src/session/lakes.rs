@@ -1,0 +1,33 @@
+//! Sinks in a query: the history that a sink keeps in a lake can be read like a table.
+
+use datafusion::sql::sqlparser::ast;
+use mainstem_connect::LakeTable;
+
+use super::names_table;
+use crate::definitions::Catalog;
+use crate::error::SqlError;
+use crate::sink::SinkJob;
+use crate::statement::Kind;
+
+/// Opens the lakes that a query reads. They must be on this machine.
+pub(super) async fn open(
+    catalog: &Catalog,
+    query: &ast::Query,
+) -> Result<Vec<(String, LakeTable)>, SqlError> {
+    let mut lakes = Vec::new();
+    for (name, definition) in catalog.jobs() {
+        if definition.kind != Kind::Sink || !names_table(query, name) {
+            continue;
+        }
+        let sink = SinkJob::stored(definition, catalog)?;
+        let Some(options) = sink.lake() else {
+            let from = definition.reads.join(", ");
+            let message = format!("{name} is a SINK to a database, so read it there");
+            return Err(SqlError::new(message).hint(format!("it copies {from}: SELECT * FROM {from}")));
+        };
+        let table = LakeTable::open(options).await;
+        let table = table.map_err(|error| SqlError::new(error.to_string()))?;
+        lakes.push((name.to_owned(), table));
+    }
+    Ok(lakes)
+}
