@@ -9,7 +9,6 @@ import random
 import subprocess
 import sys
 from collections import Counter
-from decimal import Decimal
 
 import duckdb
 from confluent_kafka import Producer
@@ -48,21 +47,16 @@ def change(dice, database, producer):
     producer.produce(table, key=json.dumps(key), value=value)
 
 
-def plain(value):
-    """Numbers are equal if their values are, whatever their type."""
-    return value.normalize() if isinstance(value, Decimal) else value
-
-
 def expected(database, query):
     # DuckDB has other names for these joins.
     answer = database.execute(query.replace("LEFT SEMI JOIN", "SEMI JOIN").replace("LEFT ANTI JOIN", "ANTI JOIN"))
     names = [column[0] for column in answer.description]
-    return Counter(tuple(zip(names, map(plain, row))) for row in answer.fetchall())
+    return Counter(tuple(zip(names, row)) for row in answer.fetchall())
 
 
 def found(view):
-    rows = (json.loads(line, parse_float=Decimal) for line in sql(f"SELECT * FROM {view}", "--wait"))
-    return Counter(tuple((name, plain(value)) for name, value in row.items()) for row in rows)
+    rows = (json.loads(line) for line in sql(f"SELECT * FROM {view}", "--wait"))
+    return Counter(tuple(row.items()) for row in rows)
 
 
 def main():

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use mainstem_protocol::messages::describe_groups_response::DescribedGroupMember;
 use mainstem_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -44,6 +45,8 @@ pub struct Member {
     pub host: String,
     /// What it reads.
     pub partitions: Vec<(String, i32)>,
+    /// Its assignment as the leader wrote it. Empty while the group rebalances.
+    pub assignment: Bytes,
 }
 
 /// A group.
@@ -62,8 +65,9 @@ pub struct GroupDetail {
 /// A member as the wire has it, its assignment decoded.
 fn member(member: DescribedGroupMember) -> Member {
     // An assignment of another protocol type (Connect) names no partitions.
-    let assignment = decode_versioned::<ConsumerProtocolAssignment>(member.member_assignment);
-    let topics = assignment
+    let assignment = member.member_assignment;
+    let decoded = decode_versioned::<ConsumerProtocolAssignment>(assignment.clone());
+    let topics = decoded
         .map(|assignment| assignment.assigned_partitions)
         .unwrap_or_default();
     let partitions = topics.into_iter().flat_map(|topic| {
@@ -76,6 +80,7 @@ fn member(member: DescribedGroupMember) -> Member {
         client_id: member.client_id.to_string(),
         host: member.client_host.trim_start_matches('/').to_owned(),
         partitions: partitions.collect(),
+        assignment,
     }
 }
 

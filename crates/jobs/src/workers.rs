@@ -31,6 +31,8 @@ pub struct Worker {
     pub id: String,
     /// For people: where it runs.
     pub name: String,
+    /// What it can do, for those who decide which jobs suit it.
+    pub abilities: String,
 }
 
 /// The workers of one generation, and who we are.
@@ -50,15 +52,18 @@ impl Team {
         }
     }
 
-    /// Which of `jobs` this worker runs. All workers must give the jobs in the same order.
-    pub fn mine<'a>(&self, jobs: &[&'a str]) -> Vec<&'a str> {
+    /// Which of `jobs` this worker runs. All workers must give the jobs in the same order, and agree on who suits them.
+    pub fn mine<'a>(&self, jobs: &[&'a str], suits: impl Fn(usize, &str) -> bool) -> Vec<&'a str> {
         let ids: Vec<&str> = self
             .workers
             .iter()
             .map(|worker| worker.id.as_str())
             .collect();
-        let owned = assign(&ids, jobs).into_iter().zip(jobs);
-        let mine = owned.filter(|(owner, _)| ids.get(*owner).is_some_and(|id| *id == self.me));
+        let owned = assign(&ids, jobs, suits).into_iter().zip(jobs);
+        let mine = owned.filter(|(owner, _)| {
+            let owner = owner.and_then(|at| ids.get(at));
+            owner.is_some_and(|id| *id == self.me)
+        });
         mine.map(|(_, job)| *job).collect()
     }
 }
@@ -136,10 +141,11 @@ impl Assignor for Everybody {
     }
 }
 
-/// A worker's id, a tab, and its name.
+/// A worker's id, name and abilities, with tabs between them.
 fn line(worker: &Worker) -> String {
-    let name = worker.name.replace(['\n', '\t'], " ");
-    format!("{}\t{name}\n", worker.id)
+    let plain = |text: &str| text.replace(['\n', '\t'], " ");
+    let (name, abilities) = (plain(&worker.name), plain(&worker.abilities));
+    format!("{}\t{name}\t{abilities}\n", worker.id)
 }
 
 /// A line for each worker, in order.
@@ -149,12 +155,16 @@ fn encode(members: &[GroupMember]) -> Bytes {
     lines.concat().into()
 }
 
-fn decode(everybody: &[u8]) -> Vec<Worker> {
+/// The workers that an assignment of the group names.
+pub fn decode(everybody: &[u8]) -> Vec<Worker> {
     let text = String::from_utf8_lossy(everybody);
     let worker = |line: &str| {
-        let (id, name) = line.split_once('\t')?;
-        let (id, name) = (id.to_owned(), name.to_owned());
-        Some(Worker { id, name })
+        let mut parts = line.splitn(3, '\t').map(str::to_owned);
+        Some(Worker {
+            id: parts.next()?,
+            name: parts.next()?,
+            abilities: parts.next().unwrap_or_default(),
+        })
     };
     text.lines().filter_map(worker).collect()
 }
@@ -168,6 +178,7 @@ mod tests {
         let worker = |id: &str, name: &str| Worker {
             id: id.to_owned(),
             name: name.to_owned(),
+            abilities: "flies".to_owned(),
         };
         let member = |id: &str, name: &str| GroupMember {
             id: Str::from("member"),

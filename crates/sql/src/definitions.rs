@@ -3,6 +3,7 @@
 //! Every session and worker reads the same ones. Each definition has a number, and uses only definitions with lower numbers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use mainstem_client::{Cluster, LogTable, TableError};
@@ -34,6 +35,9 @@ pub(crate) struct Definition {
     pub(crate) reads: Vec<String>,
     /// The source or table that an `INSERT` writes to.
     pub(crate) writes: Option<String>,
+    /// The file or directory that a sink writes. Only a worker that may write there runs it.
+    #[serde(default)]
+    pub(crate) file: Option<PathBuf>,
     /// The topic for what a job can't process. Empty for sources and tables.
     pub(crate) dead_letters: String,
     pub(crate) is_paused: bool,

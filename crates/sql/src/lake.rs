@@ -56,10 +56,12 @@ impl PartitionStream for LakeRows {
         let failed = |error: SinkError| DataFusionError::External(Box::new(error));
         let (table, columns) = (self.table.clone(), self.columns.clone());
         let batches = async move { table.batches().await };
-        let batches = futures::stream::once(batches).try_flatten().map(move |batch| {
-            let batch = batch.map_err(failed)?;
-            Ok(batch.project(&columns)?)
-        });
+        let batches = futures::stream::once(batches)
+            .try_flatten()
+            .map(move |batch| {
+                let batch = batch.map_err(failed)?;
+                Ok(batch.project(&columns)?)
+            });
         Box::pin(RecordBatchStreamAdapter::new(self.schema.clone(), batches))
     }
 }

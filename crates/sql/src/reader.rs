@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use mainstem_client::{ClientError, Cluster, Consumer, ConsumerOptions, OffsetSpec, Record, Start};
+use mainstem_client::{
+    ClientError, Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, Record, Start,
+};
 use mainstem_protocol::Str;
 
 use crate::topics;
@@ -21,14 +23,15 @@ pub(crate) struct Reader {
     consumer: Consumer,
     topics: Vec<Str>,
     looked: Instant,
-    /// The log ends that partitions had at that moment, until they are reached.
+    /// The last stable offsets that partitions had at that moment, until they are reached.
     ends: BTreeMap<Place, i64>,
 }
 
 impl Reader {
-    /// Reads topics from their first records.
+    /// Reads committed records from the first one of each topic.
     pub(crate) async fn begin(cluster: Cluster, topics: &[&str]) -> Result<Self, ClientError> {
         let options = ConsumerOptions {
+            isolation: Isolation::ReadCommitted,
             reset: Some(Start::Earliest),
             ..ConsumerOptions::default()
         };
@@ -73,7 +76,11 @@ impl Reader {
     pub(crate) async fn aim_at_end(&mut self) -> Result<(), ClientError> {
         self.look_for_partitions().await?;
         let places: Vec<Place> = self.consumer.positions().keys().cloned().collect();
-        self.ends = self.cluster.offsets(&places, OffsetSpec::Latest).await?;
+        // An open transaction may stay open for long, so don't wait for it.
+        self.ends = self
+            .cluster
+            .offsets(&places, OffsetSpec::LastStable)
+            .await?;
         Ok(())
     }
 

@@ -76,7 +76,10 @@ impl SinkJob {
                 (Target::Sqlite(SqliteOptions { path, table }), 0)
             }
             Connector::Postgres => {
-                let url = options.require("url", "postgres://user:${env:MAINSTEM_DB_PASSWORD}@host/database")?;
+                let url = options.require(
+                    "url",
+                    "postgres://user:${env:MAINSTEM_DB_PASSWORD}@host/database",
+                )?;
                 let url = SecretUrl::parse(&url).map_err(SqlError::new)?;
                 let server = PostgresOptions::new(&url.example(), table.clone());
                 server.map_err(|error| SqlError::new(error.to_string()))?;
@@ -124,8 +127,7 @@ impl SinkJob {
             return Err(SqlError::new("this isn't a sink"));
         };
         let source = catalog.topics().remove(&from.text);
-        let source =
-            source.ok_or_else(|| SqlError::new(format!("{} doesn't exist", from.text)))?;
+        let source = source.ok_or_else(|| SqlError::new(format!("{} doesn't exist", from.text)))?;
         Self::new(&name, source, options, definition.directory.as_ref())
     }
 

@@ -10,10 +10,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime};
 
-use mainstem_client::{ClientError, Cluster, ClusterOptions, GroupError, LogTable, TableError};
-use mainstem_jobs::workers::{Seat, Team, WORKERS, Worker as Member};
+use mainstem_client::{
+    ClientError, Cluster, ClusterOptions, GroupError, LogTable, Member as GroupMember, TableError,
+};
+use mainstem_jobs::workers::{Seat, Team, WORKERS, Worker as Member, decode};
 use mainstem_jobs::{JobError, RunningJob, Status};
 use mainstem_stdx::Backoff;
+use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use crate::definitions::{Catalog, DEFINITIONS, Definition};
@@ -37,7 +40,7 @@ const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_s
 const SHARED: &str = "MAINSTEM_";
 
 /// Where sinks may write files.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Files {
     Anywhere,
     /// Anybody who can reach the cluster can create a sink, so they must not choose any path.
@@ -45,7 +48,25 @@ pub enum Files {
 }
 
 impl Files {
-    fn check(&self, path: &Path) -> Result<(), String> {
+    /// What other workers learn of this.
+    fn encode(&self) -> String {
+        // Fails for a path that isn't UTF-8. Other workers then expect no files here.
+        serde_json::to_string(self).unwrap_or_default()
+    }
+
+    fn decode(text: &str) -> Self {
+        serde_json::from_str(text).unwrap_or(Self::Below(Vec::new()))
+    }
+
+    /// Whether one of the workers with these assignments may write there. `None` while the workers change.
+    fn allow(assignment: &[u8], path: &Path) -> Option<bool> {
+        let workers = decode(assignment);
+        let mut files = workers.iter().map(|worker| Self::decode(&worker.abilities));
+        (!workers.is_empty()).then(|| files.any(|files| files.check(path).is_ok()))
+    }
+
+    /// The error names the solution.
+    pub(crate) fn check(&self, path: &Path) -> Result<(), String> {
         let Self::Below(directories) = self else {
             return Ok(());
         };
@@ -59,7 +80,7 @@ impl Files {
             return Ok(());
         }
         Err(format!(
-            "this worker can't write to {}; allow it with --files DIR when you start it",
+            "no worker may write to {}; start one that may: mainstem worker --files DIR",
             path.display()
         ))
     }
@@ -78,6 +99,14 @@ impl Files {
                 "others can create sinks here, too, so {secret} needs a name that starts with {SHARED}"
             )),
         }
+    }
+}
+
+/// Whether the cluster lacks a worker for a job: it has none at all, or none that may write this file.
+pub(crate) fn is_lacking(workers: &[GroupMember], file: Option<&Path>) -> bool {
+    match (workers.first(), file) {
+        (Some(worker), Some(file)) => Files::allow(&worker.assignment, file) == Some(false),
+        (worker, _) => worker.is_none(),
     }
 }
 
@@ -106,13 +135,13 @@ impl WorkerOptions {
         shared.clone_from(reports);
     }
 
-    /// A worker that lives as long as this process. Its sinks write files below these directories.
-    pub fn of_process(cluster: ClusterOptions, directories: Vec<PathBuf>) -> Self {
+    /// A worker that lives as long as this process.
+    pub fn of_process(cluster: ClusterOptions, files: Files) -> Self {
         let process = std::process::id();
         let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         Self {
             cluster,
-            files: Files::Below(directories),
+            files,
             keeps_seat: false,
             id: format!("process-{process}-{}", since.as_nanos()),
             name: format!("process {process}"),
@@ -218,6 +247,7 @@ async fn work(
     let me = Member {
         id: options.id.clone(),
         name: options.name.clone(),
+        abilities: options.files.encode(),
     };
     // A new group forms slowly. Without other workers, there is nothing to wait for.
     let group = cluster.describe_group(WORKERS).await?;
@@ -283,7 +313,14 @@ impl Jobs {
     fn adapt(&mut self, catalog: &Catalog, team: &Team) {
         let jobs = catalog.jobs();
         let names: Vec<&str> = jobs.iter().map(|(name, _)| *name).collect();
-        let mine = team.mine(&names);
+        let files = team.workers.iter();
+        let files: Vec<Files> = files
+            .map(|worker| Files::decode(&worker.abilities))
+            .collect();
+        let mine = team.mine(&names, |worker, job| {
+            let path = catalog.get(job).and_then(|job| job.file.as_deref());
+            path.is_none_or(|path| files[worker].check(path).is_ok())
+        });
         let wanted: BTreeMap<&str, &Definition> = jobs
             .into_iter()
             .filter(|(name, _)| mine.contains(name))
@@ -434,6 +471,9 @@ mod tests {
         assert!(!allowed("/srv/lake/../../etc/passwd"));
         assert!(!allowed("/srv/lakes"));
         assert!(Files::Anywhere.check("/etc/x".as_ref()).is_ok());
+        for files in [files, Files::Anywhere] {
+            assert_eq!(Files::decode(&files.encode()), files);
+        }
     }
 
     #[test]

@@ -299,7 +299,11 @@ mod tests {
         let (_, mut other) = open(&dir);
         let error = block_on(sink.commit(&[], &positions)).expect_err("deleted");
         assert!(error.is_retriable(), "{error}");
-        assert!(error.to_string().ends_with("live.db was deleted or replaced"));
+        assert!(
+            error
+                .to_string()
+                .ends_with("live.db was deleted or replaced")
+        );
         // A new one starts from the beginning.
         assert_eq!(block_on(other.claim()).expect("claims"), Positions::new());
     }

@@ -37,8 +37,7 @@ impl LakeTable {
         let table = catalog.load_table(&name).await?;
         let schema = schema_to_arrow_schema(table.metadata().current_schema())?;
         // Without the ids of the columns, which only Iceberg needs.
-        let plain =
-            |field: &Arc<Field>| Field::new(field.name(), field.data_type().clone(), true);
+        let plain = |field: &Arc<Field>| Field::new(field.name(), field.data_type().clone(), true);
         let fields: Vec<Field> = schema.fields().iter().map(plain).collect();
         Ok(Self {
             table,

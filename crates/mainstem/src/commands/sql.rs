@@ -54,7 +54,7 @@ pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Fai
     if session.works() {
         say(
             global,
-            "this cluster has no worker, so views and sinks run here   ·   Ctrl-C stops",
+            "no worker of the cluster can do this, so it runs here   ·   Ctrl-C stops",
         );
         loop {
             problems.report(&mut session).await?;

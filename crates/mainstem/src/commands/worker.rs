@@ -1,7 +1,7 @@
 //! `mainstem worker`: runs views and sinks of a cluster that has other nodes than ours, or needs more workers.
 
 use mainstem_client::ClusterOptions;
-use mainstem_sql::{Worker, WorkerOptions};
+use mainstem_sql::{Files, Worker, WorkerOptions};
 
 use crate::cli::{self, Global};
 use crate::failure::Failure;
@@ -25,7 +25,7 @@ pub(crate) async fn run(global: &Global, options: &cli::WorkerOptions) -> Result
     if directories.is_empty() {
         directories.push(std::env::current_dir()?);
     }
-    let options = WorkerOptions::of_process(cluster, directories);
+    let options = WorkerOptions::of_process(cluster, Files::Below(directories));
     let line = format!("{} works for {}", options.name, global.bootstrap);
     let worker = Worker::start(options)?;
     say(global, &format!("{line}   ·   Ctrl-C stops"));

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::node::{BINARY, run};
+use crate::node::{BINARY, Node, run};
 
 #[test]
 fn the_demo_reconciles_and_cleans_up() {
@@ -14,6 +14,18 @@ fn everything_counts_once_while_everything_is_killed() {
     let out = check(&["--chaos", "--seconds", "6"]);
     assert!(out.contains("the node was killed"), "{out}");
     assert!(out.contains("the worker was killed"), "{out}");
+}
+
+#[test]
+fn the_demo_writes_its_own_files_if_the_node_must_not() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut server = Command::new(BINARY);
+    server.args(["server", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0"]);
+    server.arg("--data-dir").arg(dir.path().join("data"));
+    // As if it were on another machine.
+    server.arg("--files").arg(dir.path().join("elsewhere"));
+    let node = Node::spawn(server);
+    check(&["--seconds", "2", "--bootstrap", &node.address]);
 }
 
 fn check(arguments: &[&str]) -> String {

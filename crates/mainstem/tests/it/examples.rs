@@ -95,7 +95,11 @@ impl Reader {
         }
         let mut node = self.paste(command);
         let shown = node.terminal.read_until(|shown| {
-            let last = if shown.contains("(new)") { "try:" } else { "ready in " };
+            let last = if shown.contains("(new)") {
+                "try:"
+            } else {
+                "ready in "
+            };
             shown.ends_with('\n') && shown.contains(last)
         });
         let address = |name: &str| {
@@ -126,7 +130,9 @@ impl Reader {
         for line in lines.lines() {
             shell.terminal.press(&format!("{line}\n"));
             let more = until_prompt(&mut shell.terminal);
-            let (_, printed) = more.split_once('\n').expect("a terminal shows what is typed");
+            let (_, printed) = more
+                .split_once('\n')
+                .expect("a terminal shows what is typed");
             shown.push_str(printed);
         }
         shown
@@ -191,7 +197,9 @@ fn sqlite3(dir: &Path, arguments: &str) -> String {
 
 /// Follows a page. `skipped` examples aren't run.
 fn check(path: &str, skipped: usize) {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..").join(path);
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+        .join("../..")
+        .join(path);
     let text = std::fs::read_to_string(&path).unwrap();
     let (examples, found) = page::examples(&text);
     assert_eq!(found, skipped, "skipped examples of {}", path.display());

@@ -114,6 +114,27 @@ async fn a_transaction_can_be_listed_described_and_aborted() {
     );
 }
 
+#[tokio::test]
+async fn a_query_reads_only_what_is_committed() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    node.must("topic create orders");
+    let mut writer = writer(&node, "transfers").await;
+    node.run_with(&["produce", "orders"], "plain\n");
+    writer.abort().await.unwrap();
+    // The next transaction can only begin once everybody can see the end of the last one.
+    let orders = Str::from_static("orders");
+    let record = NewRecord::new(&orders, None, Some(b"open"));
+    writer.append(record).await.unwrap().await.unwrap();
+    let query = "CREATE SOURCE orders (value TEXT) WITH (topic = 'orders', format = 'text'); SELECT value FROM orders;";
+    let done = node.run_with(&["sql", "-e", query], "");
+    assert_eq!(
+        (done.code, done.out.as_str()),
+        (Some(0), "plain\n"),
+        "{done:?}"
+    );
+}
+
 /// A batch in a transaction that no coordinator knows, written in 2023.
 fn hanging() -> ProduceRequest {
     let mut builder = BatchBuilder::new(BatchOptions {

@@ -1,6 +1,7 @@
 //! `CREATE`: checks a definition, stores it, and waits until its job runs.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use datafusion::sql::sqlparser::ast;
@@ -11,12 +12,13 @@ use mainstem_jobs::workers::WORKERS;
 use super::{GLANCE, Outcome, Session, names_table, places, unknown};
 use crate::definitions::{Catalog, Change, Definition, Definitions};
 use crate::error::SqlError;
-use crate::report::Report;
+use crate::report::{JobState, Report};
 use crate::schema::TopicSchema;
 use crate::sink::SinkJob;
 use crate::statement::{Kind, Name, Options};
 use crate::topics::{self, create_topic};
 use crate::view::View;
+use crate::worker::is_lacking;
 
 /// How long a worker may take to start a new job. After that, the session starts a worker.
 const START: Duration = Duration::from_secs(3);
@@ -60,6 +62,7 @@ impl Session {
             schema: None,
             reads: Vec::new(),
             writes: None,
+            file: None,
             dead_letters: String::new(),
             is_paused: false,
             restarts: 0,
@@ -166,6 +169,7 @@ impl Session {
             let source = source.ok_or_else(|| unknown(&from, catalog))?;
             let sink = SinkJob::new(name, source, options.clone(), &self.directory)?;
             Ok(Definition {
+                file: sink.file().map(Path::to_owned),
                 dead_letters: sink.dead_letters,
                 reads: vec![from.text.clone()],
                 ..self.definition(Kind::Sink, statement.clone())
@@ -199,12 +203,13 @@ impl Session {
         )))
     }
 
-    /// Waits for a report about the current run of a job. Starts a worker if the cluster has none.
+    /// Waits for a report about the current run of a job. Starts a worker if the cluster has none, or if none may write the job's file.
     pub(super) async fn first_report(&mut self, name: &str) -> Result<Report, SqlError> {
         let began = Instant::now();
         loop {
             let catalog = self.catalog().await?;
             let run = catalog.get(name).map(Definition::run);
+            let file = catalog.get(name).and_then(|found| found.file.clone());
             let found = self.reports().await?.remove(name);
             let cluster = self.connected().await?.cluster.clone();
             let group = cluster.describe_group(WORKERS).await?;
@@ -218,9 +223,18 @@ impl Session {
             if let Some(report) = found.filter(is_current) {
                 return Ok(report);
             }
-            let is_alone = workers.is_empty() && self.worker.is_none() && self.may_work;
-            if began.elapsed() > START && is_alone {
-                self.worker = Some(self.start_worker()?);
+            let is_lacking = self.worker.is_none() && is_lacking(&workers, file.as_deref());
+            if began.elapsed() > START && is_lacking {
+                if let Some(Err(cause)) = file.map(|file| self.files().check(&file)) {
+                    return Ok(Report {
+                        state: JobState::Failed,
+                        problem: Some(cause),
+                        ..Report::default()
+                    });
+                }
+                if self.may_work {
+                    self.worker = Some(self.start_worker()?);
+                }
             }
             if began.elapsed() > START_MAX {
                 let message = format!("{name} is created, but no worker has started it yet");

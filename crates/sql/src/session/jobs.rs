@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use mainstem_client::{LogTable, OffsetSpec};
+use mainstem_client::{ClientError, Cluster, LogTable, OffsetSpec};
 use mainstem_jobs::Job;
 use mainstem_protocol::{ErrorCode, Str};
 
@@ -12,21 +12,41 @@ use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
 use crate::report::{JobState, REPORTS, Report, Reporter};
 use crate::statement::{Control, Kind, Name};
-use crate::worker::{Worker, WorkerOptions};
+use crate::worker::{Files, Worker, WorkerOptions};
 
 /// How long a worker may take to stop a job.
 const STOP: Duration = Duration::from_secs(5);
 
+/// Waits until queries see everything that a topic has now. A transaction is committed a moment before that.
+async fn wait_until_visible(cluster: &Cluster, topic: &str) -> Result<(), ClientError> {
+    let places = places(cluster, topic).await?;
+    let ends = cluster.offsets(&places, OffsetSpec::Latest).await?;
+    loop {
+        let visible = cluster.offsets(&places, OffsetSpec::LastStable).await?;
+        if ends
+            .iter()
+            .all(|(place, end)| visible.get(place).is_some_and(|visible| visible >= end))
+        {
+            return Ok(());
+        }
+        tokio::time::sleep(GLANCE).await;
+    }
+}
+
 impl Session {
+    /// Where sinks may write that run in this process.
+    pub(super) fn files(&self) -> Files {
+        let directory = self.may_work.then(|| self.directory.clone());
+        Files::Below(directory.into_iter().collect())
+    }
+
     pub(super) fn start_worker(&self) -> Result<Worker, SqlError> {
-        let started = Worker::start(WorkerOptions::of_process(
-            self.options.clone(),
-            vec![self.directory.clone()],
-        ));
+        let options = WorkerOptions::of_process(self.options.clone(), self.files());
+        let started = Worker::start(options);
         started.map_err(|error| SqlError::new(format!("can't start a worker: {error}")))
     }
 
-    /// True if views and sinks run in this process, because the cluster has no workers.
+    /// True if views and sinks run in this process, because the cluster has no worker for them.
     pub fn works(&self) -> bool {
         self.worker.is_some()
     }
@@ -89,7 +109,9 @@ impl Session {
         let catalog = self.catalog().await?;
         let topics = catalog.topics();
         for (name, definition) in catalog.writers_first(names) {
-            self.first_report(name).await?;
+            if let Some(cause) = self.first_report(name).await?.failure() {
+                return Err(SqlError::new(format!("{name} has failed: {cause}")));
+            }
             let cluster = self.connected().await?.cluster.clone();
             let mut inputs = Vec::new();
             for schema in definition.reads.iter().filter_map(|name| topics.get(name)) {
@@ -116,6 +138,10 @@ impl Session {
                     }
                 }
                 tokio::time::sleep(GLANCE).await;
+            }
+            let result = definition.writes.as_deref().unwrap_or(name);
+            if let Some(schema) = topics.get(result) {
+                wait_until_visible(&cluster, &schema.topic).await?;
             }
         }
         Ok(())

@@ -23,7 +23,9 @@ pub(super) async fn open(
         let Some(options) = sink.lake() else {
             let from = definition.reads.join(", ");
             let message = format!("{name} is a SINK to a database, so read it there");
-            return Err(SqlError::new(message).hint(format!("it copies {from}: SELECT * FROM {from}")));
+            return Err(
+                SqlError::new(message).hint(format!("it copies {from}: SELECT * FROM {from}"))
+            );
         };
         let table = LakeTable::open(options).await;
         let table = table.map_err(|error| SqlError::new(error.to_string()))?;

@@ -8,6 +8,8 @@ use anyhow::{Context, Result, bail};
 /// The version of Apache Kafka that we follow and test against.
 pub const KAFKA_VERSION: &str = "4.4.0";
 
+const FLINK_VERSION: &str = "2.2.1";
+
 /// Broker, tools and clients. The logger prints nothing, because log lines would disturb the tools' output.
 const ARTIFACTS: &[(&str, &str, &str)] = &[
     ("org.apache.kafka", "kafka_2.13", KAFKA_VERSION),
@@ -19,6 +21,21 @@ const ARTIFACTS: &[(&str, &str, &str)] = &[
 const STREAMS: &[(&str, &str, &str)] = &[
     ("org.apache.kafka", "kafka-streams", KAFKA_VERSION),
     ("org.slf4j", "slf4j-nop", "1.7.36"),
+];
+
+/// A cluster for Flink's SQL, with its connector for Kafka.
+const FLINK: &[(&str, &str, &str)] = &[
+    (
+        "org.apache.flink",
+        "flink-table-planner-loader",
+        FLINK_VERSION,
+    ),
+    ("org.apache.flink", "flink-table-runtime", FLINK_VERSION),
+    ("org.apache.flink", "flink-clients", FLINK_VERSION),
+    ("org.apache.flink", "flink-connector-base", FLINK_VERSION),
+    ("org.apache.flink", "flink-json", FLINK_VERSION),
+    ("org.apache.flink", "flink-connector-kafka", "5.0.0-2.2"),
+    LOGGER,
 ];
 
 /// A logger that writes to standard error.
@@ -43,6 +60,11 @@ pub fn fetch() -> Result<PathBuf> {
 /// The directory with Kafka Streams and what it needs.
 pub fn fetch_streams() -> Result<PathBuf> {
     fetch_into(&format!("kafka-streams-{KAFKA_VERSION}"), STREAMS)
+}
+
+/// The directory with Flink and what it needs.
+pub fn fetch_flink() -> Result<PathBuf> {
+    fetch_into(&format!("flink-{FLINK_VERSION}"), FLINK)
 }
 
 /// The jar of a logger that prints a broker's log. It must not be on the same class path as the silent one in [`ARTIFACTS`].

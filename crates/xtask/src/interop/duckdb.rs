@@ -4,8 +4,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use super::kills::Process;
 use super::programs::Program;
+use super::running::Process;
 use super::systems::{Profile, Settings, System, TempDir, Which, binary};
 
 /// The queries of our own tests, which compare views with DataFusion.

@@ -4,14 +4,17 @@
 //! prints `RESTART`, the node is killed with SIGKILL and restarted. At the end, DumpLogSegments reads every file that the node
 //! wrote.
 
+mod brokers;
 mod compaction;
 mod copier;
 mod deadline;
 mod duckdb;
 mod dump;
+mod flink;
 mod kills;
 mod postgres;
 mod programs;
+mod running;
 mod streams;
 mod swap;
 mod systems;
@@ -73,9 +76,11 @@ type Scenario = fn(Which, Profile) -> Result<()>;
 /// The tests that judge each system by itself. They only run when they are named.
 fn scenario(program: Program) -> Option<Scenario> {
     match program {
+        Program::Brokers => Some(brokers::run),
         Program::Compaction => Some(compaction::run),
         Program::Copier => Some(copier::run),
         Program::Duckdb => Some(duckdb::run),
+        Program::Flink => Some(flink::run),
         Program::Postgres => Some(postgres::run),
         Program::Streams => Some(streams::run),
         Program::Verify => Some(verify::run),

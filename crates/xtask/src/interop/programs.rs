@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
 
 use super::systems::{Profile, binary};
-use crate::codegen::{cache_dir, fetch, fetch_logger, fetch_streams};
+use crate::codegen::{cache_dir, fetch, fetch_flink, fetch_logger, fetch_streams};
 
 /// A program in `interop/`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -46,6 +46,10 @@ pub enum Program {
     Tools,
     /// The sink for PostgreSQL, with a real server.
     Postgres,
+    /// The demo's join in Flink's SQL, while a task manager is killed.
+    Flink,
+    /// The demo on three brokers of Apache Kafka, while one is killed.
+    Brokers,
 }
 
 /// Runs a command. Returns an error if it fails.
@@ -83,6 +87,11 @@ pub fn telling_class_path() -> Result<String> {
     }
     let jars: Vec<String> = jars.iter().map(|jar| jar.display().to_string()).collect();
     Ok(jars.join(":"))
+}
+
+/// The class path of Flink.
+pub fn flink_class_path() -> Result<String> {
+    Ok(format!("{}/*", fetch_flink()?.display()))
 }
 
 /// A Python interpreter with the packages of `interop/requirements.txt`.
@@ -137,6 +146,8 @@ impl Program {
             Self::Swap => "swap",
             Self::Tools => "tools",
             Self::Postgres => "postgres",
+            Self::Flink => "flink",
+            Self::Brokers => "brokers",
         }
     }
 
@@ -153,11 +164,7 @@ impl Program {
                 let class_path = format!("{}/*", fetch_streams()?.display());
                 java(self, "Orders", &class_path)?
             }
-            Self::Librdkafka
-            | Self::KafkaPython
-            | Self::Aiokafka
-            | Self::Kcat
-            | Self::Duckdb => {
+            Self::Librdkafka | Self::KafkaPython | Self::Aiokafka | Self::Kcat | Self::Duckdb => {
                 let mut command = Command::new(python()?);
                 command.arg(self.folder().join("interop.py"));
                 command
@@ -176,7 +183,9 @@ impl Program {
             }
             Self::Kafkajs | Self::Platformatic => node(self)?,
             Self::MainstemClient => example("interop")?,
-            Self::Postgres => bail!("postgres isn't a Kafka client"),
+            Self::Postgres | Self::Flink | Self::Brokers => {
+                bail!("{} isn't a Kafka client", self.name())
+            }
             Self::Compaction => tool("LogCompactionTester", "--bootstrap-server")?,
             Self::Copier => tool("TransactionalMessageCopier", "--broker-list")?,
             Self::Verify => {
@@ -252,7 +261,7 @@ pub fn tool(class: &str, address: &str) -> Result<Command> {
 }
 
 /// Compiles and runs a Java program.
-fn java(program: Program, class: &str, class_path: &str) -> Result<Command> {
+pub fn java(program: Program, class: &str, class_path: &str) -> Result<Command> {
     let classes = cache_dir()?.join(format!("interop-{}", program.name()));
     std::fs::create_dir_all(&classes)?;
     must(

@@ -116,7 +116,7 @@ pub struct System {
 }
 
 /// A port that is free now.
-fn free_port() -> Result<u16> {
+pub fn free_port() -> Result<u16> {
     Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
 }
 
@@ -217,18 +217,24 @@ fn write_properties(dir: &Path, port: u16, settings: &Settings) -> Result<()> {
     Ok(std::fs::write(dir.join(PROPERTIES), properties)?)
 }
 
+/// Apache Kafka's tool for directories.
+fn storage_tool() -> Result<Command> {
+    let mut tool = Command::new("java");
+    tool.args(["-cp", &class_path()?, "kafka.tools.StorageTool"]);
+    Ok(tool)
+}
+
+/// An id for a new cluster.
+fn cluster_id() -> Result<String> {
+    let id = storage_tool()?.arg("random-uuid").output()?;
+    Ok(String::from_utf8(id.stdout)?.trim().to_owned())
+}
+
 /// Formats the directory, which Apache Kafka requires.
-fn format(dir: &Path, settings: &Settings) -> Result<()> {
-    let tool = ["-cp", &class_path()?, "kafka.tools.StorageTool"].map(str::to_owned);
-    let id = Command::new("java")
-        .args(&tool)
-        .arg("random-uuid")
-        .output()?;
-    let id = String::from_utf8(id.stdout)?.trim().to_owned();
-    let mut format = Command::new("java");
+fn format(dir: &Path, settings: &Settings, cluster: &str) -> Result<()> {
+    let mut format = storage_tool()?;
     format
-        .args(&tool)
-        .args(["format", "-t", &id, "-c"])
+        .args(["format", "-t", cluster, "-c"])
         .arg(dir.join(PROPERTIES))
         .stdout(Stdio::null());
     if settings.logged_voters {
@@ -248,9 +254,55 @@ impl System {
             write_properties(&dir, port, &settings)?;
         }
         if which == Which::Kafka {
-            format(&dir, &settings)?;
+            format(&dir, &settings, &cluster_id()?)?;
         }
         Self::launch(which, dir, settings, port)
+    }
+
+    /// Starts several nodes of Apache Kafka as one cluster, and waits until they accept connections. Each partition has a replica on all of
+    /// them, and needs all but one.
+    pub fn start_cluster(dir: &Path, count: usize, settings: &Settings) -> Result<Vec<Self>> {
+        let (cluster, mut nodes) = (cluster_id()?, Vec::new());
+        let ports = (0..count).map(|_| Ok((free_port()?, free_port()?)));
+        let ports: Vec<(u16, u16)> = ports.collect::<Result<_>>()?;
+        let voters = ports.iter().enumerate();
+        let voters: Vec<String> = voters
+            .map(|(at, (_, controller))| format!("{}@127.0.0.1:{controller}", at + 1))
+            .collect();
+        for (at, (port, controller)) in ports.into_iter().enumerate() {
+            let dir = dir.join(format!("node-{}", at + 1));
+            std::fs::create_dir_all(&dir)?;
+            let mut settings = settings.clone();
+            // Of two lines for the same property, the last one counts.
+            let listeners =
+                format!("PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}");
+            let (all, most) = (count.to_string(), (count - 1).to_string());
+            let properties = [
+                ("node.id", (at + 1).to_string()),
+                ("controller.quorum.voters", voters.join(",")),
+                ("listeners", listeners),
+                ("default.replication.factor", all.clone()),
+                ("min.insync.replicas", most.clone()),
+                ("offsets.topic.replication.factor", all.clone()),
+                ("transaction.state.log.replication.factor", all),
+                ("transaction.state.log.min.isr", most),
+            ];
+            let properties = properties.into_iter();
+            settings
+                .properties
+                .extend(properties.map(|(key, value)| (key.to_owned(), value)));
+            write_properties(&dir, port, &settings)?;
+            format(&dir, &settings, &cluster)?;
+            nodes.push(Self {
+                which: Which::Kafka,
+                child: spawn(Which::Kafka, &dir, &settings, port)?,
+                dir,
+                settings,
+                port,
+            });
+        }
+        nodes.iter_mut().try_for_each(Self::wait_until_it_listens)?;
+        Ok(nodes)
     }
 
     /// Starts Apache Kafka on a new directory that `mainstem storage format` formatted.
@@ -310,10 +362,16 @@ impl System {
         Ok(())
     }
 
-    /// Kills the system with SIGKILL and starts it again on the same directory.
-    pub fn restart(&mut self) -> Result<()> {
+    /// Kills the system with SIGKILL.
+    pub fn kill(&mut self) -> Result<()> {
         self.child.kill()?;
         self.child.wait()?;
+        Ok(())
+    }
+
+    /// Kills the system with SIGKILL and starts it again on the same directory.
+    pub fn restart(&mut self) -> Result<()> {
+        self.kill()?;
         self.child = spawn(self.which, &self.dir, &self.settings, self.port)?;
         self.wait_until_it_listens()
     }

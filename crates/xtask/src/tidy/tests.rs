@@ -125,7 +125,8 @@ fn paths_in_documents_must_exist() {
 
 #[test]
 fn links_in_documents_must_lead_somewhere() {
-    let text = "# A & b: c\n[1](#a--b-c) [2](x.md#one) [3](x.md#two)\n[4](y.md) [5](https://y.md)\n";
+    let text =
+        "# A & b: c\n[1](#a--b-c) [2](x.md#one) [3](x.md#two)\n[4](y.md) [5](https://y.md)\n";
     let read = |path: &str| (path == "x.md").then(|| "## One\n".to_owned());
     let found: Vec<String> = links("README.md", text, read)
         .into_iter()

@@ -1,0 +1,142 @@
+//! A cluster of Flink on this machine: a job manager and two task managers, each in a process of its own.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+
+use super::wait;
+use crate::interop::programs::{Program, flink_class_path, java};
+use crate::interop::running::Process;
+use crate::interop::systems::free_port;
+
+/// Time limits: for the processes to start, and for the job to stop.
+const START: Duration = Duration::from_secs(120);
+const STOP: Duration = Duration::from_secs(60);
+
+const MANAGER_LOG: &str = "manager.log";
+const RUNNER_LOG: &str = "runner.log";
+
+pub struct Flink {
+    dir: PathBuf,
+    /// The port of the job manager's REST interface.
+    port: u16,
+    _manager: Process,
+    pub workers: Vec<Process>,
+}
+
+/// A running job.
+pub struct Job {
+    id: String,
+    /// `interop/flink/Run.java`.
+    runner: Process,
+}
+
+fn folder() -> PathBuf {
+    crate::root().join("interop/flink")
+}
+
+/// Starts a process of Flink, with its log in a file.
+fn start(dir: &Path, class: &str, log: &str) -> Result<Process> {
+    let mut command = Command::new("java");
+    command.args(["-Xmx512m", "-cp", &flink_class_path()?]);
+    command.arg(format!("org.apache.flink.runtime.{class}"));
+    command.arg("--configDir").arg(dir);
+    let log = std::fs::File::create(dir.join(log))?;
+    command.stdin(Stdio::null()).stdout(log.try_clone()?);
+    Ok(Process(command.stderr(log).spawn()?))
+}
+
+impl Flink {
+    /// Starts the cluster, with its files in this directory.
+    pub fn start(dir: PathBuf) -> Result<Self> {
+        std::fs::create_dir_all(&dir)?;
+        let port = free_port()?;
+        let text = std::fs::read_to_string(folder().join("config.yaml"))?;
+        let text = text.replace("{dir}", &dir.display().to_string());
+        let text = text.replace("{rest}", &port.to_string());
+        let text = text.replace("{rpc}", &free_port()?.to_string());
+        std::fs::write(dir.join("config.yaml"), text)?;
+        let manager = "entrypoint.StandaloneSessionClusterEntrypoint";
+        let worker = |log| start(&dir, "taskexecutor.TaskManagerRunner", log);
+        let flink = Self {
+            port,
+            _manager: start(&dir, manager, MANAGER_LOG)?,
+            workers: vec![worker("worker-1.log")?, worker("worker-2.log")?],
+            dir,
+        };
+        wait("Flink has two task managers", START, || {
+            // At first, nobody listens.
+            let found = flink.get("/taskmanagers").unwrap_or_default();
+            let found = found["taskmanagers"].as_array();
+            Ok(found.is_some_and(|found| found.len() == flink.workers.len()))
+        })?;
+        Ok(flink)
+    }
+
+    /// Asks the job manager.
+    fn get(&self, path: &str) -> Result<Value> {
+        let mut stream = TcpStream::connect(("127.0.0.1", self.port))?;
+        write!(stream, "GET {path} HTTP/1.0\r\nHost: flink\r\n\r\n")?;
+        let mut page = String::new();
+        stream.read_to_string(&mut page)?;
+        let (_, body) = page.split_once("\r\n\r\n").context("there is no body")?;
+        Ok(serde_json::from_str(body)?)
+    }
+
+    /// Starts the job.
+    pub fn run(&self, prefix: &str, bootstrap: &str) -> Result<Job> {
+        let script = std::fs::read_to_string(folder().join("join.sql"))?;
+        let script = script.replace("{prefix}", prefix);
+        let script = script.replace("{bootstrap}", bootstrap);
+        std::fs::write(self.dir.join("join.sql"), script)?;
+        let mut runner = java(Program::Flink, "Run", &flink_class_path()?)?;
+        runner.arg(&self.dir).arg(self.dir.join("join.sql"));
+        let log = std::fs::File::create(self.dir.join(RUNNER_LOG))?;
+        runner.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut runner = Process(runner.stderr(log).spawn()?);
+        let output = runner.0.stdout.take().context("the runner prints")?;
+        let mut id = String::new();
+        BufReader::new(output).read_line(&mut id)?;
+        ensure!(!id.is_empty(), "the job didn't start");
+        let id = id.trim().to_owned();
+        Ok(Job { id, runner })
+    }
+
+    /// How many checkpoints the job has completed.
+    pub fn checkpoints(&self, job: &Job) -> Result<u64> {
+        let found = self.get(&format!("/jobs/{}/checkpoints", job.id))?;
+        Ok(found["counts"]["completed"].as_u64().unwrap_or(0))
+    }
+
+    /// Stops the job after its last commit. Fails if it was never restarted.
+    pub fn stop(&self, mut job: Job) -> Result<()> {
+        drop(job.runner.0.stdin.take());
+        let mut status = None;
+        wait("the job has stopped", STOP, || {
+            status = job.runner.0.try_wait()?;
+            Ok(status.is_some())
+        })?;
+        let is_clean = status.is_some_and(|status| status.success());
+        ensure!(is_clean, "the job didn't stop cleanly");
+        let found = self.get(&format!("/jobs/{}", job.id))?;
+        let restarted = found["timestamps"]["RESTARTING"].as_u64().unwrap_or(0);
+        ensure!(restarted > 0, "the job was never restarted");
+        Ok(())
+    }
+
+    /// The end of the logs that explain a failure.
+    pub fn logs(&self) -> String {
+        let log = |name| {
+            let log = std::fs::read_to_string(self.dir.join(name)).unwrap_or_default();
+            let lines: Vec<&str> = log.lines().collect();
+            let last = lines.len().saturating_sub(30);
+            format!("{name} ends with\n{}\n", lines[last..].join("\n"))
+        };
+        log(MANAGER_LOG) + &log(RUNNER_LOG)
+    }
+}
