@@ -18,13 +18,13 @@ execution.target: remote
 parallelism.default: 2
 taskmanager.numberOfTaskSlots: 2
 taskmanager.load-balance.mode: SLOTS
-execution.checkpointing.interval: 1s
+execution.checkpointing.interval: {interval}ms
 execution.checkpointing.dir: file://{dir}/checkpoints
 execution.checkpointing.savepoint-dir: file://{dir}/savepoints
 
 # Flink's start scripts would compute these.
 taskmanager.cpu.cores: 1
-taskmanager.memory.task.heap.size: 256m
+taskmanager.memory.task.heap.size: {heap}m
 taskmanager.memory.task.off-heap.size: 0m
 taskmanager.memory.framework.heap.size: 64m
 taskmanager.memory.framework.off-heap.size: 128m

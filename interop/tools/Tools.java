@@ -26,11 +26,15 @@ import org.apache.kafka.common.compress.Compression;
 import org.apache.kafka.common.message.ProduceRequestData;
 import org.apache.kafka.common.message.ProduceRequestData.PartitionProduceData;
 import org.apache.kafka.common.message.ProduceRequestData.TopicProduceData;
+import org.apache.kafka.common.message.ProduceResponseData;
 import org.apache.kafka.common.protocol.ApiKeys;
-import org.apache.kafka.common.record.MemoryRecords;
-import org.apache.kafka.common.record.SimpleRecord;
+import org.apache.kafka.common.protocol.ByteBufferAccessor;
+import org.apache.kafka.common.protocol.Errors;
+import org.apache.kafka.common.record.internal.MemoryRecords;
+import org.apache.kafka.common.record.internal.SimpleRecord;
 import org.apache.kafka.common.requests.ProduceRequest;
 import org.apache.kafka.common.requests.RequestHeader;
+import org.apache.kafka.common.requests.ResponseHeader;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.utils.internals.Exit;
 
@@ -197,7 +201,11 @@ public class Tools {
             out.write(request.array(), request.arrayOffset() + request.position(), request.remaining());
             out.flush();
             DataInputStream in = new DataInputStream(socket.getInputStream());
-            in.readNBytes(in.readInt());
+            ByteBuffer response = ByteBuffer.wrap(in.readNBytes(in.readInt()));
+            ResponseHeader.parse(response, ApiKeys.PRODUCE.responseHeaderVersion(version));
+            ProduceResponseData produced = new ProduceResponseData(new ByteBufferAccessor(response), version);
+            Errors error = Errors.forCode(produced.responses().iterator().next().partitionResponses().get(0).errorCode());
+            if (error != Errors.NONE) throw new IOException("the record was refused: " + error);
         }
     }
 

@@ -101,6 +101,9 @@ pub enum SinkError {
     /// None of many rows can be stored, so the table is wrong, not the rows.
     #[error("table {table} accepts no row: {cause}")]
     NoRow { table: String, cause: String },
+    /// The table has a constraint that ends the whole transaction.
+    #[error("table {table} has a constraint with ON CONFLICT ROLLBACK, which no sink can use")]
+    RolledBack { table: String },
     /// The database cuts off names of this length.
     #[error("the name {name} has more than {bytes_max} bytes")]
     LongName { name: String, bytes_max: usize },

@@ -33,7 +33,7 @@ impl Job {
         Str::from(format!("mainstem.{}", self.name))
     }
 
-    /// The topic with the job's state and positions. Without it, the job starts over.
+    /// The topic with the job's state and positions.
     pub fn state_topic(&self) -> Str {
         Str::from(format!("mainstem.{}.state", self.name))
     }

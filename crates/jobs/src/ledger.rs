@@ -11,7 +11,7 @@ use mainstem_protocol::Str;
 
 use crate::job::{Job, JobError};
 use crate::limits::{CAUSE_CHARS, CAUSES_MAX, IDLE_WAIT};
-use crate::log::Log;
+use crate::log::{Log, LogError};
 use crate::progress::{Position, Progress};
 use crate::state::State;
 
@@ -67,7 +67,10 @@ impl Ledger {
                 let (job, topic) = (job.name.clone(), name);
                 return Err(JobError::StateLost { job, topic });
             }
-            log.create(&new_topic(&name, &CONFIGS)).await?;
+            if !log.create(&new_topic(&name, &CONFIGS)).await? {
+                // The broker that was asked didn't know it yet. The next start reads it.
+                return Err(LogError::Missing { topic: name }.into());
+            }
             return Ok(ledger);
         };
         let (Some(range), 1) = (topic.partitions.get(&0).cloned(), topic.partitions.len()) else {

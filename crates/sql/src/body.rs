@@ -286,6 +286,7 @@ impl Body for ViewBody {
         };
         let clocks = Time {
             records: median,
+            newest: time,
             now,
         };
         let stepped = self.pipeline.step(inputs, (clocks, output.room()), state)?;

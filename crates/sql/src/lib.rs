@@ -2,6 +2,7 @@
 //!
 //! DataFusion parses, plans and executes. This crate converts records to rows, keeps the catalogue, and runs views and sinks. It prints nothing.
 
+mod abilities;
 mod body;
 mod broken;
 mod codec;
@@ -14,6 +15,7 @@ mod history;
 mod lake;
 mod latest;
 pub mod limits;
+mod memory;
 mod now;
 mod plan;
 mod planner_error;
@@ -30,6 +32,7 @@ mod topics;
 mod view;
 mod worker;
 
+pub use abilities::Files;
 pub use body::{BodyError, Input, ViewBody};
 pub use broken::{Broken, BrokenRecords, RecordPlace};
 pub use datafusion::arrow;
@@ -45,4 +48,4 @@ pub use report::{JobState, Report};
 pub use secret::hide_passwords;
 pub use session::{JobListing, Outcome, Session};
 pub use statement::{Control, Kind, Parsed, Statement, parse};
-pub use worker::{Files, Reports, Worker, WorkerOptions};
+pub use worker::{Reports, Worker, WorkerOptions};

@@ -12,6 +12,8 @@ pub const PLACES_MAX: usize = 3;
 pub const RESULT_BYTES: usize = 256 * 1024 * 1024;
 /// Memory for sorting and grouping the rows of a view's key.
 pub const VIEW_MEMORY: usize = 1024 * 1024 * 1024;
+/// Memory for sorting and grouping the rows of a query.
+pub const QUERY_MEMORY: usize = 1024 * 1024 * 1024;
 /// A view that computes so many rows for each change of a key reports the key.
 pub const KEY_ROWS: usize = 10_000;
 /// Rows in one commit of a sink.

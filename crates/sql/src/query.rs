@@ -26,6 +26,7 @@ use crate::exact;
 use crate::history::History;
 use crate::lake::LakeRows;
 use crate::limits::{BATCH_ROWS, BATCHES_AHEAD, STACK_BYTES};
+use crate::memory;
 use crate::schema::{SYSTEM_COLUMNS, TopicSchema};
 
 /// The result of a query, batch by batch.
@@ -44,7 +45,7 @@ pub(crate) async fn start(
 ) -> Result<Rows> {
     let broken = Arc::new(Broken::default());
     let with_system_columns = names_system_column(&query);
-    let context = planner();
+    let context = planner_with(memory::for_query()?);
     for (name, schema) in topics {
         let all = schema.arrow();
         let declared = all.fields().iter().take(schema.columns.len()).cloned();

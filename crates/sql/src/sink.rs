@@ -135,7 +135,7 @@ impl SinkJob {
     pub(crate) fn lake(&self) -> Option<&IcebergOptions> {
         match &self.target {
             Target::Iceberg(options) => Some(options),
-            Target::Sqlite(_) | Target::Postgres(_) => None,
+            Target::Sqlite(_) | Target::Postgres { .. } => None,
         }
     }
 

@@ -4,25 +4,21 @@
 //! can't be reached, its jobs wait and continue by themselves.
 
 use std::collections::BTreeMap;
-use std::path::{Component, Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime};
 
-use mainstem_client::{
-    ClientError, Cluster, ClusterOptions, GroupError, LogTable, Member as GroupMember, TableError,
-};
-use mainstem_jobs::workers::{Seat, Team, WORKERS, Worker as Member, decode};
+use mainstem_client::{ClientError, Cluster, ClusterOptions, GroupError, LogTable, TableError};
+use mainstem_jobs::workers::{Seat, Team, WORKERS, Worker as Member};
 use mainstem_jobs::{JobError, RunningJob, Status};
 use mainstem_stdx::Backoff;
-use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
+use crate::abilities::{self, Abilities, Files};
 use crate::definitions::{Catalog, DEFINITIONS, Definition};
 use crate::error::SqlError;
 use crate::report::{JobState, Report, Reporter};
-use crate::secret::Reference;
 use crate::sink::SinkJob;
 use crate::statement::{self, Statement};
 use crate::view::View;
@@ -36,80 +32,6 @@ const LOOK: Duration = Duration::from_millis(250);
 /// The pause after an error.
 const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
 
-/// Sinks that others create may read only environment variables with this prefix.
-const SHARED: &str = "MAINSTEM_";
-
-/// Where sinks may write files.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Files {
-    Anywhere,
-    /// Anybody who can reach the cluster can create a sink, so they must not choose any path.
-    Below(Vec<PathBuf>),
-}
-
-impl Files {
-    /// What other workers learn of this.
-    fn encode(&self) -> String {
-        // Fails for a path that isn't UTF-8. Other workers then expect no files here.
-        serde_json::to_string(self).unwrap_or_default()
-    }
-
-    fn decode(text: &str) -> Self {
-        serde_json::from_str(text).unwrap_or(Self::Below(Vec::new()))
-    }
-
-    /// Whether one of the workers with these assignments may write there. `None` while the workers change.
-    fn allow(assignment: &[u8], path: &Path) -> Option<bool> {
-        let workers = decode(assignment);
-        let mut files = workers.iter().map(|worker| Self::decode(&worker.abilities));
-        (!workers.is_empty()).then(|| files.any(|files| files.check(path).is_ok()))
-    }
-
-    /// The error names the solution.
-    pub(crate) fn check(&self, path: &Path) -> Result<(), String> {
-        let Self::Below(directories) = self else {
-            return Ok(());
-        };
-        let is_plain = path
-            .components()
-            .all(|part| !matches!(part, Component::ParentDir));
-        let is_below = directories
-            .iter()
-            .any(|directory| path.starts_with(directory));
-        if is_plain && is_below {
-            return Ok(());
-        }
-        Err(format!(
-            "no worker may write to {}; start one that may: mainstem worker --files DIR",
-            path.display()
-        ))
-    }
-
-    /// Checks whether a sink may use a secret of this machine. It could send the secret anywhere.
-    fn check_secret(&self, secret: &Reference) -> Result<(), String> {
-        match (self, secret) {
-            (Self::Anywhere, _) => Ok(()),
-            (Self::Below(_), Reference::File(path)) => self.check(path).map_err(|_| {
-                format!(
-                    "this worker can't read {secret}; allow it with --files DIR when you start it"
-                )
-            }),
-            (Self::Below(_), Reference::Variable(name)) if name.starts_with(SHARED) => Ok(()),
-            (Self::Below(_), Reference::Variable(_)) => Err(format!(
-                "others can create sinks here, too, so {secret} needs a name that starts with {SHARED}"
-            )),
-        }
-    }
-}
-
-/// Whether the cluster lacks a worker for a job: it has none at all, or none that may write this file.
-pub(crate) fn is_lacking(workers: &[GroupMember], file: Option<&Path>) -> bool {
-    match (workers.first(), file) {
-        (Some(worker), Some(file)) => Files::allow(&worker.assignment, file) == Some(false),
-        (worker, _) => worker.is_none(),
-    }
-}
-
 /// The newest reports of a worker's jobs, for metrics.
 pub type Reports = Arc<Mutex<BTreeMap<String, Report>>>;
 
@@ -117,6 +39,8 @@ pub type Reports = Arc<Mutex<BTreeMap<String, Report>>>;
 pub struct WorkerOptions {
     pub cluster: ClusterOptions,
     pub files: Files,
+    /// Whether it runs only what no other worker can.
+    pub helps_out: bool,
     /// Whether a worker with the same id comes back after a restart.
     pub keeps_seat: bool,
     /// Unique. A worker that starts again with the same id gets its jobs back at once.
@@ -142,6 +66,7 @@ impl WorkerOptions {
         Self {
             cluster,
             files,
+            helps_out: false,
             keeps_seat: false,
             id: format!("process-{process}-{}", since.as_nanos()),
             name: format!("process {process}"),
@@ -244,10 +169,14 @@ async fn work(
         tokio::time::sleep(LOOK).await;
     }
     let definitions = LogTable::open(&cluster, DEFINITIONS).await?;
+    let abilities = Abilities {
+        files: options.files.clone(),
+        helps_out: options.helps_out,
+    };
     let me = Member {
         id: options.id.clone(),
         name: options.name.clone(),
-        abilities: options.files.encode(),
+        abilities: abilities.encode(),
     };
     // A new group forms slowly. Without other workers, there is nothing to wait for.
     let group = cluster.describe_group(WORKERS).await?;
@@ -313,13 +242,10 @@ impl Jobs {
     fn adapt(&mut self, catalog: &Catalog, team: &Team) {
         let jobs = catalog.jobs();
         let names: Vec<&str> = jobs.iter().map(|(name, _)| *name).collect();
-        let files = team.workers.iter();
-        let files: Vec<Files> = files
-            .map(|worker| Files::decode(&worker.abilities))
-            .collect();
+        let all: Vec<Abilities> = team.workers.iter().map(Abilities::of).collect();
         let mine = team.mine(&names, |worker, job| {
-            let path = catalog.get(job).and_then(|job| job.file.as_deref());
-            path.is_none_or(|path| files[worker].check(path).is_ok())
+            let file = catalog.get(job).and_then(|job| job.file.as_deref());
+            abilities::suits(&all, worker, file)
         });
         let wanted: BTreeMap<&str, &Definition> = jobs
             .into_iter()
@@ -455,50 +381,4 @@ fn start(
         _ => return Err("this isn't a view or a sink".to_owned()),
     };
     started.map_err(|error| error.to_string())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::Files;
-    use crate::secret::SecretUrl;
-
-    #[test]
-    fn other_machines_choose_no_path() {
-        let files = Files::Below(vec!["/srv/lake".into()]);
-        let allowed = |path: &str| files.check(path.as_ref()).is_ok();
-        assert!(allowed("/srv/lake/orders"));
-        assert!(!allowed("/etc/cron.d/x"));
-        assert!(!allowed("/srv/lake/../../etc/passwd"));
-        assert!(!allowed("/srv/lakes"));
-        assert!(Files::Anywhere.check("/etc/x".as_ref()).is_ok());
-        for files in [files, Files::Anywhere] {
-            assert_eq!(Files::decode(&files.encode()), files);
-        }
-    }
-
-    #[test]
-    fn other_machines_read_no_secret_that_isnt_meant_for_them() {
-        let check = |files: &Files, reference: &str| {
-            let url = SecretUrl::parse(reference).expect("valid");
-            let mut checked = url.references().map(|secret| files.check_secret(secret));
-            checked.next().expect("a reference")
-        };
-        let files = Files::Below(vec!["/srv/lake".into()]);
-        for allowed in ["${env:MAINSTEM_DB}", "${file:/srv/lake/password}"] {
-            assert_eq!(check(&files, allowed), Ok(()));
-        }
-        for (refused, wanted) in [
-            (
-                "${env:AWS_SECRET_ACCESS_KEY}",
-                "others can create sinks here, too, so ${env:AWS_SECRET_ACCESS_KEY} needs a name that starts with MAINSTEM_",
-            ),
-            (
-                "${file:/etc/shadow}",
-                "this worker can't read ${file:/etc/shadow}; allow it with --files DIR when you start it",
-            ),
-        ] {
-            assert_eq!(check(&files, refused), Err(wanted.to_owned()));
-            assert_eq!(check(&Files::Anywhere, refused), Ok(()));
-        }
-    }
 }

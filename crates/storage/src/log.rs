@@ -133,6 +133,10 @@ impl Log {
         self.producers.iter()
     }
 
+    pub fn producer(&self, id: i64) -> Option<&ProducerEntry> {
+        self.producers.get(id)
+    }
+
     /// Base offset of the first segment.
     pub fn first_segment(&self) -> i64 {
         self.segments.first_base()

@@ -146,6 +146,10 @@ impl Producers {
         self.open.first().copied()
     }
 
+    pub(crate) fn get(&self, id: i64) -> Option<&ProducerEntry> {
+        self.entries.get(&id)
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = (i64, &ProducerEntry)> {
         self.entries.iter().map(|(id, entry)| (*id, entry))
     }

@@ -8,7 +8,6 @@ use mainstem_coordinator::transaction::{
 };
 use mainstem_metadata::MetadataImage;
 use mainstem_protocol::ErrorCode;
-use tracing::warn;
 
 use super::{Commit, GroupCoordinator, OFFSETS_TOPIC};
 use crate::limits::TURN_ENTRIES;
@@ -51,14 +50,14 @@ impl MarkerWriter {
         let appended = in_turns(partitions, append).await;
         let mut results = Vec::with_capacity(appended.len());
         for (partition, appended) in appended {
-            let result = match appended {
-                Ok(commit) => match commit.await {
-                    Ok(()) => MarkerResult::Written,
-                    Err(code) => MarkerResult::Refused(code),
-                },
-                Err(result) => result,
+            let result = match settle(appended).await {
+                // The producer has a newer epoch there, so the partition got the marker before.
+                MarkerResult::Refused(ErrorCode::InvalidProducerEpoch) => MarkerResult::Ended,
+                MarkerResult::Refused(ErrorCode::TransactionCoordinatorFenced) => {
+                    self.overrule(&partition, marker).await
+                }
+                result => result,
             };
-            let result = self.examine(&partition, &marker, result);
             results.push((partition, result));
         }
         TransactionInput::MarkersWritten {
@@ -68,36 +67,23 @@ impl MarkerWriter {
         }
     }
 
-    /// Finds out why a partition fenced a marker.
+    /// Ends a transaction in a partition that knows a coordinator with a higher epoch.
     ///
-    /// Usually the partition got the marker before a restart, and the producer or the coordinator has a newer epoch there by now. But an administrator can
-    /// also write a marker with any coordinator epoch, and then the transaction may still be open. Apache Kafka gives up in both cases: the
-    /// transaction stays in `Prepare` until its coordinator restarts (KAFKA-19999).
-    fn examine(
-        &self,
-        (topic, index): &TopicPartition,
-        marker: &Marker,
-        result: MarkerResult,
-    ) -> MarkerResult {
-        let MarkerResult::Refused(
-            code @ (ErrorCode::InvalidProducerEpoch | ErrorCode::TransactionCoordinatorFenced),
-        ) = result
-        else {
-            return result;
+    /// This node is the only coordinator, so nobody has replaced it. But an administrator can write a marker with any coordinator epoch, and after
+    /// that the partition refuses ours. So the marker gets the epoch that the partition knows. Apache Kafka gives up, and the transaction stays in
+    /// `Prepare` (KAFKA-19999).
+    async fn overrule(&self, partition: &TopicPartition, marker: Marker) -> MarkerResult {
+        let found = self.partitions.by_name(&partition.0, partition.1);
+        let epoch = match found.map(|found| found.coordinator_of_open_transaction(&marker)) {
+            Some(Ok(Some(epoch))) => epoch,
+            Some(Ok(None)) => return MarkerResult::Ended,
+            _ => return MarkerResult::Refused(ErrorCode::NotLeaderOrFollower),
         };
-        let partition = self.partitions.by_name(topic, *index);
-        let is_open = partition.map(|partition| partition.has_open_transaction(marker));
-        if let Some(Ok(false)) = is_open {
-            return MarkerResult::Ended;
-        }
-        warn!(
-            topic = %topic,
-            partition = index,
-            producer_id = marker.producer_id,
-            error = code.name(),
-            "a partition refuses the end of a transaction; abort it there with `mainstem txn abort`",
-        );
-        result
+        let marker = Marker {
+            coordinator_epoch: epoch,
+            ..marker
+        };
+        settle(self.append(partition, &marker)).await
     }
 
     /// Appends a marker. The result completes when the marker is committed.
@@ -122,6 +108,17 @@ impl MarkerWriter {
             Ok(offset) => Ok(Box::pin(partition.committed_on_control(offset))),
             Err(error) => Err(MarkerResult::Refused(error.code())),
         }
+    }
+}
+
+/// Waits until a marker is committed.
+async fn settle(appended: Result<Commit, MarkerResult>) -> MarkerResult {
+    match appended {
+        Ok(commit) => match commit.await {
+            Ok(()) => MarkerResult::Written,
+            Err(code) => MarkerResult::Refused(code),
+        },
+        Err(result) => result,
     }
 }
 

@@ -20,6 +20,7 @@ use std::error::Error;
 use std::fmt::Debug;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, Waker};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -300,18 +301,24 @@ impl<M: Machine> Coordinator<M> {
 
     /// Sends an input to every shard that runs.
     ///
-    /// The caller is the controller, so it must not wait for a shard that loads and has a full mailbox. A task waits instead. The mailbox is fair: what
-    /// is sent later arrives later.
+    /// The caller is the controller, so it must not wait for a shard that loads and has a full mailbox. A task waits instead.
     fn tell_running(&self, input: impl Fn() -> M::Input) {
         let shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
         let running: Vec<_> = shards.values().cloned().collect();
         drop(shards);
         for shard in running {
             let message = Message::Tell(Box::new(input()));
-            if let Err(TrySendError::Full(message)) = shard.try_send(message) {
-                self.context.control.spawn(async move {
-                    let _ = shard.send(message).await;
-                });
+            let mut room = Box::pin(shard.reserve_owned());
+            // The first poll takes a place in the queue, so what is sent later arrives later.
+            let begun = room.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+            match begun {
+                Poll::Ready(Ok(room)) => drop(room.send(message)),
+                Poll::Ready(Err(_)) => {} // the shard has stopped
+                Poll::Pending => drop(self.context.control.spawn(async move {
+                    if let Ok(room) = room.await {
+                        room.send(message);
+                    }
+                })),
             }
         }
     }

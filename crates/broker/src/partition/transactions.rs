@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use mainstem_protocol::batch::{BatchRejection, ControlKind, transaction_marker};
-use mainstem_storage::{AppendError, Invalid, TransactionStart, Verification, validate_internal};
+use mainstem_storage::{
+    AppendError, Invalid, ProducerEntry, TransactionStart, Verification, validate_internal,
+};
 
 use super::{Partition, PartitionError};
 use crate::clock::now_ms;
@@ -56,14 +58,17 @@ impl Partition {
         Ok(appended.last + 1)
     }
 
-    /// True if a transaction is open that this marker was meant to end. Transactions of newer producer epochs don't count.
-    pub(crate) fn has_open_transaction(&self, marker: &Marker) -> Result<bool, PartitionError> {
+    /// The coordinator epoch that the partition knows for a producer. `None` if no transaction is open that this marker can end.
+    pub(crate) fn coordinator_of_open_transaction(
+        &self,
+        marker: &Marker,
+    ) -> Result<Option<i32>, PartitionError> {
         self.with(|state| {
-            let mut all = state.log.producers();
-            let found = all.find(|(id, _)| *id == marker.producer_id);
-            Ok(found.is_some_and(|(_, entry)| {
+            let found = state.log.producer(marker.producer_id);
+            let is_open = |entry: &&ProducerEntry| {
                 entry.open_transaction.is_some() && entry.epoch <= marker.producer_epoch
-            }))
+            };
+            Ok(found.filter(is_open).map(|entry| entry.coordinator_epoch))
         })
     }
 

@@ -53,7 +53,13 @@ impl Producer {
             ..FindCoordinatorRequest::default()
         };
         assert_eq!(wire.ask(4, &find).coordinators[0].error_code, 0);
-        let request = claim_request(timeout_ms);
+        let request = InitProducerIdRequest {
+            transactional_id: Some(Str::from_static("transfers")),
+            transaction_timeout_ms: timeout_ms,
+            producer_id: -1,
+            producer_epoch: -1,
+            ..InitProducerIdRequest::default()
+        };
         let claimed = patiently(|| {
             let response = wire.ask(5, &request);
             (response.error_code, response)
@@ -172,16 +178,6 @@ impl Producer {
             self.sequence = 0;
         }
         ErrorCode::from_code(response.error_code)
-    }
-}
-
-fn claim_request(timeout_ms: i32) -> InitProducerIdRequest {
-    InitProducerIdRequest {
-        transactional_id: Some(Str::from_static("transfers")),
-        transaction_timeout_ms: timeout_ms,
-        producer_id: -1,
-        producer_epoch: -1,
-        ..InitProducerIdRequest::default()
     }
 }
 
@@ -410,9 +406,9 @@ fn a_transaction_ends_although_its_topic_was_deleted() {
     orders.stop();
 }
 
-/// An administrator can end a transaction with any coordinator epoch. The partition then refuses the real coordinator.
+/// An administrator can end a transaction with any coordinator epoch. The real coordinator must still be able to end the next one.
 #[test]
-fn a_transaction_is_not_complete_while_a_partition_refuses_its_end() {
+fn a_commit_counts_after_a_marker_with_a_higher_coordinator_epoch() {
     let mut orders = Orders::new();
     let mut producer = orders.claim(Protocol::Old);
     let abort = WritableTxnMarker {
@@ -422,21 +418,11 @@ fn a_transaction_is_not_complete_while_a_partition_refuses_its_end() {
         ..marker("orders", producer.id, false)
     };
     assert_eq!(producer.send("a"), ErrorCode::None);
-    assert_eq!(
-        end(&mut orders.wire, vec![abort.clone()]),
-        [ErrorCode::None]
-    );
+    assert_eq!(end(&mut orders.wire, vec![abort]), [ErrorCode::None]);
     assert_eq!(producer.send("b"), ErrorCode::None);
     assert_eq!(producer.end(true), ErrorCode::None);
-    for _ in 0..50 {
-        let claimed = orders.wire.ask(5, &claim_request(60_000));
-        assert_eq!(claimed.error_code, ErrorCode::ConcurrentTransactions.code());
-    }
-    orders.check_aborted(2, &[(producer.id, 0)]);
-
-    assert_eq!(end(&mut orders.wire, vec![abort]), [ErrorCode::None]);
     orders.claim(Protocol::Old);
-    orders.check_aborted(4, &[(producer.id, 0), (producer.id, 2)]);
+    orders.check_aborted(4, &[(producer.id, 0)]);
     orders.stop();
 }
 

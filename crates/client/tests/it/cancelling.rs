@@ -153,6 +153,8 @@ async fn aborted_transactions_with_positions() {
             assert!(is_refused, "{outcome:?}");
         }
         insist!(writer.abort()).unwrap();
+        // The record of the aborted transaction may be in the log already.
+        let before = broker.stored.logs.values(0).len();
         let value = times.to_string();
         let record = NewRecord {
             partition: Some(0),
@@ -160,9 +162,8 @@ async fn aborted_transactions_with_positions() {
         };
         drop(writer.append(record).await.unwrap());
         assert!(matches!(writer.commit().await, Outcome::Committed));
+        assert_eq!(broker.stored.logs.values(0)[before..], [value]);
     }
-    let expected: Vec<String> = (1..20).map(|times| times.to_string()).collect();
-    assert_eq!(broker.stored.logs.values(0), expected);
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@
 //! round trips, however many rows it has.
 
 use std::borrow::Cow;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use tokio_postgres::error::SqlState;
@@ -240,6 +240,7 @@ impl PostgresSink {
         net: &Net<'_>,
     ) -> Result<(Vec<RefusedRow>, usize), SinkError> {
         let (mut refused, mut accepted) = (Vec::new(), 0);
+        let began = Instant::now();
         let transaction = session.client.transaction().await?;
         let at_once = "SET CONSTRAINTS ALL IMMEDIATE";
         transaction.batch_execute(at_once).await?;
@@ -250,21 +251,25 @@ impl PostgresSink {
             let key = &self.table.layout.primary_key;
             parts.push((delete, &net.deleted[..], key));
         }
+        parts.retain(|(_, rows, _)| !rows.is_empty());
         while let Some((statement, rows, columns)) = parts.pop() {
             let is_hopeless = accepted == 0 && refused.len() >= HOPELESS_ROWS;
-            if is_hopeless || refused.len() >= REFUSED_MAX {
-                break;
+            let is_late = began.elapsed() > self.options.patience && !refused.is_empty();
+            if is_hopeless || is_late || refused.len() >= REFUSED_MAX {
+                break; // the next commit finds the others
             }
             transaction.batch_execute("SAVEPOINT part").await?;
             let cause = match run(&transaction, statement, rows, columns).await {
                 Err(error) if is_refusal(&error) => error,
                 done => {
                     done?;
+                    let release = "RELEASE SAVEPOINT part";
+                    transaction.batch_execute(release).await?;
                     accepted += rows.len();
                     continue;
                 }
             };
-            let undo = "ROLLBACK TO SAVEPOINT part";
+            let undo = "ROLLBACK TO SAVEPOINT part; RELEASE SAVEPOINT part";
             transaction.batch_execute(undo).await?;
             if let [row] = rows {
                 refused.push(row.refused(&cause));

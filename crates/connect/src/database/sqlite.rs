@@ -128,6 +128,12 @@ impl SqliteSink {
             &net.written,
             &all,
         )?);
+        if transaction.is_autocommit() {
+            // The rest was stored row by row, so nobody knows what is there.
+            return Err(SinkError::RolledBack {
+                table: self.name.clone(),
+            });
+        }
         if !refused.is_empty() {
             let accepted = net.deleted.len() + net.written.len() - refused.len();
             return Err(SinkError::refused(&self.name, refused, accepted));

@@ -117,13 +117,16 @@ impl Log for ClusterLog {
         }))
     }
 
-    async fn create(&mut self, topic: &NewTopic) -> Result<(), LogError> {
+    async fn create(&mut self, topic: &NewTopic) -> Result<bool, LogError> {
         let mut topic = topic.clone();
         let size = ("max.message.bytes".to_owned(), RECORD_BYTES_MAX.to_string());
         topic.configs.push(size);
         match self.claimed().cluster.create_topic(&topic, false).await {
-            Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => Ok(()),
-            created => Ok(created?),
+            Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => Ok(false),
+            created => {
+                created?;
+                Ok(true)
+            }
         }
     }
 

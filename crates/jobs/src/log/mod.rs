@@ -28,8 +28,8 @@ pub struct Topic {
 
 /// A log, as the only worker of a job sees it.
 ///
-/// After an error, the job calls `claim` and starts from there. Callers may stop waiting for `poll` at any point. No other future may be
-/// dropped, unless `claim` comes next.
+/// After an error, the job calls `claim` and starts from there. Callers may stop waiting for `poll` and `sleep` at any point. No other future
+/// may be dropped, unless `claim` comes next.
 pub trait Log {
     /// The time in milliseconds since 1970.
     fn now(&self) -> i64;
@@ -44,8 +44,8 @@ pub trait Log {
     /// Looks for a topic.
     fn find(&mut self, topic: &Str) -> impl Future<Output = Result<Option<Topic>, LogError>>;
 
-    /// Creates a topic, unless it exists.
-    fn create(&mut self, topic: &NewTopic) -> impl Future<Output = Result<(), LogError>>;
+    /// Creates a topic. False if it exists already.
+    fn create(&mut self, topic: &NewTopic) -> impl Future<Output = Result<bool, LogError>>;
 
     /// Reads these topics at these positions, and nothing else. `topics` contains every topic of `positions`.
     fn assign(&mut self, topics: &BTreeMap<Str, Topic>, positions: &BTreeMap<Place, i64>);

@@ -173,14 +173,15 @@ impl Log for MemoryClient {
         })
     }
 
-    async fn create(&mut self, topic: &NewTopic) -> Result<(), LogError> {
+    async fn create(&mut self, topic: &NewTopic) -> Result<bool, LogError> {
         self.call(|_, contents| {
             let name = Str::from(&topic.name);
-            if !contents.topics.contains_key(&name) {
+            let is_new = !contents.topics.contains_key(&name);
+            if is_new {
                 let partitions = topic.partitions.unwrap_or(1);
                 contents.create(&name, usize::try_from(partitions).unwrap_or(1));
             }
-            Ok(())
+            Ok(is_new)
         })
     }
 

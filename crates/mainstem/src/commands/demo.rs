@@ -134,6 +134,12 @@ impl Run {
         let jobs = session.jobs().await;
         let jobs = jobs.map_err(|error| Failure::no(error.message))?;
         screen.finish(&generator, &jobs, options.seconds);
+        for job in &jobs {
+            let report = job.report.as_ref();
+            if let Some(cause) = report.and_then(|report| report.failure()) {
+                return Err(Failure::no(format!("{} has failed: {cause}", job.name)));
+            }
+        }
         generator.ledger.write(&self.dir.path)?;
         reconcile::run(
             (&self.dir.path, &self.live),

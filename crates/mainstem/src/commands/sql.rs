@@ -49,7 +49,9 @@ pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Fai
     }
     let mut problems = Problems::default();
     if options.wait {
-        return problems.settle(&mut session).await;
+        let settled = session.catch_up().await;
+        settled.map_err(|error| failure(&error, ""))?;
+        return problems.report(&mut session).await;
     }
     if session.works() {
         say(
@@ -72,15 +74,6 @@ struct Problems {
 }
 
 impl Problems {
-    /// Waits until the jobs have processed everything, if the session waits. Then reports new problems.
-    async fn settle(&mut self, session: &mut Session) -> Result<(), Failure> {
-        if session.waits {
-            let settled = session.catch_up().await;
-            settled.map_err(|error| failure(&error, ""))?;
-        }
-        self.report(session).await
-    }
-
     /// Warns about new problems. Returns an error if a job has failed since the last call.
     async fn report(&mut self, session: &mut Session) -> Result<(), Failure> {
         let jobs = session.jobs().await;

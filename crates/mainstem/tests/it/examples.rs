@@ -16,8 +16,9 @@ use crate::node::BINARY;
 use crate::terminal::Terminal;
 use page::Language;
 
-const KAFKA: &str = "127.0.0.1:9092";
-const HTTP: &str = "127.0.0.1:8080";
+/// The usual ports, which the pages show.
+const KAFKA: u16 = 9092;
+const HTTP: u16 = 8080;
 /// What the SQL shell prints when it waits for a line.
 const PROMPTS: [&str; 2] = ["sql> ", "  -> "];
 const CARGO: &str = r#"#!/bin/sh
@@ -27,6 +28,10 @@ case "$*" in
     *) exit 1 ;;
 esac
 "#;
+
+fn usual(port: u16) -> String {
+    format!("127.0.0.1:{port}")
+}
 
 /// A terminal with a program that goes on.
 struct Busy {
@@ -41,6 +46,8 @@ struct Reader {
     /// Where the node listens: for Kafka clients, and for HTTP.
     addresses: (String, String),
     shell: Option<Busy>,
+    /// The statements that create sinks.
+    sinks: String,
 }
 
 impl Drop for Reader {
@@ -66,6 +73,7 @@ impl Reader {
             node: None,
             addresses: ("127.0.0.1:0".to_owned(), "127.0.0.1:0".to_owned()),
             shell: None,
+            sinks: String::new(),
         }
     }
 
@@ -73,7 +81,9 @@ impl Reader {
     fn paste(&self, command: &str) -> Busy {
         let path = std::env::var("PATH").unwrap();
         let (kafka, http) = &self.addresses;
-        let command = command.replace(KAFKA, kafka).replace(HTTP, http);
+        let command = command
+            .replace(&usual(KAFKA), kafka)
+            .replace(&usual(HTTP), http);
         let mut sh = Command::new("sh");
         sh.args(["-c", &command]);
         sh.env("PATH", format!("{}/bin:{path}", self.dir.path().display()));
@@ -140,6 +150,9 @@ impl Reader {
 
     fn run(&self, command: &str) -> String {
         if let Some(arguments) = command.strip_prefix("sqlite3 ") {
+            // A reader is slower than a sink. This test waits: the same statements change nothing.
+            std::fs::write(self.dir.path().join("sinks.sql"), &self.sinks).unwrap();
+            self.run("mainstem sql --wait sinks.sql");
             return sqlite3(self.dir.path(), arguments.trim());
         }
         let mut done = self.paste(command);
@@ -152,7 +165,12 @@ impl Reader {
     fn follow(&mut self, example: &page::Example) -> String {
         let text = &example.text;
         let shown = match example.language {
-            Language::Sql => self.ask(text),
+            Language::Sql => {
+                if text.contains("CREATE SINK") {
+                    self.sinks += text;
+                }
+                self.ask(text)
+            }
             Language::Sh if text.ends_with(" server\n") => self.start_node(text),
             Language::Sh if text.starts_with("mainstem sql\n") => self.start_shell(text),
             Language::Sh if text == "mainstem sql --wait\n" => self.start_shell(text),
@@ -161,7 +179,9 @@ impl Reader {
         let (kafka, http) = &self.addresses;
         let shown = shown.replace('\r', "");
         let shown = shown.replace(&format!(" --bootstrap {kafka}"), "");
-        let shown = shown.replace(kafka, KAFKA).replace(http, HTTP);
+        let shown = shown
+            .replace(kafka, &usual(KAFKA))
+            .replace(http, &usual(HTTP));
         let lines = shown.lines().flat_map(|line| [line.trim_end(), "\n"]);
         lines.collect()
     }

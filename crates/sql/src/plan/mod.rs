@@ -25,10 +25,10 @@ use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 
 use crate::error::SqlError;
+use crate::memory;
 use crate::planner_error::explain;
 use crate::query::{names_system_column, planner_with, quoted};
 use crate::schema::{Column, TopicSchema};
-use crate::stage::memory;
 pub(crate) use build::Pipeline;
 pub use describe::Explained;
 use fragment::{Fragment, Growth};
@@ -55,7 +55,7 @@ pub(crate) async fn plan(
     topics: &BTreeMap<String, TopicSchema>,
 ) -> Result<Plan, SqlError> {
     let names: Vec<&str> = topics.keys().map(String::as_str).collect();
-    let context = planner_with(memory().map_err(failed)?);
+    let context = planner_with(memory::for_view().map_err(failed)?);
     let with_system_columns = names_system_column(query);
     let plan = optimized(&context, query, topics).await;
     let plan = plan.map_err(|error| explain(&error, &names))?;

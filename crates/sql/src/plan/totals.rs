@@ -100,6 +100,8 @@ impl Walker {
             .iter()
             .flat_map(|call| [&call.argument, &call.filter]);
         let needed: Vec<Expr> = needed.flatten().cloned().collect();
+        let null_free = groups.iter().map(|at| input.columns[*at].is_null_free);
+        let null_free: Vec<bool> = null_free.collect();
         let (relation, columns) = self.columns(input, groups, &needed)?;
         let (groups, arguments) = columns.split_at(groups.len());
         let mut arguments = arguments.iter().copied();
@@ -119,7 +121,11 @@ impl Walker {
         };
         let identity = Some((0..groups.len()).collect());
         let result = self.add(stage, &aggregate.schema, identity, growth)?;
-        self.read_again(result, &aggregate.schema)
+        let mut totals = self.read_again(result, &aggregate.schema)?;
+        for (column, is_null_free) in totals.columns.iter_mut().zip(null_free) {
+            column.is_null_free = is_null_free;
+        }
+        Ok(totals)
     }
 
     pub(super) fn first_rows(

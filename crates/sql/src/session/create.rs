@@ -10,6 +10,7 @@ use mainstem_jobs::Job;
 use mainstem_jobs::workers::WORKERS;
 
 use super::{GLANCE, Outcome, Session, names_table, places, unknown};
+use crate::abilities::is_lacking;
 use crate::definitions::{Catalog, Change, Definition, Definitions};
 use crate::error::SqlError;
 use crate::report::{JobState, Report};
@@ -18,7 +19,6 @@ use crate::sink::SinkJob;
 use crate::statement::{Kind, Name, Options};
 use crate::topics::{self, create_topic};
 use crate::view::View;
-use crate::worker::is_lacking;
 
 /// How long a worker may take to start a new job. After that, the session starts a worker.
 const START: Duration = Duration::from_secs(3);
@@ -223,17 +223,21 @@ impl Session {
             if let Some(report) = found.filter(is_current) {
                 return Ok(report);
             }
-            let is_lacking = self.worker.is_none() && is_lacking(&workers, file.as_deref());
-            if began.elapsed() > START && is_lacking {
-                if let Some(Err(cause)) = file.map(|file| self.files().check(&file)) {
-                    return Ok(Report {
-                        state: JobState::Failed,
-                        problem: Some(cause),
-                        ..Report::default()
-                    });
-                }
-                if self.may_work {
-                    self.worker = Some(self.start_worker()?);
+            if began.elapsed() > START && is_lacking(&workers, file.as_deref()) {
+                let own = file.map_or(Ok(()), |file| self.files().check(&file));
+                match own {
+                    Ok(()) if self.may_work && self.worker.is_none() => {
+                        self.worker = Some(self.start_worker()?);
+                    }
+                    // Without any worker, one may still come that may write there.
+                    Err(cause) if self.may_work || !workers.is_empty() => {
+                        return Ok(Report {
+                            state: JobState::Failed,
+                            problem: Some(cause),
+                            ..Report::default()
+                        });
+                    }
+                    _ => {}
                 }
             }
             if began.elapsed() > START_MAX {

@@ -8,11 +8,12 @@ use mainstem_jobs::Job;
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::{GLANCE, JobListing, Outcome, Session, places, unknown};
+use crate::abilities::Files;
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
 use crate::report::{JobState, REPORTS, Report, Reporter};
 use crate::statement::{Control, Kind, Name};
-use crate::worker::{Files, Worker, WorkerOptions};
+use crate::worker::{Worker, WorkerOptions};
 
 /// How long a worker may take to stop a job.
 const STOP: Duration = Duration::from_secs(5);
@@ -41,7 +42,10 @@ impl Session {
     }
 
     pub(super) fn start_worker(&self) -> Result<Worker, SqlError> {
-        let options = WorkerOptions::of_process(self.options.clone(), self.files());
+        let options = WorkerOptions {
+            helps_out: true,
+            ..WorkerOptions::of_process(self.options.clone(), self.files())
+        };
         let started = Worker::start(options);
         started.map_err(|error| SqlError::new(format!("can't start a worker: {error}")))
     }
@@ -95,13 +99,23 @@ impl Session {
     /// Waits until the views and sinks of this session have processed everything that exists now. Those that are paused or have failed don't
     /// count.
     pub async fn catch_up(&mut self) -> Result<(), SqlError> {
-        let reports = self.reports().await?;
-        let mut jobs = self.jobs.clone();
-        jobs.retain(|name| {
-            let report = reports.get(name);
-            report.is_none_or(|report| report.state == JobState::Running)
-        });
-        self.wait_for(&jobs).await
+        self.catch_up_with(|_| true).await
+    }
+
+    /// The same without sinks, which may wait for other systems.
+    pub async fn catch_up_views(&mut self) -> Result<(), SqlError> {
+        self.catch_up_with(|kind| kind != Kind::Sink).await
+    }
+
+    async fn catch_up_with(&mut self, counts: impl Fn(Kind) -> bool) -> Result<(), SqlError> {
+        let mut names = BTreeSet::new();
+        for job in self.jobs().await? {
+            let is_running = |report: Report| report.state == JobState::Running;
+            if counts(job.kind) && job.report.is_none_or(is_running) {
+                names.insert(job.name);
+            }
+        }
+        self.wait_for(&names).await
     }
 
     /// Waits until jobs have processed everything that exists now. Writers come before readers.

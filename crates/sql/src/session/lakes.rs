@@ -7,7 +7,7 @@ use super::names_table;
 use crate::definitions::Catalog;
 use crate::error::SqlError;
 use crate::sink::SinkJob;
-use crate::statement::Kind;
+use crate::statement::{Kind, normal};
 
 /// Opens the lakes that a query reads. They must be on this machine.
 pub(super) async fn open(
@@ -16,7 +16,7 @@ pub(super) async fn open(
 ) -> Result<Vec<(String, LakeTable)>, SqlError> {
     let mut lakes = Vec::new();
     for (name, definition) in catalog.jobs() {
-        if definition.kind != Kind::Sink || !names_table(query, name) {
+        if definition.kind != Kind::Sink || !names_table(query, name) || defines(query, name) {
             continue;
         }
         let sink = SinkJob::stored(definition, catalog)?;
@@ -32,4 +32,12 @@ pub(super) async fn open(
         lakes.push((name.to_owned(), table));
     }
     Ok(lakes)
+}
+
+/// True if the query's own `WITH` has this name.
+fn defines(query: &ast::Query, name: &str) -> bool {
+    let tables = query.with.iter().flat_map(|with| &with.cte_tables);
+    tables
+        .into_iter()
+        .any(|table| normal(table.alias.name.clone()) == name)
 }

@@ -54,7 +54,10 @@ impl Dedupe {
         let rows = changes.added.project(&self.columns)?;
         let clock = self.clock(flow)?;
         self.forget(clock.reached - KEPT / MINUTE, rows.num_rows(), flow)?;
-        let minute = clock.reached.max(clock.latest);
+        // Of a large step, the newest record decides, or its key would go too early. A wrong clock can't keep keys forever.
+        let newest = flow.time.newest.min(flow.time.records.saturating_add(KEPT));
+        let newest = newest.min(flow.time.now).div_euclid(MINUTE);
+        let minute = clock.reached.max(newest);
         let keys = RowWriter::new(rows.columns().iter().take(self.key))?;
         let mut first = Vec::new();
         for (at, row) in (0_u32..).zip(0..rows.num_rows()) {

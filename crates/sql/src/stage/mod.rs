@@ -26,7 +26,7 @@ pub(crate) use dedupe::Dedupe;
 pub(crate) use keyed::{Keyed, KeyedInput};
 pub(crate) use lookup::{Lookup, Streamed};
 pub(crate) use rows::Unkeyed;
-pub(crate) use run::{Leaf, Runner, memory};
+pub(crate) use run::{Leaf, Runner};
 pub(crate) use store::{Store, Touched};
 pub(crate) use total::Function;
 
@@ -59,6 +59,8 @@ impl StepError {
 pub(crate) struct Time {
     /// The median of the records' timestamps. A few wrong clocks don't change it.
     pub(crate) records: i64,
+    /// The newest of them.
+    pub(crate) newest: i64,
     /// The clock of the job.
     pub(crate) now: i64,
 }

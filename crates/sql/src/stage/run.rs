@@ -7,9 +7,6 @@ use datafusion::arrow::compute::concat_batches;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::{Result, resources_err};
 use datafusion::error::DataFusionError;
-use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
-use datafusion::execution::memory_pool::GreedyMemoryPool;
-use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::execution_plan::reset_plan_states;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
@@ -17,17 +14,8 @@ use datafusion::physical_plan::streaming::PartitionStream;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 use futures::StreamExt;
 
-use crate::limits::{RESULT_BYTES, VIEW_MEMORY};
+use crate::limits::RESULT_BYTES;
 use crate::now::run_now;
-
-/// Memory for the plans of a view. They can't use the disk, because that needs tasks.
-pub(crate) fn memory() -> Result<Arc<RuntimeEnv>> {
-    let disk = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled);
-    RuntimeEnvBuilder::new()
-        .with_memory_pool(Arc::new(GreedyMemoryPool::new(VIEW_MEMORY)))
-        .with_disk_manager_builder(disk)
-        .build_arc()
-}
 
 /// True if a plan failed because of its limits, not because of a row.
 pub(super) fn is_exhausted(error: &DataFusionError) -> bool {

@@ -1,5 +1,6 @@
 //! `cargo xtask bench`: compares Mainstem with Apache Kafka, and prints a table of medians, spreads and ratios. `beside` covers plain
-//! producing and consuming, `transactions` covers exactly-once producing, and `load` covers the offsets of groups after a start.
+//! producing and consuming, `transactions` covers exactly-once producing, and `load` covers the offsets of groups after a start. `sql`
+//! compares views with Flink.
 //!
 //! All contenders run at the same time and take turns with each load. Compare CPU seconds: on shared cores they vary by less than a
 //! tenth, but wall-clock times vary more. `docs/performance.md` says how to read the table.
@@ -11,6 +12,7 @@ mod loads;
 mod node;
 mod process;
 mod report;
+mod sql;
 mod transactional_wire;
 mod transactions;
 mod wire;
@@ -40,6 +42,8 @@ enum Bench {
     Transactions(Beside),
     /// Compare how long a node needs to load the committed offsets of its groups.
     Load(Beside),
+    /// Compare views with Flink SQL on the same node.
+    Sql(sql::Options),
 }
 
 /// Options of a comparison.
@@ -138,6 +142,7 @@ pub fn run(options: &Options) -> Result<()> {
                 load::run((node, &mut run.report), run.rounds, run.quick)?;
             }
         }
+        Bench::Sql(options) => return sql::run(options),
     }
     run.print_table();
     let mut nodes = run.nodes.into_iter();

@@ -165,14 +165,7 @@ impl Node {
         if self.contender.which == Which::Kafka {
             return Ok(None);
         }
-        let log = self.system.log()?;
-        let (before, _) = log
-            .rsplit_once("/metrics")
-            .context("the node prints where its metrics are")?;
-        let (_, address) = before
-            .rsplit_once("http://")
-            .context("the address of the metrics is a URL")?;
-        let mut stream = TcpStream::connect(address)?;
+        let mut stream = TcpStream::connect(self.system.http()?)?;
         stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: bench\r\n\r\n")?;
         let mut page = String::new();
         stream.read_to_string(&mut page)?;

@@ -20,7 +20,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail};
 
-pub use jars::{KAFKA_VERSION, cache_dir, fetch, fetch_logger, fetch_streams};
+pub use jars::{KAFKA_VERSION, cache_dir, fetch, fetch_flink, fetch_logger, fetch_streams};
 
 /// Directory of the generated messages.
 const MESSAGES: &str = "crates/protocol/src/generated";

@@ -4,17 +4,19 @@
 
 mod cluster;
 
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
 
-use super::running::Run;
+use super::cli::Mainstem;
+use super::running::{Run, wait};
 use super::systems::{Profile, Settings, System, TempDir, Which, binary};
-use cluster::{Flink, Job};
+pub use cluster::{Flink, Job};
 
+/// The heap of a task manager in MiB, and the time between checkpoints.
+const HEAP: u32 = 256;
+const INTERVAL: Duration = Duration::from_secs(1);
 /// How long the demo sends events.
 const SECONDS: &str = "60";
 /// The task manager is killed after this many checkpoints.
@@ -22,9 +24,6 @@ const CHECKPOINTS: u64 = 3;
 /// Time limits for Flink: to complete these checkpoints, and to process the remaining events.
 const START: Duration = Duration::from_secs(60);
 const DRAIN: Duration = Duration::from_secs(180);
-/// How often to check progress.
-const GLANCE: Duration = Duration::from_millis(200);
-
 const TOPICS: [&str; 2] = ["flink.order_payment_status", "flink.receipts"];
 /// The latest rows of the join, in the form of the demo's ledger.
 const ROWS: &str = "
@@ -36,47 +35,6 @@ const PAYMENTS: &str = "
     CREATE SOURCE \"all {topic}\" (payment_id TEXT) WITH (topic = '{topic}');
     SELECT payment_id, count(*) FROM \"all {topic}\" GROUP BY payment_id ORDER BY payment_id;";
 
-/// Waits until a check is successful.
-fn wait(what: &str, limit: Duration, mut check: impl FnMut() -> Result<bool>) -> Result<()> {
-    let deadline = Instant::now() + limit;
-    while !check()? {
-        let seconds = limit.as_secs();
-        ensure!(
-            Instant::now() < deadline,
-            "not true after {seconds} s: {what}"
-        );
-        std::thread::sleep(GLANCE);
-    }
-    Ok(())
-}
-
-/// Mainstem's command line, for one cluster.
-struct Mainstem {
-    binary: PathBuf,
-    bootstrap: String,
-}
-
-impl Mainstem {
-    fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(&self.binary);
-        command.args(arguments);
-        command.args(["--quiet", "--bootstrap", &self.bootstrap]);
-        command
-    }
-
-    /// Runs a command. Returns what it prints.
-    fn run(&self, arguments: &[&str]) -> Result<String> {
-        let done = self.command(arguments).stderr(Stdio::inherit()).output()?;
-        ensure!(done.status.success(), "mainstem {arguments:?} failed");
-        Ok(String::from_utf8(done.stdout)?)
-    }
-
-    /// How often each payment is in a topic.
-    fn payments(&self, topic: &str) -> Result<String> {
-        self.run(&["sql", "-e", &PAYMENTS.replace("{topic}", topic)])
-    }
-}
-
 pub fn run(which: Which, profile: Profile) -> Result<()> {
     let dir = TempDir::new("flink")?;
     let node = System::start(which, dir.path().to_owned(), Settings::of(profile))?;
@@ -87,7 +45,7 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
     for topic in TOPICS {
         mainstem.run(&["topic", "create", topic, "--partitions", "3"])?;
     }
-    let mut flink = Flink::start(dir.path().join("flink"))?;
+    let mut flink = Flink::start(dir.path().join("flink"), HEAP, INTERVAL)?;
     join(&mainstem, &mut flink).with_context(|| flink.logs())?;
     node.stop()
 }
@@ -99,7 +57,9 @@ fn join(mainstem: &Mainstem, flink: &mut Flink) -> Result<()> {
     let topics = demo.wait_for(1, "topics ")?;
     let prefix = topics.trim_start_matches("topics ");
     let prefix = prefix.split('*').next().unwrap_or_default();
-    let job = flink.run(prefix, &mainstem.bootstrap)?;
+    let script = std::fs::read_to_string(cluster::folder().join("join.sql"))?;
+    let script = script.replace("{prefix}", prefix);
+    let job = flink.run(&script.replace("{bootstrap}", &mainstem.bootstrap))?;
     wait("Flink completes checkpoints", START, || {
         Ok(flink.checkpoints(&job)? >= CHECKPOINTS)
     })?;
@@ -116,22 +76,22 @@ fn join(mainstem: &Mainstem, flink: &mut Flink) -> Result<()> {
     std::fs::remove_dir_all(kept)?;
     let rows = mainstem.run(&["sql", "-e", ROWS])?;
     same("the latest rows", &ledger, &rows)?;
-    let sent = mainstem.payments(&format!("{prefix}payments"))?;
-    let copied = mainstem.payments("flink.receipts")?;
+    let sent = payments(mainstem, &format!("{prefix}payments"))?;
+    let copied = payments(mainstem, "flink.receipts")?;
     same("the copies of all payments", &sent, &copied)
+}
+
+/// How often each payment is in a topic.
+fn payments(mainstem: &Mainstem, topic: &str) -> Result<String> {
+    mainstem.run(&["sql", "-e", &PAYMENTS.replace("{topic}", topic)])
 }
 
 /// Waits until the job has processed everything, and stops it.
 fn finish(mainstem: &Mainstem, flink: &Flink, job: Job) -> Result<()> {
     wait("Flink has processed every event", DRAIN, || {
-        let lines = mainstem.run(&["group", "describe", "flink", "--json"])?;
-        let lags = lines.lines().map(|line| {
-            let line: Value = serde_json::from_str(line)?;
-            Ok(line["lag"].as_u64())
-        });
-        let lags = lags.collect::<Result<Vec<_>>>()?;
-        Ok(!lags.is_empty() && lags.iter().all(|lag| *lag == Some(0)))
+        mainstem.has_no_lag("flink")
     })?;
+    ensure!(flink.was_restarted(&job)?, "the job was never restarted");
     flink.stop(job)
 }
 

@@ -5,16 +5,17 @@
 //! wrote.
 
 mod brokers;
+mod cli;
 mod compaction;
 mod copier;
 mod deadline;
 mod duckdb;
 mod dump;
-mod flink;
+pub mod flink;
 mod kills;
 mod postgres;
 mod programs;
-mod running;
+pub mod running;
 mod streams;
 mod swap;
 mod systems;
@@ -28,6 +29,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
 
+pub use cli::Mainstem;
 pub use deadline::Deadline;
 use programs::Program;
 pub use programs::{class_path, must, python, target_dir};

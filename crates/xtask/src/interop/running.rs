@@ -2,14 +2,30 @@
 
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStdout, Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 use super::deadline::Deadline;
 
 /// Time limit for each run of a program.
 const RUN: Duration = Duration::from_secs(240);
+/// How often to check progress.
+const GLANCE: Duration = Duration::from_millis(200);
+
+/// Waits until a check is successful.
+pub fn wait(what: &str, limit: Duration, mut check: impl FnMut() -> Result<bool>) -> Result<()> {
+    let deadline = Instant::now() + limit;
+    while !check()? {
+        let seconds = limit.as_secs();
+        ensure!(
+            Instant::now() < deadline,
+            "not true after {seconds} s: {what}"
+        );
+        std::thread::sleep(GLANCE);
+    }
+    Ok(())
+}
 
 /// A running process. It is killed on drop.
 #[derive(Debug)]

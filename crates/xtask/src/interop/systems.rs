@@ -339,6 +339,18 @@ impl System {
         Ok(std::fs::read_to_string(self.dir.join(LOG))?)
     }
 
+    /// The address of Mainstem's HTTP port.
+    pub fn http(&self) -> Result<String> {
+        let log = self.log()?;
+        let (before, _) = log
+            .rsplit_once("/metrics")
+            .context("the node prints where its metrics are")?;
+        let (_, address) = before
+            .rsplit_once("http://")
+            .context("the address of the metrics is a URL")?;
+        Ok(address.to_owned())
+    }
+
     pub fn process(&self) -> u32 {
         self.child.id()
     }

@@ -78,6 +78,7 @@ impl Products {
         Worker::start(WorkerOptions {
             cluster,
             files,
+            helps_out: false,
             keeps_seat: true,
             id: format!("node-{node_id}"),
             name: format!("node {node_id}"),

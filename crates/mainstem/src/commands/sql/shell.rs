@@ -6,7 +6,7 @@ use mainstem_sql::{Session, hide_passwords};
 use rustyline::error::ReadlineError;
 use rustyline::{DefaultEditor, Result as LineResult};
 
-use super::{Problems, execute};
+use super::{Problems, execute, failure};
 use crate::cli::Global;
 use crate::failure::Failure;
 use crate::output::say;
@@ -68,7 +68,11 @@ pub(super) async fn run(global: &Global, session: &mut Session) -> Result<(), Fa
         let statement = std::mem::take(&mut text);
         let run = async {
             execute(global, session, &statement).await?;
-            problems.settle(session).await
+            if session.waits {
+                let settled = session.catch_up_views().await;
+                settled.map_err(|error| failure(&error, ""))?;
+            }
+            problems.report(session).await
         };
         tokio::select! {
             result = run => {

@@ -3,7 +3,8 @@
 use mainstem_client::Record;
 use mainstem_jobs::{Body, Output, State};
 
-use super::{BodyError, Change, Running, ViewBody, event, record, view};
+use super::{Change, Running, event, record, view};
+use crate::body::{BodyError, ViewBody};
 use crate::limits::KEY_ROWS;
 
 /// Records of `e` with these values.

@@ -9,23 +9,25 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::wait;
 use crate::interop::programs::{Program, flink_class_path, java};
-use crate::interop::running::Process;
+use crate::interop::running::{Process, wait};
 use crate::interop::systems::free_port;
 
 /// Time limits: for the processes to start, and for the job to stop.
 const START: Duration = Duration::from_secs(120);
 const STOP: Duration = Duration::from_secs(60);
 
+/// The heap of the job manager in MiB.
+const MANAGER_HEAP: u32 = 256;
 const MANAGER_LOG: &str = "manager.log";
 const RUNNER_LOG: &str = "runner.log";
+const SCRIPT: &str = "script.sql";
 
 pub struct Flink {
     dir: PathBuf,
     /// The port of the job manager's REST interface.
     port: u16,
-    _manager: Process,
+    manager: Process,
     pub workers: Vec<Process>,
 }
 
@@ -36,14 +38,16 @@ pub struct Job {
     runner: Process,
 }
 
-fn folder() -> PathBuf {
+pub fn folder() -> PathBuf {
     crate::root().join("interop/flink")
 }
 
 /// Starts a process of Flink, with its log in a file.
-fn start(dir: &Path, class: &str, log: &str) -> Result<Process> {
+fn start(dir: &Path, heap: u32, class: &str, log: &str) -> Result<Process> {
     let mut command = Command::new("java");
-    command.args(["-Xmx512m", "-cp", &flink_class_path()?]);
+    // The configuration gives the rest to the framework.
+    let heap = format!("-Xmx{}m", heap + 256);
+    command.args([&heap, "-cp", &flink_class_path()?]);
     command.arg(format!("org.apache.flink.runtime.{class}"));
     command.arg("--configDir").arg(dir);
     let log = std::fs::File::create(dir.join(log))?;
@@ -52,20 +56,22 @@ fn start(dir: &Path, class: &str, log: &str) -> Result<Process> {
 }
 
 impl Flink {
-    /// Starts the cluster, with its files in this directory.
-    pub fn start(dir: PathBuf) -> Result<Self> {
+    /// Starts the cluster, with its files in this directory. Each task manager has a heap of this many MiB, and jobs commit at this interval.
+    pub fn start(dir: PathBuf, heap: u32, interval: Duration) -> Result<Self> {
         std::fs::create_dir_all(&dir)?;
         let port = free_port()?;
         let text = std::fs::read_to_string(folder().join("config.yaml"))?;
         let text = text.replace("{dir}", &dir.display().to_string());
         let text = text.replace("{rest}", &port.to_string());
         let text = text.replace("{rpc}", &free_port()?.to_string());
+        let text = text.replace("{heap}", &heap.to_string());
+        let text = text.replace("{interval}", &interval.as_millis().to_string());
         std::fs::write(dir.join("config.yaml"), text)?;
         let manager = "entrypoint.StandaloneSessionClusterEntrypoint";
-        let worker = |log| start(&dir, "taskexecutor.TaskManagerRunner", log);
+        let worker = |log| start(&dir, heap, "taskexecutor.TaskManagerRunner", log);
         let flink = Self {
             port,
-            _manager: start(&dir, manager, MANAGER_LOG)?,
+            manager: start(&dir, MANAGER_HEAP, manager, MANAGER_LOG)?,
             workers: vec![worker("worker-1.log")?, worker("worker-2.log")?],
             dir,
         };
@@ -88,14 +94,17 @@ impl Flink {
         Ok(serde_json::from_str(body)?)
     }
 
-    /// Starts the job.
-    pub fn run(&self, prefix: &str, bootstrap: &str) -> Result<Job> {
-        let script = std::fs::read_to_string(folder().join("join.sql"))?;
-        let script = script.replace("{prefix}", prefix);
-        let script = script.replace("{bootstrap}", bootstrap);
-        std::fs::write(self.dir.join("join.sql"), script)?;
+    /// The ids of its processes.
+    pub fn processes(&self) -> impl Iterator<Item = u32> {
+        let workers = self.workers.iter();
+        workers.chain([&self.manager]).map(|process| process.0.id())
+    }
+
+    /// Runs a script. Its last statement starts the job.
+    pub fn run(&self, script: &str) -> Result<Job> {
+        std::fs::write(self.dir.join(SCRIPT), script)?;
         let mut runner = java(Program::Flink, "Run", &flink_class_path()?)?;
-        runner.arg(&self.dir).arg(self.dir.join("join.sql"));
+        runner.arg(&self.dir).arg(self.dir.join(SCRIPT));
         let log = std::fs::File::create(self.dir.join(RUNNER_LOG))?;
         runner.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut runner = Process(runner.stderr(log).spawn()?);
@@ -113,7 +122,13 @@ impl Flink {
         Ok(found["counts"]["completed"].as_u64().unwrap_or(0))
     }
 
-    /// Stops the job after its last commit. Fails if it was never restarted.
+    /// True if the job was ever started again.
+    pub fn was_restarted(&self, job: &Job) -> Result<bool> {
+        let found = self.get(&format!("/jobs/{}", job.id))?;
+        Ok(found["timestamps"]["RESTARTING"].as_u64().unwrap_or(0) > 0)
+    }
+
+    /// Stops the job after its last commit.
     pub fn stop(&self, mut job: Job) -> Result<()> {
         drop(job.runner.0.stdin.take());
         let mut status = None;
@@ -123,9 +138,6 @@ impl Flink {
         })?;
         let is_clean = status.is_some_and(|status| status.success());
         ensure!(is_clean, "the job didn't stop cleanly");
-        let found = self.get(&format!("/jobs/{}", job.id))?;
-        let restarted = found["timestamps"]["RESTARTING"].as_u64().unwrap_or(0);
-        ensure!(restarted > 0, "the job was never restarted");
         Ok(())
     }
 

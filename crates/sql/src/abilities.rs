@@ -1,0 +1,178 @@
+//! What a worker may do, so that each job runs where it can: the files of its sinks, their secrets, and whether it only helps out.
+
+use std::path::{Component, Path, PathBuf};
+
+use mainstem_client::Member as GroupMember;
+use mainstem_jobs::workers::{Worker, decode};
+use serde::{Deserialize, Serialize};
+
+use crate::secret::Reference;
+
+/// Sinks that others create may read only environment variables with this prefix.
+const SHARED: &str = "MAINSTEM_";
+
+/// Where sinks may write files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Files {
+    Anywhere,
+    /// Anybody who can reach the cluster can create a sink, so they must not choose any path.
+    Below(Vec<PathBuf>),
+}
+
+impl Files {
+    /// The error names the solution.
+    pub(crate) fn check(&self, path: &Path) -> Result<(), String> {
+        let Self::Below(directories) = self else {
+            return Ok(());
+        };
+        let is_plain = path
+            .components()
+            .all(|part| !matches!(part, Component::ParentDir));
+        let is_below = directories
+            .iter()
+            .any(|directory| path.starts_with(directory));
+        if is_plain && is_below {
+            return Ok(());
+        }
+        Err(format!(
+            "no worker may write to {}; start one that may: mainstem worker --files DIR",
+            path.display()
+        ))
+    }
+
+    /// Checks whether a sink may use a secret of this machine. It could send the secret anywhere.
+    pub(crate) fn check_secret(&self, secret: &Reference) -> Result<(), String> {
+        match (self, secret) {
+            (Self::Anywhere, _) => Ok(()),
+            (Self::Below(_), Reference::File(path)) => self.check(path).map_err(|_| {
+                format!(
+                    "this worker can't read {secret}; allow it with --files DIR when you start it"
+                )
+            }),
+            (Self::Below(_), Reference::Variable(name)) if name.starts_with(SHARED) => Ok(()),
+            (Self::Below(_), Reference::Variable(_)) => Err(format!(
+                "others can create sinks here, too, so {secret} needs a name that starts with {SHARED}"
+            )),
+        }
+    }
+}
+
+/// What the workers of a cluster know about each other.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Abilities {
+    pub(crate) files: Files,
+    /// It runs only what no other worker can, because it ends with somebody's SQL session.
+    pub(crate) helps_out: bool,
+}
+
+impl Abilities {
+    pub(crate) fn encode(&self) -> String {
+        // Fails for a path that isn't UTF-8. Other workers then expect no files here.
+        serde_json::to_string(self).unwrap_or_default()
+    }
+
+    pub(crate) fn of(worker: &Worker) -> Self {
+        serde_json::from_str(&worker.abilities).unwrap_or(Self {
+            files: Files::Below(Vec::new()),
+            helps_out: false,
+        })
+    }
+
+    fn allow(&self, file: Option<&Path>) -> bool {
+        file.is_none_or(|file| self.files.check(file).is_ok())
+    }
+}
+
+/// Whether a job that writes this file suits a worker of the team.
+pub(crate) fn suits(team: &[Abilities], worker: usize, file: Option<&Path>) -> bool {
+    let is_covered = || team.iter().any(|one| !one.helps_out && one.allow(file));
+    let found = team.get(worker).filter(|one| one.allow(file));
+    found.is_some_and(|one| !one.helps_out || !is_covered())
+}
+
+/// Whether the cluster lacks a worker for a job: it has none at all, or none that may write this file.
+pub(crate) fn is_lacking(members: &[GroupMember], file: Option<&Path>) -> bool {
+    let Some(member) = members.first() else {
+        return true;
+    };
+    // Everybody gets the whole team. It's empty while the workers change.
+    let team = decode(&member.assignment);
+    !team.is_empty() && !team.iter().any(|worker| Abilities::of(worker).allow(file))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Abilities, Files, suits};
+    use crate::secret::SecretUrl;
+
+    #[test]
+    fn other_machines_choose_no_path() {
+        let files = Files::Below(vec!["/srv/lake".into()]);
+        let allowed = |path: &str| files.check(path.as_ref()).is_ok();
+        assert!(allowed("/srv/lake/orders"));
+        assert!(!allowed("/etc/cron.d/x"));
+        assert!(!allowed("/srv/lake/../../etc/passwd"));
+        assert!(!allowed("/srv/lakes"));
+        assert!(Files::Anywhere.check("/etc/x".as_ref()).is_ok());
+    }
+
+    #[test]
+    fn a_session_runs_only_what_no_other_worker_can() {
+        let may = |directory: &str, helps_out| Abilities {
+            files: Files::Below(vec![directory.into()]),
+            helps_out,
+        };
+        let team = [may("/srv", false), may("/home/ada", true)];
+        let owners = |file: Option<&str>| {
+            let file = file.map(AsRef::as_ref);
+            [0, 1].map(|worker| suits(&team, worker, file))
+        };
+        assert_eq!(owners(None), [true, false]);
+        assert_eq!(owners(Some("/srv/lake")), [true, false]);
+        assert_eq!(owners(Some("/home/ada/live.db")), [false, true]);
+        assert_eq!(owners(Some("/etc/x")), [false, false]);
+        assert!(suits(&team[1..], 0, None), "if it's the only one");
+    }
+
+    #[test]
+    fn workers_tell_each_other_what_they_can_do() {
+        for files in [Files::Below(vec!["/srv".into()]), Files::Anywhere] {
+            let abilities = Abilities {
+                files,
+                helps_out: true,
+            };
+            let worker = mainstem_jobs::workers::Worker {
+                id: "a".to_owned(),
+                name: "a".to_owned(),
+                abilities: abilities.encode(),
+            };
+            assert_eq!(Abilities::of(&worker), abilities);
+        }
+    }
+
+    #[test]
+    fn other_machines_read_no_secret_that_isnt_meant_for_them() {
+        let check = |files: &Files, reference: &str| {
+            let url = SecretUrl::parse(reference).expect("valid");
+            let mut checked = url.references().map(|secret| files.check_secret(secret));
+            checked.next().expect("a reference")
+        };
+        let files = Files::Below(vec!["/srv/lake".into()]);
+        for allowed in ["${env:MAINSTEM_DB}", "${file:/srv/lake/password}"] {
+            assert_eq!(check(&files, allowed), Ok(()));
+        }
+        for (refused, wanted) in [
+            (
+                "${env:AWS_SECRET_ACCESS_KEY}",
+                "others can create sinks here, too, so ${env:AWS_SECRET_ACCESS_KEY} needs a name that starts with MAINSTEM_",
+            ),
+            (
+                "${file:/etc/shadow}",
+                "this worker can't read ${file:/etc/shadow}; allow it with --files DIR when you start it",
+            ),
+        ] {
+            assert_eq!(check(&files, refused), Err(wanted.to_owned()));
+            assert_eq!(check(&Files::Anywhere, refused), Ok(()));
+        }
+    }
+}

@@ -1,0 +1,276 @@
+//! `cargo xtask bench sql`: compares views with Flink SQL on the same node, in turns. Then it measures large states, delays, and what
+//! queries cost producers.
+//!
+//! A view runs in the node, so its CPU time is that of the node. Flink needs the node and its own processes. The last column leaves out the
+//! node, so it's what Flink would need with a log that costs nothing.
+
+mod delay;
+mod producers;
+mod state;
+
+use std::io::{BufWriter, Write};
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+
+use super::process;
+use super::report::Report;
+use crate::interop::flink::Flink;
+use crate::interop::running::{Process, wait};
+use crate::interop::{Mainstem, Profile, Settings, System, TempDir, Which, binary};
+
+const MAINSTEM: &str = "mainstem";
+const FLINK: &str = "flink and its node";
+const FLINK_ALONE: &str = "flink alone";
+const CONTENDERS: [&str; 3] = [MAINSTEM, FLINK, FLINK_ALONE];
+
+/// Orders, and as many payments.
+const ORDERS: i64 = 1_000_000;
+/// A quick run has so many times fewer events.
+const QUICK: i64 = 50;
+/// Rounds before the first figure counts, for Flink's JIT compiler.
+const WARM_UP_ROUNDS: usize = 2;
+/// The heap of each of Flink's task managers, in MiB, and the time between its commits. With shorter ones, Flink would need more CPU time.
+const FLINK_HEAP: u32 = 2048;
+const FLINK_INTERVAL: Duration = Duration::from_secs(10);
+/// How long Flink may take.
+const FLINK_MAX: Duration = Duration::from_secs(600);
+
+const TABLES: &str = "
+    CREATE TABLE orders (order_id BIGINT PRIMARY KEY, customer TEXT, amount DECIMAL(12,2));
+    CREATE TABLE payments (order_id BIGINT PRIMARY KEY, status TEXT);
+    CREATE SOURCE all_orders (order_id BIGINT, customer TEXT, amount DECIMAL(12,2)) WITH (topic = 'orders');";
+
+/// The same for Flink. Blank lines separate the statements.
+const FLINK_TABLES: &str = "
+CREATE TABLE orders (order_id BIGINT, customer STRING, amount DECIMAL(12,2), PRIMARY KEY (order_id) NOT ENFORCED)
+WITH ('connector' = 'upsert-kafka', 'topic' = 'orders', 'key.format' = 'json', 'value.format' = 'json', {common});
+
+CREATE TABLE payments (order_id BIGINT, status STRING, PRIMARY KEY (order_id) NOT ENFORCED)
+WITH ('connector' = 'upsert-kafka', 'topic' = 'payments', 'key.format' = 'json', 'value.format' = 'json', {common});
+
+CREATE TABLE all_orders (order_id BIGINT, customer STRING, amount DECIMAL(12,2))
+WITH ('connector' = 'kafka', 'topic' = 'orders', 'format' = 'json', 'scan.startup.mode' = 'earliest-offset', {common});
+";
+const FLINK_COMMON: &str =
+    "'properties.bootstrap.servers' = '{bootstrap}', 'properties.group.id' = '{result}'";
+const FLINK_EXACTLY_ONCE: &str = "'sink.delivery-guarantee' = 'exactly-once', 'sink.transactional-id-prefix' = '{result}', \
+     'properties.transaction.timeout.ms' = '600000'";
+
+/// A query that both systems keep up to date, from topic to topic.
+struct Query {
+    name: &'static str,
+    sql: &'static str,
+    /// Flink's table for the result.
+    flink_result: &'static str,
+    /// How many events it reads for each order.
+    events: i64,
+}
+
+const QUERIES: [Query; 2] = [
+    Query {
+        name: "orders ⋈ payments",
+        sql: "SELECT o.order_id, o.customer, o.amount, coalesce(p.status, 'PENDING') AS status
+            FROM orders o LEFT JOIN payments p ON o.order_id = p.order_id",
+        flink_result: "(order_id BIGINT, customer STRING, amount DECIMAL(12,2), status STRING, PRIMARY KEY (order_id) NOT ENFORCED)
+            WITH ('connector' = 'upsert-kafka', 'key.format' = 'json', 'value.format' = 'json'",
+        events: 2,
+    },
+    Query {
+        name: "filter",
+        sql: "SELECT order_id, amount FROM all_orders WHERE amount > 50",
+        flink_result: "(order_id BIGINT, amount DECIMAL(12,2)) WITH ('connector' = 'kafka', 'format' = 'json'",
+        events: 1,
+    },
+];
+
+/// Options of `cargo xtask bench sql`.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// Rounds that count.
+    #[arg(long, default_value_t = 3)]
+    rounds: usize,
+    /// Use few events and one round, to try things out. The figures mean nothing.
+    #[arg(long)]
+    quick: bool,
+    /// Measure this build of Mainstem instead of building one.
+    #[arg(long, value_name = "PATH")]
+    built: Option<PathBuf>,
+}
+
+struct Bench {
+    mainstem: Mainstem,
+    report: Report,
+    quick: bool,
+    /// Declared before its directory, so that it ends first.
+    node: System,
+    dir: TempDir,
+}
+
+pub fn run(options: &Options) -> Result<()> {
+    let built = match &options.built {
+        Some(built) => built.clone(),
+        None => binary(Profile::Dist)?,
+    };
+    let rounds = if options.quick { 1 } else { options.rounds };
+    let dir = TempDir::new("bench-sql")?;
+    let settings = Settings {
+        binary: Some(built.clone()),
+        ..Settings::of(Profile::Dist)
+    };
+    let node = System::start(Which::Mainstem, dir.path().to_owned(), settings)?;
+    let mut bench = Bench {
+        mainstem: Mainstem {
+            binary: built,
+            bootstrap: node.bootstrap(),
+        },
+        report: Report::new(rounds),
+        quick: options.quick,
+        node,
+        dir,
+    };
+    bench.beside_flink(rounds)?;
+    for _ in 0..rounds {
+        delay::measure(&mut bench)?;
+        delay::demo(&mut bench)?;
+        producers::measure(&mut bench)?;
+    }
+    bench.print_table();
+    state::measure(&mut bench)?;
+    bench.print_table();
+    bench.node.stop()
+}
+
+impl Bench {
+    /// Fewer for a quick run.
+    fn count(&self, count: i64) -> i64 {
+        if self.quick { count / QUICK } else { count }
+    }
+
+    fn print_table(&self) {
+        println!("{}", self.report.table(&CONTENDERS));
+    }
+
+    /// Sends a record for each line: its key, a tab and its value.
+    fn send(&self, topic: &str, lines: impl Iterator<Item = String>) -> Result<()> {
+        self.mainstem
+            .run(&["topic", "create", topic, "--partitions", "4"])?;
+        let produce = ["produce", topic, "--key-separator", "\\t"];
+        let mut producer = self.mainstem.command(&produce);
+        let mut producer = Process(producer.stdin(Stdio::piped()).spawn()?);
+        let input = producer.0.stdin.take().context("it reads its input")?;
+        let mut input = BufWriter::new(input);
+        for line in lines {
+            writeln!(input, "{line}")?;
+        }
+        drop(input);
+        ensure!(producer.0.wait()?.success(), "not all records were sent");
+        Ok(())
+    }
+
+    /// Runs both queries in both systems, in turns.
+    fn beside_flink(&mut self, rounds: usize) -> Result<()> {
+        let orders = self.count(ORDERS);
+        // Ids are spread, as those of many producers are.
+        let ids = || (0..orders).map(|at| at * 7_919 % 10_000_019);
+        self.send(
+            "orders",
+            ids().map(|id| {
+                let (customer, amount) = (id % 1000, id % 100);
+                format!("{{\"order_id\":{id}}}\t{{\"order_id\":{id},\"customer\":\"c{customer}\",\"amount\":{amount}.50}}")
+            }),
+        )?;
+        self.send(
+            "payments",
+            ids().map(|id| {
+                format!("{{\"order_id\":{id}}}\t{{\"order_id\":{id},\"status\":\"PAID\"}}")
+            }),
+        )?;
+        self.mainstem.run(&["sql", "-e", TABLES])?;
+        let flink = Flink::start(self.dir.path().join("flink"), FLINK_HEAP, FLINK_INTERVAL)?;
+        let rounds = if self.quick {
+            1
+        } else {
+            rounds + WARM_UP_ROUNDS
+        };
+        for round in 1..=rounds {
+            for (at, query) in QUERIES.iter().enumerate() {
+                eprintln!("{}, round {round}", query.name);
+                let result = format!("result_{at}_{round}");
+                self.run_view(query, &result)?;
+                self.run_flink(&flink, query, &format!("flink_{result}"))
+                    .with_context(|| flink.logs())?;
+            }
+        }
+        self.print_table();
+        Ok(())
+    }
+
+    fn note(&mut self, query: &Query, contender: &'static str, cpu: f64) {
+        let events = (self.count(ORDERS) * query.events) as f64;
+        let row = (query.name, "events per CPU-s");
+        self.report.note_rate(row, contender, events / cpu);
+    }
+
+    fn run_view(&mut self, query: &Query, result: &str) -> Result<()> {
+        let (cpu, began) = (self.node_cpu()?, Instant::now());
+        let create = format!("CREATE MATERIALIZED VIEW {result} AS {}", query.sql);
+        self.mainstem.run(&["sql", "--wait", "-e", &create])?;
+        let (cpu, seconds) = (self.node_cpu()? - cpu, began.elapsed().as_secs_f64());
+        self.note(query, MAINSTEM, cpu);
+        let events = (self.count(ORDERS) * query.events) as f64;
+        let row = (query.name, "events per second");
+        self.report.note_rate(row, MAINSTEM, events / seconds);
+        self.drop_view(result)
+    }
+
+    fn drop_view(&self, view: &str) -> Result<()> {
+        let drop = format!("DROP MATERIALIZED VIEW {view}");
+        self.mainstem.run(&["sql", "-e", &drop])?;
+        self.mainstem.run(&["topic", "delete", view, "--yes"])?;
+        Ok(())
+    }
+
+    fn run_flink(&mut self, flink: &Flink, query: &Query, result: &str) -> Result<()> {
+        self.mainstem
+            .run(&["topic", "create", result, "--partitions", "4"])?;
+        let script = format!(
+            "{FLINK_TABLES}\nCREATE TABLE {{result}} {}, 'topic' = '{{result}}', {{common}}, {FLINK_EXACTLY_ONCE});\n\n\
+             INSERT INTO {{result}} {};\n",
+            query.flink_result, query.sql
+        );
+        let script = script
+            .trim_start()
+            .replace("{common}", FLINK_COMMON)
+            .replace("{bootstrap}", &self.mainstem.bootstrap)
+            .replace("{result}", result);
+        let (node, alone) = (self.node_cpu()?, flink_cpu(flink)?);
+        let job = flink.run(&script)?;
+        wait("Flink has processed every event", FLINK_MAX, || {
+            // The group exists after the first checkpoint, and has all partitions after the second.
+            Ok(flink.checkpoints(&job)? > 1 && self.mainstem.has_no_lag(result)?)
+        })?;
+        flink.stop(job)?;
+        let (node, alone) = (self.node_cpu()? - node, flink_cpu(flink)? - alone);
+        self.note(query, FLINK, node + alone);
+        self.note(query, FLINK_ALONE, alone);
+        self.mainstem.run(&["topic", "delete", result, "--yes"])?;
+        Ok(())
+    }
+
+    fn node_cpu(&self) -> Result<f64> {
+        cpu(self.node.process())
+    }
+}
+
+/// The CPU seconds of a process so far.
+fn cpu(process: u32) -> Result<f64> {
+    let used = process::cpu_time(process)?;
+    Ok(used.user + used.system)
+}
+
+fn flink_cpu(flink: &Flink) -> Result<f64> {
+    flink.processes().map(cpu).sum()
+}

@@ -1,0 +1,39 @@
+//! Mainstem's command line, for tests that use it with a cluster.
+
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+use anyhow::{Result, ensure};
+use serde_json::Value;
+
+pub struct Mainstem {
+    pub binary: PathBuf,
+    pub bootstrap: String,
+}
+
+impl Mainstem {
+    pub fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(&self.binary);
+        command.args(arguments);
+        command.args(["--quiet", "--bootstrap", &self.bootstrap]);
+        command
+    }
+
+    /// Runs a command. Returns what it prints.
+    pub fn run(&self, arguments: &[&str]) -> Result<String> {
+        let done = self.command(arguments).stderr(Stdio::inherit()).output()?;
+        ensure!(done.status.success(), "mainstem {arguments:?} failed");
+        Ok(String::from_utf8(done.stdout)?)
+    }
+
+    /// True if a group has read everything that it has ever read from.
+    pub fn has_no_lag(&self, group: &str) -> Result<bool> {
+        let lines = self.run(&["group", "describe", group, "--json"])?;
+        let lags = lines.lines().map(|line| {
+            let line: Value = serde_json::from_str(line)?;
+            Ok(line["lag"].as_u64())
+        });
+        let lags = lags.collect::<Result<Vec<_>>>()?;
+        Ok(!lags.is_empty() && lags.iter().all(|lag| *lag == Some(0)))
+    }
+}
