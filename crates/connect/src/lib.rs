@@ -16,7 +16,6 @@ use futures::future::BoxFuture;
 pub use database::postgres::{PostgresOptions, PostgresSink, query_postgres};
 pub use database::sqlite::{SqliteOptions, SqliteSink};
 pub use iceberg::{IcebergOptions, IcebergSink, LakeTable, read_lake};
-use limits::HOPELESS_ROWS;
 
 /// The next offset to read, by partition.
 pub type Positions = BTreeMap<i32, i64>;
@@ -98,9 +97,6 @@ pub enum SinkError {
     /// Some rows can't be stored, so nothing was. Leave them out and commit again; this needs no claim.
     #[error("{} rows can't be stored; the first one: {}", rows.len(), first_cause(rows))]
     Refused { rows: Vec<RefusedRow> },
-    /// None of many rows can be stored, so the table is wrong, not the rows.
-    #[error("table {table} accepts no row: {cause}")]
-    NoRow { table: String, cause: String },
     /// The table has a constraint that ends the whole transaction.
     #[error("table {table} has a constraint with ON CONFLICT ROLLBACK, which no sink can use")]
     RolledBack { table: String },
@@ -149,17 +145,6 @@ impl SinkError {
             Self::Iceberg(error) => error.retryable() || is_disk_full(error.as_ref()),
             Self::File { cause, .. } => is_disk_full(cause),
             _ => false,
-        }
-    }
-
-    /// Reports refused rows. `accepted` is the number of rows that could be stored.
-    fn refused(table: &str, rows: Vec<RefusedRow>, accepted: usize) -> Self {
-        match rows.first() {
-            Some(first) if accepted == 0 && rows.len() >= HOPELESS_ROWS => Self::NoRow {
-                table: table.to_owned(),
-                cause: first.cause.clone(),
-            },
-            _ => Self::Refused { rows },
         }
     }
 

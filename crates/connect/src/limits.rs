@@ -8,7 +8,5 @@ pub const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
 pub const POSTGRES_PATIENCE: Duration = Duration::from_secs(60);
 /// Rows of a commit that a database may refuse. The next commit finds the others.
 pub const REFUSED_MAX: usize = 1000;
-/// If a database refuses so many rows of a commit and accepts none, the table is wrong, not the rows.
-pub const HOPELESS_ROWS: usize = 100;
 /// How often a transaction is tried that other transactions get in the way of.
 pub const COMMIT_ATTEMPTS: usize = 10;

@@ -4,6 +4,7 @@
 //! can't disagree.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bytes::Bytes;
 use mainstem_client::{NewRecord, NewTopic, Record};
@@ -14,6 +15,7 @@ use crate::limits::{CAUSE_CHARS, CAUSES_MAX, IDLE_WAIT};
 use crate::log::{Log, LogError};
 use crate::progress::{Position, Progress};
 use crate::state::State;
+use crate::status::Status;
 
 /// The first byte of a key.
 const RUNTIME: u8 = 0;
@@ -48,6 +50,7 @@ impl Ledger {
         log: &mut impl Log,
         job: &Job,
         has_state: bool,
+        status: &Status,
     ) -> Result<Self, JobError> {
         let name = job.state_topic();
         let mut ledger = Self {
@@ -56,17 +59,16 @@ impl Ledger {
             state: State::default(),
             progress: Progress::default(),
         };
-        let Some(topic) = log.find(&name).await? else {
-            if has_state
-                && log
-                    .committed(&job.id())
-                    .await?
-                    .values()
-                    .any(|next| *next > 0)
-            {
+        let found = log.find(&name).await?;
+        let mut ranges = found.iter().flat_map(|topic| topic.partitions.values());
+        if has_state && ranges.all(Range::is_empty) {
+            let published = log.committed(&job.id()).await?;
+            if published.values().any(|next| *next > 0) {
                 let (job, topic) = (job.name.clone(), name);
                 return Err(JobError::StateLost { job, topic });
             }
+        }
+        let Some(topic) = found else {
             if !log.create(&new_topic(&name, &CONFIGS)).await? {
                 // The broker that was asked didn't know it yet. The next start reads it.
                 return Err(LogError::Missing { topic: name }.into());
@@ -90,10 +92,11 @@ impl Ledger {
             for record in log.poll(IDLE_WAIT).await? {
                 ledger.load(&record)?;
             }
+            status.set_state_bytes(ledger.state.memory());
         }
         log.assign(&BTreeMap::new(), &BTreeMap::new());
         if let Some(progress) = ledger.runtime.get(PROGRESS) {
-            let progress = Progress::decode(&progress);
+            let progress = Progress::decode(progress);
             ledger.progress = progress.ok_or_else(|| ledger.unreadable(range.end))?;
         }
         Ok(ledger)
@@ -124,10 +127,9 @@ impl Ledger {
 
     /// Dead letters by cause.
     pub(crate) fn dead_letters(&self) -> BTreeMap<String, u64> {
-        let counts = self.runtime.scan(CAUSE).into_iter();
-        let counts = counts.map(|(key, count)| {
+        let counts = self.runtime.scan(CAUSE).map(|(key, count)| {
             let cause = key.get(CAUSE.len()..).unwrap_or_default();
-            let count = std::str::from_utf8(&count).ok();
+            let count = std::str::from_utf8(count).ok();
             let count = count.and_then(|count| count.parse().ok());
             (
                 String::from_utf8_lossy(cause).into_owned(),
@@ -157,7 +159,7 @@ impl Ledger {
         }
     }
 
-    fn changed(&self) -> impl Iterator<Item = (u8, &Bytes, &Option<Bytes>)> {
+    fn changed(&self) -> impl Iterator<Item = (u8, &[u8], Option<&[u8]>)> {
         let tagged = [(BODY, &self.state), (RUNTIME, &self.runtime)];
         tagged.into_iter().flat_map(|(tag, state)| {
             let changed = state.changed(b"");
@@ -184,7 +186,7 @@ impl Ledger {
                 partition: Some(0),
                 timestamp: now,
                 key: Some(key),
-                value: value.as_deref(),
+                value,
                 headers: &[],
             }
         })

@@ -5,6 +5,7 @@
 //!
 //! [`run`] runs a job on any [`Log`]: a cluster, or a [`MemoryLog`] that fails as planned. [`RunningJob`] gives it a thread.
 
+pub mod background;
 mod body;
 mod inputs;
 mod job;
@@ -14,6 +15,7 @@ pub mod limits;
 mod log;
 mod memory;
 mod output;
+mod packed;
 mod progress;
 mod query;
 mod running;

@@ -36,7 +36,9 @@ pub const STARTS_MAX: u64 = 1000;
 pub const CAUSES_MAX: usize = 100;
 /// Characters of a cause that distinguish it from others.
 pub const CAUSE_CHARS: usize = 200;
-/// The stack of a job's thread. Planners and evaluators of queries recurse over expressions.
-pub const STACK_BYTES: usize = 8 * 1024 * 1024;
+/// The stack of a job's thread. Planners and evaluators of queries recurse over expressions. Only the used part takes memory.
+pub const STACK_BYTES: usize = 128 * 1024 * 1024;
+/// How much lower the priority of jobs and queries is. On a busy core, they get about a tenth of the time of another thread.
+pub const NICENESS: i32 = 10;
 /// The largest batch in the state topic and in the topic for dead letters. Both can hold more than the records that they come from.
 pub const RECORD_BYTES_MAX: usize = 100 * 1024 * 1024;

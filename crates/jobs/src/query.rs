@@ -23,10 +23,23 @@ pub async fn run<L: Log, B: Body>(
     mut body: impl FnMut() -> B,
     status: &Status,
 ) -> Result<(), JobError> {
-    task::run(log, job, || Query(body()), status).await
+    task::run(
+        log,
+        job,
+        || Query {
+            body: body(),
+            is_new: true,
+        },
+        status,
+    )
+    .await
 }
 
-struct Query<B>(B);
+struct Query<B> {
+    body: B,
+    /// True before the first step since the start.
+    is_new: bool,
+}
 
 impl<B: Body> Query<B> {
     /// Computes a step. `None` if its result is too large, and fewer records may have a smaller one.
@@ -41,7 +54,7 @@ impl<B: Body> Query<B> {
             _ => OUTPUT_BYTES,
         };
         let mut output = Output::with_room(room);
-        let cause = match self.0.step(records, now, state, &mut output) {
+        let cause = match self.body.step(records, now, state, &mut output) {
             Ok(()) if !output.is_full() => return Ok(Some(output)),
             Ok(()) => format!("its result has more than {} MB", room >> 20),
             Err(error) if B::is_too_large(&error) => error.to_string(),
@@ -83,6 +96,16 @@ impl<B: Body> Work for Query<B> {
         _: bool,
     ) -> Result<usize, JobError> {
         let (mut left, mut count) = (records, records.len());
+        // Some results exist without input: count(*) is 0.
+        if std::mem::take(&mut self.is_new) && records.is_empty() && session.inputs.lag() == 0 {
+            match self.compute(&[], log.now(), &mut session.ledger.state)? {
+                Some(output) if !output.records().is_empty() => {
+                    let written = (output.records(), output.rejected());
+                    session.commit(log, written, &[]).await?;
+                }
+                _ => session.ledger.state.abort(),
+            }
+        }
         while !left.is_empty() {
             let (part, after) = left.split_at(count.min(left.len()));
             let Some(output) = self.compute(part, log.now(), &mut session.ledger.state)? else {

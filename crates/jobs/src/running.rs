@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use crate::limits::{STACK_BYTES, STOP_TIME};
+use crate::background;
+use crate::limits::STOP_TIME;
 use crate::status::Status;
 
 /// A running job. It ends when this is dropped.
@@ -56,10 +57,7 @@ impl RunningJob {
                 status.fail(error.to_string());
             }
         };
-        let thread = std::thread::Builder::new()
-            .name(name.chars().take(15).collect())
-            .stack_size(STACK_BYTES)
-            .spawn(body)?;
+        let thread = background::spawn_low(name, body)?;
         Ok(Self {
             status,
             thread: Some(thread),

@@ -86,6 +86,7 @@ impl<'a> Session<'a> {
         let records = records.chain(self.ledger.records(&mut keys, now));
         log.commit(records).await?;
         self.ledger.commit();
+        self.status.set_state_bytes(self.ledger.state.memory());
         self.committed_at = log.now();
         if !rejected.is_empty() {
             self.status.set_dead_letters(self.ledger.dead_letters());

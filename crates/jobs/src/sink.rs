@@ -132,8 +132,10 @@ impl<S: Sink> Copying<S> {
             }
         }
         // The next transaction stores this. Until then, the entries have no effect.
-        for (key, _) in session.ledger.state.scan(b"") {
-            session.ledger.state.remove(key);
+        let state = &mut session.ledger.state;
+        let keys = state.scan(b"").map(|(key, _)| Bytes::copy_from_slice(key));
+        for key in keys.collect::<Vec<_>>() {
+            state.remove(key);
         }
         Ok(())
     }

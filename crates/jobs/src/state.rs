@@ -8,31 +8,28 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
+use crate::packed::PackedMap;
+
 /// An ordered map with the changes of the current step on top.
 #[derive(Debug, Default)]
 pub struct State {
-    committed: BTreeMap<Bytes, Bytes>,
+    committed: PackedMap,
     /// `None` removes a key.
     changes: BTreeMap<Bytes, Option<Bytes>>,
 }
 
 impl State {
     /// The value of a key, with the changes of this step.
-    pub fn get(&self, key: &[u8]) -> Option<Bytes> {
+    pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
         match self.changes.get(key) {
-            Some(changed) => changed.clone(),
+            Some(changed) => changed.as_deref(),
             None => self.get_before(key),
         }
     }
 
     /// The value that a key had before this step.
-    pub fn get_before(&self, key: &[u8]) -> Option<Bytes> {
-        self.committed.get(key).cloned()
-    }
-
-    /// The first entry whose key starts with `prefix`, with the changes of this step.
-    pub fn first(&self, prefix: &[u8]) -> Option<(Bytes, Bytes)> {
-        self.entries(prefix).next()
+    pub fn get_before(&self, key: &[u8]) -> Option<&[u8]> {
+        self.committed.get(key)
     }
 
     /// Sets the value of a key.
@@ -46,43 +43,35 @@ impl State {
     }
 
     /// The entries whose keys start with `prefix`, in order, with the changes of this step.
-    pub fn scan(&self, prefix: &[u8]) -> Vec<(Bytes, Bytes)> {
-        self.entries(prefix).collect()
+    pub fn scan<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+        let mut committed = self.scan_before(prefix).peekable();
+        let mut changed = self.changed(prefix).peekable();
+        let next = move || {
+            let change = changed.peek().map(|(key, _)| *key);
+            let unchanged = committed.next_if(|(key, _)| change.is_none_or(|change| *key < change));
+            if let Some((key, value)) = unchanged {
+                return Some((key, Some(value)));
+            }
+            let _ = committed.next_if(|(key, _)| Some(*key) == change); // it was replaced
+            changed.next()
+        };
+        std::iter::from_fn(next).filter_map(|(key, value)| Some((key, value?)))
     }
 
     /// The entries whose keys started with `prefix` before this step, in order.
-    pub fn scan_before(&self, prefix: &[u8]) -> Vec<(Bytes, Bytes)> {
-        let found = starting_with(&self.committed, prefix);
-        found
-            .map(|(key, value)| (key.clone(), value.clone()))
-            .collect()
+    pub fn scan_before<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+        self.committed.scan(prefix)
     }
 
     /// The changes of this step to keys that start with `prefix`, in order. `None` removes a key.
     pub fn changed<'a>(
         &'a self,
-        prefix: &'a [u8],
-    ) -> impl Iterator<Item = (&'a Bytes, &'a Option<Bytes>)> {
-        starting_with(&self.changes, prefix)
-    }
-
-    /// The same entries, one after the other.
-    pub fn entries<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = (Bytes, Bytes)> {
-        let mut committed = starting_with(&self.committed, prefix).peekable();
-        let mut changed = self.changed(prefix).peekable();
-        let next = move || {
-            let Some((key, _)) = changed.peek() else {
-                return committed.next().map(|(key, value)| (key, Some(value)));
-            };
-            let unchanged = committed.next_if(|(old, _)| old < key);
-            if let Some((key, value)) = unchanged {
-                return Some((key, Some(value)));
-            }
-            let _ = committed.next_if(|(old, _)| old == key); // it was replaced
-            changed.next().map(|(key, value)| (key, value.as_ref()))
-        };
-        let entries = std::iter::from_fn(next);
-        entries.filter_map(|(key, value)| Some((key.clone(), value?.clone())))
+        prefix: &[u8],
+    ) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> {
+        let from = (Bound::Included(prefix), Bound::Unbounded);
+        let changes = self.changes.range::<[u8], _>(from);
+        let changes = changes.map(|(key, value)| (&key[..], value.as_deref()));
+        changes.take_while(move |(key, _)| key.starts_with(prefix))
     }
 
     /// Ends a step whose transaction is committed.
@@ -92,32 +81,23 @@ impl State {
         }
     }
 
-    /// Applies a committed change. It stores copies, so that a small entry doesn't keep a whole response or batch in memory.
-    pub(crate) fn load(&mut self, key: &[u8], value: Option<&[u8]>) {
-        let Some(value) = value.map(Bytes::copy_from_slice) else {
-            self.committed.remove(key);
-            return;
-        };
-        match self.committed.get_mut(key) {
-            Some(old) => *old = value,
-            None => {
-                self.committed.insert(Bytes::copy_from_slice(key), value);
-            }
-        }
-    }
-
     /// Ends a step whose transaction is aborted.
     pub fn abort(&mut self) {
         self.changes.clear();
     }
-}
 
-fn starting_with<'a, V>(
-    entries: &'a BTreeMap<Bytes, V>,
-    prefix: &'a [u8],
-) -> impl Iterator<Item = (&'a Bytes, &'a V)> {
-    let from = entries.range::<[u8], _>((Bound::Included(prefix), Bound::Unbounded));
-    from.take_while(move |(key, _)| key.starts_with(prefix))
+    /// Applies a committed change.
+    pub(crate) fn load(&mut self, key: &[u8], value: Option<&[u8]>) {
+        match value {
+            Some(value) => self.committed.insert(key, value),
+            None => self.committed.remove(key),
+        }
+    }
+
+    /// The bytes of memory that the committed entries use.
+    pub(crate) fn memory(&self) -> usize {
+        self.committed.memory()
+    }
 }
 
 #[cfg(test)]
@@ -134,14 +114,13 @@ mod tests {
         state.commit();
         state.put(bytes(b"a1"), bytes(b"new"));
         state.remove(bytes(b"a2"));
-        assert_eq!(state.scan(b"a"), [(bytes(b"a1"), bytes(b"new"))]);
-        assert_eq!(state.first(b"a"), Some((bytes(b"a1"), bytes(b"new"))));
-        assert_eq!(state.first(b"a2"), None);
-        assert_eq!(state.scan_before(b"a").len(), 2);
+        assert!(state.scan(b"a").eq([(&b"a1"[..], &b"new"[..])]));
+        assert_eq!(state.scan(b"a2").next(), None);
+        assert_eq!(state.scan_before(b"a").count(), 2);
         assert_eq!(state.changed(b"a").count(), 2);
         assert_eq!(state.get(b"a2"), None);
         state.abort();
-        assert_eq!(state.get(b"a2"), Some(bytes(b"two")));
+        assert_eq!(state.get(b"a2"), Some(&b"two"[..]));
     }
 
     /// All keys of one byte, changed in many ways, beside a plain map.
@@ -162,14 +141,12 @@ mod tests {
             }
             for prefix in [&b""[..], &[0], &[1], &[1, 7], &[2]] {
                 let wanted = plain.iter().filter(|(key, _)| key.starts_with(prefix));
-                let wanted = wanted.map(|(key, value)| (key.clone(), value.clone()));
-                let wanted: Vec<_> = wanted.collect();
-                assert_eq!(state.first(prefix), wanted.first().cloned());
-                assert_eq!(state.scan(prefix), wanted);
+                let wanted = wanted.map(|(key, value)| (&key[..], &value[..]));
+                assert!(state.scan(prefix).eq(wanted), "{round} {prefix:?}");
             }
             if round % 4 == 0 {
                 state.commit();
-                assert_eq!(state.scan(b""), state.scan_before(b""));
+                assert!(state.scan(b"").eq(state.scan_before(b"")));
             }
         }
     }

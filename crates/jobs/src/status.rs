@@ -3,7 +3,7 @@
 //! A request to catch up has a number. The job confirms the highest number whose records it has processed.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -50,6 +50,8 @@ pub struct Status {
     /// 0 before the first commit.
     committed_ms: AtomicI64,
     skipped: AtomicU64,
+    state_bytes: AtomicU64,
+    has_started: AtomicBool,
     dead_letters: Mutex<BTreeMap<String, u64>>,
     messages: Mutex<Messages>,
     wanted: watch::Sender<Wanted>,
@@ -67,6 +69,8 @@ impl Default for Status {
             delay_ms: AtomicI64::new(0),
             committed_ms: AtomicI64::new(0),
             skipped: AtomicU64::new(0),
+            state_bytes: AtomicU64::new(0),
+            has_started: AtomicBool::new(false),
             dead_letters: Mutex::default(),
             messages: Mutex::default(),
             wanted: watch::Sender::new(Wanted {
@@ -124,6 +128,11 @@ impl Status {
         self.skipped.load(Ordering::Relaxed)
     }
 
+    /// The memory that the job's state uses.
+    pub fn state_bytes(&self) -> u64 {
+        self.state_bytes.load(Ordering::Relaxed)
+    }
+
     /// Dead letters by cause, since the job was created.
     pub fn dead_letters(&self) -> BTreeMap<String, u64> {
         lock(&self.dead_letters).clone()
@@ -142,6 +151,11 @@ impl Status {
     /// Why the job ended, if it failed.
     pub fn failure(&self) -> Option<String> {
         lock(&self.messages).failure.clone()
+    }
+
+    /// True once the job has its state and its inputs.
+    pub fn has_started(&self) -> bool {
+        self.has_started.load(Ordering::Relaxed)
     }
 
     /// True once the job has ended or failed.
@@ -167,6 +181,12 @@ impl Status {
     /// Ends the job after the transaction that is open, if any. The next start continues from what is committed.
     pub fn stop(&self) {
         self.set_mode(Mode::Stopped);
+    }
+
+    /// Stops the job, and reports it as failed. The first cause wins.
+    pub fn fail(&self, cause: String) {
+        lock(&self.messages).failure.get_or_insert(cause);
+        self.stop();
     }
 
     fn set_mode(&self, mode: Mode) {
@@ -242,6 +262,10 @@ impl Status {
         *self.reached.borrow() < request
     }
 
+    pub(crate) fn note_started(&self) {
+        self.has_started.store(true, Ordering::Relaxed);
+    }
+
     pub(crate) fn note_read(&self, records: usize) {
         self.read.fetch_add(count(records), Ordering::Relaxed);
     }
@@ -257,6 +281,10 @@ impl Status {
 
     pub(crate) fn set_processed(&self, offsets: u64) {
         self.processed.store(offsets, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_state_bytes(&self, bytes: usize) {
+        self.state_bytes.store(count(bytes), Ordering::Relaxed);
     }
 
     pub(crate) fn set_lag(&self, records: u64) {
@@ -297,13 +325,9 @@ impl Status {
         }
     }
 
-    /// Reports why the job ends.
-    pub(crate) fn fail(&self, cause: String) {
-        lock(&self.messages).failure = Some(cause);
-    }
-
     /// Releases those that wait for the job.
     pub(crate) fn note_end(&self) {
+        self.set_state_bytes(0);
         self.note_reached(LAST);
     }
 }

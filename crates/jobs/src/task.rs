@@ -91,7 +91,7 @@ async fn attempt<W: Work>(
 ) -> Result<(), JobError> {
     let start = async {
         if let Some(worker) = *fenced {
-            check_worker(log, job, worker, W::HAS_STATE).await?;
+            check_worker(log, job, worker, W::HAS_STATE, status).await?;
         }
         *fenced = None;
         Task::start(log, job, work, status).await
@@ -101,6 +101,7 @@ async fn attempt<W: Work>(
         () = status.stopped() => return Ok(()),
         task = start => task?,
     };
+    status.note_started();
     let done = task.run(log).await;
     if let Err(JobError::Log(LogError::Fenced { .. })) = &done {
         *fenced = Some(task.session.ledger.progress.worker);
@@ -114,8 +115,9 @@ async fn check_worker(
     job: &Job,
     worker: u64,
     has_state: bool,
+    status: &Status,
 ) -> Result<(), JobError> {
-    let ledger = Ledger::read(log, job, has_state).await?;
+    let ledger = Ledger::read(log, job, has_state, status).await?;
     if ledger.progress.worker > worker {
         let job = job.name.clone();
         return Err(JobError::TakenOver { job });
@@ -154,7 +156,7 @@ impl<'a, W: Work> Task<'a, W> {
         status: &'a Status,
     ) -> Result<Self, JobError> {
         log.claim(&job.id()).await?;
-        let ledger = Ledger::read(log, job, W::HAS_STATE).await?;
+        let ledger = Ledger::read(log, job, W::HAS_STATE, status).await?;
         let mut wanted = status.wanted();
         let request = wanted.borrow_and_update().request;
         let topics = Inputs::find(log, job).await?;

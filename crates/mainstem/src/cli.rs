@@ -179,13 +179,17 @@ pub(crate) struct ServerOptions {
     /// The address for Kafka clients [default: 127.0.0.1:9092]
     #[arg(long, value_name = "HOST:PORT", env = "MAINSTEM_LISTEN")]
     pub(crate) listen: Option<String>,
-    /// The address of /healthz, /readyz and /metrics [default: 127.0.0.1:8080]
+    /// The address for HTTP: /healthz, /readyz, /metrics and /sql [default: 127.0.0.1:8080]
     #[arg(long, value_name = "HOST:PORT", env = "MAINSTEM_HTTP", value_parser = crate::address::socket)]
     pub(crate) http: Option<SocketAddr>,
     /// Where sinks may write files; may be repeated. By default anywhere, but nowhere if the node serves other machines.
     #[cfg(feature = "sql")]
     #[arg(long, value_name = "DIR")]
     pub(crate) files: Vec<PathBuf>,
+    /// Memory for the state of all views. If they need more, the largest fails [default: half of the machine's]
+    #[cfg(feature = "sql")]
+    #[arg(long, value_name = "MIB", value_parser = sql::mebibytes)]
+    pub(crate) state_memory: Option<u64>,
     /// Serve other machines without login or encryption.
     #[arg(long)]
     pub(crate) insecure: bool,

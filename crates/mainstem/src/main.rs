@@ -43,6 +43,18 @@ fn main() -> std::process::ExitCode {
         Err(wrong) if wrong.use_stderr() => return commands::server::wrong_usage(&wrong),
         Err(asked) => return shown(&asked),
     };
+    // Planning needs more stack than the main thread has.
+    #[cfg(feature = "sql")]
+    if matches!(cli.command, Command::Sql(_)) {
+        return match mainstem_sql::background::spawn("sql", || run(cli)) {
+            Ok(thread) => thread.join().unwrap_or(std::process::ExitCode::FAILURE),
+            Err(error) => Failure::system(error).report(),
+        };
+    }
+    run(cli)
+}
+
+fn run(cli: cli::Cli) -> std::process::ExitCode {
     let result = match cli.command {
         Command::Server(options) => return commands::server::run(&options),
         other => run_client(&cli.global, other),

@@ -12,7 +12,7 @@ use mainstem_client::Record;
 use mainstem_jobs::{Body, Output, OutputRecord, State};
 use mainstem_protocol::Str;
 
-use crate::codec::{self, RowWriter};
+use crate::codec;
 use crate::decode::Decoder;
 use crate::encode::Cells;
 use crate::error::SqlError;
@@ -73,6 +73,7 @@ impl ViewBody {
             pipeline,
             columns,
             primary_key,
+            is_source,
             explained,
         } = run_now(crate::plan::plan(query, topics))?;
         let schema = TopicSchema {
@@ -80,7 +81,11 @@ impl ViewBody {
             format: Format::Json,
             time_unit: TimestampUnit::Milliseconds,
             columns,
-            primary_key: primary_key.clone(),
+            primary_key: if is_source {
+                Vec::new()
+            } else {
+                primary_key.clone()
+            },
         };
         let decoders = pipeline.sources.iter().map(|source| {
             let topic = Str::from(&source.schema.topic);
@@ -101,6 +106,12 @@ impl ViewBody {
     /// Sets the columns that become the record key, in place of those that identify a row.
     pub(crate) fn set_key(&mut self, columns: Vec<usize>) {
         self.key = columns;
+    }
+
+    /// The names of the sources, tables and views that the view reads.
+    pub(crate) fn reads(&self) -> Vec<String> {
+        let sources = self.pipeline.sources.iter();
+        sources.map(|source| source.name.clone()).collect()
     }
 
     /// The topics that the view reads.
@@ -129,7 +140,9 @@ impl ViewBody {
 
     fn check_layout(&self, state: &mut State) -> Result<(), BodyError> {
         match state.get(&LAYOUT) {
-            Some(layout) if layout != self.pipeline.layout => return Err(BodyError::OtherLayout),
+            Some(layout) if layout != self.pipeline.layout.as_bytes() => {
+                return Err(BodyError::OtherLayout);
+            }
             Some(_) => {}
             None => {
                 let layout = self.pipeline.layout.clone();
@@ -167,60 +180,43 @@ impl ViewBody {
         let named = |rows: &RecordBatch| {
             RecordBatch::try_new(self.columns.clone(), rows.columns().to_vec())
         };
-        let (added, removed) = (&named(&changes.added)?, &named(&changes.removed)?);
+        let (added, removed) = (named(&changes.added)?, named(&changes.removed)?);
         let room = output.room();
-        let fits = |output: &Output| match output.is_full() {
-            true => Err(BodyError::TooLarge { room }),
-            false => Ok(()),
-        };
-        let values = Cells::new(added)?;
-        let record = |key: Option<String>, value: Option<String>| OutputRecord {
-            topic: self.topic.clone(),
-            partition: None,
-            timestamp,
-            key: key.map(Bytes::from),
-            value: value.map(Bytes::from),
-        };
-        if self.key.is_empty() {
-            for row in 0..added.num_rows() {
-                output.write(record(None, Some(values.json(row)?)));
-                fits(output)?;
+        let write = |output: &mut Output, key: Option<String>, value: Option<String>| {
+            output.write(OutputRecord {
+                topic: self.topic.clone(),
+                partition: None,
+                timestamp,
+                key: key.map(Bytes::from),
+                value: value.map(Bytes::from),
+            });
+            match output.is_full() {
+                true => Err(BodyError::TooLarge { room }),
+                false => Ok(()),
             }
-            return Ok(());
-        }
-        let keys = added.project(&self.key)?;
-        let keys = Cells::new(&keys)?;
+        };
+        let (old_keys, new_keys) = (removed.project(&self.key)?, added.project(&self.key)?);
+        let (old_keys, new_keys) = (Cells::new(&old_keys)?, Cells::new(&new_keys)?);
+        // A key that can't be encoded was never written.
+        let old_keys = (0..removed.num_rows()).flat_map(|row| old_keys.json(row));
+        let old_keys: Vec<String> = old_keys.collect();
+        let mut deleted: HashSet<&str> = old_keys.iter().map(String::as_str).collect();
+        let values = Cells::new(&added)?;
         for row in 0..added.num_rows() {
-            output.write(record(Some(keys.json(row)?), Some(values.json(row)?)));
-            fits(output)?;
-        }
-        if removed.num_rows() == 0 {
-            return Ok(());
-        }
-        // A new row replaces the removed one with the same key.
-        let replaced: HashSet<Vec<u8>> = self.keys(added)?.collect();
-        let keys = removed.project(&self.key)?;
-        let cells = Cells::new(&keys)?;
-        for (row, key) in self.keys(removed)?.enumerate() {
-            if !replaced.contains(&key) {
-                output.write(record(Some(cells.json(row)?), None));
-                fits(output)?;
+            let key = (!self.key.is_empty()).then(|| new_keys.json(row).unwrap_or_default());
+            match values.json(row) {
+                Ok(value) => {
+                    if !deleted.is_empty() {
+                        deleted.remove(key.as_deref().unwrap_or_default());
+                    }
+                    write(output, key, Some(value))?;
+                }
+                // Such as a timestamp in the year 300,000.
+                Err(cause) => output.reject_row(key.unwrap_or_default().into(), cause),
             }
         }
-        Ok(())
-    }
-
-    /// The key of each row as bytes.
-    fn keys(
-        &self,
-        rows: &RecordBatch,
-    ) -> Result<impl Iterator<Item = Vec<u8>> + use<>, ArrowError> {
-        let writer = RowWriter::new(self.key.iter().map(|at| rows.column(*at)))?;
-        Ok((0..rows.num_rows()).map(move |row| {
-            let mut key = Vec::new();
-            writer.write(row, &mut key);
-            key
-        }))
+        let mut deleted = old_keys.iter().filter(|key| deleted.contains(key.as_str()));
+        deleted.try_for_each(|key| write(output, Some(key.clone()), None))
     }
 
     /// What a failed row comes from: a key, or the index of a record.
@@ -278,7 +274,7 @@ impl Body for ViewBody {
             inputs.push((changes.rows, changes.deleted));
         }
         let mut times: Vec<i64> = records.iter().map(|record| record.timestamp).collect();
-        let time = times.iter().copied().max().unwrap_or(0);
+        let time = times.iter().copied().max().unwrap_or(now);
         let middle = times.len() / 2;
         let median = match times.is_empty() {
             true => 0,

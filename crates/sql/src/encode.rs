@@ -69,7 +69,7 @@ impl<'a> Cells<'a> {
 
 impl Column<'_> {
     fn write(&self, row: usize, out: &mut String) -> Result<(), ArrowError> {
-        if self.values.is_null(row) {
+        if self.values.is_null(row) || *self.values.data_type() == DataType::Null {
             out.push_str("null");
             return Ok(());
         }

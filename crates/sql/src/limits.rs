@@ -12,8 +12,10 @@ pub const PLACES_MAX: usize = 3;
 pub const RESULT_BYTES: usize = 256 * 1024 * 1024;
 /// Memory for sorting and grouping the rows of a view's key.
 pub const VIEW_MEMORY: usize = 1024 * 1024 * 1024;
-/// Memory for sorting and grouping the rows of a query.
-pub const QUERY_MEMORY: usize = 1024 * 1024 * 1024;
+/// All queries of a process together may use this share of the machine's memory to sort, group and join.
+pub const QUERY_MEMORY_PERCENT: u64 = 20;
+/// By default, the states of a worker's jobs together may use this share of the machine's memory.
+pub const STATE_MEMORY_PERCENT: u64 = 50;
 /// A view that computes so many rows for each change of a key reports the key.
 pub const KEY_ROWS: usize = 10_000;
 /// Rows in one commit of a sink.
@@ -22,5 +24,5 @@ pub const SINK_ROWS_MAX: usize = 100_000;
 pub const BATCH_BYTES: usize = 64 * 1024 * 1024;
 /// Operators in a statement. The planner recurses over a chain of them.
 pub const OPERATORS_MAX: usize = 500;
-/// The stack of threads that plan queries. The planner recurses over expressions.
-pub const STACK_BYTES: usize = 8 * 1024 * 1024;
+/// Tables and subqueries in all FROM clauses of a query.
+pub const TABLES_MAX: usize = 100;

@@ -1,13 +1,17 @@
-//! Memory for queries. One that needs more fails by itself, and the node goes on.
+//! Memory for queries and views. One that needs more fails by itself, and the node goes on.
 
-use std::sync::Arc;
+use std::path::Path;
+use std::sync::{Arc, LazyLock};
 
 use datafusion::common::Result;
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::memory_pool::{FairSpillPool, GreedyMemoryPool};
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 
-use crate::limits::{QUERY_MEMORY, VIEW_MEMORY};
+use crate::limits::{QUERY_MEMORY_PERCENT, STATE_MEMORY_PERCENT, VIEW_MEMORY};
+
+/// The memory of a machine that doesn't report it.
+const ASSUMED: u64 = 8 << 30;
 
 /// For the plans of a view. They can't use the disk, because that needs tasks.
 pub(crate) fn for_view() -> Result<Arc<RuntimeEnv>> {
@@ -18,9 +22,68 @@ pub(crate) fn for_view() -> Result<Arc<RuntimeEnv>> {
         .build_arc()
 }
 
-/// For a query that runs once. Large sorts use temporary files.
+/// For a query that runs once. All queries of the process share one pool. Large sorts use temporary files.
 pub(crate) fn for_query() -> Result<Arc<RuntimeEnv>> {
+    static POOL: LazyLock<Arc<FairSpillPool>> = LazyLock::new(|| {
+        let bytes = usize::try_from(share(QUERY_MEMORY_PERCENT)).unwrap_or(usize::MAX);
+        Arc::new(FairSpillPool::new(bytes))
+    });
     RuntimeEnvBuilder::new()
-        .with_memory_pool(Arc::new(FairSpillPool::new(QUERY_MEMORY)))
+        .with_memory_pool(POOL.clone())
         .build_arc()
+}
+
+/// The default limit for the states of a worker's jobs, in bytes.
+pub(crate) fn for_states() -> u64 {
+    share(STATE_MEMORY_PERCENT)
+}
+
+fn share(percent: u64) -> u64 {
+    usable(|path| std::fs::read_to_string(path).unwrap_or_default()) / 100 * percent
+}
+
+/// The memory of the machine, or the limit of this process's container or service if that is lower.
+fn usable(read: impl Fn(&Path) -> String) -> u64 {
+    let line = |file: &str, name: &str| {
+        let text = read(Path::new(file));
+        let rest = text.lines().find_map(|line| line.strip_prefix(name));
+        rest.unwrap_or_default().trim().to_owned()
+    };
+    let total = line("/proc/meminfo", "MemTotal:");
+    let total = total.trim_end_matches(" kB").parse::<u64>();
+    let groups = Path::new("/sys/fs/cgroup");
+    let own = line("/proc/self/cgroup", "0::/");
+    let files = Path::new(&own).ancestors();
+    let files = files.map(|group| groups.join(group).join("memory.max"));
+    let files = files.chain([groups.join("memory/memory.limit_in_bytes")]); // cgroup v1
+    let limits = files.filter_map(|file| read(&file).trim().parse().ok());
+    limits.fold(total.map_or(ASSUMED, |kib| kib << 10), u64::min)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lowest_limit_wins() {
+        let machine = ("/proc/meminfo", "MemTotal:    8 kB\nMemFree:    1 kB\n");
+        let group = ("/proc/self/cgroup", "0::/a/b\n");
+        let rows = [
+            (("/sys/fs/cgroup/a/b/memory.max", "max\n"), 8192),
+            (("/sys/fs/cgroup/a/b/memory.max", "9000\n"), 8192),
+            (("/sys/fs/cgroup/a/memory.max", "100\n"), 100),
+            (("/sys/fs/cgroup/memory.max", "200\n"), 200),
+            (("/sys/fs/cgroup/other/memory.max", "300\n"), 8192),
+            (("/sys/fs/cgroup/memory/memory.limit_in_bytes", "40\n"), 40),
+        ];
+        for (limit, expected) in rows {
+            let read = |path: &Path| {
+                let files = [machine, group, limit];
+                let file = files.into_iter().find(|(name, _)| Path::new(name) == path);
+                file.unwrap_or_default().1.to_owned()
+            };
+            assert_eq!(usable(read), expected, "{limit:?}");
+        }
+        assert_eq!(usable(|_| String::new()), ASSUMED);
+    }
 }

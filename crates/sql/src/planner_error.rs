@@ -88,6 +88,10 @@ fn unknown_column(error: &SchemaError) -> SqlError {
 
 /// The planner names an unknown table only in its message.
 fn plan(message: &str, tables: &[&str]) -> SqlError {
+    if message.starts_with("Dot access not supported") {
+        return SqlError::new("only tables have parts after a point")
+            .hint("for a field of a JSON object: column ->> 'field'");
+    }
     let missing = message
         .strip_prefix("table '")
         .and_then(|rest| rest.strip_suffix("' not found"))

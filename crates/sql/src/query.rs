@@ -19,13 +19,15 @@ use datafusion::sql::sqlparser::ast;
 use futures::StreamExt;
 use mainstem_client::ClusterOptions;
 use mainstem_connect::LakeTable;
+use mainstem_jobs::background;
 use tokio::sync::mpsc::Sender;
 
 use crate::broken::Broken;
 use crate::exact;
 use crate::history::History;
+use crate::json;
 use crate::lake::LakeRows;
-use crate::limits::{BATCH_ROWS, BATCHES_AHEAD, STACK_BYTES};
+use crate::limits::{BATCH_ROWS, BATCHES_AHEAD};
 use crate::memory;
 use crate::schema::{SYSTEM_COLUMNS, TopicSchema};
 
@@ -34,6 +36,8 @@ pub struct Rows {
     pub batches: SendableRecordBatchStream,
     /// Records that the query couldn't use. Complete after the last batch.
     pub broken: Arc<Broken>,
+    /// Why the rows may be old.
+    pub warnings: Vec<String>,
 }
 
 /// Starts a query over these sources, tables and views, and over tables in lakes.
@@ -76,19 +80,17 @@ pub(crate) async fn start(
     let schema = Arc::new(frame.schema().as_arrow().clone());
     let batches = RecordBatchReceiverStreamBuilder::new(schema, BATCHES_AHEAD);
     let sender = batches.tx();
-    std::thread::Builder::new()
-        .name("query".to_owned())
-        .stack_size(STACK_BYTES)
-        .spawn(move || {
-            let run = AssertUnwindSafe(|| run(frame, &sender));
-            // Without this error, a partial result would look complete.
-            if std::panic::catch_unwind(run).is_err() {
-                let _ = sender.blocking_send(exec_err!("the query panicked"));
-            }
-        })?;
+    background::spawn_low("query", move || {
+        let run = AssertUnwindSafe(|| run(frame, &sender));
+        // Without this error, a partial result would look complete.
+        if std::panic::catch_unwind(run).is_err() {
+            let _ = sender.blocking_send(exec_err!("the query panicked"));
+        }
+    })?;
     Ok(Rows {
         batches: batches.build(),
         broken,
+        warnings: Vec::new(),
     })
 }
 
@@ -135,8 +137,11 @@ pub(crate) fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
     parser.parse_float_as_decimal = true;
     parser.collect_spans = true;
     parser.map_string_types_to_utf8view = false;
-    let context = SessionContext::new_with_config_rt(config, memory);
+    let mut context = SessionContext::new_with_config_rt(config, memory);
     exact::install(&context);
+    if let Err(error) = json::install(&mut context) {
+        tracing::warn!(%error, "-> and ->> aren't available");
+    }
     context
 }
 
@@ -168,7 +173,7 @@ pub(crate) fn names_system_column(query: &ast::Query) -> bool {
 }
 
 /// Leaves system columns out of `*`. Example: `SELECT *, _offset FROM o` returns the declared columns and `_offset`.
-fn hide_system_columns(query: &mut ast::Query) {
+pub(crate) fn hide_system_columns(query: &mut ast::Query) {
     let ast::SetExpr::Select(select) = query.body.as_mut() else {
         return;
     };

@@ -23,7 +23,9 @@ const CONFIGS: [(&str, &str); 3] = [
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum JobState {
+    /// It reads its state, or waits for the system that it writes to.
     #[default]
+    Starting,
     Running,
     Paused,
     Failed,
@@ -32,6 +34,7 @@ pub enum JobState {
 impl std::fmt::Display for JobState {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         out.write_str(match self {
+            Self::Starting => "starting",
             Self::Running => "running",
             Self::Paused => "paused",
             Self::Failed => "failed",
@@ -57,6 +60,8 @@ pub struct Report {
     pub lag: u64,
     /// How old a record was when its result was committed, in milliseconds.
     pub delay_ms: u64,
+    /// The memory that its state uses.
+    pub state_bytes: u64,
     /// Dead letters by cause, since the job was created.
     pub dead_letters: BTreeMap<String, u64>,
     /// Why it failed, or the last problem that needs attention.
@@ -79,7 +84,8 @@ impl Report {
         let state = match (&failure, status.is_paused()) {
             (Some(_), _) => JobState::Failed,
             (None, true) => JobState::Paused,
-            (None, false) => JobState::Running,
+            (None, false) if status.has_started() => JobState::Running,
+            (None, false) => JobState::Starting,
         };
         Self {
             worker_id: worker_id.clone(),
@@ -91,6 +97,7 @@ impl Report {
             processed: status.processed(),
             lag: status.lag(),
             delay_ms: u64::try_from(status.delay().as_millis()).unwrap_or(u64::MAX),
+            state_bytes: status.state_bytes(),
             dead_letters: status.dead_letters(),
             problem: failure.or_else(|| status.open_problem()),
         }

@@ -28,7 +28,7 @@ use crate::statement::{self, Name, Options, Statement};
 /// How often a lake gets new files by default. A few large files are faster to read than many small ones.
 const LAKE_INTERVAL_MS: u64 = 10_000;
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Target {
     Sqlite(SqliteOptions),
     Postgres { url: SecretUrl, table: String },
@@ -86,7 +86,14 @@ impl SinkJob {
                 (Target::Postgres { url, table }, 0)
             }
             Connector::Iceberg => {
-                let warehouse = directory.join(options.require("warehouse", "lake")?);
+                let warehouse = options.require("warehouse", "lake")?;
+                if warehouse.contains("://") {
+                    let message = format!(
+                        "{warehouse} isn't a directory, and a lake can't be anywhere else yet"
+                    );
+                    return Err(SqlError::new(message).at(name_place));
+                }
+                let warehouse = directory.join(warehouse);
                 let (namespace, table) = table.split_once('.').unwrap_or(("default", &table));
                 for name in [namespace, table] {
                     if name.is_empty() || name.starts_with('.') || name.contains(['/', '\\']) {
@@ -129,6 +136,11 @@ impl SinkJob {
         let source = catalog.topics().remove(&from.text);
         let source = source.ok_or_else(|| SqlError::new(format!("{} doesn't exist", from.text)))?;
         Self::new(&name, source, options, definition.directory.as_ref())
+    }
+
+    /// True if another sink writes to the same table.
+    pub(crate) fn has_same_table(&self, other: &Self) -> bool {
+        self.target == other.target
     }
 
     /// The table that it writes to, if that is in a lake.

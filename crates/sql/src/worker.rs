@@ -11,13 +11,14 @@ use std::time::{Duration, Instant, SystemTime};
 
 use mainstem_client::{ClientError, Cluster, ClusterOptions, GroupError, LogTable, TableError};
 use mainstem_jobs::workers::{Seat, Team, WORKERS, Worker as Member};
-use mainstem_jobs::{JobError, RunningJob, Status};
+use mainstem_jobs::{JobError, RunningJob, Status, background};
 use mainstem_stdx::Backoff;
 use tokio::sync::Notify;
 
 use crate::abilities::{self, Abilities, Files};
 use crate::definitions::{Catalog, DEFINITIONS, Definition};
 use crate::error::SqlError;
+use crate::memory;
 use crate::report::{JobState, Report, Reporter};
 use crate::sink::SinkJob;
 use crate::statement::{self, Statement};
@@ -39,6 +40,8 @@ pub type Reports = Arc<Mutex<BTreeMap<String, Report>>>;
 pub struct WorkerOptions {
     pub cluster: ClusterOptions,
     pub files: Files,
+    /// Bytes of memory for the states of all jobs. `None`: a share of the machine's memory.
+    pub state_memory: Option<u64>,
     /// Whether it runs only what no other worker can.
     pub helps_out: bool,
     /// Whether a worker with the same id comes back after a restart.
@@ -66,6 +69,7 @@ impl WorkerOptions {
         Self {
             cluster,
             files,
+            state_memory: None,
             helps_out: false,
             keeps_seat: false,
             id: format!("process-{process}-{}", since.as_nanos()),
@@ -108,10 +112,9 @@ impl Worker {
                 }
             });
         };
-        let thread = std::thread::Builder::new().name("jobs".to_owned());
         Ok(Self {
             stop,
-            thread: Some(thread.spawn(body)?),
+            thread: Some(background::spawn("jobs", body)?),
         })
     }
 }
@@ -186,11 +189,13 @@ async fn work(
     let mut reporter = Reporter::new(&cluster);
     let mut position = definitions.position()?;
     let mut counted = Instant::now();
+    let state_memory = options.state_memory.unwrap_or_else(memory::for_states);
     loop {
         let catalog = Catalog::read(&definitions);
         if let Some(team) = &team {
             jobs.adapt(&catalog, team);
         }
+        jobs.limit_states(state_memory);
         let with_counters = counted.elapsed() >= COUNTERS;
         let reports = jobs.reports();
         options.share(&reports);
@@ -286,6 +291,23 @@ impl Jobs {
                     false => job.status().resume(),
                 }
             }
+        }
+    }
+
+    /// Fails the job with the largest state if all states together exceed `limit`. Otherwise the system would kill the whole process.
+    fn limit_states(&self, limit: u64) {
+        let jobs = self.running.values().flat_map(|running| &running.job);
+        let statuses = jobs.map(RunningJob::status);
+        let alive = statuses.filter(|status| status.failure().is_none());
+        let used: u64 = alive.clone().map(|status| status.state_bytes()).sum();
+        if used > limit
+            && let Some(largest) = alive.max_by_key(|status| status.state_bytes())
+        {
+            let (own, limit, worker) = (largest.state_bytes() >> 20, limit >> 20, &self.worker.1);
+            largest.fail(format!(
+                "its state has reached {own} MiB, and {worker} has {limit} MiB for all jobs; \
+                 nothing is lost: raise --state-memory or add a worker, then RESTART the job"
+            ));
         }
     }
 

@@ -227,9 +227,9 @@ def log_compaction(bench, options):
 SMOKE_TOPICS = "data echo max min min-suppressed min-raw dif sum sws-raw sws-suppressed cnt avg tagg fk".split()
 
 
-@check("StreamsSmokeTest", "exactly once, classic protocol, one of two instances bounced", guarantee="exactly_once_v2", protocol="classic")
-@check("StreamsSmokeTest", "exactly once, streams protocol, one of two instances bounced", guarantee="exactly_once_v2", protocol="streams")
-@check("StreamsSmokeTest", "at least once, streams protocol, one of two instances bounced", guarantee="at_least_once", protocol="streams")
+@check("StreamsSmokeTest", "exactly once, classic protocol, one instance restarted, one killed", guarantee="exactly_once_v2", protocol="classic")
+@check("StreamsSmokeTest", "exactly once, streams protocol, one instance restarted, one killed", guarantee="exactly_once_v2", protocol="streams")
+@check("StreamsSmokeTest", "at least once, streams protocol, one instance restarted, one killed", guarantee="at_least_once", protocol="streams")
 def streams_smoke(bench, guarantee, protocol):
     bench.prepare("no:SmokeTest", "group:SmokeTest", *[f"new:{topic}:5" for topic in SMOKE_TOPICS])
     settings = {"processing.guarantee": guarantee, "group.protocol": protocol, "acceptable.recovery.lag": 9223372036854775807,
@@ -243,12 +243,15 @@ def streams_smoke(bench, guarantee, protocol):
     clients[0].terminate(90)
     expect("SMOKE-TEST-CLIENT-CLOSED" in clients[0].text(), "the first instance did not close: " + clients[0].last())
     clients.append(start("a").wait_line("REBALANCING -> RUNNING", 90))
+    # The other instance dies without closing its transaction.
+    clients[1].kill()
+    clients.append(start("b").wait_line("REBALANCING -> RUNNING", 90))
     driver.finish(600)
     expect("ALL-RECORDS-DELIVERED" in driver.lines, "records are missing: " + (re.search(r".*LESS-THAN.*|missedRecords.*", driver.text()) or [driver.last()])[0])
     expect("SUCCESS" in driver.lines, "no SUCCESS: " + (re.search(r"fail: .*", driver.text()) or [driver.last()])[0])
     if guarantee == "exactly_once_v2":
         expect("PROCESSED-MORE-THAN-GENERATED" not in driver.lines, "records were processed twice under exactly once")
-    for client in clients[1:]:
+    for client in clients[2:]:
         client.terminate(90)
         expect("SMOKE-TEST-CLIENT-CLOSED" in client.text(), "an instance did not close: " + client.last())
     exceptions = [line for client in clients for line in client.lines if "CLIENT-EXCEPTION" in line]

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use mainstem_connect::{Changes, Job, Layout, PostgresOptions, PostgresSink, Sink, SinkError};
-use scenarios::{Rows, Target, at, changes, check, job, layout, orders};
+use scenarios::{Rows, Target, at, changes, check, job, orders};
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
 /// A server on a Unix socket.
@@ -88,6 +88,8 @@ async fn main() -> Result<()> {
         scenarios::an_old_worker_writes_nothing,
         scenarios::a_recreated_topic_is_detected,
         scenarios::a_table_gains_the_columns_of_its_source,
+        scenarios::a_column_that_would_round_is_refused,
+        scenarios::many_bad_rows_do_not_stop_the_sink,
         scenarios::values_are_exact,
         faults::a_transaction_that_stays_open_across_a_takeover_is_rejected,
         faults::a_connection_that_ends_during_a_commit,
@@ -144,30 +146,17 @@ async fn unsuitable_values(server: &Postgres) -> Result<()> {
     }
     table_that_accepts_nothing(server).await?;
     row_that_waits_for_another(server).await?;
-    server
-        .query("CREATE TABLE narrow (id BIGINT PRIMARY KEY, amount NUMERIC(10,1))")
-        .await?;
-    let amount = arrow_schema::DataType::Decimal128(10, 2);
-    let columns = [("id", arrow_schema::DataType::Int64), ("amount", amount)];
-    let claimed = server.open("narrow", job("narrow"), layout(&columns, &[0]));
-    let claimed = claimed?.claim().await;
-    ensure!(
-        matches!(claimed, Err(SinkError::Narrow { .. })),
-        "{claimed:?}"
-    );
+    let create = "CREATE TABLE indexed (id BIGINT PRIMARY KEY, status TEXT); CREATE INDEX ON indexed (status)";
+    server.query(create).await?;
+    let incompressible: String = (0..200).map(|_| uuid::Uuid::new_v4().to_string()).collect();
+    check_refused(server, "indexed", &incompressible, "index row").await?;
     println!("CHECK unsuitable_values");
     Ok(())
 }
 
 async fn table_that_accepts_nothing(server: &Postgres) -> Result<()> {
-    let create = "CREATE TABLE hopeless (id BIGINT PRIMARY KEY, status TEXT CHECK (status = 'x'));
-        CREATE TABLE wanting (id BIGINT PRIMARY KEY, status TEXT, shop TEXT NOT NULL)";
+    let create = "CREATE TABLE wanting (id BIGINT PRIMARY KEY, status TEXT, shop TEXT NOT NULL)";
     server.query(create).await?;
-    let mut sink = server.open_keyed("hopeless")?;
-    sink.claim().await?;
-    let rows: Vec<_> = (0..5000).map(|id| (id, Some("y"))).collect();
-    let stored = sink.commit(&[changes(&rows)], &at(5000)).await;
-    ensure!(matches!(stored, Err(SinkError::NoRow { .. })), "{stored:?}");
     let claimed = server.open_keyed("wanting")?.claim().await;
     ensure!(
         matches!(&claimed, Err(SinkError::Required { column, .. }) if column == "shop"),

@@ -7,6 +7,7 @@
 //! values in other unique columns.
 
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 
 use arrow_array::ArrayRef;
 
@@ -48,22 +49,7 @@ pub(super) struct Net<'a> {
 
 impl<'a> Net<'a> {
     pub(super) fn of(changes: &'a [Changes], layout: &Layout) -> Result<Self, SinkError> {
-        let mut rows = Vec::new();
-        for (batch, changes) in changes.iter().enumerate() {
-            let found = changes.rows.schema();
-            let found = found.fields().iter().map(|field| field.data_type());
-            let wanted = layout.schema.fields().iter();
-            assert!(
-                found.eq(wanted.map(|field| field.data_type())),
-                "rows have the columns of the layout"
-            );
-            let columns = changes.rows.columns();
-            rows.extend((0..changes.rows.num_rows()).map(|index| {
-                let is_deleted = changes.deleted.value(index);
-                let place = (batch, index);
-                (Row { columns, place }, is_deleted)
-            }));
-        }
+        let mut rows = rows(changes, layout);
         let key = &layout.primary_key;
         if key.is_empty() {
             if rows.iter().any(|(_, is_deleted)| *is_deleted) {
@@ -74,13 +60,56 @@ impl<'a> Net<'a> {
         }
         let mut net = Self::default();
         for (row, is_deleted) in rows {
-            match is_deleted {
-                true => net.deleted.push(row),
-                false => net.written.push(row),
-            }
+            net.push(row, is_deleted);
         }
         Ok(net)
     }
+
+    /// All changes in the order of their offsets, in parts that have each key at most once.
+    ///
+    /// The net effect can violate a unique index although the history doesn't. Example: row 2 gives up an email address, then row 1 takes it.
+    pub(super) fn history(changes: &'a [Changes], layout: &Layout) -> Vec<Self> {
+        let (mut parts, mut part, mut keys) = (Vec::new(), Self::default(), BTreeSet::new());
+        for (row, is_deleted) in rows(changes, layout) {
+            let key: Vec<_> = row.values(&layout.primary_key).collect();
+            if !key.is_empty() && keys.contains(&key) {
+                parts.push(std::mem::take(&mut part));
+                keys.clear();
+            }
+            keys.insert(key);
+            part.push(row, is_deleted);
+        }
+        parts.push(part);
+        parts
+    }
+
+    fn push(&mut self, row: Row<'a>, is_deleted: bool) {
+        match is_deleted {
+            true => self.deleted.push(row),
+            false => self.written.push(row),
+        }
+    }
+}
+
+/// Each row, and whether it's deleted.
+fn rows<'a>(changes: &'a [Changes], layout: &Layout) -> Vec<(Row<'a>, bool)> {
+    let mut rows = Vec::new();
+    for (batch, changes) in changes.iter().enumerate() {
+        let found = changes.rows.schema();
+        let found = found.fields().iter().map(|field| field.data_type());
+        let wanted = layout.schema.fields().iter();
+        assert!(
+            found.eq(wanted.map(|field| field.data_type())),
+            "rows have the columns of the layout"
+        );
+        let columns = changes.rows.columns();
+        rows.extend((0..changes.rows.num_rows()).map(|index| {
+            let is_deleted = changes.deleted.value(index);
+            let place = (batch, index);
+            (Row { columns, place }, is_deleted)
+        }));
+    }
+    rows
 }
 
 fn last_per_key<'a>(mut rows: Vec<(Row<'a>, bool)>, key: &[usize]) -> Vec<(Row<'a>, bool)> {

@@ -15,10 +15,8 @@ use super::net::{Net, Row};
 use super::table::{Column, Dialect, Table};
 use super::value::Value;
 use super::{CHECK_EPOCH, FORGET_POSITIONS, JOB_TABLES, RAISE_EPOCH, READ_POSITIONS, SET_TOPIC};
-use crate::limits::{
-    COMMIT_ATTEMPTS, CONNECT_PATIENCE, HOPELESS_ROWS, POSTGRES_PATIENCE, REFUSED_MAX,
-};
-use crate::{Changes, Job, Layout, Positions, RefusedRow, Sink, SinkError};
+use crate::limits::{COMMIT_ATTEMPTS, CONNECT_PATIENCE, POSTGRES_PATIENCE, REFUSED_MAX};
+use crate::{Changes, Job, Layout, Positions, Sink, SinkError};
 
 /// Parameters: job, partitions, offsets.
 const STORE_POSITIONS: &str = "INSERT INTO mainstem_positions
@@ -212,50 +210,54 @@ impl PostgresSink {
         let net = Net::of(changes, &self.table.layout)?;
         let mut attempt = 1;
         loop {
-            match self.attempt(session, &net, positions).await {
+            let done = match self.attempt(session, &net, positions).await {
+                Err(SinkError::Postgres(error)) if is_duplicate(&error) => {
+                    let history = Net::history(changes, &self.table.layout);
+                    self.attempt_in_parts(session, &history, positions).await
+                }
+                Err(error) if is_refusal(&error) => {
+                    let net = std::slice::from_ref(&net);
+                    self.attempt_in_parts(session, net, positions).await
+                }
+                done => done,
+            };
+            match done {
                 // The server has rolled the transaction back.
                 Err(SinkError::Postgres(error))
                     if is_conflict(&error) && attempt < COMMIT_ATTEMPTS =>
                 {
                     attempt += 1;
                 }
-                Err(error) if is_refusal(&error) && attempt < COMMIT_ATTEMPTS => {
-                    attempt += 1;
-                    let (refused, accepted) = self.refused(session, &net).await?;
-                    // Otherwise another transaction has changed the table meanwhile.
-                    if !refused.is_empty() {
-                        return Err(SinkError::refused(&self.options.table, refused, accepted));
-                    }
-                }
                 done => return done,
             }
         }
     }
 
-    /// Finds rows that the server refuses, and counts the others. One refused row fails a whole statement, so a failed part is halved until the row
-    /// is alone. Stores nothing.
-    async fn refused(
+    /// Commits, or finds rows that the server refuses. One refused row fails a whole statement, so a failed part is halved until the row is alone.
+    async fn attempt_in_parts(
         &self,
         session: &mut Session,
-        net: &Net<'_>,
-    ) -> Result<(Vec<RefusedRow>, usize), SinkError> {
-        let (mut refused, mut accepted) = (Vec::new(), 0);
+        nets: &[Net<'_>],
+        positions: &Positions,
+    ) -> Result<(), SinkError> {
+        let mut refused = Vec::new();
         let began = Instant::now();
         let transaction = session.client.transaction().await?;
         let at_once = "SET CONSTRAINTS ALL IMMEDIATE";
         transaction.batch_execute(at_once).await?;
         let all = self.all_columns();
-        // The last part comes first.
-        let mut parts = vec![(&session.write, &net.written[..], &all)];
-        if let Some(delete) = &session.delete {
-            let key = &self.table.layout.primary_key;
-            parts.push((delete, &net.deleted[..], key));
+        // A stack: the next part is at the end.
+        let mut parts = Vec::new();
+        for net in nets.iter().rev() {
+            parts.push((&session.write, &net.written[..], &all));
+            if let Some(delete) = &session.delete {
+                parts.push((delete, &net.deleted[..], &self.table.layout.primary_key));
+            }
         }
         parts.retain(|(_, rows, _)| !rows.is_empty());
         while let Some((statement, rows, columns)) = parts.pop() {
-            let is_hopeless = accepted == 0 && refused.len() >= HOPELESS_ROWS;
             let is_late = began.elapsed() > self.options.patience && !refused.is_empty();
-            if is_hopeless || is_late || refused.len() >= REFUSED_MAX {
+            if is_late || refused.len() >= REFUSED_MAX {
                 break; // the next commit finds the others
             }
             transaction.batch_execute("SAVEPOINT part").await?;
@@ -265,7 +267,6 @@ impl PostgresSink {
                     done?;
                     let release = "RELEASE SAVEPOINT part";
                     transaction.batch_execute(release).await?;
-                    accepted += rows.len();
                     continue;
                 }
             };
@@ -279,8 +280,11 @@ impl PostgresSink {
             parts.push((statement, second, columns));
             parts.push((statement, first, columns));
         }
+        if refused.is_empty() {
+            return self.finish(transaction, session.epoch, positions).await;
+        }
         transaction.rollback().await?;
-        Ok((refused, accepted))
+        Err(SinkError::Refused { rows: refused })
     }
 
     async fn attempt(
@@ -305,12 +309,22 @@ impl PostgresSink {
             )
             .await?;
         }
+        self.finish(transaction, session.epoch, positions).await
+    }
+
+    /// Stores the positions and commits, unless another worker has claimed the job.
+    async fn finish(
+        &self,
+        transaction: Transaction<'_>,
+        epoch: i64,
+        positions: &Positions,
+    ) -> Result<(), SinkError> {
         let (partitions, offsets): (Vec<i32>, Vec<i64>) = positions.iter().unzip();
         let parameters: [&(dyn ToSql + Sync); 3] = [&self.id, &partitions, &offsets];
         transaction.execute(STORE_POSITIONS, &parameters).await?;
         // Last, so that a claim never waits for the rows of an old worker.
         let mine = transaction
-            .execute(CHECK_EPOCH, &[&self.id, &session.epoch])
+            .execute(CHECK_EPOCH, &[&self.id, &epoch])
             .await?;
         if mine == 0 {
             return Err(SinkError::fenced(&self.job));
@@ -422,14 +436,18 @@ fn is_conflict(error: &tokio_postgres::Error) -> bool {
     error.code().is_some_and(|code| conflicts.contains(code))
 }
 
+fn is_duplicate(error: &tokio_postgres::Error) -> bool {
+    error.code() == Some(&SqlState::UNIQUE_VIOLATION)
+}
+
 /// True if the values of some row are the problem.
 fn is_refusal(error: &SinkError) -> bool {
     match error {
         SinkError::Value { .. } => true,
-        // Wrong data, and constraints
+        // Wrong data, constraints, a key that is too long for its index, and a trigger's RAISE EXCEPTION.
         SinkError::Postgres(error) => error.code().is_some_and(|code| {
             let is_in = |class: &str| code.code().starts_with(class);
-            (is_in("22") || is_in("23")) && !may_pass(error)
+            ["22", "23", "54000", "P0001"].into_iter().any(is_in) && !may_pass(error)
         }),
         _ => false,
     }

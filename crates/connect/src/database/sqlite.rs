@@ -109,6 +109,15 @@ impl SqliteSink {
             });
         }
         let net = Net::of(changes, &self.table.layout)?;
+        match self.attempt(&[net], positions) {
+            Err(SinkError::Refused { .. }) => {
+                self.attempt(&Net::history(changes, &self.table.layout), positions)
+            }
+            done => done,
+        }
+    }
+
+    fn attempt(&mut self, parts: &[Net<'_>], positions: &Positions) -> Result<(), SinkError> {
         let transaction = self
             .connection
             .transaction_with_behavior(TransactionBehavior::Immediate)?;
@@ -117,17 +126,15 @@ impl SqliteSink {
             return Err(SinkError::fenced(&self.job));
         }
         let mut refused = Vec::new();
-        if let Some(delete) = self.table.delete(&[]) {
-            let key = &self.table.layout.primary_key;
-            refused.extend(run(&transaction, &delete, &net.deleted, key)?);
-        }
+        let (delete, write) = (self.table.delete(&[]), self.table.write(&[]));
         let all: Vec<usize> = (0..self.table.layout.schema.fields().len()).collect();
-        refused.extend(run(
-            &transaction,
-            &self.table.write(&[]),
-            &net.written,
-            &all,
-        )?);
+        for part in parts {
+            if let Some(delete) = &delete {
+                let key = &self.table.layout.primary_key;
+                refused.extend(run(&transaction, delete, &part.deleted, key)?);
+            }
+            refused.extend(run(&transaction, &write, &part.written, &all)?);
+        }
         if transaction.is_autocommit() {
             // The rest was stored row by row, so nobody knows what is there.
             return Err(SinkError::RolledBack {
@@ -135,8 +142,7 @@ impl SqliteSink {
             });
         }
         if !refused.is_empty() {
-            let accepted = net.deleted.len() + net.written.len() - refused.len();
-            return Err(SinkError::refused(&self.name, refused, accepted));
+            return Err(SinkError::Refused { rows: refused });
         }
         let mut store = transaction.prepare_cached(STORE_POSITION)?;
         for (partition, next_offset) in positions {
@@ -186,13 +192,12 @@ pub(crate) fn is_missing_row(error: &rusqlite::Error) -> bool {
 /// Empty if the table doesn't exist.
 fn columns(transaction: &Transaction<'_>, table: &str) -> Result<Vec<Column>, SinkError> {
     let mut read = transaction.prepare(
-        "SELECT name, \"notnull\" AND dflt_value IS NULL AND pk = 0 FROM pragma_table_info(?1)",
+        "SELECT name, \"notnull\" AND dflt_value IS NULL AND pk = 0, type FROM pragma_table_info(?1)",
     )?;
-    // SQLite stores any value in any column.
     let found = read.query_map([table], |row| {
         Ok(Column {
             name: row.get(0)?,
-            data_type: String::new(),
+            data_type: row.get(2)?,
             cast: String::new(),
             is_required: row.get(1)?,
         })

@@ -14,6 +14,16 @@ pub(super) enum Dialect {
     Sqlite,
 }
 
+impl Dialect {
+    /// True if a column of the type `found` would round or cut off values without an error.
+    fn loses(self, data_type: &DataType, found: &str) -> bool {
+        match self {
+            Self::Postgres => postgres_loses(data_type, found),
+            Self::Sqlite => sqlite_loses(data_type, &found.to_uppercase()),
+        }
+    }
+}
+
 /// A column that the table has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Column {
@@ -120,7 +130,7 @@ impl Table {
                     self.quoted,
                     quote(name)
                 )),
-                Some(column) if loses(field.data_type(), &column.data_type) => {
+                Some(column) if self.dialect.loses(field.data_type(), &column.data_type) => {
                     return Err(SinkError::Narrow {
                         table: self.name.clone(),
                         column: name.clone(),
@@ -259,8 +269,20 @@ fn column_type(dialect: Dialect, data_type: &DataType) -> Option<String> {
     })
 }
 
-/// True if PostgreSQL would round or cut off values without an error. Example: `12.55` in a column of type `numeric(10,1)`.
-fn loses(data_type: &DataType, found: &str) -> bool {
+/// SQLite converts values by the "affinity" of a column, which it derives from parts of the type's name.
+fn sqlite_loses(data_type: &DataType, found: &str) -> bool {
+    let has =
+        |parts: &[&str]| !found.contains("INT") && parts.iter().any(|part| found.contains(part));
+    let keeps_text = found.is_empty() || has(&["CHAR", "CLOB", "TEXT", "BLOB"]);
+    match data_type {
+        DataType::Decimal128(precision, _) => *precision > 15 && !keeps_text,
+        DataType::Int64 => has(&["REAL", "FLOA", "DOUB"]),
+        _ => false,
+    }
+}
+
+/// Example: `12.55` in a column of type `numeric(10,1)`.
+fn postgres_loses(data_type: &DataType, found: &str) -> bool {
     let (name, limits) = found.split_once('(').unwrap_or((found, ""));
     let limits = limits.split_once(')').map_or("", |(limits, _)| limits);
     let last_limit: Option<i32> = limits

@@ -62,6 +62,8 @@ scenarios!(
     an_old_worker_writes_nothing,
     a_recreated_topic_is_detected,
     a_table_gains_the_columns_of_its_source,
+    a_column_that_would_round_is_refused,
+    many_bad_rows_do_not_stop_the_sink,
     values_are_exact,
 );
 
@@ -89,14 +91,6 @@ async fn refused_rows_are_named_and_the_others_can_be_stored() -> Result<()> {
     ensure!(rows[0].cause == cause, "{rows:?}");
     ensure!(target.query("SELECT * FROM picky").await?.is_empty());
     sink.commit(&[changes(&[(2, Some("ok"))])], &at(4)).await?;
-
-    let all: Vec<_> = (0..100).map(|id| (id, Some("bad"))).collect();
-    let error = sink.commit(&[changes(&all)], &at(104)).await;
-    let error = error.expect_err("the table accepts nothing").to_string();
-    ensure!(
-        error == format!("table picky accepts no row: {cause}"),
-        "{error}"
-    );
     Ok(())
 }
 

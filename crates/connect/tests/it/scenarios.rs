@@ -100,6 +100,11 @@ pub async fn the_last_row_of_a_key_stays(target: &impl Target) -> Result<()> {
     sink.commit(&[renamed], &positions).await?;
     check(target, read, &[("2", Some("two")), ("9", Some("one"))]).await?;
 
+    // Two rows swap their unique values. Only the order of the log makes that valid.
+    let swapped = changes(&[(9, Some("free")), (2, Some("one")), (9, Some("two"))]);
+    sink.commit(&[swapped], &positions).await?;
+    check(target, read, &[("2", Some("one")), ("9", Some("two"))]).await?;
+
     // A commit without rows still moves the positions.
     sink.commit(&[], &Positions::from([(0, 9)])).await?;
     let mut next = target.open("latest", job("latest"), orders(&[0]))?;
@@ -166,6 +171,36 @@ pub async fn a_recreated_topic_is_detected(target: &impl Target) -> Result<()> {
     next.commit(&[changes(&[(1, Some("b"))])], &at(1)).await?;
     ensure!(next.claim().await? == at(1));
     Ok(())
+}
+
+pub async fn a_column_that_would_round_is_refused(target: &impl Target) -> Result<()> {
+    let create = "CREATE TABLE narrow (id BIGINT PRIMARY KEY, amount NUMERIC(20,1))";
+    target.query(create).await?;
+    let columns = [
+        ("id", DataType::Int64),
+        ("amount", DataType::Decimal128(20, 2)),
+    ];
+    let mut sink = target.open("narrow", job("narrow"), layout(&columns, &[0]))?;
+    let claimed = sink.claim().await;
+    ensure!(
+        matches!(claimed, Err(SinkError::Narrow { .. })),
+        "{claimed:?}"
+    );
+    Ok(())
+}
+
+pub async fn many_bad_rows_do_not_stop_the_sink(target: &impl Target) -> Result<()> {
+    let create = "CREATE TABLE burst (id BIGINT PRIMARY KEY, status TEXT CHECK (status = 'ok'))";
+    target.query(create).await?;
+    let mut sink = target.open("burst", job("burst"), orders(&[0]))?;
+    sink.claim().await?;
+    let bad: Vec<_> = (0..150).map(|id| (id, Some("bad"))).collect();
+    let stored = sink.commit(&[changes(&bad)], &at(150)).await;
+    let names_all = matches!(&stored, Err(SinkError::Refused { rows }) if rows.len() == 150);
+    ensure!(names_all, "{stored:?}");
+    sink.commit(&[changes(&[(1, Some("ok"))])], &at(151))
+        .await?;
+    check(target, "SELECT * FROM burst", &[("1", Some("ok"))]).await
 }
 
 pub async fn a_table_gains_the_columns_of_its_source(target: &impl Target) -> Result<()> {

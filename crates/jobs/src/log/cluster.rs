@@ -22,6 +22,28 @@ struct Claimed {
     cluster: Cluster,
     consumer: Consumer,
     writer: TransactionalWriter,
+    /// The ids of the topics that were written.
+    written: BTreeMap<Str, Str>,
+}
+
+impl Claimed {
+    async fn id_of(&self, topic: &Str) -> Result<Str, LogError> {
+        match self.cluster.find_topic(topic).await? {
+            Some(found) => Ok(Str::from(found.id)),
+            None => Err(LogError::Missing {
+                topic: topic.clone(),
+            }),
+        }
+    }
+}
+
+fn check_id(topic: &Str, known: &Str, found: &Str) -> Result<(), LogError> {
+    match known == found {
+        true => Ok(()),
+        false => Err(LogError::Replaced {
+            topic: topic.clone(),
+        }),
+    }
 }
 
 /// A cluster as the log of a job. It must be used within a Tokio runtime.
@@ -82,6 +104,7 @@ impl Log for ClusterLog {
             consumer: Consumer::new(&cluster, options),
             cluster,
             writer,
+            written: BTreeMap::new(),
         });
         Ok(())
     }
@@ -162,16 +185,19 @@ impl Log for ClusterLog {
         records: impl Iterator<Item = NewRecord<'a>>,
     ) -> Result<(), LogError> {
         let claimed = self.claimed.as_mut().expect(CLAIMED);
+        let mut checked = None;
         for record in records {
+            // The writer would wait minutes for a deleted topic.
+            if checked.replace(record.topic) != Some(record.topic) {
+                let id = claimed.id_of(record.topic).await?;
+                let known = claimed.written.insert(record.topic.clone(), id.clone());
+                check_id(record.topic, known.as_ref().unwrap_or(&id), &id)?;
+            }
             drop(claimed.writer.append(record).await?); // the commit reports what isn't stored
         }
         // Fetch names topics by their names. An id is never used twice, so if it is the same now, it was the same when the records were read.
-        for (topic, id) in &self.ids {
-            let found = claimed.cluster.find_topic(topic).await?;
-            if found.is_none_or(|found| found.id != id.as_str()) {
-                let topic = topic.clone();
-                return Err(LogError::Replaced { topic });
-            }
+        for (topic, known) in &self.ids {
+            check_id(topic, known, &claimed.id_of(topic).await?)?;
         }
         match claimed.writer.commit().await {
             Outcome::Committed => Ok(()),

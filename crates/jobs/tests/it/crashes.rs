@@ -21,7 +21,7 @@ fn check(log: &MemoryLog, faults: Faults) {
     totals::check(log, &context);
     let letters = log.records("dlq.totals").len();
     let rejected = log.records("numbers").into_iter();
-    let rejected = rejected.filter(|record| totals::number(record.value.as_ref()).is_none());
+    let rejected = rejected.filter(|record| totals::number(record.value.as_deref()).is_none());
     assert_eq!(letters, rejected.count(), "{context}");
 }
 

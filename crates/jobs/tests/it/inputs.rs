@@ -116,7 +116,9 @@ impl Body for Names {
                 topic: Str::from_static("named"),
                 partition: None,
                 timestamp: record.timestamp,
-                value: Some(state.get(&key).unwrap_or(Bytes::from_static(b"unknown"))),
+                value: Some(Bytes::copy_from_slice(
+                    state.get(&key).unwrap_or(b"unknown"),
+                )),
                 key: Some(key),
             });
         }

@@ -60,7 +60,7 @@ impl Sink for TableSink {
     fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, Lost> {
         let mut rejected = Vec::new();
         for (index, record) in records.iter().enumerate() {
-            match totals::number(record.value.as_ref()) {
+            match totals::number(record.value.as_deref()) {
                 Some(number) => self.added.push((record.clone(), number)),
                 None => rejected.push((index, "not a number".to_owned())),
             }
@@ -128,7 +128,7 @@ fn check(faults: Faults, fails: (u64, bool)) -> (u64, u64) {
     };
     let records = log.records("numbers").into_iter().filter(seen);
     let is_stored =
-        |record: &Record| totals::number(record.value.as_ref()).is_some_and(|n| !is_refused(n));
+        |record: &Record| totals::number(record.value.as_deref()).is_some_and(|n| !is_refused(n));
     let (wanted, rejected): (Vec<_>, Vec<_>) = records.partition(is_stored);
     assert_eq!(wanted.len() + rejected.len(), 70, "{context}");
     assert_eq!(copied, wanted, "{context}");

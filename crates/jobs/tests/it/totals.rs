@@ -11,7 +11,7 @@ use mainstem_protocol::Str;
 /// Adds up numbers by key, and writes each new total. Rejects everything else.
 pub(crate) struct Totals;
 
-pub(crate) fn number(value: Option<&Bytes>) -> Option<i64> {
+pub(crate) fn number(value: Option<&[u8]>) -> Option<i64> {
     std::str::from_utf8(value?).ok()?.parse().ok()
 }
 
@@ -26,11 +26,11 @@ impl Body for Totals {
         output: &mut Output,
     ) -> Result<(), Infallible> {
         for record in records {
-            let (Some(key), Some(added)) = (&record.key, number(record.value.as_ref())) else {
+            let (Some(key), Some(added)) = (&record.key, number(record.value.as_deref())) else {
                 output.reject(record, "not a number");
                 continue;
             };
-            let total = number(state.get(key).as_ref()).unwrap_or(0) + added;
+            let total = number(state.get(key)).unwrap_or(0) + added;
             let total = Bytes::from(total.to_string());
             state.put(key.clone(), total.clone());
             output.write(OutputRecord {
@@ -49,7 +49,7 @@ impl Body for Totals {
 pub(crate) fn by_key(log: &MemoryLog, topic: &str) -> BTreeMap<Bytes, Vec<i64>> {
     let mut found: BTreeMap<Bytes, Vec<i64>> = BTreeMap::new();
     for record in log.records(topic) {
-        if let Some(number) = number(record.value.as_ref()) {
+        if let Some(number) = number(record.value.as_deref()) {
             found.entry(record.key.unwrap()).or_default().push(number);
         }
     }

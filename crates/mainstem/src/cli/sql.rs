@@ -28,10 +28,33 @@ pub(crate) struct SqlOptions {
 
 #[derive(Debug, Args)]
 pub(crate) struct WorkerOptions {
+    /// A unique name. A worker that restarts under the same name gets its jobs back at once.
+    #[arg(long, value_parser = name)]
+    pub(crate) name: Option<String>,
     /// Where sinks may write files; may be repeated [default: the current directory]
     #[arg(long, value_name = "DIR")]
     pub(crate) files: Vec<PathBuf>,
+    /// Memory for the state of all views. If they need more, the largest fails [default: half of the machine's]
+    #[arg(long, value_name = "MIB", value_parser = mebibytes)]
+    pub(crate) state_memory: Option<u64>,
     /// Stop when the process that started the worker ends.
     #[arg(long, hide = true)]
     pub(crate) with_parent: bool,
+}
+
+/// Parses a number of MiB. Returns bytes.
+pub(super) fn mebibytes(text: &str) -> Result<u64, &'static str> {
+    match text.parse::<u32>() {
+        Ok(count @ 1..) => Ok(u64::from(count) << 20),
+        _ => Err("expected a positive number of MiB, such as 4096"),
+    }
+}
+
+/// The name becomes part of a group instance id, so it follows the rules for those.
+fn name(text: &str) -> Result<String, &'static str> {
+    let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    match (1..=200).contains(&text.len()) && text.bytes().all(is_valid) {
+        true => Ok(text.to_owned()),
+        false => Err("expected 1 to 200 letters, digits, '.', '_' or '-'"),
+    }
 }

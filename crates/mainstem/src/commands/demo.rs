@@ -203,6 +203,8 @@ impl Run {
     async fn drop_pipeline(&self) -> Result<(), Failure> {
         let failed = |error: SqlError| Failure::no(error.message);
         let drops = [
+            ("MATERIALIZED VIEW", "payment_counts"),
+            ("SOURCE", "payment_events"),
             ("SINK", "lake"),
             ("SINK", "live"),
             ("MATERIALIZED VIEW", "order_payment_status"),

@@ -73,6 +73,8 @@ impl OwnProcess {
     pub(super) fn worker(dir: &Path, bootstrap: &str) -> Result<Self, Failure> {
         let arguments = ["worker", "--with-parent", "--bootstrap", bootstrap];
         let mut arguments: Vec<OsString> = arguments.into_iter().map(OsString::from).collect();
+        // With a name, it has its jobs back before it is killed again.
+        arguments.push(format!("--name=demo-{}", std::process::id()).into());
         arguments.extend(["--files".into(), dir.into()]);
         Self::start(arguments, dir.join("worker.log"))
     }

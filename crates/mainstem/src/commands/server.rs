@@ -73,7 +73,7 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
     let node = mainstem_broker::start(config)?;
     let format = options.log_format;
     #[cfg(feature = "sql")]
-    let worker = products.start(&node, &options.files)?;
+    let worker = products.start(&node, options)?;
     banner::show(&node, &wanted, format)?;
     runtime.block_on(signals.next());
     tell(format, "stopping (Ctrl-C again stops at once)");

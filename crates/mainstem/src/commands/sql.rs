@@ -5,18 +5,20 @@ mod shell;
 
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, Read};
+use std::pin::pin;
 use std::time::Duration;
 
 use futures::StreamExt;
 use mainstem_client::ClusterOptions;
 use mainstem_sql::{BrokenRecords, Outcome, Rows, Session, SqlError, Unavailable, hide_passwords};
-use serde_json::Value;
 
 use crate::cli::{Global, SqlOptions};
 use crate::failure::Failure;
 use crate::output::{self, Column, counted, say, warn};
 use print::Printer;
 
+/// How long a statement may take before the user learns what it waits for.
+const PATIENCE: Duration = Duration::from_secs(5);
 /// How often the jobs of this process are checked.
 const GLANCE: Duration = Duration::from_millis(200);
 
@@ -32,7 +34,10 @@ pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Fai
     let mut scripts = Vec::new();
     for file in &options.files {
         let text = std::fs::read_to_string(file);
-        let text = text.map_err(|error| Failure::no(format!("{}: {error}", file.display())))?;
+        let text = text.map_err(|cause| Failure::No {
+            message: format!("{}: {cause}", file.display()),
+            hint: Some("to run a statement: mainstem sql -e \"SELECT ...\"".to_owned()),
+        })?;
         scripts.push(text);
     }
     scripts.extend(options.execute.iter().cloned());
@@ -49,7 +54,7 @@ pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Fai
     }
     let mut problems = Problems::default();
     if options.wait {
-        let settled = session.catch_up().await;
+        let settled = patiently(global, session.catch_up()).await;
         settled.map_err(|error| failure(&error, ""))?;
         return problems.report(&mut session).await;
     }
@@ -111,22 +116,33 @@ impl Problems {
     }
 }
 
+/// Waits, and says so if it takes long.
+async fn patiently<T>(global: &Global, work: impl Future<Output = T>) -> T {
+    let mut work = pin!(work);
+    tokio::select! {
+        done = &mut work => return done,
+        () = tokio::time::sleep(PATIENCE) => {}
+    }
+    say(
+        global,
+        "still waiting for views and sinks   ·   SHOW JOBS in another terminal says what they do   ·   Ctrl-C stops",
+    );
+    work.await
+}
+
 /// Runs statements. If one of them can't be parsed, none runs.
 async fn execute(global: &Global, session: &mut Session, text: &str) -> Result<(), Failure> {
     let statements = mainstem_sql::parse(text).map_err(|error| failure(&error, text))?;
     for statement in statements {
-        let outcome = session
-            .run(statement)
-            .await
-            .map_err(|error| failure(&error, text))?;
+        let outcome = patiently(global, session.run(statement)).await;
+        let outcome = outcome.map_err(|error| failure(&error, text))?;
         match outcome {
             Outcome::Done(line) => say(global, &line),
             Outcome::Listing(names, cells) => {
-                let columns: Vec<Column> =
-                    names.iter().map(|name| Column(name, name, false)).collect();
-                let cells = cells.into_iter();
-                let cells: Vec<Vec<Value>> = cells
-                    .map(|row| row.into_iter().map(Value::from).collect())
+                let has_numbers = |at: usize| cells.iter().any(|row| row[at].is_number());
+                let columns = names.iter().enumerate();
+                let columns: Vec<Column> = columns
+                    .map(|(at, name)| Column(name, name, has_numbers(at)))
                     .collect();
                 output::rows(global, &columns, &cells)?;
             }
@@ -150,6 +166,7 @@ async fn print_rows(
     for records in rows.broken.report() {
         report(&records);
     }
+    rows.warnings.iter().for_each(|warning| warn(warning));
     Ok(())
 }
 

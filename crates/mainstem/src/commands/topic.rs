@@ -251,8 +251,17 @@ async fn alter(
     Ok(())
 }
 
+/// The topic with all views and sinks. A cluster of Apache Kafka has it, too, if it has workers.
+const DEFINITIONS: &str = "mainstem.definitions";
+
 async fn delete(global: &Global, cluster: &Cluster, name: &str) -> Result<(), Failure> {
     let topic = existing_topic(cluster, name).await?;
+    if name == DEFINITIONS {
+        return Err(Failure::No {
+            message: format!("{name} has the definitions of all sources, views and sinks"),
+            hint: Some("remove them one by one: mainstem sql -e \"DROP ...\"".to_owned()),
+        });
+    }
     let bounds = bounds(cluster, std::slice::from_ref(&topic)).await?;
     let records = record_count(&bounds, name);
     confirm(

@@ -25,9 +25,15 @@ pub(crate) async fn run(global: &Global, options: &cli::WorkerOptions) -> Result
     if directories.is_empty() {
         directories.push(std::env::current_dir()?);
     }
-    let options = WorkerOptions::of_process(cluster, Files::Below(directories));
-    let line = format!("{} works for {}", options.name, global.bootstrap);
-    let worker = Worker::start(options)?;
+    let mut worker = WorkerOptions::of_process(cluster, Files::Below(directories));
+    worker.state_memory = options.state_memory;
+    if let Some(name) = &options.name {
+        worker.id = format!("worker-{name}");
+        worker.name.clone_from(name);
+        worker.keeps_seat = true;
+    }
+    let line = format!("{} works for {}", worker.name, global.bootstrap);
+    let worker = Worker::start(worker)?;
     say(global, &format!("{line}   ·   Ctrl-C stops"));
     tokio::signal::ctrl_c().await?;
     drop(worker);

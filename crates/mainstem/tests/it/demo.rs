@@ -43,7 +43,7 @@ fn check(arguments: &[&str]) -> String {
         .lines()
         .into_iter()
         .filter(|line| line.starts_with('✓'));
-    assert_eq!(marks.count(), 6, "{}", done.out);
+    assert_eq!(marks.count(), 7, "{}", done.out);
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
     done.out
 }

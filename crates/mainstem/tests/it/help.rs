@@ -52,6 +52,7 @@ fn help_lists_only_the_options_that_a_command_uses() {
         "--listen",
         "--http",
         "--files",
+        "--state-memory",
         "--insecure",
         "--config",
         "--log-format",

@@ -67,4 +67,14 @@ fn rows_come_as_lines_of_json() {
     assert_eq!(code, 400);
     assert!(lines.concat().contains("nothing"), "{lines:?}");
     assert_eq!(post(&node, json, "{}").0, 400);
+
+    // The planner recurses over operators, on the threads of HTTP and of the worker.
+    let long = format!("SELECT id, n{} AS s FROM o", " + 1".repeat(490));
+    let script = format!("CREATE MATERIALIZED VIEW w AS {long}; SELECT max(s) AS s FROM w");
+    let question = format!(r#"{{"sql": "{script}", "wait": true}}"#);
+    assert_eq!(post(&node, json, &question).1[1..], [r#"{"s":495}"#]);
+
+    node.run_with(&["produce", "o"], "broken\n");
+    let (_, lines) = post(&node, json, r#"{"sql": "SELECT count(*) FROM o"}"#);
+    assert!(lines[1].starts_with(r#"{"warning":"1 record"#), "{lines:?}");
 }

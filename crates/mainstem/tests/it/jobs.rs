@@ -20,7 +20,7 @@ const KEYS: usize = 10;
 /// Counts the records of each key, and writes each count. Rejects empty values.
 struct Counts;
 
-fn number(value: Option<&Bytes>) -> Option<usize> {
+fn number(value: Option<&[u8]>) -> Option<usize> {
     std::str::from_utf8(value?).ok()?.parse().ok()
 }
 
@@ -40,7 +40,7 @@ impl Body for Counts {
                 output.reject(record, "empty");
                 continue;
             }
-            let count = number(state.get(&key).as_ref()).unwrap_or(0) + 1;
+            let count = number(state.get(&key)).unwrap_or(0) + 1;
             let count = Bytes::from(count.to_string());
             state.put(key.clone(), count.clone());
             output.write(OutputRecord {
@@ -141,7 +141,7 @@ async fn a_job_survives_the_node_and_its_own_end() {
 
     let mut counts: BTreeMap<Bytes, Vec<usize>> = BTreeMap::new();
     for record in read(&cluster, "counts").await {
-        let count = number(record.value.as_ref()).unwrap();
+        let count = number(record.value.as_deref()).unwrap();
         counts.entry(record.key.unwrap()).or_default().push(count);
     }
     let expected: Vec<usize> = (1..=900).collect();

@@ -27,6 +27,8 @@ mod records;
 mod serving;
 #[cfg(feature = "sql")]
 mod sql;
+#[cfg(feature = "sql")]
+mod sql_jobs;
 mod storage;
 mod terminal;
 mod txn;

@@ -52,14 +52,20 @@ impl Node {
 
     /// Starts a node with extra properties.
     pub(crate) fn start_with(dir: &Path, listen: &str, options: &[&str]) -> Self {
-        let mut command = Command::new(BINARY);
-        command.arg("server").arg("--data-dir").arg(dir);
-        command.args(["--listen", listen, "--http", "127.0.0.1:0"]);
-        command.args(["-o", "group.initial.rebalance.delay.ms=0"]);
+        let mut command = Self::server(dir, listen);
         for option in options {
             command.args(["-o", option]);
         }
         Self::spawn(command)
+    }
+
+    /// The command that starts a node.
+    pub(crate) fn server(dir: &Path, listen: &str) -> Command {
+        let mut command = Command::new(BINARY);
+        command.arg("server").arg("--data-dir").arg(dir);
+        command.args(["--listen", listen, "--http", "127.0.0.1:0"]);
+        command.args(["-o", "group.initial.rebalance.delay.ms=0"]);
+        command
     }
 
     /// Starts a node with the given command.

@@ -2,13 +2,13 @@
 
 use crate::node::{Done, Node};
 
-fn sql(node: &Node, arguments: &[&str], script: &str) -> Done {
+pub(crate) fn sql(node: &Node, arguments: &[&str], script: &str) -> Done {
     let arguments = [&["sql"], arguments].concat();
     node.run_with(&arguments, script)
 }
 
 /// The JSON output of a script.
-fn check(node: &Node, script: &str, expected: &[&str]) {
+pub(crate) fn check(node: &Node, script: &str, expected: &[&str]) {
     let done = sql(node, &["--json", "--wait"], script);
     assert_eq!(
         (done.code, done.lines()),
@@ -18,7 +18,7 @@ fn check(node: &Node, script: &str, expected: &[&str]) {
 }
 
 /// The error of a script.
-fn check_error(node: &Node, script: &str, expected: &str) {
+pub(crate) fn check_error(node: &Node, script: &str, expected: &str) {
     let done = sql(node, &["--wait"], script);
     assert_eq!(done.code, Some(1), "{script}\n{done:?}");
     assert!(done.err.contains(expected), "{script}\n{}", done.err);
@@ -144,9 +144,23 @@ fn errors_point_at_their_place() {
     );
     check("SELECT * FROM missing", "CREATE SOURCE missing");
     check("DROP TABLE orders", "DROP SOURCE orders");
+    for link in [
+        " + 1",
+        "::int",
+        " = true",
+        " IS NULL",
+        " UNION SELECT 1",
+        "[1]",
+    ] {
+        check(
+            &format!("SELECT 1{}", link.repeat(3000)),
+            "more than 500 operators",
+        );
+    }
+    let tables = ", orders".repeat(3000);
     check(
-        &format!("SELECT 1{}", " + 1".repeat(3000)),
-        "more than 500 operators",
+        &format!("SELECT 1 FROM orders{tables}"),
+        "more than 100 tables",
     );
     // A view never writes to a topic with other records, and never waits for a topic that doesn't exist.
     let lost = "CREATE TABLE l (id BIGINT PRIMARY KEY) WITH (topic = 'lost');";
@@ -164,7 +178,7 @@ fn errors_point_at_their_place() {
     node.run_with(&["produce", "theirs"], "{\"id\":1}\n");
     check(
         &format!("{own} CREATE MATERIALIZED VIEW theirs AS SELECT id FROM o"),
-        "has records that theirs didn't write",
+        "topic theirs has records already",
     );
 }
 
@@ -341,10 +355,55 @@ fn an_insert_writes_to_a_table_until_it_is_dropped() {
         "INSERT INTO clicks SELECT id, n FROM large",
         "never end",
     );
+    let configs = node.must("config list --topic large --changed").out;
+    assert!(configs.contains("compact"), "{configs}");
     check_error(&node, "DROP TABLE large", "DROP INSERT insert_into_large");
     check(
         &node,
         "DROP INSERT insert_into_large; DROP TABLE large;",
         &[],
     );
+}
+
+#[test]
+fn habits_from_other_databases_get_a_remedy() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    check(&node, "CREATE SOURCE o (id BIGINT, place TEXT)", &[]);
+    for (statement, remedy) in [
+        ("CREATE SOURCE IF NOT EXISTS x (id INT)", "isn't needed"),
+        ("CREATE SOURCE x (id UUID)", "use TEXT"),
+        ("CREATE SOURCE x (id SMALLINT)", "use INT"),
+        ("INSERT INTO o VALUES (1, 'x')", "mainstem produce"),
+        ("SHOW CREATE nothing", "SHOW TABLES and SHOW JOBS"),
+        (
+            "CREATE SINK s FROM o WITH (connector = 'iceberg', warehouse = 's3://lake')",
+            "isn't a directory",
+        ),
+    ] {
+        check_error(&node, statement, remedy);
+    }
+    let statement = r#"{"statement":"CREATE SOURCE o (id BIGINT, place TEXT)"}"#;
+    check(&node, "SHOW CREATE SOURCE o", &[statement]);
+}
+
+#[test]
+fn arrows_select_parts_of_json() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let document = r#"{"a":{"b":"x"},"list":[1.10,2,3],"none":null}"#;
+    for (path, expected) in [
+        ("-> 'a' ->> 'b'", r#""x""#),
+        ("-> 'a' -> 'b'", r#""\"x\"""#),
+        ("-> 'list' ->> 0", r#""1.10""#),
+        ("-> 'list' ->> -1", r#""3""#),
+        ("-> 'list' ->> -4", "null"),
+        ("->> 'none'", "null"),
+        ("->> 'missing'", "null"),
+        ("-> 'a' ->> 'b' ->> 'not json'", "null"),
+        ("-> 'a' ->> 'b' = 'x'", "true"),
+    ] {
+        let query = format!("SELECT '{document}' {path} AS v");
+        check(&node, &query, &[&format!(r#"{{"v":{expected}}}"#)]);
+    }
 }

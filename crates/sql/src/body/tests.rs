@@ -483,7 +483,7 @@ fn the_state_has_the_keys_of_a_day() {
         }
     }
     // Two entries for each key
-    let kept = view.state.scan(b"").len() / 2;
+    let kept = view.state.scan(b"").count() / 2;
     assert!((12_000..20_000).contains(&kept), "{kept}");
 }
 
@@ -499,7 +499,7 @@ fn groups_of_a_source_are_totals() {
         [r#"{"k":7,"n":3,"high":"c","low":1}"#]
     );
     // The state has the totals of one group, and the layout.
-    assert_eq!(view.state.scan(b"").len(), 2);
+    assert_eq!(view.state.scan(b"").count(), 2);
 }
 
 fn amount(id: i64, k: i64, v: f64, m: &str) -> Record {

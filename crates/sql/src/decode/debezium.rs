@@ -9,6 +9,9 @@ use serde_json::value::RawValue;
 
 use super::Cause;
 
+/// Stands for a value that the database didn't send.
+pub(super) const UNSENT: &str = "__debezium_unavailable_value";
+
 /// What a record does to a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change<'a> {

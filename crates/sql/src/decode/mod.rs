@@ -33,6 +33,9 @@ pub enum Cause {
     NotObject,
     #[error("the value isn't Debezium's event of a changed row")]
     NotChange,
+    /// Debezium leaves out large values that an update didn't change.
+    #[error("Debezium didn't send \"{column}\"; set REPLICA IDENTITY FULL on its table")]
+    Unsent { column: String },
     /// A CSV line has more or fewer fields than there are columns.
     #[error("{found} fields instead of {wanted}")]
     FieldCount { found: usize, wanted: usize },
@@ -153,7 +156,15 @@ impl Decoder {
     }
 
     fn value<'a>(&self, column: &Column, scalar: Scalar<'a>) -> Result<Value<'a>, Cause> {
-        match convert(scalar, column.column_type, self.schema.time_unit) {
+        let value = match (self.schema.format, column.column_type, scalar) {
+            (Format::Debezium, _, Scalar::Text(text)) if text == debezium::UNSENT => {
+                let column = column.name.clone();
+                return Err(Cause::Unsent { column });
+            }
+            (Format::Debezium, ColumnType::Date, Scalar::Number(days)) => value::day(&days),
+            (_, column_type, scalar) => convert(scalar, column_type, self.schema.time_unit),
+        };
+        match value {
             Some(Value::Null) if !column.nullable => Err(Cause::Missing {
                 column: column.name.clone(),
             }),

@@ -189,3 +189,23 @@ fn debezium_events_change_a_table() {
     let deleted: Vec<bool> = changes.deleted.values().iter().collect();
     assert_eq!(deleted, [false, false, true, true]);
 }
+
+#[test]
+fn debezium_sends_days_and_placeholders() {
+    let columns = [
+        ("day", ColumnType::Date, true),
+        ("note", ColumnType::Text, true),
+    ];
+    let mut decoder = Decoder::declared(schema(Format::Debezium, &columns));
+    let mut push = |row| decoder.push(&record(0, &format!(r#"{{"op":"u","after":{row}}}"#)));
+    assert_eq!(push(r#"{"day":20000}"#), Ok(()));
+    assert!(matches!(
+        push(r#"{"day":2147483647}"#),
+        Err(Cause::Type { .. })
+    ));
+    let unsent = push(r#"{"note":"__debezium_unavailable_value"}"#);
+    assert!(matches!(unsent, Err(Cause::Unsent { .. })));
+    let rows = decoder.finish().expect("a batch").rows;
+    let row = crate::encode::Cells::new(&rows).and_then(|cells| cells.row(0));
+    assert_eq!(row.expect("printable"), ["2024-10-04", ""]);
+}

@@ -91,6 +91,13 @@ pub(crate) fn convert<'a>(
     }
 }
 
+/// Converts a number of days since 1970.
+pub(super) fn day(days: &str) -> Option<Value<'static>> {
+    let days: i32 = days.parse().ok()?;
+    let micros = i64::from(days).checked_mul(DAY)?;
+    TIMES.contains(&micros).then_some(Value::Date(days))
+}
+
 fn number(scalar: &Scalar<'_>) -> Option<Number> {
     match scalar {
         Scalar::Number(text) => Number::parse(text),

@@ -20,6 +20,8 @@ use crate::stage::{
 
 /// A topic that the query reads.
 pub(crate) struct Source {
+    /// The name of the source, table or view.
+    pub(crate) name: String,
     pub(crate) schema: TopicSchema,
     /// The decoded columns that the query uses.
     columns: Vec<usize>,
@@ -175,6 +177,7 @@ pub(super) async fn build(
     let sources = walker.relations.iter().zip(stores).zip(needs_rows);
     let sources = sources.filter_map(|((relation, store), needs_rows)| {
         Some(Source {
+            name: relation.name.clone(),
             schema: topics.get(&relation.name)?.clone(),
             columns: relation.topic_columns.clone(),
             store,

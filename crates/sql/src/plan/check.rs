@@ -78,6 +78,11 @@ pub(super) fn check_distinct(
 
 /// True if some rows may not be computable, such as after a division by zero.
 pub(super) fn may_fail(plan: &LogicalPlan) -> bool {
+    let found = plan.exists(|node| Ok(node.expressions().iter().any(is_fallible)));
+    found.unwrap_or(true)
+}
+
+pub(super) fn is_fallible(expr: &Expr) -> bool {
     const SAFE: [&str; 8] = [
         "coalesce",
         "nullif",
@@ -94,14 +99,7 @@ pub(super) fn may_fail(plan: &LogicalPlan) -> bool {
         Expr::Cast(_) | Expr::Negative(_) => false,
         _ => true,
     };
-    let mut found = false;
-    let _ = plan.apply(|node| {
-        node.apply_expressions(|expr| {
-            found |= expr.exists(|expr| Ok(!is_safe(expr))).unwrap_or(true);
-            Ok(TreeNodeRecursion::Continue)
-        })
-    });
-    found
+    expr.exists(|expr| Ok(!is_safe(expr))).unwrap_or(true)
 }
 
 fn find(plan: &LogicalPlan, refuse: impl Fn(&Expr) -> Option<SqlError>) -> Result<(), SqlError> {

@@ -101,6 +101,21 @@ impl Fragment {
         self.key.as_ref().is_some_and(|key| key.iter().all(has))
     }
 
+    /// True if several rows of the result can be computed together from stored rows.
+    pub(super) fn has_shared_keys(&self) -> bool {
+        let Some(key) = self.key.as_ref().filter(|_| self.growth.is_bounded) else {
+            return false;
+        };
+        let is_in_key = |at: &usize| {
+            let origin = self.columns[*at].origin.as_ref();
+            origin.is_some_and(|(origin, _)| key.contains(origin))
+        };
+        !self
+            .unique
+            .iter()
+            .any(|unique| unique.iter().all(is_in_key))
+    }
+
     /// Remembers that a set of columns identifies a row. Constants add nothing.
     pub(super) fn add_unique(&mut self, mut columns: Vec<usize>) {
         columns.retain(|at| self.columns[*at].constant.is_none());

@@ -36,16 +36,17 @@ impl Walker {
         let schema = input.plan.schema().clone();
         let groups = aggregate.group_expr.iter();
         let groups: Vec<usize> = groups.filter_map(|expr| index_of(&schema, expr)).collect();
-        if !input.growth.is_bounded || !input.key_is_in(&groups) {
-            if let Some(calls) = totals::calls(aggregate, &schema) {
-                return self.totals(aggregate, input, &groups, calls);
-            }
-            if !input.growth.is_bounded
-                && input.growth.is_append_only
-                && let Some(columns) = totals::first_values(aggregate)
-            {
-                return self.first_rows(aggregate, input, &groups, columns);
-            }
+        if !input.growth.is_bounded
+            && input.growth.is_append_only
+            && self.may_forget(aggregate)
+            && let Some(columns) = totals::first_values(aggregate)
+        {
+            return self.first_rows(aggregate, input, &groups, columns);
+        }
+        if (!input.growth.is_bounded || !input.key_is_in(&groups))
+            && let Some(calls) = totals::calls(aggregate, &schema)
+        {
+            return self.totals(aggregate, input, &groups, calls);
         }
         let input = self.grouped(input, &groups, "GROUP BY")?;
         let columns = groups.iter().map(|at| input.columns[*at].clone());

@@ -27,7 +27,7 @@ use datafusion::sql::sqlparser::ast;
 use crate::error::SqlError;
 use crate::memory;
 use crate::planner_error::explain;
-use crate::query::{names_system_column, planner_with, quoted};
+use crate::query::{hide_system_columns, names_system_column, planner_with, quoted};
 use crate::schema::{Column, TopicSchema};
 pub(crate) use build::Pipeline;
 pub use describe::Explained;
@@ -42,6 +42,8 @@ pub(crate) struct Plan {
     pub(crate) columns: Vec<Column>,
     /// The columns that identify a row. Empty if rows are only added.
     pub(crate) primary_key: Vec<usize>,
+    /// True if rows are only added, without a bound. Readers must not store them all, even if they have a key.
+    pub(crate) is_source: bool,
     pub(crate) explained: Vec<Explained>,
 }
 
@@ -67,6 +69,7 @@ pub(crate) async fn plan(
     let mut walker = Walker {
         relations,
         stages: Vec::new(),
+        distinct_on: totals::distinct_on(&before),
     };
     let result = walker.walk(&plan)?;
     let primary_key = primary_key(&result)?;
@@ -74,12 +77,14 @@ pub(crate) async fn plan(
     let mut never_null = primary_key.clone();
     never_null.retain(|at| result.columns[*at].is_null_free);
     let columns = columns(result.plan.schema().as_arrow(), &never_null)?;
+    let is_source = result.growth.is_append_only && !result.growth.is_bounded;
     let result = walker.result(result)?;
     Ok(Plan {
         explained: describe::describe(&walker),
         pipeline: build::build(&context, walker, result, topics).await?,
         columns,
         primary_key,
+        is_source,
     })
 }
 
@@ -96,7 +101,11 @@ async fn optimized(
         context.register_table(quoted(name), Arc::new(table))?;
     }
     let state = context.state();
-    let statement = Statement::Statement(Box::new(ast::Statement::Query(Box::new(query.clone()))));
+    let mut query = Box::new(query.clone());
+    if with_system_columns {
+        hide_system_columns(&mut query);
+    }
+    let statement = Statement::Statement(Box::new(ast::Statement::Query(query)));
     let plan = state.statement_to_plan(statement).await?;
     let optimized = state.optimize(&storable(plan.clone())?)?;
     Ok((plan, optimized))

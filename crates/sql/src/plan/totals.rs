@@ -1,9 +1,14 @@
 //! Aggregates that need no rows: partial results, and the first row of each key.
 
+use std::collections::BTreeSet;
+
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::expr::AggregateFunction;
-use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, LogicalPlanBuilder};
+use datafusion::logical_expr::{
+    Aggregate, Distinct, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder,
+};
 
 use super::fragment::{Column, Fragment, Growth};
 use super::walk::{Spec, Walker, failed, index_of};
@@ -11,8 +16,8 @@ use crate::codec::Kind;
 use crate::error::SqlError;
 use crate::stage::{Call, Function};
 
-/// With more digits, a sum of many values wouldn't fit into 128 bits.
-const DIGITS_MAX: u8 = 24;
+/// An average has four more digits after the point than its argument, and a decimal has at most 38.
+const SCALE_MAX: i8 = 34;
 
 /// A call of an aggregate function, with its argument and FILTER.
 pub(super) struct Planned {
@@ -41,15 +46,15 @@ pub(super) fn calls(aggregate: &Aggregate, schema: &DFSchema) -> Option<Vec<Plan
             return None;
         };
         let data_type = argument.get_type(schema).ok()?;
-        let is_small = match data_type {
-            DataType::Decimal128(precision, _) => precision <= DIGITS_MAX,
+        let is_number = match data_type {
+            DataType::Decimal128(_, scale) => scale <= SCALE_MAX,
             DataType::Int64 | DataType::Float64 => true,
             _ => false,
         };
         let function = match call.func.name() {
             "count" => Function::Count,
-            "sum" if is_small => Function::Sum,
-            "avg" if is_small => Function::Average,
+            "sum" if is_number => Function::Sum,
+            "avg" if is_number => Function::Average,
             "min" if Kind::of(&data_type).is_some() => Function::Min,
             "max" if Kind::of(&data_type).is_some() => Function::Max,
             _ => return None,
@@ -88,7 +93,31 @@ pub(super) fn first_values(aggregate: &Aggregate) -> Option<Vec<Expr>> {
     aggregate.aggr_expr.iter().map(column).collect()
 }
 
+/// The keys of all `DISTINCT ON` clauses in a plan that isn't optimized yet.
+pub(super) fn distinct_on(plan: &LogicalPlan) -> Vec<BTreeSet<String>> {
+    let mut keys = Vec::new();
+    // The closure never fails, so the walk can't either.
+    let _ = plan.apply_with_subqueries(|node| {
+        if let LogicalPlan::Distinct(Distinct::On(distinct)) = node {
+            keys.push(names(&distinct.on_expr));
+        }
+        Ok(TreeNodeRecursion::Continue)
+    });
+    keys
+}
+
+fn names(key: &[Expr]) -> BTreeSet<String> {
+    let names = key.iter().map(|part| part.schema_name().to_string());
+    names.collect()
+}
+
 impl Walker {
+    /// False for `DISTINCT` and `GROUP BY` without aggregates, which must never forget a key. If a query uses no column of a `DISTINCT ON`,
+    /// the optimizer turns it into the same plan.
+    pub(super) fn may_forget(&self, aggregate: &Aggregate) -> bool {
+        !aggregate.aggr_expr.is_empty() || self.distinct_on.contains(&names(&aggregate.group_expr))
+    }
+
     pub(super) fn totals(
         &mut self,
         aggregate: &Aggregate,
@@ -175,6 +204,7 @@ impl Walker {
         {
             return Ok(read);
         }
+        let input = self.isolate(input, needed)?;
         let groups = groups
             .iter()
             .map(|at| Expr::from(schema.qualified_field(*at)));

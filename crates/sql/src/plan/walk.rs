@@ -1,5 +1,6 @@
 //! Walks a plan from its tables to its result, and cuts it into stages.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
@@ -8,6 +9,7 @@ use datafusion::common::{Column as Name, DFSchema, Result as PlanResult, ScalarV
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan, Union};
 
+use super::check::is_fallible;
 use super::fragment::{Column, Fragment, Growth, Input, Share};
 use super::known::{note_conditions, project};
 use super::unsupported;
@@ -34,6 +36,8 @@ pub(super) struct Walker {
     /// The topics, then the results of `stages`.
     pub(super) relations: Vec<Relation>,
     pub(super) stages: Vec<Spec>,
+    /// The keys of the query's `DISTINCT ON` clauses.
+    pub(super) distinct_on: Vec<BTreeSet<String>>,
 }
 
 /// What a stage does.
@@ -81,6 +85,7 @@ impl Walker {
             }
             LogicalPlan::Filter(filter) => {
                 let input = self.walk(&filter.input)?;
+ let input = self.isolate(input, std::slice::from_ref(&filter.predicate))?;
                 let mut filtered = over(plan, input)?;
                 filtered.is_scan = false;
                 note_conditions(&mut filtered, &filter.predicate);
@@ -88,6 +93,7 @@ impl Walker {
             }
             LogicalPlan::Projection(projection) => {
                 let input = self.walk(&projection.input)?;
+ let input = self.isolate(input, &projection.expr)?;
                 project(plan, projection, input)
             }
             LogicalPlan::Union(union) => self.union(plan, union),
@@ -176,6 +182,17 @@ impl Walker {
             is_linear: true,
         });
         fragment
+    }
+
+    /// Starts a new stage before expressions that can fail. The rows of a key are computed together, so one order that divides by zero would
+    /// otherwise remove all orders of its customer.
+    pub(super) fn isolate(&mut self, input: Fragment, next: &[Expr]) -> Result<Fragment, SqlError> {
+        let mut fields = input.plan.schema().fields().iter();
+        let can_cut = fields.all(|field| Kind::of(field.data_type()).is_some());
+        match can_cut && input.has_shared_keys() && next.iter().any(is_fallible) {
+            true => self.cut(input),
+            false => Ok(input),
+        }
     }
 
     /// Makes a fragment a stage of its own. Returns a fragment that reads its result.

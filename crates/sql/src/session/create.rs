@@ -9,14 +9,16 @@ use mainstem_client::{ClientError, Cluster, OffsetSpec};
 use mainstem_jobs::Job;
 use mainstem_jobs::workers::WORKERS;
 
-use super::{GLANCE, Outcome, Session, names_table, places, unknown};
+use super::{GLANCE, Outcome, Session, places, unknown};
 use crate::abilities::is_lacking;
+use crate::body::ViewBody;
 use crate::definitions::{Catalog, Change, Definition, Definitions};
 use crate::error::SqlError;
 use crate::report::{JobState, Report};
 use crate::schema::TopicSchema;
+use crate::secret::hide_passwords;
 use crate::sink::SinkJob;
-use crate::statement::{Kind, Name, Options};
+use crate::statement::{Kind, Name, Options, same_text};
 use crate::topics::{self, create_topic};
 use crate::view::View;
 
@@ -24,6 +26,8 @@ use crate::view::View;
 const START: Duration = Duration::from_secs(3);
 /// How long to wait for a worker at all. The cluster notices after a few seconds that one has died.
 const START_MAX: Duration = Duration::from_secs(20);
+
+const STORED_PASSWORD: &str = "everybody who can read the cluster can read this password; ${env:MAINSTEM_DB_PASSWORD} in its place keeps it on the worker";
 
 impl Session {
     /// Creating something again with the same definition changes nothing, so a script can run twice.
@@ -38,16 +42,21 @@ impl Session {
             false => Kind::Source,
         };
         let same = |old: &Definition| old.kind == kind && old.schema.as_ref() == Some(&schema);
+        let cluster = self.connected().await?.cluster.clone();
         let new = async |_: &Catalog| {
             Ok(Definition {
                 schema: Some(schema.clone()),
                 ..self.definition(kind, statement.clone())
             })
         };
-        let definitions = Definitions::new(Cluster::connect(self.options.clone()).await?);
-        let created = create(definitions, name, same, new).await?;
+        let created = create(Definitions::new(cluster.clone()), name, same, new).await?;
+        let topic = &schema.topic;
+        let note = match cluster.find_topic(topic).await? {
+            Some(_) => "",
+            None => ", which doesn't exist yet",
+        };
         Ok(Outcome::Done(match created {
-            true => format!("created {} over topic {}", name.text, schema.topic),
+            true => format!("created {} over topic {topic}{note}", name.text),
             false => format!("{} is unchanged", name.text),
         }))
     }
@@ -87,18 +96,11 @@ impl Session {
                 topics::find(&cluster, input).await?;
             }
             check_own(&cluster, &job, &result.topic).await?;
-            // The topic must exist even if a reader starts before the first result.
-            let policy = if result.is_table() {
-                "compact"
-            } else {
-                "delete"
-            };
-            create_topic(&cluster, &result.topic, &[("cleanup.policy", policy)]).await?;
-            let reads = topics.into_keys().filter(|name| names_table(&query, name));
+            create_output(&cluster, &result).await?;
             Ok(Definition {
                 schema: Some(result),
                 dead_letters: view.dead_letters.clone(),
-                reads: reads.collect(),
+                reads: body.reads(),
                 ..self.definition(Kind::View, statement.clone())
             })
         };
@@ -120,29 +122,26 @@ impl Session {
         let first = format!("insert_into_{}", into.text);
         let names = (2..).map(|number| format!("{first}_{number}"));
         let mut names = std::iter::once(first.clone()).chain(names);
-        let name = names.find(|name| catalog.get(name).is_none_or(same));
+        let running = catalog.jobs().into_iter().find(|(_, job)| same(job));
+        let running = running.map(|(name, _)| name.to_owned());
+        let name = running.or_else(|| names.find(|name| catalog.get(name).is_none()));
         let name = Name {
             text: name.unwrap_or(first),
             place: into.place,
         };
         let new = async |catalog: &Catalog| {
             let topics = catalog.topics();
-            let reads = topics.keys().filter(|name| names_table(&query, name));
-            let reads: Vec<String> = reads.cloned().collect();
+            let target = topics.get(&into.text).cloned();
+            let target = target.ok_or_else(|| unknown(into, catalog))?;
+            let view = View::insert(&name.text, into, query.clone(), options.clone(), topics)?;
+            let reads = ViewBody::new(&query, &view.topics, &view.topic)?.0.reads();
             check_target(catalog, into, &reads)?;
-            let view = View::insert(
-                &name.text,
-                into,
-                query.clone(),
-                options.clone(),
-                topics.clone(),
-            )?;
             let (body, _) = view.plan()?;
             let job = view.job(&body);
             for input in job.tables.iter().chain(&job.streams) {
                 topics::find(&cluster, input).await?;
             }
-            create_topic(&cluster, &view.topic, &[]).await?;
+            create_output(&cluster, &target).await?;
             Ok(Definition {
                 dead_letters: view.dead_letters.clone(),
                 reads,
@@ -168,6 +167,7 @@ impl Session {
             let source = catalog.topics().remove(&from.text);
             let source = source.ok_or_else(|| unknown(&from, catalog))?;
             let sink = SinkJob::new(name, source, options.clone(), &self.directory)?;
+            check_alone(name, &sink, catalog)?;
             Ok(Definition {
                 file: sink.file().map(Path::to_owned),
                 dead_letters: sink.dead_letters,
@@ -177,7 +177,13 @@ impl Session {
         };
         let definitions = Definitions::new(Cluster::connect(self.options.clone()).await?);
         let created = create(definitions, name, same, new).await?;
-        self.started(name, created).await
+        let started = self.started(name, created).await?;
+        Ok(match started {
+            Outcome::Done(line) if hide_passwords(&statement) != statement => {
+                Outcome::Done(format!("{line}\n{STORED_PASSWORD}"))
+            }
+            started => started,
+        })
     }
 
     /// Waits until a worker runs a job. If that fails at once, a new job is removed again, so that its statement can be corrected.
@@ -197,10 +203,11 @@ impl Session {
         } else {
             "is unchanged, on"
         };
-        Ok(Outcome::Done(format!(
-            "{} {done} {}",
-            name.text, report.worker
-        )))
+        let mut line = format!("{} {done} {}", name.text, report.worker);
+        if let Some(problem) = &report.problem {
+            line += &format!(", but has a problem: {problem}");
+        }
+        Ok(Outcome::Done(line))
     }
 
     /// Waits for a report about the current run of a job. Starts a worker if the cluster has none, or if none may write the job's file.
@@ -220,8 +227,18 @@ impl Session {
                 Some(report.run) == run
                     && workers.any(|worker| worker.client_id == report.worker_id)
             };
-            if let Some(report) = found.filter(is_current) {
-                return Ok(report);
+            let is_settled = |report: &Report| {
+                report.state != JobState::Starting
+                    || report.problem.is_some()
+                    || began.elapsed() > START
+            };
+            match found.filter(is_current) {
+                Some(report) if is_settled(&report) => return Ok(report),
+                Some(_) => {
+                    tokio::time::sleep(GLANCE).await;
+                    continue;
+                }
+                None => {}
             }
             if began.elapsed() > START && is_lacking(&workers, file.as_deref()) {
                 let own = file.map_or(Ok(()), |file| self.files().check(&file));
@@ -278,6 +295,7 @@ async fn create(
             number: catalog.next_number(),
             ..new(catalog).await?
         };
+        check_dead_letters(&definition, catalog).map_err(|error| error.at(name.place))?;
         Ok(vec![(name.text.clone(), Some(definition))])
     };
     definitions.change(decide).await?;
@@ -306,9 +324,41 @@ fn check_target(catalog: &Catalog, into: &Name, reads: &[String]) -> Result<(), 
     Ok(())
 }
 
-/// Whether two statements differ in white space only.
-fn same_text(one: &str, other: &str) -> bool {
-    one.split_whitespace().eq(other.split_whitespace())
+/// Fails if another sink writes to the same table. Every row would be there twice, or one would undo what the other does.
+fn check_alone(name: &Name, sink: &SinkJob, catalog: &Catalog) -> Result<(), SqlError> {
+    for (other, definition) in catalog.jobs() {
+        if definition.kind != Kind::Sink || other == name.text {
+            continue;
+        }
+        let stored = SinkJob::stored(definition, catalog);
+        if stored.is_ok_and(|stored| stored.has_same_table(sink)) {
+            let message = format!("the SINK {other} writes to this table already");
+            let hint = "choose another one: WITH (table = '...')";
+            return Err(SqlError::new(message).hint(hint).at(name.place));
+        }
+    }
+    Ok(())
+}
+
+/// Fails if a job's dead letters would flow back into it, or mix with its result.
+fn check_dead_letters(job: &Definition, catalog: &Catalog) -> Result<(), SqlError> {
+    let topics = catalog.topics();
+    let origins = catalog.origins(job.reads.clone());
+    let names = origins.iter().chain(&job.writes);
+    let mut used = names.filter_map(|name| topics.get(name)).chain(&job.schema);
+    if !used.any(|schema| schema.topic == job.dead_letters) {
+        return Ok(());
+    }
+    let topic = &job.dead_letters;
+    let message = format!("the job uses topic {topic}, so its dead letters can't go there");
+    let hint = "choose another one: WITH (errors.deadletterqueue.topic.name = '...')";
+    Err(SqlError::new(message).hint(hint))
+}
+
+/// Creates the topic for a result, because a reader may start before the first row. A table's rows must never expire.
+async fn create_output(cluster: &Cluster, rows: &TopicSchema) -> Result<(), ClientError> {
+    let policy = if rows.is_table() { "compact" } else { "delete" };
+    create_topic(cluster, &rows.topic, &[("cleanup.policy", policy)]).await
 }
 
 /// Fails if a view would write to the topic of something else.
@@ -331,9 +381,9 @@ async fn check_own(cluster: &Cluster, job: &Job, topic: &str) -> Result<(), SqlE
     if is_known || !has_records(cluster, topic).await? {
         return Ok(());
     }
-    let message = format!("topic {topic} has records that {} didn't write", job.name);
+    let message = format!("topic {topic} has records already, perhaps of an earlier view");
     let hint = format!(
-        "write to another topic: WITH (topic = '...'), or delete this one: mainstem topic delete {topic}"
+        "delete it: mainstem topic delete {topic}; or write to another one: WITH (topic = '...')"
     );
     Err(SqlError::new(message).hint(hint))
 }

@@ -7,7 +7,7 @@ use mainstem_client::{ClientError, Cluster, LogTable, OffsetSpec};
 use mainstem_jobs::Job;
 use mainstem_protocol::{ErrorCode, Str};
 
-use super::{GLANCE, JobListing, Outcome, Session, places, unknown};
+use super::{GLANCE, JobListing, Outcome, Session, missing, places};
 use crate::abilities::Files;
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
@@ -110,8 +110,9 @@ impl Session {
     async fn catch_up_with(&mut self, counts: impl Fn(Kind) -> bool) -> Result<(), SqlError> {
         let mut names = BTreeSet::new();
         for job in self.jobs().await? {
-            let is_running = |report: Report| report.state == JobState::Running;
-            if counts(job.kind) && job.report.is_none_or(is_running) {
+            let is_over =
+                |report: &Report| matches!(report.state, JobState::Paused | JobState::Failed);
+            if counts(job.kind) && !job.report.as_ref().is_some_and(is_over) {
                 names.insert(job.name);
             }
         }
@@ -136,7 +137,7 @@ impl Session {
             loop {
                 let positions = cluster.committed(&group).await?;
                 let is_there = |(place, end): (&(Str, i32), &i64)| {
-                    *end == 0 || positions.get(place).is_some_and(|position| position >= end)
+                    positions.get(place).is_some_and(|position| position >= end)
                 };
                 let all: i64 = ends.values().sum();
                 if let Some(report) = self.reports().await?.get(name) {
@@ -229,7 +230,7 @@ impl Session {
                 let message = format!("{} is a {}, which doesn't run", name.text, found.kind);
                 return Err(SqlError::new(message).at(name.place));
             }
-            None => return Err(unknown(name, &catalog)),
+            None => return Err(missing(name, &catalog)),
         }
         self.change(&name.text, |found| {
             Some(match control {
@@ -264,7 +265,11 @@ impl Session {
             if let Some(cause) = report.and_then(Report::failure) {
                 return Err(SqlError::new(format!("{} has failed: {cause}", name.text)));
             }
-            if report.is_some_and(|report| report.state == state) {
+            // A large state takes longer to read than this waits.
+            let is_late = began.elapsed() + GLANCE > STOP;
+            if report.is_some_and(|report| {
+                report.state == state || (report.state == JobState::Starting && is_late)
+            }) {
                 return Ok(Outcome::Done(format!("{done} {}", name.text)));
             }
             tokio::time::sleep(GLANCE).await;
@@ -291,7 +296,7 @@ impl Session {
                 .hint(format!("DROP {} {}", found.kind, name.text))
                 .at(name.place)),
             None if if_exists => Ok(Outcome::Done(format!("{} doesn't exist", name.text))),
-            None => Err(unknown(name, &catalog)),
+            None => Err(missing(name, &catalog)),
         }
     }
 }

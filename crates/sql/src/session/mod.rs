@@ -16,12 +16,13 @@ use datafusion::error::DataFusionError;
 use datafusion::sql::sqlparser::ast;
 use mainstem_client::{ClientError, Cluster, ClusterOptions, LogTable};
 use mainstem_protocol::Str;
+use serde_json::Value;
 
-use crate::definitions::{Catalog, Definitions};
+use crate::definitions::{Catalog, Definition, Definitions};
 use crate::error::SqlError;
 use crate::planner_error::explain;
 use crate::query::{self, Rows};
-use crate::report::Report;
+use crate::report::{JobState, Report};
 use crate::statement::{Kind, Name, Parsed, Statement, normal};
 use crate::worker::Worker;
 
@@ -33,7 +34,7 @@ pub enum Outcome {
     /// A confirmation to print.
     Done(String),
     /// A small table, such as the result of `SHOW JOBS`.
-    Listing(&'static [&'static str], Vec<Vec<String>>),
+    Listing(&'static [&'static str], Vec<Vec<Value>>),
     /// Rows that arrive while the query runs.
     Rows(Rows),
 }
@@ -117,6 +118,7 @@ impl Session {
             Statement::Explain(query) => self.explain_view(query).await,
             Statement::ShowTables => self.show_tables().await,
             Statement::ShowJobs => self.show_jobs().await,
+            Statement::ShowCreate(name) => self.show_create(&name).await,
             Statement::Describe(name) => self.describe(&name).await,
             Statement::Control(control, name) => self.control(control, &name).await,
             Statement::Drop {
@@ -153,20 +155,53 @@ impl Session {
     async fn query(&mut self, query: Box<ast::Query>) -> Result<Rows, SqlError> {
         let catalog = self.catalog().await?;
         let topics = catalog.topics();
+        let all = catalog.in_order().into_iter().map(|(name, _)| name);
+        let read = all.filter(|name| names_table(&query, name));
+        let jobs = catalog.origins(read.map(str::to_owned));
         if self.waits {
-            let all = catalog.in_order().into_iter().map(|(name, _)| name);
-            let read = all.filter(|name| names_table(&query, name));
-            let jobs = catalog.origins(read.map(str::to_owned));
             self.wait_for(&jobs).await?;
         }
+        let warnings = self.stale(&catalog, &jobs).await?;
         let lakes = lakes::open(&catalog, &query).await?;
         let rows = query::start(query, &topics, lakes, &self.options).await;
         let names: Vec<&str> = topics.keys().map(String::as_str).collect();
-        rows.map_err(|error| explain(&error, &names))
+        let rows = rows.map_err(|error| explain(&error, &names))?;
+        Ok(Rows { warnings, ..rows })
+    }
+
+    /// Warnings about jobs that don't work, so their results are old.
+    async fn stale(
+        &mut self,
+        catalog: &Catalog,
+        names: &BTreeSet<String>,
+    ) -> Result<Vec<String>, SqlError> {
+        let is_job = |name: &&String| catalog.get(name).is_some_and(Definition::is_job);
+        if !names.iter().any(|name| is_job(&name)) {
+            return Ok(Vec::new());
+        }
+        let reports = self.reports().await?;
+        let warning = |name: &String| {
+            let report = reports.get(name)?;
+            match (report.state, report.failure()) {
+                (_, Some(cause)) => {
+                    Some(format!("{name} has failed, so its rows are old: {cause}"))
+                }
+                (JobState::Paused, _) => Some(format!("{name} is paused, so its rows may be old")),
+                _ => None,
+            }
+        };
+        Ok(names.iter().filter(is_job).filter_map(warning).collect())
     }
 }
 
 fn unknown(name: &Name, catalog: &Catalog) -> SqlError {
+    if let Some(found) = catalog.get(&name.text) {
+        let message = format!(
+            "{} is a {}, not a source, table or view",
+            name.text, found.kind
+        );
+        return SqlError::new(message).at(name.place);
+    }
     let error =
         SqlError::new(format!("there is no source or table \"{}\"", name.text)).at(name.place);
     let names = catalog.in_order().into_iter().map(|(name, _)| name);
@@ -176,6 +211,16 @@ fn unknown(name: &Name, catalog: &Catalog) -> SqlError {
             "CREATE SOURCE {} (column TYPE, ...) WITH (topic = '...')",
             name.text
         )),
+    }
+}
+
+/// For statements that work with anything.
+fn missing(name: &Name, catalog: &Catalog) -> SqlError {
+    let error = SqlError::new(format!("there is no \"{}\"", name.text)).at(name.place);
+    let names = catalog.in_order().into_iter().map(|(name, _)| name);
+    match mainstem_stdx::nearest(&name.text, names) {
+        Some(meant) => error.hint(format!("did you mean \"{meant}\"?")),
+        None => error.hint("SHOW TABLES and SHOW JOBS list what there is"),
     }
 }
 

@@ -3,13 +3,20 @@
 use std::time::Duration;
 
 use datafusion::sql::sqlparser::ast;
+use serde_json::Value;
 
-use super::{JobListing, Outcome, Session, unknown};
+use super::{JobListing, Outcome, Session, missing, unknown};
 use crate::definitions::Definition;
 use crate::error::SqlError;
+use crate::report::JobState;
 use crate::schema::SYSTEM_COLUMNS;
+use crate::secret::hide_passwords;
 use crate::statement::{Name, Options};
 use crate::view::View;
+
+fn texts<const N: usize>(cells: [&str; N]) -> Vec<Value> {
+    cells.map(Value::from).into()
+}
 
 impl Session {
     pub(super) async fn explain_view(
@@ -25,13 +32,8 @@ impl Session {
         let stages = body.explain().iter().map(|stage| {
             let plan = stage.plan.split_whitespace().collect::<Vec<_>>().join(" ");
             let key = stage.key.join(", ");
-            vec![
-                stage.name.clone(),
-                plan,
-                key,
-                stage.state.clone(),
-                stage.guarantee.clone(),
-            ]
+            let (state, guarantee) = (&stage.state, &stage.guarantee);
+            texts([&stage.name, &plan, &key, state, guarantee])
         });
         Ok(Outcome::Listing(
             &["name", "plan", "key", "state", "guarantee"],
@@ -43,11 +45,8 @@ impl Session {
         let catalog = self.catalog().await?;
         let row = |(name, found): (&str, &Definition)| {
             let topic = found.schema.as_ref().map(|schema| schema.topic.clone());
-            Some(vec![
-                name.to_owned(),
-                found.kind.to_string().to_lowercase(),
-                topic?,
-            ])
+            let kind = found.kind.to_string().to_lowercase();
+            Some(texts([name, &kind, &topic?]))
         };
         let rows = catalog.in_order().into_iter().filter_map(row);
         Ok(Outcome::Listing(&["name", "kind", "topic"], rows.collect()))
@@ -62,16 +61,19 @@ impl Session {
                 (None, false) => report.state.to_string(),
                 (Some(problem), false) => format!("{}: {problem}", report.state),
             };
+            // A job that doesn't read doesn't know what it has missed.
+            let lag = (report.state == JobState::Running).then_some(report.lag);
             vec![
-                job.name,
-                job.kind.to_string().to_lowercase(),
-                report.worker,
-                report.read.to_string(),
-                report.written.to_string(),
-                report.lag.to_string(),
-                format!("{delay:.1}"),
-                report.dead_letters.values().sum::<u64>().to_string(),
-                state,
+                job.name.into(),
+                job.kind.to_string().to_lowercase().into(),
+                report.worker.into(),
+                report.read.into(),
+                report.written.into(),
+                lag.into(),
+                ((delay * 10.0).round() / 10.0).into(),
+                report.dead_letters.values().sum::<u64>().into(),
+                report.state_bytes.div_ceil(1 << 20).into(),
+                state.into(),
             ]
         };
         let columns = &[
@@ -83,10 +85,21 @@ impl Session {
             "lag",
             "delay_seconds",
             "dead_letters",
+            "memory_mib",
             "state",
         ];
         let listings = self.listings().await?.into_iter();
         Ok(Outcome::Listing(columns, listings.map(row).collect()))
+    }
+
+    /// The statement that created something, without its passwords.
+    pub(super) async fn show_create(&mut self, name: &Name) -> Result<Outcome, SqlError> {
+        let catalog = self.catalog().await?;
+        let found = catalog.get(&name.text);
+        let found = found.ok_or_else(|| missing(name, &catalog))?;
+        let statement = hide_passwords(&found.statement);
+        let rows = vec![texts([&statement])];
+        Ok(Outcome::Listing(&["statement"], rows))
     }
 
     pub(super) async fn describe(&mut self, name: &Name) -> Result<Outcome, SqlError> {
@@ -101,19 +114,11 @@ impl Session {
                 (false, false) => "not null",
                 (false, true) => "",
             };
-            vec![
-                column.name.clone(),
-                column.column_type.to_string(),
-                note.to_owned(),
-            ]
+            texts([&column.name, &column.column_type.to_string(), note])
         });
-        let system = SYSTEM_COLUMNS.iter().map(|(name, column_type)| {
-            vec![
-                (*name).to_owned(),
-                column_type.to_string(),
-                "system column".to_owned(),
-            ]
-        });
+        let system = SYSTEM_COLUMNS
+            .iter()
+            .map(|(name, column_type)| texts([name, &column_type.to_string(), "system column"]));
         Ok(Outcome::Listing(
             &["column", "type", "note"],
             declared.chain(system).collect(),

@@ -184,9 +184,9 @@ impl Aggregate {
             std::collections::btree_map::Entry::Occupied(found) => found.into_mut(),
             std::collections::btree_map::Entry::Vacant(new) => {
                 let before = state.get(new.key());
-                let (rows, totals) = self.load(before.as_deref())?;
+                let (rows, totals) = self.load(before)?;
                 new.insert(Group {
-                    before,
+                    before: before.map(Bytes::copy_from_slice),
                     rows,
                     totals,
                     stale: Vec::new(),
@@ -209,7 +209,7 @@ impl Aggregate {
                 (Total::Exact { count, sum }, Argument::Exact(values)) => {
                     if let Some(value) = values[row] {
                         *count += weight;
-                        *sum = sum.wrapping_add(value.wrapping_mul(weight.into()));
+                        sum.add(value, weight);
                     }
                 }
                 (Total::Real { count, sum }, Argument::Real(values)) => {
@@ -269,7 +269,7 @@ impl Aggregate {
             let mut entry = prefix(self.store + 1).to_vec();
             entry.extend_from_slice(key.get(PREFIX..).ok_or(Corrupt)?);
             codec::write_integer(at as i128, &mut entry);
-            let first = state.first(&entry);
+            let first = state.scan(&entry).next();
             let value = first.map(|(found, _)| found[entry.len()..].to_vec());
             group.totals[at] = Total::Best(value);
         }
@@ -367,7 +367,7 @@ fn read(readers: &mut [ColumnReader], mut bytes: &[u8]) -> Result<(), Corrupt> {
 /// Changes the count of an entry.
 fn count(state: &mut State, entry: Vec<u8>, weight: i64) -> Result<(), Corrupt> {
     let before = match state.get(&entry) {
-        Some(value) => codec::read_integer(&value)?.0,
+        Some(value) => codec::read_integer(value)?.0,
         None => 0,
     };
     let mut value = Vec::new();

@@ -83,7 +83,7 @@ impl Dedupe {
         let entry = self.entry(0);
         let time = flow.time.records.min(flow.time.now).div_euclid(MINUTE);
         let before = match flow.state.get(&entry) {
-            Some(stored) => Some(Clock::read(&stored)?),
+            Some(stored) => Some(Clock::read(stored)?),
             None => None,
         };
         let clock = match before {
@@ -106,14 +106,14 @@ impl Dedupe {
     fn forget(&self, horizon: i64, rows: usize, flow: &mut Flow<'_>) -> Result<(), StepError> {
         let all = self.entry(1);
         let mut old = Vec::new();
-        for (due, _) in flow.state.entries(&all).take(FORGOTTEN_MIN + 2 * rows) {
+        for (due, _) in flow.state.scan(&all).take(FORGOTTEN_MIN + 2 * rows) {
             let (minute, key) = codec::read_integer(due.get(PREFIX..).ok_or(Corrupt)?)?;
             if minute >= horizon.into() {
                 break;
             }
             let mut entry = self.entry(0);
             entry.extend_from_slice(key);
-            old.extend([entry.into(), due]);
+            old.extend([entry.into(), Bytes::copy_from_slice(due)]);
         }
         old.into_iter().for_each(|entry| flow.state.remove(entry));
         Ok(())

@@ -104,10 +104,10 @@ impl KeyedInput {
     pub(super) fn read(&mut self, key: &[u8], state: &State) -> Result<(), Corrupt> {
         let entry = [&self.prefix, key].concat();
         if self.is_unique {
-            return self.now.push(&entry, state.get(&entry).as_ref());
+            return self.now.push(&entry, state.get(&entry));
         }
         for (entry, value) in state.scan(&entry) {
-            self.now.push(&entry, Some(&value))?;
+            self.now.push(entry, Some(value))?;
         }
         Ok(())
     }
@@ -122,24 +122,24 @@ impl KeyedInput {
     ) -> Result<usize, Corrupt> {
         if !touched.is_empty() && (self.is_unique || (self.is_linear && is_alone)) {
             for entry in touched {
-                self.before.push(&entry.key, entry.before.as_ref())?;
-                self.now.push(&entry.key, entry.now.as_ref())?;
+                self.before.push(&entry.key, entry.before.as_deref())?;
+                self.now.push(&entry.key, entry.now.as_deref())?;
             }
             return Ok(0);
         }
         let entry = [&self.prefix, key].concat();
         if self.is_unique {
             let value = state.get_before(&entry);
-            self.before.push(&entry, value.as_ref())?;
-            self.now.push(&entry, value.as_ref())?;
+            self.before.push(&entry, value)?;
+            self.now.push(&entry, value)?;
             return Ok(0);
         }
         let rows = self.now.rows();
         for (entry, value) in state.scan_before(&entry) {
-            self.before.push(&entry, Some(&value))?;
+            self.before.push(entry, Some(value))?;
         }
         for (entry, value) in state.scan(&entry) {
-            self.now.push(&entry, Some(&value))?;
+            self.now.push(entry, Some(value))?;
         }
         Ok((self.now.rows() - rows).saturating_sub(touched.len()))
     }

@@ -11,6 +11,7 @@ mod lookup;
 mod rows;
 mod run;
 mod store;
+mod sums;
 mod total;
 
 use datafusion::arrow::array::{BooleanArray, RecordBatch};

@@ -139,7 +139,7 @@ impl Store {
             let Some((key, _)) = same.first() else {
                 continue;
             };
-            let before = state.get(key).map_or(Ok(0), |value| count(&value))?;
+            let before = state.get(key).map_or(Ok(0), count)?;
             let now = before + same.iter().map(|(_, weight)| weight).sum::<i64>();
             let value = (now != 0).then(|| Bytes::copy_from_slice(&now.to_be_bytes()));
             counted.push((key.clone(), value));
@@ -188,8 +188,8 @@ impl Store {
         let all: Vec<usize> = (0..self.schema.fields().len()).collect();
         let (mut removed, mut added) = (self.reader(&all)?, self.reader(&all)?);
         for Touched { key, before, now } in touched {
-            removed.push(key, before.as_ref())?;
-            added.push(key, now.as_ref())?;
+            removed.push(key, before.as_deref())?;
+            added.push(key, now.as_deref())?;
         }
         Ok(Changes {
             removed: removed.finish()?,
@@ -237,9 +237,10 @@ fn settle(state: &mut State, mut entries: Vec<(Bytes, Option<Bytes>)>) -> Vec<To
             continue;
         }
         let before = state.get(&key);
-        if before == now {
+        if before == now.as_deref() {
             continue;
         }
+        let before = before.map(Bytes::copy_from_slice);
         match &now {
             Some(value) => state.put(key.clone(), value.clone()),
             None => state.remove(key.clone()),
@@ -267,7 +268,7 @@ pub(crate) struct RowReader {
 
 impl RowReader {
     /// Adds the row of an entry, unless it has none.
-    pub(crate) fn push(&mut self, key: &[u8], value: Option<&Bytes>) -> Result<(), Corrupt> {
+    pub(crate) fn push(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Corrupt> {
         let Some(value) = value else {
             return Ok(());
         };

@@ -8,6 +8,16 @@ use super::{Name, Statement};
 use crate::error::SqlError;
 use crate::schema::{Column, ColumnType, Format, SYSTEM_COLUMNS, TimestampUnit, TopicSchema};
 
+/// The name after `CREATE TABLE` and so on.
+fn new_name(input: &mut Input<'_>) -> Result<Name, SqlError> {
+    if input.is_next("IF") {
+        let message =
+            "IF NOT EXISTS isn't needed, because creating the same thing again changes nothing";
+        return Err(SqlError::new(message).at(input.place()));
+    }
+    input.name()
+}
+
 /// Continues after `CREATE`.
 pub(super) fn create(input: &mut Input<'_>) -> Result<Statement, SqlError> {
     if input.is_next("OR") || input.is_next("TEMPORARY") {
@@ -38,7 +48,7 @@ pub(super) fn create(input: &mut Input<'_>) -> Result<Statement, SqlError> {
 }
 
 fn view(input: &mut Input<'_>) -> Result<Statement, SqlError> {
-    let name = input.name()?;
+    let name = new_name(input)?;
     let options = Options::parse(input, name.place)?;
     input.expect("AS")?;
     Ok(Statement::CreateView {
@@ -49,7 +59,7 @@ fn view(input: &mut Input<'_>) -> Result<Statement, SqlError> {
 }
 
 fn sink(input: &mut Input<'_>) -> Result<Statement, SqlError> {
-    let name = input.name()?;
+    let name = new_name(input)?;
     input.expect("FROM")?;
     let from = input.name()?;
     let options = Options::parse(input, name.place)?;
@@ -61,7 +71,7 @@ fn sink(input: &mut Input<'_>) -> Result<Statement, SqlError> {
 }
 
 fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
-    let name = input.name()?;
+    let name = new_name(input)?;
     let (mut columns, primary_key) = columns(input)?;
     if is_table && primary_key.is_empty() {
         let hint = "for example: CREATE TABLE t (id BIGINT PRIMARY KEY, ...); a topic without a key is a SOURCE";
@@ -241,9 +251,31 @@ fn column_type(input: &mut Input<'_>) -> Result<ColumnType, SqlError> {
         _ => None,
     };
     known.ok_or_else(|| {
+        let all = "types: BOOLEAN, INT, BIGINT, DOUBLE, DECIMAL(p,s), TEXT, TIMESTAMP, DATE";
+        let hint = similar(&parsed).map(|similar| format!("use {similar}"));
         SqlError::new(format!("type {parsed} isn't supported"))
-            .hint("types: BOOLEAN, INT, BIGINT, DOUBLE, DECIMAL(p,s), TEXT, TIMESTAMP, DATE")
+            .hint(hint.unwrap_or_else(|| all.to_owned()))
             .at(place)
+    })
+}
+
+/// Our type for one of another database.
+fn similar(other: &DataType) -> Option<&'static str> {
+    Some(match other {
+        DataType::Varchar(_)
+        | DataType::CharVarying(_)
+        | DataType::CharacterVarying(_)
+        | DataType::Char(_)
+        | DataType::Character(_)
+        | DataType::String(_)
+        | DataType::Uuid
+        | DataType::JSON
+        | DataType::JSONB => "TEXT",
+        DataType::Float(_) | DataType::Float4 | DataType::Float8 | DataType::Real => "DOUBLE",
+        DataType::SmallInt(_) | DataType::TinyInt(_) => "INT",
+        DataType::Decimal(_) | DataType::Numeric(_) => "DECIMAL(p,s), such as DECIMAL(10,2)",
+        DataType::Timestamp(..) | DataType::Datetime(_) => "TIMESTAMP, which is in UTC",
+        _ => return None,
     })
 }
 

@@ -1,14 +1,13 @@
 //! Splits the text into tokens. Errors point at the token that caused them.
 
 use datafusion::sql::sqlparser::ast::{Ident, Query};
-use datafusion::sql::sqlparser::dialect::GenericDialect;
-use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
-use datafusion::sql::sqlparser::tokenizer::{Span, Token, TokenWithSpan, Tokenizer};
+use datafusion::sql::sqlparser::tokenizer::{Span, Token, Tokenizer};
 
-use super::Name;
+use super::dialect::Mainstem;
+use super::{Name, size};
 use crate::error::{Place, SqlError};
-use crate::limits::OPERATORS_MAX;
+use crate::limits::{OPERATORS_MAX, TABLES_MAX};
 
 /// Deeper nesting is rejected, because the parser and the planner are recursive.
 const DEPTH_MAX: usize = 50;
@@ -36,29 +35,17 @@ pub(crate) fn place(span: Span) -> Option<Place> {
 
 impl Input<'_> {
     pub(super) fn new(text: &str) -> Result<Self, SqlError> {
-        const DIALECT: &GenericDialect = &GenericDialect {};
-        let tokens = Tokenizer::new(DIALECT, text).tokenize_with_location();
+        let tokens = Tokenizer::new(&Mainstem, text).tokenize_with_location();
         let tokens = tokens.map_err(|error| {
             let at = Span::new(error.location, error.location);
             SqlError::new(lower_first(&error.message)).at(place(at))
         })?;
-        let is_operator = |token: &&TokenWithSpan| match &token.token {
-            Token::Word(word) => matches!(word.keyword, Keyword::AND | Keyword::OR),
-            token => matches!(
-                token,
-                Token::Plus
-                    | Token::Minus
-                    | Token::Mul
-                    | Token::Div
-                    | Token::Mod
-                    | Token::StringConcat
-            ),
-        };
-        if let Some(token) = tokens.iter().filter(is_operator).nth(OPERATORS_MAX) {
-            let message = format!("the statements have more than {OPERATORS_MAX} operators");
-            return Err(SqlError::new(message).at(place(token.span)));
+        let scanner = Parser::new(&Mainstem).with_tokens_with_locations(tokens.clone());
+        if let Some(span) = size::excess_operator(scanner) {
+            let message = format!("the statement has more than {OPERATORS_MAX} operators");
+            return Err(SqlError::new(message).at(place(span)));
         }
-        let parser = Parser::new(DIALECT).with_recursion_limit(DEPTH_MAX);
+        let parser = Parser::new(&Mainstem).with_recursion_limit(DEPTH_MAX);
         let text = text.trim_end();
         let last = text.rsplit('\n').next().unwrap_or_default();
         let end = Place {
@@ -134,9 +121,14 @@ impl Input<'_> {
     }
 
     pub(super) fn query(&mut self) -> Result<Box<Query>, SqlError> {
-        self.parser
-            .parse_query()
-            .map_err(|error| self.syntax(error))
+        let place = self.place();
+        let query = self.parser.parse_query();
+        let query = query.map_err(|error| self.syntax(error))?;
+        if size::has_too_many_tables(&query) {
+            let message = format!("the query reads more than {TABLES_MAX} tables");
+            return Err(SqlError::new(message).at(place));
+        }
+        Ok(query)
     }
 
     /// Converts an error of sqlparser. Only its message contains the place.
@@ -177,6 +169,16 @@ impl Input<'_> {
             .filter(|place| (place.line, place.column) == (at.line, at.column));
         token.unwrap_or(at)
     }
+}
+
+/// Whether two statements differ only in white space and comments.
+pub(crate) fn same_text(one: &str, other: &str) -> bool {
+    let tokens = |text| {
+        let mut tokens = Tokenizer::new(&Mainstem, text).tokenize().ok()?;
+        tokens.retain(|token| !matches!(token, Token::Whitespace(_)));
+        Some(tokens)
+    };
+    tokens(one) == tokens(other)
 }
 
 /// SQL ignores the case of names that aren't quoted.

@@ -1,8 +1,10 @@
 //! Parses statements. Queries are parsed by sqlparser, and everything around them here.
 
 mod create;
+mod dialect;
 mod input;
 mod options;
+mod size;
 
 use datafusion::sql::sqlparser::ast::Query;
 use serde::{Deserialize, Serialize};
@@ -10,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Place, SqlError};
 use crate::schema::TopicSchema;
 use input::Input;
-pub(crate) use input::{normal, place};
+pub(crate) use input::{normal, place, same_text};
 pub use options::Options;
 
 #[derive(Clone, Debug)]
@@ -42,6 +44,8 @@ pub enum Statement {
     Query(Box<Query>),
     ShowTables,
     ShowJobs,
+    /// `SHOW CREATE`: the statement that created something.
+    ShowCreate(Name),
     Describe(Name),
     /// `EXPLAIN SELECT`: how a view with this query would work.
     Explain(Box<Query>),
@@ -169,7 +173,15 @@ fn statement(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         if input.take("JOBS") {
             return Ok(Statement::ShowJobs);
         }
-        return Err(input.unexpected("TABLES or JOBS"));
+        if input.take("CREATE") {
+            // People also name the kind, as in other databases.
+            let kinds = ["SOURCE", "TABLE", "MATERIALIZED", "VIEW", "INSERT", "SINK"];
+            for kind in kinds {
+                input.take(kind);
+            }
+            return Ok(Statement::ShowCreate(input.name()?));
+        }
+        return Err(input.unexpected("TABLES, JOBS or CREATE"));
     }
     if input.take("DESCRIBE") {
         return Ok(Statement::Describe(input.name()?));
@@ -178,6 +190,11 @@ fn statement(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         input.expect("INTO")?;
         let into = input.name()?;
         let options = Options::parse(input, into.place)?;
+        if input.is_next("VALUES") {
+            let message = "INSERT INTO needs a query, which stays up to date";
+            let hint = "to send single records: mainstem produce";
+            return Err(SqlError::new(message).hint(hint).at(input.place()));
+        }
         return Ok(Statement::Insert {
             into,
             query: input.query()?,

@@ -8,9 +8,7 @@ mod delay;
 mod producers;
 mod state;
 
-use std::io::{BufWriter, Write};
 use std::path::PathBuf;
-use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -18,7 +16,7 @@ use anyhow::{Context, Result, ensure};
 use super::process;
 use super::report::Report;
 use crate::interop::flink::Flink;
-use crate::interop::running::{Process, wait};
+use crate::interop::running::wait;
 use crate::interop::{Mainstem, Profile, Settings, System, TempDir, Which, binary};
 
 const MAINSTEM: &str = "mainstem";
@@ -63,6 +61,8 @@ const FLINK_EXACTLY_ONCE: &str = "'sink.delivery-guarantee' = 'exactly-once', 's
 struct Query {
     name: &'static str,
     sql: &'static str,
+    /// The statement that lets us read the result of either system.
+    result: &'static str,
     /// Flink's table for the result.
     flink_result: &'static str,
     /// How many events it reads for each order.
@@ -74,6 +74,7 @@ const QUERIES: [Query; 2] = [
         name: "orders ⋈ payments",
         sql: "SELECT o.order_id, o.customer, o.amount, coalesce(p.status, 'PENDING') AS status
             FROM orders o LEFT JOIN payments p ON o.order_id = p.order_id",
+        result: "CREATE TABLE {result} (order_id BIGINT PRIMARY KEY, customer TEXT, amount DECIMAL(12,2), status TEXT)",
         flink_result: "(order_id BIGINT, customer STRING, amount DECIMAL(12,2), status STRING, PRIMARY KEY (order_id) NOT ENFORCED)
             WITH ('connector' = 'upsert-kafka', 'key.format' = 'json', 'value.format' = 'json'",
         events: 2,
@@ -81,6 +82,7 @@ const QUERIES: [Query; 2] = [
     Query {
         name: "filter",
         sql: "SELECT order_id, amount FROM all_orders WHERE amount > 50",
+        result: "CREATE SOURCE {result} (order_id BIGINT, amount DECIMAL(12,2))",
         flink_result: "(order_id BIGINT, amount DECIMAL(12,2)) WITH ('connector' = 'kafka', 'format' = 'json'",
         events: 1,
     },
@@ -153,28 +155,17 @@ impl Bench {
         println!("{}", self.report.table(&CONTENDERS));
     }
 
-    /// Sends a record for each line: its key, a tab and its value.
+    /// Creates a topic and fills it.
     fn send(&self, topic: &str, lines: impl Iterator<Item = String>) -> Result<()> {
         self.mainstem
             .run(&["topic", "create", topic, "--partitions", "4"])?;
-        let produce = ["produce", topic, "--key-separator", "\\t"];
-        let mut producer = self.mainstem.command(&produce);
-        let mut producer = Process(producer.stdin(Stdio::piped()).spawn()?);
-        let input = producer.0.stdin.take().context("it reads its input")?;
-        let mut input = BufWriter::new(input);
-        for line in lines {
-            writeln!(input, "{line}")?;
-        }
-        drop(input);
-        ensure!(producer.0.wait()?.success(), "not all records were sent");
-        Ok(())
+        self.mainstem.produce(topic, lines)
     }
 
     /// Runs both queries in both systems, in turns.
     fn beside_flink(&mut self, rounds: usize) -> Result<()> {
         let orders = self.count(ORDERS);
-        // Ids are spread, as those of many producers are.
-        let ids = || (0..orders).map(|at| at * 7_919 % 10_000_019);
+        let ids = || (0..orders).map(spread);
         self.send(
             "orders",
             ids().map(|id| {
@@ -200,8 +191,15 @@ impl Bench {
                 eprintln!("{}, round {round}", query.name);
                 let result = format!("result_{at}_{round}");
                 self.run_view(query, &result)?;
-                self.run_flink(&flink, query, &format!("flink_{result}"))
+                let theirs = format!("flink_{result}");
+                self.run_flink(&flink, query, &theirs)
                     .with_context(|| flink.logs())?;
+                if round == rounds {
+                    self.compare(query, &result, &theirs)?;
+                }
+                for topic in [result, theirs] {
+                    self.mainstem.run(&["topic", "delete", &topic, "--yes"])?;
+                }
             }
         }
         self.print_table();
@@ -229,7 +227,6 @@ impl Bench {
     fn drop_view(&self, view: &str) -> Result<()> {
         let drop = format!("DROP MATERIALIZED VIEW {view}");
         self.mainstem.run(&["sql", "-e", &drop])?;
-        self.mainstem.run(&["topic", "delete", view, "--yes"])?;
         Ok(())
     }
 
@@ -256,13 +253,33 @@ impl Bench {
         let (node, alone) = (self.node_cpu()? - node, flink_cpu(flink)? - alone);
         self.note(query, FLINK, node + alone);
         self.note(query, FLINK_ALONE, alone);
-        self.mainstem.run(&["topic", "delete", result, "--yes"])?;
+        Ok(())
+    }
+
+    /// Fails unless both systems wrote the same rows. Otherwise their speeds couldn't be compared.
+    fn compare(&self, query: &Query, ours: &str, theirs: &str) -> Result<()> {
+        let rows = |topic: &str| {
+            let create = query.result.replace("{result}", topic);
+            let script = format!("{create}; SELECT * FROM {topic} ORDER BY order_id");
+            self.mainstem.run(&["sql", "-e", &script])
+        };
+        let (ours, theirs) = (rows(ours)?, rows(theirs)?);
+        ensure!(
+            !ours.is_empty() && ours == theirs,
+            "{}: the results differ",
+            query.name
+        );
         Ok(())
     }
 
     fn node_cpu(&self) -> Result<f64> {
         cpu(self.node.process())
     }
+}
+
+/// Turns consecutive numbers into distinct ids that are far apart, like those of many producers.
+fn spread(at: i64) -> i64 {
+    at * 7_919 % 10_000_019
 }
 
 /// The CPU seconds of a process so far.

@@ -1,10 +1,13 @@
 //! Mainstem's command line, for tests that use it with a cluster.
 
+use std::io::{BufWriter, Write};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::Value;
+
+use super::running::Process;
 
 pub struct Mainstem {
     pub binary: PathBuf,
@@ -24,6 +27,21 @@ impl Mainstem {
         let done = self.command(arguments).stderr(Stdio::inherit()).output()?;
         ensure!(done.status.success(), "mainstem {arguments:?} failed");
         Ok(String::from_utf8(done.stdout)?)
+    }
+
+    /// Sends a record for each line: its key, a tab and its value.
+    pub fn produce(&self, topic: &str, lines: impl IntoIterator<Item = String>) -> Result<()> {
+        let produce = ["produce", topic, "--key-separator", "\\t"];
+        let mut producer = self.command(&produce);
+        let mut producer = Process(producer.stdin(Stdio::piped()).spawn()?);
+        let input = producer.0.stdin.take().context("it reads its input")?;
+        let mut input = BufWriter::new(input);
+        for line in lines {
+            writeln!(input, "{line}")?;
+        }
+        drop(input);
+        ensure!(producer.0.wait()?.success(), "not all records were sent");
+        Ok(())
     }
 
     /// True if a group has read everything that it has ever read from.

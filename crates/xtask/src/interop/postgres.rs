@@ -95,7 +95,27 @@ fn is_root() -> Result<bool> {
 pub fn run(which: Which, profile: Profile) -> Result<()> {
     let server = Server::start()?;
     must(example("postgres")?.arg(server.dir.path()))?;
+    if which == Which::Mainstem {
+        demo(&server, profile)?;
+    }
     sink(&server, which, profile)
+}
+
+/// Runs the demo while it kills its node, its worker and the sink's connections. It fails unless it reconciles.
+fn demo(server: &Server, profile: Profile) -> Result<()> {
+    let url = format!(
+        "postgres://postgres@/postgres?host={}",
+        server.dir.path().display()
+    );
+    let options = [
+        "--headless",
+        "--chaos",
+        "--seconds",
+        "15",
+        "--postgres",
+        &url,
+    ];
+    must(Command::new(binary(profile)?).arg("demo").args(options))
 }
 
 /// Copies topics with `mainstem sql`, twice.

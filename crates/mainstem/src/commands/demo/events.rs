@@ -53,6 +53,14 @@ impl Checksum {
         self.sum = self.sum.wrapping_add(hasher.finish());
     }
 
+    /// The checksum of so many equal items.
+    pub(super) fn of_count(count: u64) -> Self {
+        let mut one = Self::default();
+        one.add(b"");
+        let sum = one.sum.wrapping_mul(count);
+        Self { count, sum }
+    }
+
     pub(super) fn of(rows: impl IntoIterator<Item = Row>) -> Self {
         let mut total = Self::default();
         rows.into_iter()

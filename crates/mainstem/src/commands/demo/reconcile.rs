@@ -91,6 +91,16 @@ async fn committed(cluster: &Cluster, topic: &str) -> Result<Vec<Record>, Failur
     Ok(records)
 }
 
+/// The total of the latest counts in the view `payment_counts`.
+async fn payments(cluster: &Cluster, prefix: &str) -> Result<Checksum, Failure> {
+    let mut latest = BTreeMap::new();
+    for record in committed(cluster, &format!("{prefix}payment_counts")).await? {
+        let row = serde_json::from_slice::<serde_json::Value>(&record.value.unwrap_or_default());
+        latest.insert(record.key, row.map_err(failed)?["events"].as_u64());
+    }
+    Ok(Checksum::of_count(latest.into_values().flatten().sum()))
+}
+
 /// Dead letters by cause.
 fn by_cause(letters: &[Record]) -> BTreeMap<String, Checksum> {
     let mut causes = BTreeMap::<String, Checksum>::new();
@@ -146,6 +156,11 @@ pub(super) async fn run(
         ),
         line("latest rows in the lake (Iceberg)", sent, lake),
         line("each change once in the lake", written, changes),
+        line(
+            "each payment event once in a count",
+            Checksum::of_count(ledger.by_topic.get("payments").copied().unwrap_or(0)),
+            payments(cluster, prefix).await?,
+        ),
     ];
     let causes: BTreeSet<&String> = ledger.broken.keys().chain(letters.keys()).collect();
     for cause in causes {

@@ -15,10 +15,12 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use futures::StreamExt;
 use mainstem_client::ClusterOptions;
-use mainstem_sql::{Cells, Outcome, Session, SqlError};
+use mainstem_sql::{Cells, Outcome, Rows, Session, SqlError, background};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use tokio::sync::mpsc;
+
+use crate::output::counted;
 
 /// The line for the list of pages.
 pub(super) const INDEX: &str = "/sql      POST {\"sql\": \"SELECT ...\"} as application/json: rows, one JSON object per line\n";
@@ -94,9 +96,7 @@ async fn answer(State(cluster): State<Address>, headers: HeaderMap, body: Bytes)
     };
     let (sender, mut parts) = mpsc::channel(PARTS_AHEAD);
     // Planning takes a while, and this thread also serves groups.
-    let started = std::thread::Builder::new()
-        .name("http-sql".to_owned())
-        .spawn(move || run(cluster, &question, &sender));
+    let started = background::spawn_low("http-sql", move || run(cluster, &question, &sender));
     if let Err(error) = started {
         return refuse(StatusCode::SERVICE_UNAVAILABLE, &error.to_string());
     }
@@ -126,12 +126,27 @@ fn line(value: &Value) -> Bytes {
     Bytes::from(value.to_string() + "\n")
 }
 
+/// A line for each reason why the rows may be incomplete. Usually there is none.
+fn warnings(rows: &Rows) -> Bytes {
+    let broken = rows.broken.report().into_iter().map(|records| {
+        let (count, topic) = (records.count.cast_signed(), records.topic);
+        let cause = records.cause.map(|cause| cause.to_string());
+        let cause = cause.unwrap_or_else(|| "other reasons".to_owned());
+        format!("{} of {topic} left out: {cause}", counted(count, "record"))
+    });
+    let all = broken.chain(rows.warnings.iter().cloned());
+    let lines = all.map(|warning| line(&json!({ "warning": warning })));
+    Bytes::from(lines.collect::<Vec<_>>().concat())
+}
+
 fn run(cluster: ClusterOptions, question: &Question, parts: &Parts) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
-    let Ok(runtime) = runtime else {
-        return; // out of descriptors: the client gets an empty response
+    let runtime = match runtime {
+        Ok(runtime) => runtime,
+        // This is the only part, so there is room.
+        Err(error) => return drop(parts.try_send(Err(SqlError::new(error.to_string())))),
     };
     runtime.block_on(async {
         let done = tokio::select! {
@@ -157,10 +172,9 @@ async fn execute(
         let sent = match session.run(statement).await? {
             Outcome::Done(done) => parts.send(Ok(line(&json!({ "done": done })))).await,
             Outcome::Listing(names, rows) => {
-                let object = |row: Vec<String>| {
+                let object = |row: Vec<Value>| {
                     let fields = names.iter().copied().map(str::to_owned);
-                    let values = row.into_iter().map(Value::from);
-                    line(&Value::Object(fields.zip(values).collect::<Map<_, _>>()))
+                    line(&Value::Object(fields.zip(row).collect::<Map<_, _>>()))
                 };
                 let rows: Vec<Bytes> = rows.into_iter().map(object).collect();
                 parts.send(Ok(Bytes::from(rows.concat()))).await
@@ -187,7 +201,7 @@ async fn execute(
                         }
                     }
                 }
-                Ok(())
+                parts.send(Ok(warnings(&rows))).await
             }
         };
         if sent.is_err() {

@@ -1,6 +1,5 @@
 //! What runs on the node besides the log: a worker for views and sinks, its metrics, and SQL over HTTP.
 
-use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, PoisonError};
 
 use mainstem_broker::{MetricsText, MoreMetrics, NodeConfig, Pages, RunningNode};
@@ -8,6 +7,7 @@ use mainstem_client::ClusterOptions;
 use mainstem_sql::{DEFINITIONS, Files, JobState, Report, Reports, Worker, WorkerOptions};
 
 use super::http_sql;
+use crate::cli::ServerOptions;
 
 /// The parts of the products that exist before the node starts.
 pub(super) struct Products {
@@ -57,7 +57,7 @@ impl Products {
     pub(super) fn start(
         &self,
         node: &RunningNode,
-        directories: &[PathBuf],
+        options: &ServerOptions,
     ) -> std::io::Result<Worker> {
         let mut address = node.kafka_address;
         let is_local = address.ip().is_loopback();
@@ -69,7 +69,7 @@ impl Products {
             ..ClusterOptions::default()
         };
         let cluster = self.cluster.get_or_init(|| cluster).clone();
-        let directories = directories.iter().map(std::path::absolute);
+        let directories = options.files.iter().map(std::path::absolute);
         let files = match directories.collect::<Result<Vec<_>, _>>()? {
             all if all.is_empty() && is_local => Files::Anywhere,
             directories => Files::Below(directories),
@@ -78,6 +78,7 @@ impl Products {
         Worker::start(WorkerOptions {
             cluster,
             files,
+            state_memory: options.state_memory,
             helps_out: false,
             keeps_seat: true,
             id: format!("node-{node_id}"),
@@ -94,7 +95,7 @@ fn write_metrics<'a>(
 ) {
     type Value = fn(&Report) -> f64;
     #[allow(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
-    let families: [(&str, &str, &str, Value); 6] = [
+    let families: [(&str, &str, &str, Value); 7] = [
         (
             "mainstem_job_up",
             "gauge",
@@ -117,13 +118,23 @@ fn write_metrics<'a>(
             "mainstem_job_lag_records",
             "gauge",
             "Records that the job hasn't processed yet.",
-            |report| report.lag as f64,
+            // A job that doesn't read doesn't know what it has missed.
+            |report| match report.state {
+                JobState::Running => report.lag as f64,
+                _ => f64::NAN,
+            },
         ),
         (
             "mainstem_job_delay_seconds",
             "gauge",
             "How old a record was when its result was committed.",
             |report| report.delay_ms as f64 / 1000.0,
+        ),
+        (
+            "mainstem_job_state_bytes",
+            "gauge",
+            "Memory that the job's state uses.",
+            |report| report.state_bytes as f64,
         ),
         (
             "mainstem_job_dead_letters_total",

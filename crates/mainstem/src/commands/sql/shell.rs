@@ -6,7 +6,7 @@ use mainstem_sql::{Session, hide_passwords};
 use rustyline::error::ReadlineError;
 use rustyline::{DefaultEditor, Result as LineResult};
 
-use super::{Problems, execute, failure};
+use super::{Problems, execute, failure, patiently};
 use crate::cli::Global;
 use crate::failure::Failure;
 use crate::output::say;
@@ -69,7 +69,7 @@ pub(super) async fn run(global: &Global, session: &mut Session) -> Result<(), Fa
         let run = async {
             execute(global, session, &statement).await?;
             if session.waits {
-                let settled = session.catch_up_views().await;
+                let settled = patiently(global, session.catch_up_views()).await;
                 settled.map_err(|error| failure(&error, ""))?;
             }
             problems.report(session).await

@@ -276,3 +276,79 @@ fn a_skewed_key_ends_the_view_with_its_name() {
     );
     view.step(&[event(0, 0, "other topics go on")]);
 }
+
+#[test]
+fn a_bad_row_leaves_the_other_rows_of_its_key_alone() {
+    let orders = |ids: &[i64]| -> Vec<Record> {
+        let order = |id| record("a", "", Some(format!(r#"{{"id":{id},"k":7}}"#)));
+        ids.iter().map(order).collect()
+    };
+    for (select, rest, rows) in [
+        (
+            "a.id, b.k / a.id AS n",
+            "",
+            &[r#"{"id":1,"n":6}"#, r#"{"id":2,"n":3}"#][..],
+        ),
+        (
+            "b.x, sum(b.k / a.id) AS n",
+            "GROUP BY b.x",
+            &[r#"{"x":null,"n":9}"#],
+        ),
+    ] {
+        let mut view = Running::new(&format!(
+            "SELECT {select} FROM a JOIN b ON a.k = b.id {rest}"
+        ));
+        view.step(&records("b", &[r#"{"id":7,"k":6}"#]));
+        view.step(&orders(&[0, 1]));
+        view.step(&orders(&[2]));
+        assert_eq!(view.rows.values().collect::<Vec<_>>(), rows);
+        assert_eq!(view.rejected, [r#"{"id":0}: Divide by zero error"#]);
+    }
+}
+
+#[test]
+fn a_row_that_json_cannot_hold_is_rejected() {
+    let mut view = Running::new("SELECT id, to_timestamp_micros(k) AS at FROM a");
+    view.step(&records("a", &[r#"{"id":1,"k":0}"#]));
+    view.step(&records(
+        "a",
+        &[r#"{"id":1,"k":9e18}"#, r#"{"id":2,"k":0}"#],
+    ));
+    assert_eq!(view.rows.keys().collect::<Vec<_>>(), [r#"{"id":2}"#]);
+    assert_eq!(view.rejected.len(), 1);
+}
+
+#[test]
+fn only_distinct_on_forgets_keys() {
+    for (rows, forgets) in [
+        ("SELECT DISTINCT ON (id) id, k FROM s", true),
+        ("SELECT DISTINCT ON (lower(x)) id FROM s", true),
+        ("SELECT DISTINCT id FROM s", false),
+    ] {
+        let (body, _) = view(&format!(
+            "SELECT 'all' AS name, count(*) AS n FROM ({rows})"
+        ))
+        .expect(rows);
+        let mut stages = body.explain().iter();
+        assert_eq!(
+            stages.any(|stage| stage.state.contains("24 hours")),
+            forgets,
+            "{rows}"
+        );
+        // Readers of a TABLE would store all events.
+        assert_eq!(view(rows).expect(rows).1.is_table(), !forgets, "{rows}");
+    }
+}
+
+#[test]
+fn products_of_decimals_can_be_summed() {
+    let mut view = Running::new("SELECT at, sum(m * id) AS total FROM e GROUP BY at");
+    view.step(&records(
+        "e",
+        &[r#"{"id":3,"m":1.50}"#, r#"{"id":2,"m":0.01}"#],
+    ));
+    assert_eq!(
+        view.rows.values().collect::<Vec<_>>(),
+        [r#"{"at":null,"total":4.52}"#]
+    );
+}

@@ -6,13 +6,15 @@ use std::time::Instant;
 use anyhow::Result;
 
 use super::super::process;
-use super::{Bench, MAINSTEM};
+use super::{Bench, MAINSTEM, spread};
 
 const KEYS: i64 = 10_000_000;
 const WHAT: &str = "a view with ten million keys";
 
 pub(super) fn measure(bench: &mut Bench) -> Result<()> {
-    let keys = (0..bench.count(KEYS)).map(|key| format!("{key}\t{{\"id\":{key}}}"));
+    let line = |key: i64| format!("{key}\t{{\"id\":{key}}}");
+    // Keys arrive out of order, which is the expensive case.
+    let keys = (0..bench.count(KEYS)).map(|at| line(spread(at)));
     bench.send("keys", keys)?;
     let began = Instant::now();
     let create = "CREATE SOURCE keys (id BIGINT);
@@ -21,10 +23,6 @@ pub(super) fn measure(bench: &mut Bench) -> Result<()> {
     let report = &mut bench.report;
     let mut note = |unit, value| report.note((WHAT, unit), MAINSTEM, value);
     note("seconds to build", began.elapsed().as_secs_f64());
-    note(
-        "MiB resident, with the node",
-        process::resident_mib(bench.node.process())?,
-    );
     let data = bench.dir.path().join("data");
     note(
         "MiB of state in the log",
@@ -32,10 +30,13 @@ pub(super) fn measure(bench: &mut Bench) -> Result<()> {
     );
     let began = Instant::now();
     bench.node.restart()?;
-    // Waits until the view runs again, but reads no rows.
+    // Only a view that has restored its state can process another record.
+    bench.mainstem.produce("keys", [line(0)])?;
     let ask = ["sql", "--wait", "-e", "SELECT id FROM counts LIMIT 0"];
     bench.mainstem.run(&ask)?;
     note("seconds to restart", began.elapsed().as_secs_f64());
+    let resident = process::resident_mib(bench.node.process())?;
+    note("MiB resident after that, with the node", resident);
     bench.drop_view("counts")
 }
 

@@ -1,0 +1,44 @@
+//! Threads for work above the log.
+
+use std::thread::JoinHandle;
+
+use crate::limits::{NICENESS, STACK_BYTES};
+
+/// Starts a thread that has enough stack to plan queries.
+pub fn spawn<T: Send + 'static>(
+    name: &str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> std::io::Result<JoinHandle<T>> {
+    let thread = std::thread::Builder::new().name(name.replace('\0', ""));
+    thread.stack_size(STACK_BYTES).spawn(work)
+}
+
+/// Starts such a thread with a low priority, so that a node serves producers and consumers first.
+pub fn spawn_low(
+    name: &str,
+    work: impl FnOnce() + Send + 'static,
+) -> std::io::Result<JoinHandle<()>> {
+    spawn(name, || {
+        // On other systems, this would affect the whole process.
+        if cfg!(target_os = "linux")
+            && let Err(error) = rustix::process::nice(NICENESS)
+        {
+            tracing::debug!(%error, "the thread keeps its priority");
+        }
+        work();
+    })
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_new_thread_has_a_low_priority() {
+        let niceness = || rustix::process::getpriority_process(None).unwrap();
+        let before = niceness();
+        let check = move || assert_eq!(niceness(), (before + NICENESS).min(19));
+        spawn_low("low", check).unwrap().join().unwrap();
+        assert_eq!(niceness(), before);
+    }
+}

@@ -1,0 +1,265 @@
+//! An ordered map of bytes that needs little more memory than its contents.
+//!
+//! Most entries of a job's state have 10 to 50 bytes. In a plain `BTreeMap`, pointers and allocations would take several times as much. Here,
+//! neighbouring entries share a page, and the tree indexes only the pages.
+//!
+//! Invariant: each page is indexed by a lower bound of its keys, and no page is empty.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Included, Unbounded};
+use std::ops::Range;
+
+/// A larger page is split. Each insertion moves half a page on average.
+const PAGE_BYTES: usize = 2048;
+/// An estimate of the memory that a page takes in the tree.
+const PAGE_OVERHEAD: usize = 128;
+
+/// An ordered map of bytes.
+#[derive(Debug, Default)]
+pub(crate) struct PackedMap {
+    pages: BTreeMap<Box<[u8]>, Page>,
+    memory: usize,
+}
+
+impl PackedMap {
+    /// The bytes of memory that the map uses.
+    pub(crate) fn memory(&self) -> usize {
+        self.memory
+    }
+
+    pub(crate) fn get(&self, key: &[u8]) -> Option<&[u8]> {
+        let (_, page) = self.page_of(key)?;
+        Some(page.entry(page.search(key).ok()?).1)
+    }
+
+    /// The entries whose keys start with `prefix`, in order.
+    pub(crate) fn scan<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+        let first = self.page_of(prefix).map_or(prefix, |(bound, _)| bound);
+        let pages = self.pages.range::<[u8], _>((Included(first), Unbounded));
+        let entries = pages.flat_map(move |(_, page)| {
+            let (Ok(from) | Err(from)) = page.search(prefix);
+            (from..page.slots.len()).map(move |at| page.entry(at))
+        });
+        entries.take_while(move |(key, _)| key.starts_with(prefix))
+    }
+
+    pub(crate) fn insert(&mut self, key: &[u8], value: &[u8]) {
+        let mut below = self.pages.range_mut::<[u8], _>((Unbounded, Included(key)));
+        let Some((_, page)) = below.next_back() else {
+            // The lowest bound of all, so that descending keys share this page.
+            self.add(Box::default(), Page::default());
+            return self.insert(key, value);
+        };
+        self.memory -= page.memory();
+        page.insert(key, value);
+        let upper = page.split();
+        self.memory += page.memory();
+        if let Some(upper) = upper {
+            self.add(upper.entry(0).0.into(), upper);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, key: &[u8]) {
+        let mut below = self.pages.range_mut::<[u8], _>((Unbounded, Included(key)));
+        let Some((bound, page)) = below.next_back() else {
+            return;
+        };
+        self.memory -= page.memory();
+        page.remove(key);
+        if page.slots.is_empty() {
+            let bound = bound.clone();
+            self.memory -= bound.len();
+            self.pages.remove(&bound);
+        } else {
+            self.memory += page.memory();
+        }
+    }
+
+    fn add(&mut self, bound: Box<[u8]>, page: Page) {
+        self.memory += bound.len() + page.memory();
+        self.pages.insert(bound, page);
+    }
+
+    /// The only page that can contain a key, and its lower bound.
+    fn page_of(&self, key: &[u8]) -> Option<(&[u8], &Page)> {
+        let mut below = self.pages.range::<[u8], _>((Unbounded, Included(key)));
+        below.next_back().map(|(bound, page)| (&**bound, page))
+    }
+}
+
+/// Entries in the order of their keys, without gaps: key, value, key, value.
+#[derive(Debug, Default)]
+struct Page {
+    bytes: Vec<u8>,
+    slots: Vec<Slot>,
+}
+
+/// Where the key and the value of an entry start. The value ends at the next key.
+#[derive(Clone, Copy, Debug)]
+struct Slot {
+    key: u32,
+    value: u32,
+}
+
+impl Page {
+    fn memory(&self) -> usize {
+        PAGE_OVERHEAD + self.bytes.capacity() + self.slots.capacity() * size_of::<Slot>()
+    }
+
+    fn search(&self, key: &[u8]) -> Result<usize, usize> {
+        self.slots.binary_search_by(|slot| self.key(*slot).cmp(key))
+    }
+
+    fn key(&self, slot: Slot) -> &[u8] {
+        &self.bytes[slot.key as usize..slot.value as usize]
+    }
+
+    fn entry(&self, at: usize) -> (&[u8], &[u8]) {
+        let slot = self.slots[at];
+        let value = &self.bytes[slot.value as usize..self.start(at + 1)];
+        (self.key(slot), value)
+    }
+
+    /// The position of an entry. After the last entry, the end of the page.
+    fn start(&self, at: usize) -> usize {
+        let slot = self.slots.get(at);
+        slot.map_or(self.bytes.len(), |slot| slot.key as usize)
+    }
+
+    fn insert(&mut self, key: &[u8], value: &[u8]) {
+        let at = self.search(key).unwrap_or_else(|at| {
+            let start = self.start(at);
+            let (key, value) = (position(start), position(start + key.len()));
+            reserve(&mut self.slots, 1);
+            self.slots.insert(at, Slot { key, value });
+            at
+        });
+        let entry = self.resize(at, key.len() + value.len());
+        let (stored_key, stored_value) = self.bytes[entry].split_at_mut(key.len());
+        stored_key.copy_from_slice(key);
+        stored_value.copy_from_slice(value);
+    }
+
+    fn remove(&mut self, key: &[u8]) {
+        if let Ok(at) = self.search(key) {
+            self.resize(at, 0);
+            self.slots.remove(at);
+        }
+    }
+
+    /// Moves the later entries, so that an entry has `length` bytes. Returns their range.
+    fn resize(&mut self, at: usize, length: usize) -> Range<usize> {
+        let (start, old_end, old_total) = (self.start(at), self.start(at + 1), self.bytes.len());
+        let end = start + length;
+        if end != old_end {
+            let total = old_total - old_end + end;
+            reserve(&mut self.bytes, total.saturating_sub(old_total));
+            self.bytes.resize(total.max(old_total), 0);
+            self.bytes.copy_within(old_end..old_total, end);
+            self.bytes.truncate(total);
+            shift(&mut self.slots[at + 1..], old_end, end);
+            if total < self.bytes.capacity() / 2 {
+                self.shrink();
+            }
+        }
+        start..end
+    }
+
+    /// Takes the upper half of the entries if the page is too large.
+    fn split(&mut self) -> Option<Self> {
+        if self.bytes.len() <= PAGE_BYTES || self.slots.len() < 2 {
+            return None;
+        }
+        let middle = self.slots.len() / 2;
+        let start = self.start(middle);
+        let mut upper = Self {
+            bytes: self.bytes.split_off(start),
+            slots: self.slots.split_off(middle),
+        };
+        shift(&mut upper.slots, start, 0);
+        self.shrink();
+        Some(upper)
+    }
+
+    fn shrink(&mut self) {
+        // Copies, because allocators often keep the whole block when asked to shrink it.
+        self.bytes = self.bytes.clone();
+        self.slots = self.slots.clone();
+    }
+}
+
+/// Updates the slots of entries whose bytes have moved.
+fn shift(slots: &mut [Slot], from: usize, to: usize) {
+    let distance = position(to).wrapping_sub(position(from));
+    for slot in slots {
+        slot.key = slot.key.wrapping_add(distance);
+        slot.value = slot.value.wrapping_add(distance);
+    }
+}
+
+/// Grows a vector by a quarter. Doubling would leave too much memory unused.
+fn reserve<T>(items: &mut Vec<T>, more: usize) {
+    if items.capacity() - items.len() < more {
+        items.reserve_exact(more.max(items.len() / 4));
+    }
+}
+
+fn position(at: usize) -> u32 {
+    u32::try_from(at).expect("each entry fits into a record, and large pages are split")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Changes keys in the given order, and compares with a plain map after each round.
+    fn check(numbers: impl Iterator<Item = usize> + Clone) {
+        let mut packed = PackedMap::default();
+        let mut plain = BTreeMap::new();
+        for round in 0..6 {
+            for number in numbers.clone() {
+                // Keys of several lengths, including the empty one.
+                let key = format!("{number:04}");
+                let key = key.trim_end_matches('0').as_bytes();
+                // Removes single keys and whole pages. The last round removes all.
+                if (number + round) % 7 == 0 || number / 400 + 1 == round || round == 5 {
+                    packed.remove(key);
+                    plain.remove(key);
+                } else {
+                    let times = match (number + round) % 331 {
+                        0 => PAGE_BYTES,
+                        other => other % 9,
+                    };
+                    packed.insert(key, &key.repeat(times));
+                    plain.insert(key.to_vec(), key.repeat(times));
+                }
+                assert_eq!(packed.get(key), plain.get(key).map(Vec::as_slice));
+            }
+            for prefix in ["", "0", "05", "123", "1999", "3", "!"].map(str::as_bytes) {
+                let expected = plain.iter().map(|(key, value)| (&key[..], &value[..]));
+                let expected = expected.filter(|(key, _)| key.starts_with(prefix));
+                assert!(packed.scan(prefix).eq(expected), "{round} {prefix:?}");
+            }
+        }
+        assert_eq!(packed.memory(), 0);
+    }
+
+    #[test]
+    fn it_equals_a_plain_map() {
+        check(0..2000);
+        check((0..2000).rev());
+        check((0..2000).map(|number| number * 761 % 2000));
+    }
+
+    #[test]
+    fn small_entries_take_less_than_twice_their_size() {
+        for step in [1, u64::MAX, 0x9E37_79B9_7F4A_7C15] {
+            let mut packed = PackedMap::default();
+            for number in 0..10_000_u64 {
+                packed.insert(&number.wrapping_mul(step).to_be_bytes(), &[0; 12]);
+            }
+            let memory = packed.memory();
+            assert!((200_000..400_000).contains(&memory), "{step}: {memory}");
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Views and sinks on a real node when something goes wrong.
+
+use std::time::{Duration, Instant};
+
+use crate::node::Node;
+use crate::sql::{check, check_error, sql};
+
+/// Waits until `SHOW JOBS` contains a text.
+fn await_jobs(node: &Node, expected: &str) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    loop {
+        let jobs = sql(node, &[], "SHOW JOBS").out;
+        if jobs.contains(expected) {
+            return;
+        }
+        assert!(Instant::now() < deadline, "no {expected:?} in\n{jobs}");
+    }
+}
+
+#[test]
+fn the_largest_view_fails_when_memory_runs_out_and_loses_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut server = Node::server(dir.path(), "127.0.0.1:0");
+    server.args(["--state-memory", "1"]);
+    let node = Node::spawn(server);
+    node.must("topic create words");
+    let views = "CREATE SOURCE words (word TEXT) WITH (format = 'text');
+        CREATE MATERIALIZED VIEW large AS SELECT word, count(*) AS n FROM words GROUP BY word;
+        CREATE MATERIALIZED VIEW small AS SELECT 'all' AS name, count(*) AS n FROM words;";
+    check(&node, views, &[]);
+    let words: String = (0..2000).map(|word| format!("{word:01000}\n")).collect();
+    node.run_with(&["produce", "words"], &words);
+    await_jobs(&node, "raise --state-memory");
+    node.run_with(&["produce", "words"], "later\n");
+    check(&node, "SELECT n FROM small", &[r#"{"n":2001}"#]);
+    let total = "SELECT sum(n) AS n FROM large";
+    let stale = sql(&node, &[], total);
+    assert!(stale.err.contains("large has failed"), "{stale:?}");
+
+    node.kill();
+    let node = Node::start(dir.path());
+    check(
+        &node,
+        &format!("RESTART large; {total}"),
+        &[r#"{"n":2001}"#],
+    );
+}
+
+#[test]
+fn two_sinks_never_share_a_table() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&dir.path().join("node"));
+    node.must("topic create a");
+    let path = dir.path().join("live.db");
+    let target = format!(
+        "connector = 'sqlite', path = '{}', table = 't'",
+        path.display()
+    );
+    let sink =
+        |name| format!("CREATE SOURCE a (id INT); CREATE SINK {name} FROM a WITH ({target})");
+    check(&node, &sink("one"), &[]);
+    check_error(&node, &sink("two"), "one writes to this table already");
+}
+
+#[test]
+fn a_view_moves_when_its_worker_dies() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    node.run_with(&["produce", "e"], "{}\n");
+    let count = "AS SELECT 'all' AS name, count(*) AS n FROM e";
+    let views = format!("CREATE MATERIALIZED VIEW a {count}; CREATE MATERIALIZED VIEW b {count}");
+    check(&node, &format!("CREATE SOURCE e (id INT); {views}"), &[]);
+    let worker = ["worker", "--name", "mortal", "--with-parent"];
+    let mut worker = node.command(&worker).spawn().unwrap();
+    await_jobs(&node, "mortal");
+    node.run_with(&["produce", "e"], "{}\n");
+    worker.kill().unwrap();
+    worker.wait().unwrap();
+    node.run_with(&["produce", "e"], "{}\n");
+    check(
+        &node,
+        "SELECT n FROM a; SELECT n FROM b",
+        &[r#"{"n":3}"#; 2],
+    );
+}
+
+#[test]
+fn a_view_reports_its_deleted_topics() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    node.run_with(&["produce", "e"], "{}\n");
+    for name in ["a", "b", "c"] {
+        let view = format!("CREATE MATERIALIZED VIEW {name} AS SELECT id FROM e");
+        check(&node, &format!("CREATE SOURCE e (id INT); {view}"), &[]);
+    }
+    for topic in ["a", "mainstem.b.state", "mainstem.c.state"] {
+        node.must(&format!("topic delete {topic} --yes"));
+    }
+    node.must("topic create mainstem.c.state --partitions 1");
+    node.run_with(&["produce", "e"], "{}\n");
+    await_jobs(&node, "topic a doesn't exist");
+    await_jobs(&node, "the state of b is gone");
+    await_jobs(&node, "the state of c is gone");
+}
+
+#[test]
+fn definitions_never_double_or_loop() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    node.run_with(&["produce", "e"], "{\"x\":\"a b\"}\n");
+    let insert = |text| format!("INSERT INTO copies SELECT x FROM e WHERE x = '{text}';");
+    let (first, second) = (insert("a  b"), insert("a b"));
+    let sources = "CREATE SOURCE e (x TEXT); CREATE SOURCE copies (x TEXT);";
+    check(&node, &format!("{sources} {first} {second}"), &[]);
+    let again = format!("DROP INSERT insert_into_copies; {second} SELECT * FROM copies");
+    check(&node, &again, &[r#"{"x":"a b"}"#]);
+    // The view doesn't read the source `copies`, so nobody may wait for that.
+    let shadow = "WITH copies AS (SELECT x FROM e) SELECT x FROM copies";
+    check(
+        &node,
+        &format!("CREATE MATERIALIZED VIEW v AS {shadow}"),
+        &[],
+    );
+    let looping = "WITH (errors.deadletterqueue.topic.name = 'e') AS SELECT x FROM v";
+    let looping = format!("CREATE MATERIALIZED VIEW w {looping}");
+    check_error(&node, &looping, "its dead letters can't go there");
+}
+
+#[test]
+fn a_count_over_an_empty_topic_is_zero() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    node.must("topic create e");
+    let script = "CREATE SOURCE e (id INT);
+        CREATE MATERIALIZED VIEW later AS SELECT * FROM e WHERE _offset > 0;
+        CREATE MATERIALIZED VIEW v AS SELECT 'all' AS name, count(*) AS n FROM e; SELECT n FROM v";
+    check(&node, script, &[r#"{"n":0}"#]);
+}

@@ -1,0 +1,62 @@
+//! Our dialect: the parts of sqlparser's generic one that DataFusion can plan, with PostgreSQL's precedence for `->` and `->>`.
+
+use std::any::TypeId;
+
+use datafusion::sql::sqlparser::dialect::{Dialect, GenericDialect, Precedence};
+
+#[derive(Debug)]
+pub(super) struct Mainstem;
+
+macro_rules! enable {
+    ($($feature:ident),+ $(,)?) => {
+        $(fn $feature(&self) -> bool {
+            true
+        })+
+    };
+}
+
+impl Dialect for Mainstem {
+    /// The parser enables some syntax by the type of the dialect.
+    fn dialect(&self) -> TypeId {
+        TypeId::of::<GenericDialect>()
+    }
+
+    fn is_identifier_start(&self, character: char) -> bool {
+        GenericDialect.is_identifier_start(character)
+    }
+
+    fn is_identifier_part(&self, character: char) -> bool {
+        GenericDialect.is_identifier_part(character)
+    }
+
+    /// The generic dialect reads `a ->> 'b' = 'c'` as `a ->> ('b' = 'c')`. Here, arrows bind like `||`.
+    fn prec_value(&self, precedence: Precedence) -> u8 {
+        GenericDialect.prec_value(match precedence {
+            Precedence::PgOther => Precedence::MulDivModOp,
+            other => other,
+        })
+    }
+
+    enable!(
+        allow_extract_custom,
+        allow_extract_single_quotes,
+        supports_bitwise_shift_operators,
+        supports_comma_separated_trim,
+        supports_dictionary_syntax,
+        supports_filter_during_aggregation,
+        supports_group_by_expr,
+        supports_limit_comma,
+        supports_nested_comments,
+        supports_parens_around_table_factor,
+        supports_projection_trailing_commas,
+        supports_select_wildcard_except,
+        supports_select_wildcard_exclude,
+        supports_select_wildcard_replace,
+        supports_string_escape_constant,
+        supports_struct_literal,
+        supports_unicode_string_literal,
+        supports_values_as_table_factor,
+        supports_window_clause_named_window_reference,
+        supports_window_function_null_treatment_arg,
+    );
+}

@@ -1,0 +1,55 @@
+//! Limits the size of statements. The parser and the planner recurse over chains of operators and tables, and a stack overflow would end the node.
+
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{Query, TableFactor, Visit, Visitor};
+use datafusion::sql::sqlparser::keywords::Keyword::{PIVOT, UNPIVOT};
+use datafusion::sql::sqlparser::parser::Parser;
+use datafusion::sql::sqlparser::tokenizer::{Span, Token};
+
+use crate::limits::{OPERATORS_MAX, TABLES_MAX};
+
+/// The first operator that exceeds the limit of its statement.
+pub(super) fn excess_operator(mut tokens: Parser<'_>) -> Option<Span> {
+    let mut operators = 0;
+    loop {
+        let is_infix = tokens.get_next_precedence().is_ok_and(|level| level > 0);
+        let next = tokens.next_token();
+        match &next.token {
+            Token::EOF => return None,
+            Token::SemiColon => operators = 0,
+            // The parts of a name are a flat list.
+            Token::Period => {}
+            token if is_infix || tokens.parse_set_operator(token).is_some() || is_pivot(token) => {
+                operators += 1;
+            }
+            _ => {}
+        }
+        if operators > OPERATORS_MAX {
+            return Some(next.span);
+        }
+    }
+}
+
+fn is_pivot(token: &Token) -> bool {
+    matches!(token, Token::Word(word) if matches!(word.keyword, PIVOT | UNPIVOT))
+}
+
+pub(super) fn has_too_many_tables(query: &Query) -> bool {
+    query.visit(&mut Tables(0)).is_break()
+}
+
+/// Counts the tables and subqueries in all `FROM` clauses.
+struct Tables(usize);
+
+impl Visitor for Tables {
+    type Break = ();
+
+    fn pre_visit_table_factor(&mut self, _: &TableFactor) -> ControlFlow<()> {
+        self.0 += 1;
+        match self.0 > TABLES_MAX {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
+        }
+    }
+}
