@@ -94,6 +94,9 @@ impl TransactionalWriter {
                 in_doubt: true,
             };
             let error = match self.ask_end(commit).await {
+                Ok(_) if !commit && self.is_epoch_refused() && self.is_before_timeout() => {
+                    return self.yield_to_claim();
+                }
                 Ok(response) => {
                     self.ended(Some(&response), commit);
                     return Outcome::Committed;
@@ -127,6 +130,9 @@ impl TransactionalWriter {
     /// The coordinator has no open transaction: it has aborted the transaction before, or there was nothing to abort.
     fn ended_before(&mut self, commit: bool) -> Outcome {
         if commit && self.is_v2 {
+            if self.is_before_timeout() {
+                return self.yield_to_claim();
+            }
             // The coordinator has incremented the epoch. Its response to an abort contains the next one, also after it was restarted.
             return self.give_up(self.timed_out());
         }
@@ -135,6 +141,26 @@ impl TransactionalWriter {
             true => Outcome::Aborted(self.timed_out()),
             false => Outcome::Committed,
         }
+    }
+
+    /// True if records or positions of the transaction were refused because of their epoch.
+    fn is_epoch_refused(&self) -> bool {
+        let of_positions = self.failure.as_ref().and_then(TransactionError::code);
+        let of_records = self.producer.failure().and_then(|error| error.code());
+        is_fenced(of_positions) || is_fenced(of_records)
+    }
+
+    fn is_before_timeout(&self) -> bool {
+        self.began_at.elapsed() < self.options.timeout
+    }
+
+    /// The coordinator aborted the transaction before its timeout, so another writer is claiming the id.
+    ///
+    /// With KIP-890, a claim first aborts the open transaction, and gets its epoch with a retry. In between, our abort counts as a repeated
+    /// request and returns a valid epoch. If we began the next transaction with it, the claim would have to start again.
+    fn yield_to_claim(&mut self) -> Outcome {
+        self.phase = Phase::Fenced;
+        Outcome::Aborted(self.fenced())
     }
 
     /// Nothing will be committed. The abort follows before the next transaction.

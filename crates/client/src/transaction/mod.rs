@@ -11,7 +11,7 @@ mod requests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
@@ -77,6 +77,8 @@ pub struct TransactionalWriter {
     phase: Phase,
     /// False as long as the cluster can't know of the open transaction.
     has_begun: bool,
+    /// When the last transaction began. The coordinator starts its timeout later than this.
+    began_at: Instant,
     /// Partitions and groups that the coordinator knows. Needed for old transactions only.
     known_partitions: BTreeSet<(Str, i32)>,
     known_groups: BTreeSet<Str>,
@@ -128,6 +130,7 @@ impl TransactionalWriter {
             is_v2,
             phase: Phase::Idle,
             has_begun: false,
+            began_at: Instant::now(),
             known_partitions: BTreeSet::new(),
             known_groups: BTreeSet::new(),
             failure: None,
@@ -170,6 +173,7 @@ impl TransactionalWriter {
         self.known_partitions.clear();
         self.known_groups.clear();
         self.has_begun = false;
+        self.began_at = Instant::now();
         self.failure = None;
         self.phase = Phase::Open;
         Ok(())

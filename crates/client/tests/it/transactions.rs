@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use mainstem_client::{
     GroupIdentity, NewRecord, Outcome, TransactionError, TransactionalWriter, WriterOptions,
@@ -32,6 +33,16 @@ async fn claim(broker: &Broker) -> TransactionalWriter {
     claimed.unwrap()
 }
 
+/// A writer whose transactions are always past their timeout.
+async fn claim_overdue(broker: &Broker) -> TransactionalWriter {
+    let options = WriterOptions {
+        timeout: Duration::ZERO,
+        ..WriterOptions::default()
+    };
+    let claimed = TransactionalWriter::claim(&broker.connect().await, "w", options).await;
+    claimed.unwrap()
+}
+
 /// A broker that treats each request of an API with the next of `replies`.
 async fn broker(api: ApiKey, replies: Vec<fn(&Asked) -> Reply>) -> Broker {
     let replies = Arc::new(Mutex::new(replies.into_iter()));
@@ -48,6 +59,23 @@ async fn broker(api: ApiKey, replies: Vec<fn(&Asked) -> Reply>) -> Broker {
 fn refuse_end(asked: &Asked, code: ErrorCode) -> Reply {
     asked.answer::<EndTxnRequest>(&EndTxnResponse {
         error_code: code.code(),
+        ..Default::default()
+    })
+}
+
+fn refuse_positions(asked: &Asked) -> Reply {
+    let request: TxnOffsetCommitRequest = asked.request();
+    let topics = request.topics.into_iter();
+    let topics = topics.map(|topic| TxnOffsetCommitResponseTopic {
+        name: topic.name,
+        partitions: vec![TxnOffsetCommitResponsePartition {
+            partition_index: topic.partitions[0].partition_index,
+            error_code: ErrorCode::InvalidProducerEpoch.code(),
+        }],
+        ..Default::default()
+    });
+    asked.answer::<TxnOffsetCommitRequest>(&TxnOffsetCommitResponse {
+        topics: topics.collect(),
         ..Default::default()
     })
 }
@@ -193,27 +221,8 @@ async fn a_claim_fences_the_previous_writer() {
 /// A coordinator refuses positions like this after it has aborted the transaction because of its timeout.
 #[tokio::test]
 async fn refused_positions_do_not_mean_that_the_writer_is_fenced() {
-    let broker = broker(
-        ApiKey::TxnOffsetCommit,
-        vec![|asked| {
-            let request: TxnOffsetCommitRequest = asked.request();
-            let topics = request.topics.into_iter();
-            let topics = topics.map(|topic| TxnOffsetCommitResponseTopic {
-                name: topic.name,
-                partitions: vec![TxnOffsetCommitResponsePartition {
-                    partition_index: topic.partitions[0].partition_index,
-                    error_code: ErrorCode::InvalidProducerEpoch.code(),
-                }],
-                ..Default::default()
-            });
-            asked.answer::<TxnOffsetCommitRequest>(&TxnOffsetCommitResponse {
-                topics: topics.collect(),
-                ..Default::default()
-            })
-        }],
-    )
-    .await;
-    let mut writer = claim(&broker).await;
+    let broker = broker(ApiKey::TxnOffsetCommit, vec![refuse_positions]).await;
+    let mut writer = claim_overdue(&broker).await;
     drop(writer.append(record("a")).await.unwrap());
     let offsets = BTreeMap::from([((Str::from_static("in"), 3), 17)]);
     let group = GroupIdentity::outsider("g");
@@ -231,7 +240,7 @@ async fn refused_positions_do_not_mean_that_the_writer_is_fenced() {
 #[tokio::test]
 async fn a_writer_continues_after_a_timeout() {
     let broker = Broker::start(|_| Reply::AsUsual).await;
-    let mut writer = claim(&broker).await;
+    let mut writer = claim_overdue(&broker).await;
     writer.append(record("a")).await.unwrap().await.unwrap();
     let stored = &broker.stored;
     stored.transactions.time_out("w", &stored.logs);
@@ -242,4 +251,29 @@ async fn a_writer_continues_after_a_timeout() {
     let outcome = writer.commit().await;
     assert!(matches!(outcome, Outcome::Committed), "{outcome:?}");
     assert_eq!(stored.transactions.ended(), [false, true]);
+}
+
+#[tokio::test]
+async fn a_writer_does_not_take_its_id_back_during_a_claim() {
+    for (adds_positions, commits) in [(false, true), (true, true), (true, false)] {
+        let broker = broker(ApiKey::TxnOffsetCommit, vec![refuse_positions]).await;
+        let mut writer = claim(&broker).await;
+        writer.append(record("a")).await.unwrap().await.unwrap();
+        // The first request of a claim has the same effect as a timeout.
+        let stored = &broker.stored;
+        stored.transactions.time_out("w", &stored.logs);
+        if adds_positions {
+            let offsets = BTreeMap::from([((TOPIC, 0), 17)]);
+            let group = GroupIdentity::outsider("g");
+            writer.add_positions(&group, &offsets).await.unwrap_err();
+        }
+        let outcome = match commits {
+            true => writer.commit().await,
+            false => Outcome::Aborted(writer.abort().await.unwrap_err()),
+        };
+        let is_fenced = matches!(outcome, Outcome::Aborted(TransactionError::Fenced { .. }));
+        assert!(is_fenced, "{outcome:?}");
+        let refused = writer.append(record("b")).await;
+        assert!(matches!(refused, Err(TransactionError::Fenced { .. })));
+    }
 }
