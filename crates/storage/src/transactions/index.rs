@@ -11,7 +11,9 @@
 //! The entries are in the order of their markers, so the last two fields ascend.
 //!
 //! Only the latest entries of the active segment are in memory, at most [`INDEX_ENTRIES_MAX`]. So memory doesn't grow with the number
-//! of aborted transactions. As for other reads, [`crate::Log::find_aborted`] decides under the log's lock where to read, and
+//! of aborted transactions. Only recovery on a full disk keeps more.
+//!
+//! As for other reads, [`crate::Log::find_aborted`] decides under the log's lock where to read, and
 //! [`AbortedSpan::read`] reads without it.
 
 use std::io;

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use super::Transactions;
 use super::index::{AbortedIndex, index_path};
-use crate::disk::{Disk, remove_if_there};
+use crate::disk::{Disk, is_disk_full, remove_if_there};
 use crate::producers::Producers;
 use crate::segments::Segments;
 
@@ -64,19 +64,32 @@ impl Transactions {
     ) -> io::Result<()> {
         let mut producers =
             Producers::at(from.disk, from.dir, from.segments, from.snapshots, first)?;
+        let active = from.segments.active().base_offset();
+        let mut has_room = true;
         producers.replay(from.segments, first..i64::MAX, |base, ended| {
             if rebuilt.contains(&base) {
                 self.end(base, &ended);
             }
-            match self.aborted.get_mut(&base) {
-                Some(index) if index.is_full() => index.write(from.disk, &new_path(from, base)),
-                _ => Ok(()),
+            let index = self.aborted.get_mut(&base);
+            let Some(index) = index.filter(|index| has_room && index.is_full()) else {
+                return Ok(());
+            };
+            match index.write(from.disk, &new_path(from, base)) {
+                // The log must open, so that retention can make room. The entries stay in memory until the next marker.
+                Err(error) if base == active && is_disk_full(&error) => {
+                    has_room = false;
+                    match index.file() {
+                        Some(_) => Ok(()),
+                        None => remove_if_there(from.disk, &new_path(from, base)),
+                    }
+                }
+                written => written,
             }
         })?;
         for base in rebuilt {
             self.install(from, *base)?;
         }
-        match first < from.segments.active().base_offset() {
+        match first < active {
             true => from.disk.sync_dir(from.dir),
             false => Ok(()),
         }

@@ -8,6 +8,7 @@ use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_storage::disk::{Disk, MemDisk};
 use mainstem_storage::{Appended, Log, LogConfig, OpenMode, validate_produced};
 
+use super::transactions::{Model, add_aborted};
 use super::{NOW_MS, append, batch, contents, open, small, sync};
 
 /// Longer than the retention time.
@@ -91,6 +92,34 @@ fn a_torn_end_that_cannot_be_cut_stops_the_log() {
     assert!(refused.contains("the disk is gone"), "{refused}");
     let refused = append(&mut log, batch(1, 1, NOW_MS), NOW_MS).unwrap_err();
     assert!(refused.contains("offline"), "{refused}");
+}
+
+#[test]
+fn a_log_with_many_aborted_transactions_recovers_on_a_full_disk() {
+    // There is no room for the new index file, for its first 512 entries, or for the next 512.
+    for free in [0, 100, 20_000] {
+        let start = |disk: &MemDisk, clean| {
+            let mode = OpenMode {
+                clean,
+                ..OpenMode::default()
+            };
+            let opened = open(Arc::new(disk.clone()), LogConfig::default(), mode);
+            opened.unwrap().0
+        };
+        let (disk, mut model) = (new_disk(), Model::default());
+        let mut log = start(&disk, false);
+        add_aborted(&mut log, &mut model, 1_100);
+        let end = sync(&mut log).unwrap();
+        let disk = disk.crash(free);
+        disk.set_capacity(Some(disk.used() + free));
+        let mut log = start(&disk, false);
+        log.on_committed(end);
+        model.check(&log, end, "on the full disk");
+        disk.set_capacity(None);
+        add_aborted(&mut log, &mut model, 1);
+        log.close().unwrap();
+        model.check(&start(&disk, true), log.log_end(), "after a clean stop");
+    }
 }
 
 /// A small random number generator.

@@ -37,7 +37,7 @@ impl Transaction {
 
 /// Everything that was appended: offset, producer, and kind.
 #[derive(Debug, Default)]
-struct Model {
+pub(super) struct Model {
     batches: Vec<(i64, i64, Kind)>,
 }
 
@@ -73,7 +73,7 @@ impl Model {
     }
 
     /// Compares what consumers see.
-    fn check(&self, log: &Log, high_watermark: i64, what: &str) {
+    pub(super) fn check(&self, log: &Log, high_watermark: i64, what: &str) {
         let log_start = log.log_start();
         let transactions = self.transactions(log_start);
         let is_unstable = |one: &&Transaction| {
@@ -136,6 +136,14 @@ fn add(log: &mut Log, model: &mut Model, producer_id: i64, kind: Kind) {
     let batch = validate_internal(bytes, 1).unwrap();
     let appended = log.append_as_leader(&batch, 0, NOW_MS).unwrap();
     model.batches.push((appended.first, producer_id, kind));
+}
+
+/// Appends `count` aborted transactions.
+pub(super) fn add_aborted(log: &mut Log, model: &mut Model, count: u64) {
+    for _ in 0..count {
+        add(log, model, 1, Kind::Data);
+        add(log, model, 1, Kind::End { aborts: true });
+    }
 }
 
 /// xorshift64*
