@@ -254,3 +254,48 @@ fn aborted_records_stay_hidden_when_the_index_is_lost() {
     }
     assert!(survived > 0, "the abort is in a closed segment sometimes");
 }
+
+#[test]
+fn a_partly_written_index_survives_power_cuts() {
+    // A segment holds about 700 transactions. Its index gets a file after 512.
+    let start = |disk: &MemDisk, mode| {
+        let config = LogConfig {
+            segment_bytes: 150_000,
+            ..LogConfig::default()
+        };
+        open(Arc::new(disk.clone()), config, mode).map(|(log, _)| log)
+    };
+    for seed in 0..24 {
+        let mut state = seed + 1;
+        let mut disk = MemDisk::new();
+        disk.create_dir("/data".as_ref()).unwrap();
+        disk.sync_dir("/".as_ref()).unwrap();
+        let (mut model, mut mode) = (Model::default(), OpenMode::default());
+        let mut log = start(&disk, mode).unwrap();
+        // Synced and unsynced transactions. The power fails around the first write of the index, after it, and around and after a roll.
+        for (synced, unsynced) in [(505, 20), (20, 5), (100, 100), (600, 5)] {
+            add_aborted(&mut log, &mut model, synced);
+            mode.recovery_point = sync(&mut log).unwrap();
+            add_aborted(&mut log, &mut model, unsynced);
+            let files = disk.list("/data/orders-0".as_ref()).unwrap();
+            assert!(files.iter().any(|file| file.name.ends_with(".txnindex")));
+            disk = disk.crash(random(&mut state));
+            // The power fails again during recovery, or right after it.
+            disk.fail_from(1 + random(&mut state) % 16);
+            drop(start(&disk, mode));
+            disk = disk.crash(random(&mut state));
+            log = start(&disk, mode).unwrap();
+            assert!(log.log_end() >= mode.recovery_point);
+            model.batches.retain(|(offset, ..)| *offset < log.log_end());
+            model.check(&log, log.durable_end(), &format!("seed {seed}, {synced}"));
+            // A commit takes the offsets of a lost abort.
+            add(&mut log, &mut model, 1, Kind::Data);
+            add(&mut log, &mut model, 1, Kind::End { aborts: false });
+        }
+        assert!(log.segment_count() > 1);
+        log.close().unwrap();
+        mode.clean = true;
+        let log = start(&disk.crash(seed), mode).unwrap();
+        model.check(&log, log.log_end(), &format!("seed {seed}, clean stop"));
+    }
+}
