@@ -251,11 +251,18 @@ pub(crate) fn finish_swaps(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
         }
     }
     disk.sync_dir(dir)?;
-    for (base, extension) in swaps {
-        let name = file_name(base, extension);
-        disk.rename(&dir.join(format!("{name}.swap")), &dir.join(name))?;
+    // Transaction indexes are renamed after a sync, for the same reason as in `rename`.
+    let (last, first): (Vec<_>, Vec<_>) = swaps
+        .into_iter()
+        .partition(|(_, extension)| *extension == "txnindex");
+    for files in [first, last] {
+        for (base, extension) in files {
+            let name = file_name(base, extension);
+            disk.rename(&dir.join(format!("{name}.swap")), &dir.join(name))?;
+        }
+        disk.sync_dir(dir)?;
     }
-    disk.sync_dir(dir)
+    Ok(())
 }
 
 /// Next offset after the last batch of a `.log` file.

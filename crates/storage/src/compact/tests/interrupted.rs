@@ -88,3 +88,31 @@ fn the_next_start_finishes_or_undoes_an_interrupted_swap() {
         &["10.log 99", "10.log.cleaned 49"],
     );
 }
+
+#[test]
+fn a_second_power_cut_does_not_lose_the_transaction_index() {
+    let dir = Path::new(DIR);
+    let names = ["log", "txnindex"].map(|extension| format!("{:020}.{extension}", 10));
+    for count in 1.. {
+        let disk = MemDisk::new();
+        disk.create_dir(dir).unwrap();
+        disk.sync_dir("/".as_ref()).unwrap();
+        for name in &names {
+            let file = disk.open(&dir.join(format!("{name}.swap")), true).unwrap();
+            file.write_at(0, &batch(10, 20), &[]).unwrap();
+            file.sync().unwrap();
+        }
+        disk.sync_dir(dir).unwrap();
+        disk.fail_from(disk.operations() + count);
+        let finished = finish_swaps(&disk, dir);
+        for seed in 0..32 {
+            let after = disk.crash(seed);
+            finish_swaps(&after, dir).unwrap();
+            let left = after.list(dir).unwrap().into_iter().map(|entry| entry.name);
+            assert_eq!(left.collect::<Vec<_>>(), names, "at {count}, seed {seed}");
+        }
+        if finished.is_ok() {
+            break;
+        }
+    }
+}
