@@ -43,7 +43,7 @@ pub struct AbortedTransaction {
 }
 
 impl AbortedTransaction {
-    /// Reads an entry of [`ENTRY_BYTES`] bytes. `None` if its version is unknown.
+    /// Reads an entry of [`ENTRY_BYTES`] bytes. `None` if its version is unknown or its offsets are impossible, as in a zeroed entry.
     fn from_bytes(mut bytes: &[u8]) -> Option<Self> {
         let (version, rest) = bytes.split_first_chunk::<2>()?;
         bytes = rest;
@@ -58,7 +58,9 @@ impl AbortedTransaction {
             last_offset: number()?,
             last_stable: number()?,
         };
-        (*version == [0, 0]).then_some(found)
+        let is_possible = (0..found.last_offset).contains(&found.first_offset)
+            && found.last_stable <= found.last_offset.saturating_add(1);
+        (*version == [0, 0] && is_possible).then_some(found)
     }
 
     /// Appends the entry.
@@ -105,7 +107,8 @@ struct Entries {
 impl AbortedIndex {
     /// Loads the index of a segment that ends before `end`. Leaves out a torn entry, and entries above the end.
     ///
-    /// Fails with [`io::ErrorKind::InvalidData`] if the file is damaged.
+    /// Fails with [`io::ErrorKind::InvalidData`] if it reads a damaged entry. It reads only the end of a large
+    /// file, so that the start stays fast. Earlier damage fails the reads that need those entries.
     pub(super) fn load(disk: &dyn Disk, path: &Path, end: i64) -> io::Result<Self> {
         let file = disk.open(path, false)?;
         let count = to_usize(file.length()?) / ENTRY_BYTES;
@@ -202,9 +205,10 @@ impl Entries {
         let position = to_u64(range.start * ENTRY_BYTES);
         let bytes = read_exact(&*self.file, position, range.len() * ENTRY_BYTES)?;
         let entries = bytes.chunks_exact(ENTRY_BYTES);
-        let entries: Option<_> = entries.map(AbortedTransaction::from_bytes).collect();
+        let entries: Option<Vec<_>> = entries.map(AbortedTransaction::from_bytes).collect();
+        let entries = entries.filter(|all| all.is_sorted_by(|a, b| a.last_offset < b.last_offset));
         entries.ok_or_else(|| {
-            let what = "an aborted transaction has an unknown version";
+            let what = "the index of aborted transactions is damaged";
             io::Error::new(io::ErrorKind::InvalidData, what)
         })
     }

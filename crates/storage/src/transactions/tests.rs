@@ -193,3 +193,37 @@ fn memory_does_not_grow_with_the_number_of_aborted_transactions() {
     check(&open(&disk, true), "after damage");
     check(&open(&disk, false), "after a crash");
 }
+
+#[test]
+fn an_index_with_impossible_entries_is_rebuilt() {
+    let (first, second) = (line(3, 0, 9, 4), line(5, 4, 16, 11));
+    for damaged in [
+        [line(0, 0, 0, 0), second.clone()],
+        [first.clone(), line(5, 4, 0, 0)],
+        [line(3, 12, 9, 4), second.clone()],
+        [line(3, 0, 9, 99), second.clone()],
+        [second, first],
+    ] {
+        let disk = Arc::new(MemDisk::default());
+        let mut log = open(&disk, false);
+        filled(&mut log);
+        let expected = log.aborted_between(0, 20).unwrap();
+        log.close().unwrap();
+        write_small(&*disk, Path::new(INDEX), &damaged.concat()).unwrap();
+        assert_eq!(open(&disk, true).aborted_between(0, 20).unwrap(), expected);
+    }
+}
+
+#[test]
+fn damage_at_the_start_of_a_large_index_fails_the_read() {
+    let disk = Arc::new(MemDisk::default());
+    let mut log = open(&disk, false);
+    for _ in 0..2 * INDEX_ENTRIES_MAX {
+        append(&mut log, 3, 1);
+        end(&mut log, 3, ControlKind::Abort);
+    }
+    log.close().unwrap();
+    let file = disk.open(Path::new(INDEX), false).unwrap();
+    file.write_at(0, &line(0, 0, 0, 0), &[]).unwrap();
+    assert!(open(&disk, true).aborted_between(0, 2).is_err());
+}
