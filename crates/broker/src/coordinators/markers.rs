@@ -51,8 +51,9 @@ impl MarkerWriter {
         let mut results = Vec::with_capacity(appended.len());
         for (partition, appended) in appended {
             let result = match settle(appended).await {
-                // The producer has a newer epoch there, so the partition got the marker before.
-                MarkerResult::Refused(ErrorCode::InvalidProducerEpoch) => MarkerResult::Ended,
+                MarkerResult::Refused(ErrorCode::InvalidProducerEpoch) => {
+                    self.skip_stale(&partition, &marker)
+                }
                 MarkerResult::Refused(ErrorCode::TransactionCoordinatorFenced) => {
                     self.overrule(&partition, marker).await
                 }
@@ -65,6 +66,23 @@ impl MarkerWriter {
             attempt,
             results,
         }
+    }
+
+    /// Skips a partition in which the producer has a newer epoch than the transaction had.
+    ///
+    /// A later transaction may be open there. Example with KIP-890: a transaction with epoch 4 has markers with epoch 5, and the next one has
+    /// records with epoch 5. This marker must not commit them. A retry would be refused forever, and would block the transactional id.
+    fn skip_stale(&self, (topic, index): &TopicPartition, marker: &Marker) -> MarkerResult {
+        let any_epoch = Marker {
+            producer_epoch: i16::MAX,
+            ..*marker
+        };
+        let found = self.partitions.by_name(topic, *index);
+        let open = found.map(|found| found.coordinator_of_open_transaction(&any_epoch));
+        if matches!(open, Some(Ok(Some(_)))) {
+            tracing::warn!(%topic, partition = index, producer_id = marker.producer_id, "a partition has an open transaction that its coordinator didn't begin; it may hang");
+        }
+        MarkerResult::Ended
     }
 
     /// Ends a transaction in a partition that knows a coordinator with a higher epoch.

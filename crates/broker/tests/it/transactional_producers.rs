@@ -426,6 +426,39 @@ fn a_commit_counts_after_a_marker_with_a_higher_coordinator_epoch() {
     orders.stop();
 }
 
+/// The partition is ahead of the coordinator, as after a power cut with `durability=page-cache`.
+#[test]
+fn a_repeated_marker_neither_commits_the_next_transaction_nor_blocks_the_id() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = [
+        "transaction.state.log.num.partitions=1",
+        "transaction.partition.verification.enable=false",
+    ];
+    let node = start(config(dir.path(), &options)).unwrap();
+    let mut wire = Wire::to(&node);
+    topics(&mut wire, &[("orders", 1)]);
+    let mut producer = Producer::claim(&node, Protocol::New, 60_000);
+    assert_eq!(producer.send("a"), ErrorCode::None);
+    let next = Producer {
+        wire: Wire::to(&node),
+        epoch: producer.epoch + 1,
+        sequence: 0,
+        ..producer
+    };
+    let commit = WritableTxnMarker {
+        producer_epoch: next.epoch,
+        coordinator_epoch: 0,
+        ..marker("orders", producer.id, true)
+    };
+    assert_eq!(end(&mut wire, vec![commit]), [ErrorCode::None]);
+    let response = wire.ask(11, &next.request(&["orders"], "b"));
+    assert_eq!(response.responses[0].partition_responses[0].base_offset, 2);
+    assert_eq!(producer.end(true), ErrorCode::None);
+    Producer::claim(&node, Protocol::New, 60_000);
+    assert_eq!(read_committed(&mut wire, 2), []);
+    node.stop().unwrap();
+}
+
 #[test]
 fn tools_see_transactions() {
     let mut orders = Orders::new();
