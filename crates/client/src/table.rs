@@ -71,7 +71,7 @@ pub enum TableError {
         /// Why.
         cause: ReadError,
     },
-    /// The table doesn't have the newest entries, because its topic is read too slowly. After a write, the changes are stored.
+    /// The table doesn't have the newest entries, because it made no progress within the timeout. After a write, the changes are stored.
     #[error("the table {topic} didn't catch up with its topic in time")]
     Behind {
         /// The topic.
@@ -96,7 +96,7 @@ struct Contents {
     topic: Str,
     entries: RwLock<Entries>,
     /// The offset up to which the entries are complete, or why they can't be.
-    position: watch::Sender<Result<i64, ReadError>>,
+    position: watch::Sender<Result<i64, TableError>>,
 }
 
 /// Ends the task with the last handle.
@@ -184,24 +184,17 @@ impl LogTable {
 
     /// The offset up to which the entries are complete. It grows with every change.
     pub fn position(&self) -> Result<i64, TableError> {
-        let position = self.contents.position.borrow().clone();
-        position.map_err(|cause| self.unreadable(cause))
+        self.contents.position.borrow().clone()
     }
 
     /// Waits until the table has read more than at `position`, and returns the new position.
     pub async fn changed(&self, position: i64) -> Result<i64, TableError> {
-        self.wait_for(position + 1).await?;
-        self.position()
+        self.contents.changed(position).await
     }
 
     /// Waits until the table contains everything that is committed now.
     pub async fn refresh(&self) -> Result<(), TableError> {
         self.reach(OffsetSpec::LastStable).await
-    }
-
-    fn unreadable(&self, cause: ReadError) -> TableError {
-        let topic = self.contents.topic.clone();
-        TableError::Unreadable { topic, cause }
     }
 
     /// Waits until the entries are complete up to the topic's end.
@@ -211,24 +204,7 @@ impl LogTable {
     }
 
     async fn reach_offset(&self, offset: i64) -> Result<(), TableError> {
-        let reached = tokio::time::timeout(self.cluster.timeout(), self.wait_for(offset)).await;
-        reached.unwrap_or_else(|_| {
-            let topic = self.contents.topic.clone();
-            Err(TableError::Behind { topic })
-        })
-    }
-
-    async fn wait_for(&self, offset: i64) -> Result<(), TableError> {
-        let mut position = self.contents.position.subscribe();
-        let is_there = |position: &Result<i64, ReadError>| match position {
-            Ok(position) => *position >= offset,
-            Err(_) => true,
-        };
-        let reached = position.wait_for(is_there).await;
-        match reached.map(|position| position.clone()) {
-            Ok(Err(cause)) => Err(self.unreadable(cause)),
-            _ => Ok(()), // the sender is in `self`
-        }
+        self.contents.reach(offset, self.cluster.timeout()).await
     }
 
     /// Claims the table for writing, and reads it to the end. Everybody who writes it must use the same transactional id.
@@ -370,7 +346,9 @@ async fn read(mut consumer: Consumer, contents: Arc<Contents>) {
                 tokio::time::sleep(PAUSE).await;
                 continue;
             }
-            Err(error) => {
+            Err(cause) => {
+                let topic = contents.topic.clone();
+                let error = TableError::Unreadable { topic, cause };
                 let _ = contents.position.send_replace(Err(error)); // the old position
                 return;
             }
@@ -381,6 +359,26 @@ async fn read(mut consumer: Consumer, contents: Arc<Contents>) {
 }
 
 impl Contents {
+    /// Waits until the entries are complete up to `offset`. The timeout restarts whenever the position advances.
+    async fn reach(&self, offset: i64, timeout: Duration) -> Result<(), TableError> {
+        let mut position = self.position.borrow().clone()?;
+        while position < offset {
+            let Ok(next) = tokio::time::timeout(timeout, self.changed(position)).await else {
+                let topic = self.topic.clone();
+                return Err(TableError::Behind { topic });
+            };
+            position = next?;
+        }
+        Ok(())
+    }
+
+    /// Waits for a position after `old`.
+    async fn changed(&self, old: i64) -> Result<i64, TableError> {
+        let mut position = self.position.subscribe();
+        let changed = position.wait_for(|new| !matches!(new, Ok(new) if *new <= old));
+        changed.await.expect("the sender is in `self`").clone()
+    }
+
     /// Applies the changes before `end`. Later ones belong to a transaction that isn't read completely, so they wait in `unfinished`.
     fn take(&self, records: Vec<Record>, end: i64, unfinished: &mut Changes) {
         let is_finished = !matches!(&*self.position.borrow(), Ok(position) if *position == end);
@@ -414,3 +412,6 @@ impl Contents {
         let _ = self.position.send_replace(Ok(end)); // the old position
     }
 }
+
+#[cfg(test)]
+mod tests;
