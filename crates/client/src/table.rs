@@ -218,6 +218,7 @@ impl LogTable {
             table: self.clone(),
             writer,
             is_unseen: false,
+            last_write: WriteStage::Uncommitted,
         })
     }
 
@@ -238,6 +239,15 @@ pub struct TableWriter {
     writer: TransactionalWriter,
     /// True from a commit until the table contains it.
     is_unseen: bool,
+    last_write: WriteStage,
+}
+
+/// How far a write got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum WriteStage {
+    Uncommitted,
+    CommitRequested,
+    Committed,
 }
 
 impl TableWriter {
@@ -249,6 +259,7 @@ impl TableWriter {
     /// Stores changes together, and returns once the table contains them. `None` removes an entry.
     pub async fn write(&mut self, changes: &[(&[u8], Option<&[u8]>)]) -> Result<(), TableError> {
         let topic = self.table.contents.topic.clone();
+        self.last_write = WriteStage::Uncommitted;
         self.resolve().await?;
         let mut last = None;
         for (key, value) in changes {
@@ -260,9 +271,11 @@ impl TableWriter {
             last = Some(appended.map_err(|error| self.table.refused(error))?);
         }
         let Some(last) = last else {
+            self.last_write = WriteStage::Committed;
             return Ok(());
         };
         self.is_unseen = true;
+        self.last_write = WriteStage::CommitRequested;
         self.commit().await?;
         match last.await.map(|last| last.offset) {
             Ok(Some(offset)) => self.table.reach_offset(offset + 1).await?,
@@ -274,20 +287,26 @@ impl TableWriter {
     }
 
     /// Ends the last write, if it failed or its caller stopped waiting. Then the table contains all of its changes or none.
-    pub async fn resolve(&mut self) -> Result<(), TableError> {
+    ///
+    /// Returns true if they are stored. [`TableError::Fenced`] means that they aren't. If another writer claimed the table while the commit
+    /// was in doubt, the result stays [`TableError::Unknown`]: claim the table again, and look at its entries.
+    pub async fn resolve(&mut self) -> Result<bool, TableError> {
+        let may_be_stored = self.last_write == WriteStage::CommitRequested;
         match self.writer.abort().await {
             Ok(()) => {}
             Err(TransactionError::Unresolved { .. }) => match self.commit().await {
                 Ok(()) | Err(TableError::Refused(_)) => {} // all or nothing is stored
                 Err(error) => return Err(error),
             },
+            // A fenced writer sends nothing. It only repeats the outcome of its last commit.
+            Err(TransactionError::Fenced { .. }) if may_be_stored => self.commit().await?,
             Err(error) => return Err(self.table.refused(error)),
         }
         if self.is_unseen {
             self.table.reach(OffsetSpec::Latest).await?;
             self.is_unseen = false;
         }
-        Ok(())
+        Ok(self.last_write == WriteStage::Committed)
     }
 
     async fn commit(&mut self) -> Result<(), TableError> {
@@ -295,7 +314,13 @@ impl TableWriter {
         loop {
             attempts += 1;
             match self.writer.commit().await {
-                Outcome::Committed => return Ok(()),
+                Outcome::Committed => {
+                    // In any other stage, this commit belongs to an earlier write.
+                    if self.last_write == WriteStage::CommitRequested {
+                        self.last_write = WriteStage::Committed;
+                    }
+                    return Ok(());
+                }
                 Outcome::Aborted(error) => return Err(self.table.refused(error)),
                 Outcome::Unknown(_) if attempts < COMMIT_ATTEMPTS => {}
                 Outcome::Unknown(cause) => {

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use mainstem_client::{LogTable, TableError};
-use mainstem_protocol::ApiKey;
+use mainstem_protocol::messages::{EndTxnRequest, EndTxnResponse};
+use mainstem_protocol::{ApiKey, ErrorCode};
 
 use crate::broker::{Broker, Reply};
 
@@ -86,7 +87,44 @@ async fn an_unknown_outcome_can_be_resolved() {
         "{unknown:?}"
     );
     while writer.resolve().await.is_err() {}
+    assert!(writer.resolve().await.unwrap());
     assert_eq!(table.get(b"a").unwrap(), &b"1"[..]);
+}
+
+#[tokio::test]
+async fn resolving_tells_a_refused_write_from_one_in_doubt() {
+    let mut codes = [
+        ErrorCode::None,
+        ErrorCode::TransactionAbortable,
+        ErrorCode::None,
+        ErrorCode::NotCoordinator,
+        ErrorCode::ProducerFenced,
+    ]
+    .into_iter();
+    let broker = Broker::start(move |asked| {
+        let code = asked.is(ApiKey::EndTxn).then(|| codes.next().unwrap());
+        match code {
+            None | Some(ErrorCode::None) => Reply::AsUsual,
+            Some(code) => asked.answer::<EndTxnRequest>(&EndTxnResponse {
+                error_code: code.code(),
+                ..Default::default()
+            }),
+        }
+    })
+    .await;
+    let cluster = broker.connect().await;
+    let table = LogTable::open(&cluster, "table").await.unwrap();
+    let mut writer = table.claim("w").await.unwrap();
+    writer.write(&[(b"a", Some(b"1"))]).await.unwrap();
+    assert!(writer.resolve().await.unwrap());
+    writer.write(&[(b"a", Some(b"2"))]).await.unwrap_err();
+    assert!(!writer.resolve().await.unwrap());
+    // The writer is fenced while its commit is in doubt.
+    writer.write(&[(b"a", Some(b"3"))]).await.unwrap_err();
+    let resolved = writer.resolve().await;
+    assert!(matches!(resolved, Err(TableError::Unknown { .. })));
+    let refused = writer.write(&[(b"a", Some(b"4"))]).await;
+    assert!(matches!(refused, Err(TableError::Fenced { .. })));
 }
 
 #[tokio::test]
