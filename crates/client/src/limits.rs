@@ -33,3 +33,5 @@ pub const CHUNKS_QUEUED: usize = 2;
 pub const GROUP_EVENTS: usize = 4;
 /// How long leaving a group may take after its member was dropped.
 pub const LEAVE_WAIT: Duration = Duration::from_secs(5);
+/// Bytes of keys and values that a table holds back until their transactions end. Also the limit of one write.
+pub const TABLE_UNFINISHED_BYTES: usize = 64 * 1024 * 1024;

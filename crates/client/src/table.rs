@@ -12,6 +12,7 @@ use mainstem_protocol::{ErrorCode, Str};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::limits::TABLE_UNFINISHED_BYTES;
 use crate::{
     ClientError, Cluster, Consumer, ConsumerOptions, Isolation, NewRecord, NewTopic, OffsetSpec,
     Outcome, ReadError, Record, Start, TransactionError, TransactionalWriter, WriterOptions,
@@ -77,6 +78,20 @@ pub enum TableError {
         /// The topic.
         topic: Str,
     },
+    /// A write is too large, and isn't stored.
+    #[error("a write to the table {topic} has more than {TABLE_UNFINISHED_BYTES} bytes")]
+    TooLarge {
+        /// The topic.
+        topic: Str,
+    },
+    /// The table isn't updated any more. It applies changes only where no transaction is open, and too many were waiting for such an offset.
+    #[error(
+        "the table {topic} has more than {TABLE_UNFINISHED_BYTES} bytes in one transaction, or in overlapping ones; all writers must use the same transactional id"
+    )]
+    Unfinished {
+        /// The topic.
+        topic: Str,
+    },
     /// The changes aren't stored.
     #[error(transparent)]
     Refused(TransactionError),
@@ -89,6 +104,14 @@ pub enum TableError {
 type Entries = BTreeMap<Bytes, Bytes>;
 /// New values by key. `None` removes an entry.
 type Changes = BTreeMap<Bytes, Option<Bytes>>;
+
+/// Changes that wait until no transaction is open.
+#[derive(Debug, Default)]
+struct Unfinished {
+    changes: Changes,
+    /// Bytes of their keys and values, including replaced ones.
+    bytes: usize,
+}
 
 /// What the table and its task share.
 #[derive(Debug)]
@@ -261,6 +284,10 @@ impl TableWriter {
         let topic = self.table.contents.topic.clone();
         self.last_write = WriteStage::Uncommitted;
         self.resolve().await?;
+        let sizes = changes.iter().map(|(key, value)| change_bytes(key, *value));
+        if sizes.sum::<usize>() > TABLE_UNFINISHED_BYTES {
+            return Err(TableError::TooLarge { topic });
+        }
         let mut last = None;
         for (key, value) in changes {
             let record = NewRecord {
@@ -332,6 +359,10 @@ impl TableWriter {
     }
 }
 
+fn change_bytes(key: &[u8], value: Option<&[u8]>) -> usize {
+    key.len() + value.map_or(0, <[u8]>::len)
+}
+
 /// Refuses a topic that isn't a table.
 async fn check(cluster: &Cluster, topic: &Str) -> Result<(), TableError> {
     let missing = || TableError::Missing {
@@ -362,8 +393,8 @@ async fn check(cluster: &Cluster, topic: &Str) -> Result<(), TableError> {
 /// Keeps the entries up to date.
 async fn read(mut consumer: Consumer, contents: Arc<Contents>) {
     let place = (contents.topic.clone(), 0);
-    let mut unfinished = Changes::new();
-    loop {
+    let mut unfinished = Unfinished::default();
+    let error = loop {
         let records = match consumer.poll(WAIT).await {
             Ok(records) => records,
             Err(error) if error.is_retriable() => {
@@ -373,14 +404,15 @@ async fn read(mut consumer: Consumer, contents: Arc<Contents>) {
             }
             Err(cause) => {
                 let topic = contents.topic.clone();
-                let error = TableError::Unreadable { topic, cause };
-                let _ = contents.position.send_replace(Err(error)); // the old position
-                return;
+                break TableError::Unreadable { topic, cause };
             }
         };
         let end = consumer.boundary(&place).unwrap_or(-1);
-        contents.take(records, end, &mut unfinished);
-    }
+        if let Err(error) = contents.take(records, end, &mut unfinished) {
+            break error;
+        }
+    };
+    let _ = contents.position.send_replace(Err(error)); // the old position
 }
 
 impl Contents {
@@ -405,26 +437,36 @@ impl Contents {
     }
 
     /// Applies the changes before `end`. Later ones belong to a transaction that isn't read completely, so they wait in `unfinished`.
-    fn take(&self, records: Vec<Record>, end: i64, unfinished: &mut Changes) {
+    fn take(
+        &self,
+        records: Vec<Record>,
+        end: i64,
+        unfinished: &mut Unfinished,
+    ) -> Result<(), TableError> {
         let is_finished = !matches!(&*self.position.borrow(), Ok(position) if *position == end);
         let mut finished = match is_finished {
-            true => std::mem::take(unfinished),
+            true => std::mem::take(unfinished).changes,
             false => Changes::new(),
         };
         for record in records {
-            let changes = match record.offset < end {
-                true => &mut finished,
-                false => &mut *unfinished,
-            };
             // Compaction removes records without a key.
-            if let Some(key) = record.key {
-                // Small copies, so that an entry doesn't keep the whole response in memory.
-                let value = record.value.map(|value| Bytes::copy_from_slice(&value));
-                changes.insert(Bytes::copy_from_slice(&key), value);
-            }
+            let Some(key) = record.key else { continue };
+            let changes = if record.offset < end {
+                &mut finished
+            } else {
+                unfinished.bytes += change_bytes(&key, record.value.as_deref());
+                &mut unfinished.changes
+            };
+            // Small copies, so that an entry doesn't keep the whole response in memory.
+            let value = record.value.map(|value| Bytes::copy_from_slice(&value));
+            changes.insert(Bytes::copy_from_slice(&key), value);
+        }
+        if unfinished.bytes > TABLE_UNFINISHED_BYTES {
+            let topic = self.topic.clone();
+            return Err(TableError::Unfinished { topic });
         }
         if !is_finished {
-            return;
+            return Ok(());
         }
         let mut entries = self.entries.write().unwrap_or_else(PoisonError::into_inner);
         for (key, value) in finished {
@@ -435,6 +477,7 @@ impl Contents {
         }
         drop(entries);
         let _ = self.position.send_replace(Ok(end)); // the old position
+        Ok(())
     }
 }
 

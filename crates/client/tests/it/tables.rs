@@ -144,3 +144,14 @@ async fn a_topic_that_is_no_table_is_refused() {
     let refused = LogTable::open(&cluster, "nothing").await;
     assert!(matches!(refused, Err(TableError::Missing { .. })));
 }
+
+#[tokio::test]
+async fn a_write_that_would_stop_the_readers_is_refused() {
+    let broker = Broker::start(|_| Reply::AsUsual).await;
+    let cluster = broker.connect().await;
+    let table = LogTable::open(&cluster, "table").await.unwrap();
+    let mut writer = table.claim("w").await.unwrap();
+    let value = vec![0; 512 * 1024];
+    let refused = writer.write(&[(&b"a"[..], Some(&value[..])); 128]).await;
+    assert!(matches!(refused, Err(TableError::TooLarge { .. })));
+}
