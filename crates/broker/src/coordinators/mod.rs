@@ -20,7 +20,6 @@ use std::error::Error;
 use std::fmt::Debug;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Context, Poll, Waker};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -30,8 +29,7 @@ use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::{RecordRef, Records};
 use mainstem_protocol::hash::partition_of_coordinator;
 use tokio::runtime::Handle;
-use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::config::Properties;
 use crate::limits::{SHARD_LOADS, SHARD_MAILBOX};
@@ -102,14 +100,36 @@ type MakeInput<M> = Box<dyn FnOnce(RequestId) -> <M as StateMachine>::Input + Se
 
 /// A message to the task of a shard.
 enum Message<M: Machine> {
-    /// A request, the conditions for its records, and the channel for its reply.
-    Ask(MakeInput<M>, Conditions, oneshot::Sender<Outcome<M>>),
+    /// A request, the conditions for its records, the channel for its reply, and its place in the mailbox.
+    Ask(
+        MakeInput<M>,
+        Conditions,
+        oneshot::Sender<Outcome<M>>,
+        OwnedSemaphorePermit,
+    ),
     /// An input without a reply.
     Tell(Box<M::Input>),
 }
 
+/// The queue of a shard. Messages arrive in the order in which they were sent.
+///
+/// Only requests count against [`SHARD_MAILBOX`]. Other inputs must not be lost or overtaken. There is one for each job and each change of the metadata.
+struct Mailbox<M: Machine> {
+    messages: mpsc::UnboundedSender<Message<M>>,
+    room: Arc<Semaphore>,
+}
+
+impl<M: Machine> Clone for Mailbox<M> {
+    fn clone(&self) -> Self {
+        Self {
+            messages: self.messages.clone(),
+            room: self.room.clone(),
+        }
+    }
+}
+
 /// Sends inputs to a shard for as long as it runs. Doesn't keep it running.
-pub(crate) struct ShardInputs<M: Machine>(mpsc::WeakSender<Message<M>>);
+pub(crate) struct ShardInputs<M: Machine>(mpsc::WeakUnboundedSender<Message<M>>);
 
 impl<M: Machine> Clone for ShardInputs<M> {
     fn clone(&self) -> Self {
@@ -118,11 +138,10 @@ impl<M: Machine> Clone for ShardInputs<M> {
 }
 
 impl<M: Machine> ShardInputs<M> {
-    /// Waits until the mailbox has room. Returns false if the shard has ended.
-    pub(crate) async fn send(&self, input: M::Input) -> bool {
-        match self.0.upgrade() {
-            Some(shard) => shard.send(Message::Tell(Box::new(input))).await.is_ok(),
-            None => false,
+    /// Drops the input if the shard has ended.
+    pub(crate) fn send(&self, input: M::Input) {
+        if let Some(shard) = self.0.upgrade() {
+            let _ = shard.send(Message::Tell(Box::new(input)));
         }
     }
 }
@@ -176,7 +195,7 @@ pub(crate) struct Coordinator<M: Machine> {
     loading: Offload,
     settings: M::Settings,
     tools: M::Tools,
-    shards: Mutex<BTreeMap<i32, mpsc::Sender<Message<M>>>>,
+    shards: Mutex<BTreeMap<i32, Mailbox<M>>>,
 }
 
 impl<M: Machine> Debug for Coordinator<M> {
@@ -212,16 +231,19 @@ impl<M: Machine> Coordinator<M> {
         shards.clear();
     }
 
-    fn shard(&self, index: i32) -> Result<mpsc::Sender<Message<M>>, ErrorCode> {
+    fn shard(&self, index: i32) -> Result<Mailbox<M>, ErrorCode> {
         let mut shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(shard) = shards.get(&index).filter(|shard| !shard.is_closed()) {
+        if let Some(shard) = shards
+            .get(&index)
+            .filter(|shard| !shard.messages.is_closed())
+        {
             return Ok(shard.clone());
         }
         let partitions = &self.context.partitions;
         let partition = partitions
             .by_name(M::TOPIC, index)
             .ok_or(ErrorCode::NotCoordinator)?;
-        let (sender, receiver) = mpsc::channel(SHARD_MAILBOX);
+        let (messages, receiver) = mpsc::unbounded_channel();
         let start = shard::Start {
             partition,
             loading: self.loading.clone(),
@@ -229,11 +251,13 @@ impl<M: Machine> Coordinator<M> {
             image: self.context.metadata.load_full(),
             producer_ids: self.context.producer_ids.clone(),
             tools: self.tools.clone(),
-            inputs: ShardInputs(sender.downgrade()),
+            inputs: ShardInputs(messages.downgrade()),
         };
         self.context.control.spawn(shard::run(start, receiver));
-        shards.insert(index, sender.clone());
-        Ok(sender)
+        let room = Arc::new(Semaphore::new(SHARD_MAILBOX));
+        let mailbox = Mailbox { messages, room };
+        shards.insert(index, mailbox.clone());
+        Ok(mailbox)
     }
 
     /// Sends a request to the shard that owns `key`, and waits for the reply.
@@ -274,12 +298,12 @@ impl<M: Machine> Coordinator<M> {
         input: MakeInput<M>,
     ) -> impl Future<Output = Result<M::Reply, ErrorCode>> + Send + use<M> {
         let (sender, receiver) = oneshot::channel();
-        let message = Message::Ask(input, conditions, sender);
         let sent = self.shard(index).and_then(|shard| {
-            shard.try_send(message).map_err(|error| match error {
-                TrySendError::Full(_) => ErrorCode::CoordinatorLoadInProgress,
-                TrySendError::Closed(_) => ErrorCode::NotCoordinator,
-            })
+            let place = shard.room.try_acquire_owned();
+            let place = place.map_err(|_| ErrorCode::CoordinatorLoadInProgress)?;
+            let message = Message::Ask(input, conditions, sender, place);
+            let sent = shard.messages.send(message);
+            sent.map_err(|_| ErrorCode::NotCoordinator)
         });
         async move {
             sent?;
@@ -301,25 +325,12 @@ impl<M: Machine> Coordinator<M> {
 
     /// Sends an input to every shard that runs.
     ///
-    /// The caller is the controller, so it must not wait for a shard that loads and has a full mailbox. A task waits instead.
+    /// The caller is the controller, so it must not wait for a shard that loads and has a full mailbox.
     fn tell_running(&self, input: impl Fn() -> M::Input) {
         let shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
-        let running: Vec<_> = shards.values().cloned().collect();
-        drop(shards);
-        for shard in running {
-            let message = Message::Tell(Box::new(input()));
-            let mut room = Box::pin(shard.reserve_owned());
-            // The first poll takes a place in the queue, so what is sent later arrives later.
-            let begun = room.as_mut().poll(&mut Context::from_waker(Waker::noop()));
-            match begun {
-                Poll::Ready(Ok(room)) => drop(room.send(message)),
-                Poll::Ready(Err(_)) => {} // the shard has stopped
-                Poll::Pending => drop(self.context.control.spawn(async move {
-                    if let Ok(room) = room.await {
-                        room.send(message);
-                    }
-                })),
-            }
+        for shard in shards.values() {
+            // A shard that has ended reads the metadata when it loads again.
+            let _ = shard.messages.send(Message::Tell(Box::new(input())));
         }
     }
 

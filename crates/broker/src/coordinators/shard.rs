@@ -91,7 +91,10 @@ struct Driver<M: Machine> {
 }
 
 /// Runs until the mailbox is closed or an append fails.
-pub(super) async fn run<M: Machine>(start: Start<M>, mut mailbox: mpsc::Receiver<Message<M>>) {
+pub(super) async fn run<M: Machine>(
+    start: Start<M>,
+    mut mailbox: mpsc::UnboundedReceiver<Message<M>>,
+) {
     let partition = start.partition;
     let shard: Shard<M> = match load(&partition, &start.loading, start.settings).await {
         Ok(shard) => shard,
@@ -142,7 +145,10 @@ async fn ready(committed: &mut Option<Commit>) -> Result<(), ErrorCode> {
 
 impl<M: Machine> Driver<M> {
     /// Handles the next message, commit or timer.
-    async fn turn(&mut self, mailbox: &mut mpsc::Receiver<Message<M>>) -> Result<(), Ended> {
+    async fn turn(
+        &mut self,
+        mailbox: &mut mpsc::UnboundedReceiver<Message<M>>,
+    ) -> Result<(), Ended> {
         let sleep = self.until_next_timer();
         let waits = self.committed.is_some();
         tokio::select! {
@@ -173,7 +179,7 @@ impl<M: Machine> Driver<M> {
 
     fn message(&mut self, message: Message<M>) -> Result<(), LostLeadership> {
         match message {
-            Message::Ask(input, conditions, reply) => {
+            Message::Ask(input, conditions, reply, _place) => {
                 let id = RequestId(self.next_request);
                 self.next_request += 1;
                 self.waiting.insert(id, reply);

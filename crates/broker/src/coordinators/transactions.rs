@@ -95,6 +95,6 @@ impl Machine for Transactions {
 
     async fn run_job(job: TransactionJob, markers: MarkerWriter, shard: ShardInputs<Self>) {
         let results = markers.write(job).await;
-        shard.send(results).await;
+        shard.send(results);
     }
 }

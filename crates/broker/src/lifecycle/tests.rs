@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 
 use mainstem_coordinator::group::{GroupInput, GroupReply};
 use mainstem_coordinator::transaction::{
-    InitRequest, PartitionsRequest, Producer, TransactionInput, TransactionReply,
-    TransactionVersion,
+    EndRequest, InitRequest, Outcome, PartitionsRequest, Producer, TransactionInput,
+    TransactionReply, TransactionVersion,
 };
+use mainstem_metadata::MetadataImage;
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::*;
@@ -134,6 +135,54 @@ fn nobody_waits_for_room_in_a_full_mailbox() {
         assert_eq!(block_on(request), Ok(GroupReply::List(Vec::new())));
     }
     assert_eq!(block_on(node.groups.write_marker(0, &marker)), Ok(()));
+    drop(node);
+    running.stop().expect("stopped");
+}
+
+#[test]
+fn a_request_does_not_overtake_a_change_that_met_a_full_mailbox() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let running = start_with(&dir, &["transaction.state.log.num.partitions=1"]);
+    let node = running.node.clone();
+    let begun = block_on(begin(&node, 60_000));
+    assert_eq!(begun, Ok(TransactionReply::Added(ErrorCode::None)));
+    let end = |name: &'static str, id| TransactionInput::EndTransaction {
+        id,
+        request: EndRequest {
+            transactional_id: Str::from_static(name),
+            producer: Producer { id: 0, epoch: 0 },
+            outcome: Outcome::Abort,
+            version: TransactionVersion::V2,
+        },
+    };
+    // Requests 0 and 4 hold the shard: first with a full mailbox, then with some room.
+    let barrier = Arc::new(std::sync::Barrier::new(2));
+    for number in 0..=SHARD_MAILBOX {
+        let held = barrier.clone();
+        let asked = node.transactions.ask_shard(0, move |id| {
+            if number == 0 || number == 4 {
+                held.wait();
+                held.wait();
+            }
+            end("unknown", id)
+        });
+        now(pin!(asked));
+        if number == 0 {
+            barrier.wait();
+        }
+    }
+    node.transactions.level_changed(&MetadataImage::default());
+    barrier.wait();
+    barrier.wait();
+    let mut later = Box::pin(
+        node.transactions
+            .ask_shard(0, move |id| end("transfers", id)),
+    );
+    let early = now(later.as_mut());
+    barrier.wait();
+    assert_eq!(early, None);
+    let at_level_0 = TransactionReply::Ended(Err(ErrorCode::UnsupportedVersion));
+    assert_eq!(block_on(later), Ok(at_level_0));
     drop(node);
     running.stop().expect("stopped");
 }
