@@ -387,6 +387,8 @@ fn a_new_feature_level_applies_at_once() {
         features(&mut orders.wire, 2, "transaction.version", 2, 1).0,
         0
     );
+    // The epoch is still the same, so a record that arrives before the marker would join the last transaction.
+    orders.check_aborted(4, &[]);
     producer.protocol = Protocol::New;
     assert_eq!(producer.send("c"), ErrorCode::None);
     assert_eq!(producer.end(true), ErrorCode::None);
