@@ -43,6 +43,8 @@ impl Drop for Scratch {
 pub(super) struct OwnProcess(Arc<Mutex<Process>>);
 
 struct Process {
+    /// Found once: after a rebuild, the system names the deleted file.
+    program: PathBuf,
     arguments: Vec<OsString>,
     log: PathBuf,
     child: Child,
@@ -52,8 +54,10 @@ struct Process {
 
 impl OwnProcess {
     fn start(arguments: Vec<OsString>, log: PathBuf) -> Result<Self, Failure> {
+        let program = std::env::current_exe()?;
         let process = Arc::new(Mutex::new(Process {
-            child: spawn(&arguments, &log)?,
+            child: spawn(&program, &arguments, &log)?,
+            program,
             arguments,
             log,
             restarts: 0,
@@ -104,7 +108,7 @@ impl Process {
         let has_died = matches!(self.child.try_wait(), Ok(Some(_)));
         if has_died
             && !self.is_over
-            && let Ok(child) = spawn(&self.arguments, &self.log)
+            && let Ok(child) = spawn(&self.program, &self.arguments, &self.log)
         {
             self.child = child;
             self.restarts += 1;
@@ -123,12 +127,12 @@ impl Drop for OwnProcess {
     }
 }
 
-fn spawn(arguments: &[OsString], log: &Path) -> Result<Child, Failure> {
+fn spawn(program: &Path, arguments: &[OsString], log: &Path) -> Result<Child, Failure> {
     let log = std::fs::File::options()
         .create(true)
         .append(true)
         .open(log)?;
-    let mut command = Command::new(std::env::current_exe()?);
+    let mut command = Command::new(program);
     command
         .args(arguments)
         .stdin(Stdio::null())
@@ -149,6 +153,8 @@ impl Node {
         let address = format!("127.0.0.1:{port}");
         let arguments = ["server", "--with-parent", "--http", "127.0.0.1:0"];
         let arguments = arguments.into_iter().chain(["--listen", &address]);
+        // Chaos kills the node every three seconds. With Kafka's default delay, no group would ever form.
+        let arguments = arguments.chain(["-o", "group.initial.rebalance.delay.ms=0"]);
         let mut arguments: Vec<OsString> = arguments.map(OsString::from).collect();
         arguments.extend(["--data-dir".into(), dir.join("node").into()]);
         let process = OwnProcess::start(arguments, dir.join("node.log"))?;

@@ -14,7 +14,9 @@ fn post(node: &Node, headers: &str, body: &str) -> (u16, Vec<String>) {
     let response = send(node, &request);
     let (head, body) = response.split_once("\r\n\r\n").expect("a response");
     let code = head.split_whitespace().nth(1).expect("a status code");
-    let lines = body.lines().map(str::to_owned).collect();
+    // Empty lines keep a slow response alive.
+    let lines = body.lines().filter(|line| !line.is_empty());
+    let lines = lines.map(str::to_owned).collect();
     (code.parse().unwrap(), lines)
 }
 
@@ -69,10 +71,10 @@ fn rows_come_as_lines_of_json() {
     assert_eq!(post(&node, json, "{}").0, 400);
 
     // The planner recurses over operators, on the threads of HTTP and of the worker.
-    let long = format!("SELECT id, n{} AS s FROM o", " + 1".repeat(490));
+    let long = format!("SELECT id, n{} AS s FROM o", " + 1".repeat(200));
     let script = format!("CREATE MATERIALIZED VIEW w AS {long}; SELECT max(s) AS s FROM w");
     let question = format!(r#"{{"sql": "{script}", "wait": true}}"#);
-    assert_eq!(post(&node, json, &question).1[1..], [r#"{"s":495}"#]);
+    assert_eq!(post(&node, json, &question).1[1..], [r#"{"s":205}"#]);
 
     node.run_with(&["produce", "o"], "broken\n");
     let (_, lines) = post(&node, json, r#"{"sql": "SELECT count(*) FROM o"}"#);

@@ -23,8 +23,8 @@ const PROPERTIES: &[(&str, &str)] = &[
     ("log.segment.bytes", "1048576"),
     ("log.cleaner.backoff.ms", "100"),
     ("log.cleaner.min.cleanable.ratio", "0.01"),
-    // A small key map, so that a log needs several passes.
-    ("log.cleaner.dedupe.buffer.size", "1048576"),
+    // A small key map, so that a log needs several passes. Apache Kafka accepts no less.
+    ("log.cleaner.dedupe.buffer.size", "1048577"),
 ];
 
 /// The options of the tester. It sleeps seconds, although its help says milliseconds.

@@ -3,7 +3,7 @@
 //! It needs Debian's package `postgresql`. The checks themselves are in `crates/connect/examples/postgres/`.
 
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -125,11 +125,10 @@ fn sink(server: &Server, which: Which, profile: Profile) -> Result<()> {
     let node = System::start(which, dir.path().to_owned(), Settings::of(profile))?;
     let bootstrap = node.bootstrap();
     let run = |arguments: &[&str], input: &str| {
-        feed(
-            &mainstem,
-            &[arguments, &["--bootstrap", &bootstrap]].concat(),
-            input,
-        )
+        let mut command = Command::new(&mainstem);
+        command.args(arguments).args(["--bootstrap", &bootstrap]);
+        // On Apache Kafka the session runs the sinks. It reads secrets only below its directory.
+        feed(command.current_dir(dir.path()), input)
     };
     let password = dir.path().join("password");
     std::fs::write(&password, "any\n")?;
@@ -166,17 +165,14 @@ fn sink(server: &Server, which: Which, profile: Profile) -> Result<()> {
 }
 
 /// Runs a program with this input. Fails if the program does.
-fn feed(program: &Path, arguments: &[&str], input: &str) -> Result<()> {
-    let mut child = Command::new(program)
-        .args(arguments)
-        .stdin(Stdio::piped())
-        .spawn()?;
+fn feed(command: &mut Command, input: &str) -> Result<()> {
+    let mut child = command.stdin(Stdio::piped()).spawn()?;
     let mut stdin = child.stdin.take().context("it has a standard input")?;
     stdin.write_all(input.as_bytes())?;
     drop(stdin);
     let status = child.wait()?;
     if !status.success() {
-        bail!("mainstem {arguments:?} failed: {status}");
+        bail!("{command:?} failed: {status}");
     }
     Ok(())
 }
