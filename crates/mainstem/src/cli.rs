@@ -1,12 +1,12 @@
 //! The grammar of the command line: `mainstem <noun> <verb> [NAME] [--options]`. Everyday commands have no noun.
 
-#[cfg(feature = "sql")]
+#[cfg(feature = "products")]
 mod demo;
 mod group;
 mod help;
 mod origins;
 mod records;
-#[cfg(feature = "sql")]
+#[cfg(feature = "products")]
 mod sql;
 mod topic;
 mod txn;
@@ -20,13 +20,13 @@ use clap_complete::engine::ArgValueCandidates;
 
 use crate::complete;
 
-#[cfg(feature = "sql")]
+#[cfg(feature = "products")]
 pub(crate) use demo::DemoOptions;
 pub(crate) use group::{GroupCommand, ResetOptions, ResetTarget};
 pub(crate) use help::{program, proposed};
 pub(crate) use origins::{Origin, parsed};
 pub(crate) use records::{CodecName, ConsumeOptions, InputFormat, ProduceOptions};
-#[cfg(feature = "sql")]
+#[cfg(feature = "products")]
 pub(crate) use sql::{SqlOptions, WorkerOptions};
 pub(crate) use topic::TopicCommand;
 pub(crate) use txn::{HangingOptions, ListOptions, TransactionState, TxnCommand};
@@ -116,13 +116,13 @@ pub(crate) enum Command {
     Produce(ProduceOptions),
     /// Print records.
     Consume(ConsumeOptions),
-    #[cfg(feature = "sql")]
+    #[cfg(feature = "products")]
     /// Watch a pipeline at work: two topics, a join, a database and a lake. At the end, it checks that nothing was lost.
     Demo(DemoOptions),
-    #[cfg(feature = "sql")]
+    #[cfg(feature = "products")]
     /// Query topics with SQL.
     Sql(SqlOptions),
-    #[cfg(feature = "sql")]
+    #[cfg(feature = "products")]
     /// Run views and sinks of a cluster. Every Mainstem node does so already.
     #[command(before_help = "Examples:
   mainstem worker --bootstrap kafka-1:9092")]
@@ -183,11 +183,11 @@ pub(crate) struct ServerOptions {
     #[arg(long, value_name = "HOST:PORT", env = "MAINSTEM_HTTP", value_parser = crate::address::socket)]
     pub(crate) http: Option<SocketAddr>,
     /// Where sinks may write files; may be repeated. By default anywhere, but nowhere if the node serves other machines.
-    #[cfg(feature = "sql")]
+    #[cfg(feature = "products")]
     #[arg(long, value_name = "DIR")]
     pub(crate) files: Vec<PathBuf>,
     /// Memory for the state of all views. If they need more, the largest fails [default: half of the machine's]
-    #[cfg(feature = "sql")]
+    #[cfg(feature = "products")]
     #[arg(long, value_name = "MIB", value_parser = sql::mebibytes)]
     pub(crate) state_memory: Option<u64>,
     /// Serve other machines without login or encryption.

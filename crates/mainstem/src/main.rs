@@ -44,7 +44,7 @@ fn main() -> std::process::ExitCode {
         Err(asked) => return shown(&asked),
     };
     // Planning needs more stack than the main thread has.
-    #[cfg(feature = "sql")]
+    #[cfg(feature = "products")]
     if matches!(cli.command, Command::Sql(_)) {
         return match mainstem_sql::background::spawn("sql", || run(cli)) {
             Ok(thread) => thread.join().unwrap_or(std::process::ExitCode::FAILURE),
@@ -89,7 +89,7 @@ fn run_client(global: &cli::Global, command: Command) -> Result<(), Failure> {
     // A member leaves its group before it ends, so it handles the signal itself. In the SQL shell, Ctrl-C only ends a query.
     let ends_itself = match &command {
         Command::Consume(options) => options.group.is_some(),
-        #[cfg(feature = "sql")]
+        #[cfg(feature = "products")]
         Command::Sql(options) => options.files.is_empty() && options.execute.is_empty(),
         _ => false,
     };

@@ -2,7 +2,7 @@
 
 mod table;
 
-#[cfg(feature = "sql")]
+#[cfg(feature = "products")]
 pub(crate) use table::aligned;
 
 use std::io::{self, IsTerminal, Write};

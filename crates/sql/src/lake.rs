@@ -11,7 +11,7 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::PartitionStream;
 use futures::{StreamExt, TryStreamExt};
-use mainstem_connect::{IcebergOptions, LakeTable, SinkError, read_lake};
+use mainstem_sinks::{IcebergOptions, LakeTable, SinkError, read_lake};
 
 use crate::error::SqlError;
 use crate::planner_error::explain;

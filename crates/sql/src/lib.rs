@@ -42,7 +42,7 @@ pub use definitions::DEFINITIONS;
 pub use encode::Cells;
 pub use error::{Place, SqlError, Unavailable};
 pub use lake::{latest_in_lake, query_lake};
-pub use mainstem_connect::{PostgresOptions, query_postgres};
+pub use mainstem_sinks::{PostgresOptions, query_postgres};
 pub use mainstem_jobs::background;
 pub use plan::Explained;
 pub use query::Rows;

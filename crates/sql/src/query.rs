@@ -18,7 +18,7 @@ use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 use futures::StreamExt;
 use mainstem_client::ClusterOptions;
-use mainstem_connect::LakeTable;
+use mainstem_sinks::LakeTable;
 use mainstem_jobs::background;
 use tokio::sync::mpsc::Sender;
 

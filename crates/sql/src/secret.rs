@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use mainstem_connect::SinkError;
+use mainstem_sinks::SinkError;
 
 /// Where a secret is.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use datafusion::arrow::compute::{filter, filter_record_batch};
 use datafusion::arrow::datatypes::Schema;
 use datafusion::arrow::error::ArrowError;
 use mainstem_client::{ClusterOptions, Record};
-use mainstem_connect::{
+use mainstem_sinks::{
     Changes, IcebergOptions, IcebergSink, Job, Layout, PostgresOptions, PostgresSink, RefusedRow,
     Sink, SinkError, SqliteOptions, SqliteSink,
 };

@@ -3,7 +3,7 @@
 mod cluster;
 mod config;
 mod consume;
-#[cfg(feature = "sql")]
+#[cfg(feature = "products")]
 mod demo;
 mod group;
 mod log;
@@ -11,13 +11,13 @@ mod man;
 mod own_process;
 mod produce;
 pub(crate) mod server;
-#[cfg(feature = "sql")]
+#[cfg(feature = "products")]
 mod sql;
 mod storage;
 mod topic;
 mod txn;
 mod verify;
-#[cfg(feature = "sql")]
+#[cfg(feature = "products")]
 mod worker;
 
 use mainstem_client::{Cluster, ClusterOptions};
@@ -36,11 +36,11 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Failure
         Command::Topic(command) => topic::run(global, command).await,
         Command::Produce(options) => produce::run(global, &options).await,
         Command::Consume(options) => consume::run(global, &options).await,
-        #[cfg(feature = "sql")]
+        #[cfg(feature = "products")]
         Command::Demo(options) => demo::run(global, &options).await,
-        #[cfg(feature = "sql")]
+        #[cfg(feature = "products")]
         Command::Sql(options) => sql::run(global, &options).await,
-        #[cfg(feature = "sql")]
+        #[cfg(feature = "products")]
         Command::Worker(options) => worker::run(global, &options).await,
         Command::Verify(options) => verify::run(global, &options).await,
         Command::Group(command) => group::run(global, command).await,

@@ -73,7 +73,7 @@ impl OwnProcess {
     }
 
     /// Starts a worker for views and sinks.
-    #[cfg(feature = "sql")]
+    #[cfg(feature = "products")]
     pub(super) fn worker(dir: &Path, bootstrap: &str) -> Result<Self, Failure> {
         let arguments = ["worker", "--with-parent", "--bootstrap", bootstrap];
         let mut arguments: Vec<OsString> = arguments.into_iter().map(OsString::from).collect();

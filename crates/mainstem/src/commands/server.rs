@@ -1,9 +1,9 @@
 //! `mainstem server`: starts a node and stops it cleanly.
 
 mod banner;
-#[cfg(feature = "sql")]
+#[cfg(feature = "products")]
 mod http_sql;
-#[cfg(feature = "sql")]
+#[cfg(feature = "products")]
 mod products;
 
 use std::io::IsTerminal;
@@ -56,9 +56,9 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
         super::end_with_parent()?;
     }
     let config = configure(options)?;
-    #[cfg(feature = "sql")]
+    #[cfg(feature = "products")]
     let products = products::Products::new();
-    #[cfg(feature = "sql")]
+    #[cfg(feature = "products")]
     let config = products.with_pages(config);
     let wanted = Wanted {
         durability: config.properties.durability(),
@@ -72,7 +72,7 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
     let mut signals = runtime.block_on(async { Signals::begin() })?;
     let node = mainstem_broker::start(config)?;
     let format = options.log_format;
-    #[cfg(feature = "sql")]
+    #[cfg(feature = "products")]
     let worker = products.start(&node, options)?;
     banner::show(&node, &wanted, format)?;
     runtime.block_on(signals.next());
@@ -87,7 +87,7 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
             std::process::exit(130);
         });
     });
-    #[cfg(feature = "sql")]
+    #[cfg(feature = "products")]
     drop(worker);
     node.stop()?;
     tell(format, "stopped cleanly");

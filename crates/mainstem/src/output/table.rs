@@ -36,7 +36,7 @@ pub(super) fn drawn(columns: &[Column], rows: &[Vec<Value>], width: usize) -> St
 }
 
 /// Draws all columns, each as wide as its longest cell.
-#[cfg(feature = "sql")]
+#[cfg(feature = "products")]
 pub(crate) fn aligned(names: &[String], rows: &[Vec<String>], numbers: &[bool]) -> String {
     let lines = || std::iter::once(names).chain(rows.iter().map(Vec::as_slice));
     let width = |at: usize| {

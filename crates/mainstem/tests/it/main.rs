@@ -4,12 +4,12 @@
 
 mod administration;
 mod completions;
-#[cfg(feature = "sql")]
+#[cfg(feature = "products")]
 mod demo;
 mod directories;
 mod end_to_end;
 mod errors;
-#[cfg(feature = "sql")]
+#[cfg(feature = "products")]
 mod examples;
 mod help;
 mod http_sql;
@@ -25,9 +25,9 @@ mod outputs;
 mod prompts;
 mod records;
 mod serving;
-#[cfg(feature = "sql")]
+#[cfg(feature = "products")]
 mod sql;
-#[cfg(feature = "sql")]
+#[cfg(feature = "products")]
 mod sql_jobs;
 mod storage;
 mod terminal;

@@ -14,7 +14,7 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::arrow::error::ArrowError;
 use mainstem_client::Record;
-use mainstem_connect::Changes;
+use mainstem_sinks::Changes;
 
 use crate::schema::{Column, ColumnType, Format, SYSTEM_COLUMNS, TopicSchema};
 use column::ColumnBuilder;

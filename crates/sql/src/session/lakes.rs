@@ -1,7 +1,7 @@
 //! Sinks in a query: the history that a sink keeps in a lake can be read like a table.
 
 use datafusion::sql::sqlparser::ast;
-use mainstem_connect::LakeTable;
+use mainstem_sinks::LakeTable;
 
 use super::names_table;
 use crate::definitions::Catalog;

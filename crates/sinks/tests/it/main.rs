@@ -3,7 +3,7 @@
 mod scenarios;
 
 use anyhow::{Result, bail, ensure};
-use mainstem_connect::{Job, Layout, Sink, SinkError, SqliteOptions, SqliteSink};
+use mainstem_sinks::{Job, Layout, Sink, SinkError, SqliteOptions, SqliteSink};
 use rusqlite::types::ValueRef;
 use scenarios::{Rows, Target, at, changes, job, orders};
 

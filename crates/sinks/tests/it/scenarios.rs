@@ -9,7 +9,7 @@ use arrow_array::{
     Time64MicrosecondArray, TimestampMicrosecondArray, new_null_array,
 };
 use arrow_schema::{DataType, Field, Schema};
-use mainstem_connect::{Changes, Job, Layout, Positions, Sink, SinkError};
+use mainstem_sinks::{Changes, Job, Layout, Positions, Sink, SinkError};
 
 /// Cells as text.
 pub type Rows = Vec<Vec<Option<String>>>;

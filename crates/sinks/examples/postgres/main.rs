@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use mainstem_connect::{Changes, Job, Layout, PostgresOptions, PostgresSink, Sink, SinkError};
+use mainstem_sinks::{Changes, Job, Layout, PostgresOptions, PostgresSink, Sink, SinkError};
 use scenarios::{Rows, Target, at, changes, check, job, orders};
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 

@@ -1,0 +1,1 @@
+//! Converters, transforms and predicates of Kafka Connect.

@@ -1,0 +1,78 @@
+//! The description of a connector. Validation, the REST API and the docs are generated from it.
+
+use crate::Pending;
+use crate::error::Problem;
+use crate::files::Files;
+use crate::options::{Config, OptionDef};
+use crate::sink::Sink;
+use crate::source::{Source, SourceOffset};
+
+/// A class of connector.
+pub struct Connector {
+    /// The name of the Java class that users know.
+    pub class: &'static str,
+    /// A short name, such as `file-sink`. It works as `connector.class`, and names the page in the docs.
+    pub alias: &'static str,
+    /// The page in the docs, as Markdown that starts with a `# Title`. The table of options follows it.
+    pub readme: &'static str,
+    pub options: &'static [OptionDef],
+    /// Checks what the table can't express, without I/O. It is called only if each option is valid by itself.
+    pub check: fn(&Config) -> Result<(), Problem>,
+    /// How many tasks are of use. `tasks.max` may lower this.
+    pub tasks_max: fn(&Config) -> usize,
+    pub guarantee: fn(&Config) -> Guarantee,
+    pub direction: Direction,
+}
+
+/// How to start a task.
+pub enum Direction {
+    /// Gets all committed offsets of the connector.
+    Source(fn(Context, Vec<SourceOffset>) -> Pending<'static, Box<dyn Source>>),
+    Sink(fn(Context) -> Pending<'static, Box<dyn Sink>>),
+}
+
+/// What a crash can do to the records of a connector. None of them loses records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Guarantee {
+    ExactlyOnce,
+    /// Writes may be repeated, but the result is the same.
+    EffectivelyOnce,
+    AtLeastOnce,
+}
+
+impl Guarantee {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::ExactlyOnce => "exactly once",
+            Self::EffectivelyOnce => "effectively once",
+            Self::AtLeastOnce => "at least once",
+        }
+    }
+}
+
+/// What a task starts with.
+#[derive(Clone)]
+pub struct Context {
+    /// The name that the user gave the connector.
+    pub connector: String,
+    /// Counts from 0.
+    pub task: usize,
+    pub tasks: usize,
+    /// Valid, and with secrets filled in.
+    pub config: Config,
+    /// Every local path must pass [`Files::permit`].
+    pub files: Files,
+}
+
+impl Context {
+    /// The only task of a connector that may use any file. Tests start here.
+    pub fn single(connector: &str, config: Config) -> Self {
+        Self {
+            connector: connector.to_owned(),
+            task: 0,
+            tasks: 1,
+            config,
+            files: Files::Anywhere,
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! What connectors, converters and transforms are made of: Kafka Connect's data model, tables of options, and the traits to implement.
+//!
+//! Invariant: nothing here depends on the log. A plugin gets records and returns records; the runtime reads, writes, commits and retries.
+
+mod connector;
+mod data;
+mod error;
+mod files;
+mod options;
+mod record;
+mod sink;
+mod source;
+mod stages;
+
+pub use connector::{Connector, Context, Direction, Guarantee};
+pub use data::{Datum, Field, Kind, Schema, Value, logical};
+pub use error::{BadRecord, Error, Problem};
+pub use files::Files;
+pub use options::{Config, OptionDef, OptionType, Properties};
+pub use record::{Header, Record};
+pub use sink::{Commit, Origin, Partition, Position, Sink};
+pub use source::{Batch, Source, SourceOffset};
+pub use stages::{ConvertError, Converter, Part, Plugin, Predicate, Transform};
+
+/// The result of an operation that waits. Each task has its own thread, so the future needn't be `Send`.
+pub type Pending<'a, T> = futures::future::LocalBoxFuture<'a, Result<T, Error>>;

@@ -1,0 +1,70 @@
+//! Sinks: they take records and store them in another system.
+//!
+//! The runtime calls `claim` once, then `put` and `commit` in turns. After an error it drops the sink, starts a new one, and sends the records
+//! again from the committed positions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::Pending;
+use crate::error::BadRecord;
+use crate::record::Record;
+
+/// A partition that a task reads. If `tasks.max` changes, it may move to another task.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Partition {
+    pub topic: Arc<str>,
+    /// If the topic is deleted and created again, its id changes and its offsets start at 0.
+    pub topic_id: Arc<str>,
+    pub index: i32,
+}
+
+/// The next offset to read of a partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Position {
+    pub partition: Arc<Partition>,
+    /// Negative after the user has reset the offsets. A sink stores that like any other number.
+    pub next: i64,
+}
+
+/// Where a record was read. Transforms don't change this.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Origin {
+    pub partition: Arc<Partition>,
+    pub offset: i64,
+}
+
+/// How a commit ended.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Commit {
+    /// Everything is stored.
+    Stored,
+    /// The sink still holds records, such as those of a file that isn't full. After a crash, these partitions start again at these positions.
+    Holding(Vec<Position>),
+    /// These records, all put since the previous commit, can't be stored. The positions haven't moved, and the next commit leaves the records out.
+    Refused(Vec<(Origin, BadRecord)>),
+}
+
+/// A running task of a sink connector.
+pub trait Sink {
+    /// Takes over the partitions from any other task, then returns the positions that the sink has for them.
+    ///
+    /// All other partitions continue at the offsets of the connector's consumer group.
+    fn claim<'a>(&'a mut self, _partitions: &'a [Arc<Partition>]) -> Pending<'a, Vec<Position>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Buffers a record for the next commit, without I/O. After an error, the buffer is unchanged.
+    fn put(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord>;
+
+    /// True if it is time for a commit. `since` is the time since the last one.
+    ///
+    /// The runtime asks after every 100 ms of input, and at least once a second while records are pending or held. It also commits when about
+    /// 64 MiB are pending.
+    fn is_due(&self, _since: Duration) -> bool {
+        true
+    }
+
+    /// Stores the buffered records. A sink that keeps positions stores them in the same atomic step, even without records and even if they fall.
+    fn commit<'a>(&'a mut self, positions: &'a [Position]) -> Pending<'a, Commit>;
+}

@@ -1,0 +1,44 @@
+//! Sources: they read another system and return records, together with their position in it.
+//!
+//! The runtime writes records and positions in one transaction. So a source that can continue at a position is exactly once.
+
+use serde_json::{Map, Value as Json};
+
+use crate::Pending;
+use crate::record::Record;
+
+/// A position in another system, as Kafka Connect stores it. Both maps hold only strings, numbers, booleans and nulls.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SourceOffset {
+    /// What is read, such as `{"filename": "a.txt"}`.
+    pub partition: Map<String, Json>,
+    /// Where to continue, such as `{"position": 120}`.
+    pub offset: Map<String, Json>,
+}
+
+/// Records, and the positions after the last of them. Either may be empty. The runtime never splits a batch between transactions.
+#[derive(Debug, Default)]
+pub struct Batch {
+    pub records: Vec<Record>,
+    pub offsets: Vec<SourceOffset>,
+    /// True if the next poll won't have to wait. Then several batches may share a transaction.
+    pub has_more: bool,
+}
+
+/// A running task of a source connector.
+pub trait Source {
+    /// Returns the next batch: at most about a thousand records or a megabyte. If nothing arrives within a second, the batch is empty.
+    ///
+    /// If the runtime drops this future, it drops the source, too.
+    fn poll(&mut self) -> Pending<'_, Batch>;
+
+    /// Called when all batches so far are durable, also after an empty one. The other system may now discard their data.
+    fn committed(&mut self) -> Pending<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Something that needs attention although the task works. The status shows it.
+    fn warning(&self) -> Option<String> {
+        None
+    }
+}

@@ -1,0 +1,1 @@
+//! Avro, JSON Schema and Protobuf, and a client for schema registries.

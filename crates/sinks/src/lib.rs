@@ -1,0 +1,228 @@
+//! Sinks: places outside the log that topics are copied to.
+//!
+//! Invariant: a sink stores the positions of its job together with the rows, in one atomic step. So after a crash, or when two workers run
+//! the same job, no row is lost or written twice.
+
+mod database;
+mod iceberg;
+pub mod limits;
+
+use std::collections::BTreeMap;
+
+use arrow_array::{BooleanArray, RecordBatch};
+use arrow_schema::SchemaRef;
+use futures::future::BoxFuture;
+
+pub use database::postgres::{PostgresOptions, PostgresSink, query_postgres};
+pub use database::sqlite::{SqliteOptions, SqliteSink};
+pub use iceberg::{IcebergOptions, IcebergSink, LakeTable, read_lake};
+
+/// The next offset to read, by partition.
+pub type Positions = BTreeMap<i32, i64>;
+
+/// Copying one topic to one sink.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Job {
+    /// Unique for each sink.
+    pub name: String,
+    /// The topic that is copied.
+    pub topic: String,
+    /// If the topic is deleted and created again, its id changes and its offsets start at 0.
+    pub topic_id: String,
+}
+
+/// The rows that a sink gets.
+#[derive(Clone, Debug)]
+pub struct Layout {
+    pub schema: SchemaRef,
+    /// Indexes of the key's columns. Empty if rows are only added.
+    pub primary_key: Vec<usize>,
+}
+
+/// Rows in the order of their offsets.
+#[derive(Clone, Debug)]
+pub struct Changes {
+    /// The rows. A deleted row has only its key.
+    pub rows: RecordBatch,
+    /// True where a row is deleted.
+    pub deleted: BooleanArray,
+}
+
+/// A row that a sink can't store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RefusedRow {
+    /// The index of its [`Changes`] in the commit.
+    pub changes: usize,
+    /// Its index there.
+    pub row: usize,
+    pub cause: String,
+}
+
+/// Why a sink failed.
+#[derive(Debug, thiserror::Error)]
+pub enum SinkError {
+    /// Another worker has taken over the job. This one must stop.
+    #[error("another worker has taken over {job}")]
+    Fenced { job: String },
+    /// The stored positions belong to another topic, or to a deleted one with the same name.
+    #[error(
+        "{job} copied another topic before, or an earlier {topic}; drop its table, or choose another: WITH (table = '...')"
+    )]
+    TopicReplaced { job: String, topic: String },
+    /// A column has a type that the sink can't store.
+    #[error("column \"{column}\" has type {data_type}, which this sink can't store")]
+    Type { column: String, data_type: String },
+    /// The table was created with other columns.
+    #[error("table {table} has other columns: {found}; expected {wanted}")]
+    OtherColumns {
+        table: String,
+        found: String,
+        wanted: String,
+    },
+    /// A column of the table would round or cut off values.
+    #[error(
+        "column \"{column}\" of table {table} has type {found}, which can't store every {wanted}"
+    )]
+    Narrow {
+        table: String,
+        column: String,
+        found: String,
+        wanted: String,
+    },
+    /// The table has a column that rows must fill, and they don't have it.
+    #[error(
+        "column \"{column}\" of table {table} is NOT NULL without a DEFAULT, and the rows don't have it"
+    )]
+    Required { table: String, column: String },
+    /// Some rows can't be stored, so nothing was. Leave them out and commit again; this needs no claim.
+    #[error("{} rows can't be stored; the first one: {}", rows.len(), first_cause(rows))]
+    Refused { rows: Vec<RefusedRow> },
+    /// The table has a constraint that ends the whole transaction.
+    #[error("table {table} has a constraint with ON CONFLICT ROLLBACK, which no sink can use")]
+    RolledBack { table: String },
+    /// The database cuts off names of this length.
+    #[error("the name {name} has more than {bytes_max} bytes")]
+    LongName { name: String, bytes_max: usize },
+    /// A deleted row needs a key.
+    #[error("rows without a primary key can't be deleted")]
+    NoKey,
+    /// The database can't store this value.
+    #[error("the value {value} can't be stored: {why}")]
+    Value { value: String, why: &'static str },
+    /// Somebody deleted the database while the sink used it. A new sink creates it again.
+    #[error("{path} was deleted or replaced")]
+    Deleted { path: String },
+    #[error("the URL of a PostgreSQL server must start with postgres://")]
+    NoUrl,
+    /// A secret that the options refer to is missing on this machine.
+    #[error("{reference} can't be read where the sink runs: {cause}")]
+    Secret { reference: String, cause: String },
+    /// The sink must claim its job first, also after an error.
+    #[error("the job isn't claimed")]
+    Unclaimed,
+    #[error("PostgreSQL hasn't responded for {} s", after.as_secs())]
+    NoResponse { after: std::time::Duration },
+    #[error("PostgreSQL: {}", database::postgres::describe(.0))]
+    Postgres(#[from] tokio_postgres::Error),
+    #[error("SQLite: {0}")]
+    Sqlite(#[from] rusqlite::Error),
+    #[error("Iceberg: {0}")]
+    Iceberg(Box<::iceberg::Error>),
+    /// A file can't be written.
+    #[error("{path}: {cause}")]
+    File { path: String, cause: std::io::Error },
+    #[error(transparent)]
+    Arrow(#[from] arrow_schema::ArrowError),
+}
+
+impl SinkError {
+    /// True if a new claim and a retry may succeed: another process uses the database, the disk is full, or the connection was lost.
+    pub fn is_retriable(&self) -> bool {
+        match self {
+            Self::Unclaimed | Self::NoResponse { .. } | Self::Deleted { .. } => true,
+            Self::Postgres(error) => database::postgres::may_pass(error),
+            Self::Sqlite(error) => is_busy(error) || database::sqlite::is_missing_row(error),
+            Self::Iceberg(error) => error.retryable() || is_disk_full(error.as_ref()),
+            Self::File { cause, .. } => is_disk_full(cause),
+            _ => false,
+        }
+    }
+
+    fn fenced(job: &Job) -> Self {
+        Self::Fenced {
+            job: job.name.clone(),
+        }
+    }
+
+    fn topic_replaced(job: &Job) -> Self {
+        Self::TopicReplaced {
+            job: job.name.clone(),
+            topic: job.topic.clone(),
+        }
+    }
+}
+
+fn first_cause(rows: &[RefusedRow]) -> &str {
+    rows.first().map_or("", |row| &row.cause)
+}
+
+fn is_busy(error: &rusqlite::Error) -> bool {
+    use rusqlite::ErrorCode::{DatabaseBusy, DatabaseLocked, DiskFull, SystemIoFailure};
+    matches!(
+        error.sqlite_error_code(),
+        Some(DatabaseBusy | DatabaseLocked | DiskFull | SystemIoFailure)
+    )
+}
+
+/// True if an error, or one of its causes, says that the disk is full.
+fn is_disk_full(error: &(dyn std::error::Error + 'static)) -> bool {
+    use std::io::ErrorKind::{QuotaExceeded, StorageFull};
+    std::iter::successors(Some(error), |error| error.source()).any(|error| {
+        match error.downcast_ref::<std::io::Error>() {
+            Some(error) => matches!(error.kind(), StorageFull | QuotaExceeded),
+            // The iceberg crate keeps only the text of the cause.
+            None => error.to_string().contains("No space left on device"),
+        }
+    })
+}
+
+impl From<::iceberg::Error> for SinkError {
+    fn from(error: ::iceberg::Error) -> Self {
+        Self::Iceberg(Box::new(error))
+    }
+}
+
+pub trait Sink: Send {
+    /// Takes over the job from any other worker, then reads its positions.
+    fn claim(&mut self) -> BoxFuture<'_, Result<Positions, SinkError>>;
+
+    /// Writes changes and positions in one atomic step.
+    ///
+    /// After an error, the step may be done or not. So claim again, and continue at the positions. Only after [`SinkError::Refused`] it's known that
+    /// nothing was stored.
+    fn commit<'a>(
+        &'a mut self,
+        changes: &'a [Changes],
+        positions: &'a Positions,
+    ) -> BoxFuture<'a, Result<(), SinkError>>;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Error, ErrorKind};
+
+    use super::SinkError;
+
+    #[test]
+    fn a_lake_waits_for_a_full_disk() {
+        let failed = |kind| {
+            let cause = ::iceberg::Error::new(::iceberg::ErrorKind::Unexpected, "not written");
+            SinkError::from(cause.with_source(Error::from(kind)))
+        };
+        assert!(failed(ErrorKind::StorageFull).is_retriable());
+        let text = "Failed to write to file: No space left on device (os error 28)";
+        let written = ::iceberg::Error::new(::iceberg::ErrorKind::Unexpected, text);
+        assert!(SinkError::from(written).is_retriable());
+        assert!(!failed(ErrorKind::PermissionDenied).is_retriable());
+    }
+}

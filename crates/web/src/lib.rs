@@ -1,0 +1,1 @@
+//! HTTP servers of the products: limits, JSON errors and local access.
