@@ -1,0 +1,290 @@
+"""What the checks share: a cluster, workers, PostgreSQL, and ways to kill them.
+
+`cargo xtask connect` sets the environment:
+
+    MAINSTEM    the binary
+    AGAINST     whose log to use: mainstem or kafka
+    KAFKA_LIBS  the folder with Apache Kafka's jars
+    KILLS, SEED how often to kill something, and what decides when
+
+Every process ends with the script. Their logs are printed if a check fails.
+"""
+
+import atexit
+import hashlib
+import os
+import random
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+import psycopg
+import requests
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
+
+ROOT = Path(__file__).resolve().parents[2]
+CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "mainstem"
+MAINSTEM = os.environ.get("MAINSTEM", str(ROOT / "target/release/mainstem"))
+AGAINST = os.environ.get("AGAINST", "mainstem")
+KAFKA_LIBS = os.environ.get("KAFKA_LIBS", str(CACHE / "kafka-4.4.0/libs"))
+KILLS = int(os.environ.get("KILLS", "3"))
+SEED = int(os.environ.get("SEED", "1"))
+JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
+
+RANDOM = random.Random(SEED)
+DIR = Path(tempfile.mkdtemp(prefix="mainstem-connect-"))
+DIR.chmod(0o755)  # PostgreSQL may run as another user
+atexit.register(shutil.rmtree, DIR, ignore_errors=True)
+signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+
+
+def _show_logs(*error):
+    for log in sorted(DIR.glob("*.log")):
+        lines = log.read_text(errors="replace").splitlines()[-15:]
+        print(f"--- {log.name}", *(line[:400] for line in lines), sep="\n", file=sys.stderr)
+    sys.__excepthook__(*error)
+
+
+sys.excepthook = _show_logs
+
+
+def check(what, found, expected=True):
+    """Fails unless two values are equal."""
+    if found != expected:
+        raise AssertionError(f"{what}\n  found:    {found!r:.3000}\n  expected: {expected!r:.3000}")
+    print(f"CHECK {what}", flush=True)
+
+
+def wait(what, probe, seconds=120):
+    """Returns the first result of `probe` that is true."""
+    deadline = time.monotonic() + seconds
+    while not (result := probe()):
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"waited {seconds} s for {what}")
+        time.sleep(0.1)
+    return result
+
+
+def _listens(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+# Below the ports of outgoing connections, so that none of them takes the port of a killed server.
+_PORTS = iter(random.sample(range(10_000, 32_000), 1000))
+
+
+def free_port():
+    return next(port for port in _PORTS if not _listens(port))
+
+
+def jars(*artifacts):
+    """Fetches `group:artifact:version` from Maven, with dependencies. Returns the folder of the jars."""
+    folder = CACHE / f"jars-{hashlib.sha256(' '.join(artifacts).encode()).hexdigest()[:12]}"
+    if not (folder / "complete").exists():
+        name = "<groupId>{}</groupId><artifactId>{}</artifactId><version>{}</version>".format
+        needed = "".join(f"<dependency>{name(*artifact.split(':'))}</dependency>" for artifact in artifacts)
+        folder.mkdir(parents=True, exist_ok=True)
+        project = f"<modelVersion>4.0.0</modelVersion>{name('mainstem', 'jars', 1)}<dependencies>{needed}</dependencies>"
+        (folder / "pom.xml").write_text(f"<project>{project}</project>")
+        subprocess.run(["mvn", "-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=libs"], cwd=folder, check=True)
+        (folder / "complete").touch()
+    return folder / "libs"
+
+
+class Server:
+    """A process that listens on a port."""
+
+    def __init__(self, name, command, port, env=None, user=None):
+        self.command, self.port, self.user = [str(word) for word in command], port, user
+        self.env = {**os.environ, **(env or {})}
+        self.log = DIR / f"{name}-{port}.log"
+        self.process = None
+        atexit.register(self.kill)
+        self.start()
+
+    def start(self):
+        with self.log.open("a") as log:
+            self.process = subprocess.Popen(
+                self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.env, cwd=DIR, user=self.user, start_new_session=True
+            )
+        wait(self.log.stem, lambda: self.process.poll() is not None or self.is_ready(), seconds=300)
+        assert self.process.poll() is None, f"{self.log.stem} didn't start"
+
+    def is_ready(self):
+        return _listens(self.port)
+
+    def kill(self, how=signal.SIGKILL):
+        if self.process and self.process.poll() is None:
+            os.killpg(self.process.pid, how)
+            self.process.wait()
+
+    def restart(self):
+        """`kill -9`, then a new start."""
+        self.kill()
+        self.start()
+
+
+class Cluster(Server):
+    """One node of Mainstem or Apache Kafka. It runs no connectors: start a `Worker`."""
+
+    def __init__(self, properties=None):
+        port = free_port()
+        self.bootstrap = f"127.0.0.1:{port}"
+        properties = {"log.dirs": DIR / f"data-{port}", "listeners": f"PLAINTEXT://{self.bootstrap}", "group.initial.rebalance.delay.ms": 0, **(properties or {})}
+        if AGAINST == "kafka":
+            controller = f"127.0.0.1:{free_port()}"
+            properties |= {
+                "node.id": 1,
+                "process.roles": "broker,controller",
+                "listeners": f"PLAINTEXT://{self.bootstrap},CONTROLLER://{controller}",
+                "controller.listener.names": "CONTROLLER",
+                "controller.quorum.voters": f"1@{controller}",
+                # A killed broker can register again only after its session has ended.
+                "broker.heartbeat.interval.ms": 500,
+                "broker.session.timeout.ms": 3000,
+                "offsets.topic.num.partitions": 3,
+                "offsets.topic.replication.factor": 1,
+                "transaction.state.log.num.partitions": 3,
+                "transaction.state.log.replication.factor": 1,
+                "transaction.state.log.min.isr": 1,
+            }
+        file = DIR / f"server-{port}.properties"
+        file.write_text("".join(f"{name}={value}\n" for name, value in properties.items()))
+        if AGAINST == "kafka":
+            java = [*JAVA, "-cp", f"{KAFKA_LIBS}/*"]
+            subprocess.run([*java, "kafka.tools.StorageTool", "format", "-t", "bWFpbnN0ZW0tY29ubmVjdA", "-c", file], check=True, stdout=subprocess.DEVNULL)
+            command = [*java, "kafka.Kafka", file]
+        else:
+            command = [MAINSTEM, "server", "--config", file, "--http", "off", "--registry", "off", "--connect", "off"]
+        super().__init__("node", command, port)
+
+    def run(self, *arguments, input=None):
+        """Runs a `mainstem` command, and returns its output."""
+        env = {**os.environ, "MAINSTEM_BOOTSTRAP": self.bootstrap}
+        return subprocess.run([MAINSTEM, *map(str, arguments)], input=input, env=env, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+    def produce(self, topic, records):
+        """Writes pairs of key and value."""
+        producer = Producer({"bootstrap.servers": self.bootstrap, "enable.idempotence": True, "queue.buffering.max.messages": 0, "log_level": 0})
+        errors = set()
+        for key, value in records:
+            producer.produce(topic, value, key, on_delivery=lambda error, _: errors.add(error and error.str()))
+        assert producer.flush(120) == 0 and errors <= {None}, errors
+
+    def read(self, topic):
+        """All committed records of a topic, as librdkafka reads them. Empty if it doesn't exist."""
+        options = {"group.id": "checks", "enable.auto.commit": False, "enable.partition.eof": True, "fetch.wait.max.ms": 10, "log_level": 0}
+        consumer = Consumer({"bootstrap.servers": self.bootstrap, **options})
+        found = consumer.list_topics(timeout=60).topics.get(topic)
+        unread, records = set(found.partitions if found else []), []
+        consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in unread])
+        while unread:
+            record = consumer.poll(60)
+            assert record is not None, f"{topic} can't be read"
+            if not record.error():
+                records.append(record)
+            elif record.error().code() == KafkaError._PARTITION_EOF:
+                unread.discard(record.partition())
+        consumer.close()
+        return records
+
+
+class ConnectApi:
+    """Kafka Connect's REST API at `self.url`."""
+
+    def call(self, method, path, body=None):
+        response = requests.request(method, self.url + path, json=body, timeout=120)
+        assert response.ok, f"{method} {path}: {response.status_code} {response.text}"
+        return response.json() if response.content else None
+
+    def put(self, name, config):
+        """Creates or changes a connector."""
+        return self.call("PUT", f"/connectors/{name}/config", config)
+
+    def delete(self, name):
+        self.call("DELETE", f"/connectors/{name}")
+
+    def tasks(self, name):
+        """The statuses of the tasks. A task that retries or warns is RUNNING and has a `trace`."""
+        return requests.get(f"{self.url}/connectors/{name}/status", timeout=120).json().get("tasks", [])
+
+    def wait_for(self, name, state="RUNNING"):
+        """Waits until all tasks are in a state, and returns them."""
+
+        def reached():
+            tasks = self.tasks(name)
+            states = {task["state"] for task in tasks}
+            assert state == "FAILED" or "FAILED" not in states, tasks
+            return states == {state} and tasks
+
+        return wait(f"{name} to be {state}", reached)
+
+    def trace(self, name):
+        """Waits until a task reports a problem, and returns it."""
+        return wait(f"a problem of {name}", lambda: "\n".join(task["trace"] for task in self.tasks(name) if "trace" in task))
+
+
+class Worker(Server, ConnectApi):
+    """`mainstem worker` with Connect's API at `url` and a schema registry at `registry_url`. It may use files in `DIR`."""
+
+    def __init__(self, cluster, env=None):
+        port, registry = free_port(), free_port()
+        self.url, self.registry_url = f"http://127.0.0.1:{port}", f"http://127.0.0.1:{registry}"
+        command = [MAINSTEM, "worker", "--bootstrap", cluster.bootstrap, "--name", port, "--files", DIR]
+        super().__init__("worker", [*command, "--registry", f"127.0.0.1:{registry}", "--connect", f"127.0.0.1:{port}"], port, env)
+
+
+class Postgres(Server):
+    """PostgreSQL with logical replication. The user is `postgres`, and the password is `PASSWORD`."""
+
+    PASSWORD = "open-sesame"
+
+    def __init__(self, *settings):
+        # Debian doesn't put the server into the path, and the server refuses to run as root.
+        initdb = shutil.which("initdb") or max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=None)
+        assert initdb, "PostgreSQL isn't installed: apt-get install postgresql"
+        self.programs = Path(initdb).resolve().parent
+        user = "postgres" if os.geteuid() == 0 else None
+        port = free_port()
+        self.data, password = DIR / f"postgres-{port}", DIR / "password"
+        password.write_text(self.PASSWORD)
+        self.data.mkdir()
+        if user:
+            shutil.chown(self.data, user)
+        options = ["-U", "postgres", "--auth=scram-sha-256", f"--pwfile={password}", "--encoding=UTF8", "--locale=C", "--no-sync"]
+        subprocess.run([initdb, "-D", self.data, *options], user=user, cwd=DIR, check=True, stdout=subprocess.DEVNULL)
+        settings = ["wal_level=logical", "listen_addresses=127.0.0.1", "unix_socket_directories=", *settings]
+        command = [self.programs / "postgres", "-D", self.data, "-p", port, *(f"--{setting}" for setting in settings)]
+        super().__init__("postgres", command, port, user=user)
+
+    def url(self, database="postgres"):
+        return f"postgresql://postgres:{self.PASSWORD}@127.0.0.1:{self.port}/{database}"
+
+    def is_ready(self):
+        try:
+            return self.sql("SELECT 1")
+        except psycopg.OperationalError:
+            return False
+
+    def kill(self, how=signal.SIGQUIT):
+        """An immediate shutdown: all its processes end without a checkpoint, and the next start runs crash recovery."""
+        super().kill(how)
+
+    def connect(self, database="postgres"):
+        return psycopg.connect(self.url(database), autocommit=True)
+
+    def sql(self, text, database="postgres"):
+        """Runs statements. Returns the rows of the first one, if it has any."""
+        with self.connect(database) as connection:
+            cursor = connection.execute(text)
+            return cursor.fetchall() if cursor.description else None
+
+    def psql(self, query, database="postgres"):
+        """The lines that `psql` prints for a query."""
+        return subprocess.check_output([self.programs / "psql", self.url(database), "-XAtc", query], text=True).splitlines()
