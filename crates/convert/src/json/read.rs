@@ -1,0 +1,218 @@
+//! Reads JSON straight into values.
+//!
+//! A value that doesn't fit its schema is an error. Apache's converter turns it into 0, false or null.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use mainstem_plugin::{Datum, Field, Kind, Schema, Value};
+
+use super::error::JsonError;
+use super::scanner::Scanner;
+use crate::decimal;
+
+type Result<T = Value> = std::result::Result<T, JsonError>;
+
+#[derive(Clone, Copy)]
+pub struct Reader {
+    pub replaces_null: bool,
+}
+
+impl Reader {
+    pub fn datum(self, schema: Option<Arc<Schema>>, json: &mut Scanner) -> Result<Datum> {
+        let value = match &schema {
+            Some(schema) => self.value(schema, json)?,
+            None => schemaless(json)?,
+        };
+        Ok(Datum { schema, value })
+    }
+
+    pub fn value(self, schema: &Schema, json: &mut Scanner) -> Result {
+        if json.accept(b"null") {
+            return self.null(schema, json);
+        }
+        match &schema.kind {
+            Kind::Boolean => json.boolean().map(Value::Boolean),
+            Kind::Int8 => json.number("an int8", integer::<i8>),
+            Kind::Int16 => json.number("an int16", integer::<i16>),
+            Kind::Int32 => json.number("an int32", integer::<i32>),
+            Kind::Int64 => json.number("an int64", integer::<i64>),
+            Kind::Float32 => float::<f32>(json),
+            Kind::Float64 => float::<f64>(json),
+            Kind::String => Ok(Value::String(json.string()?.into_owned())),
+            Kind::Bytes => bytes(schema, json).map(Value::Bytes),
+            Kind::Array(items) => list(json, |json| self.value(items, json)).map(Value::Array),
+            Kind::Map(keys, values) if matches!(keys.kind, Kind::String) => {
+                object(json, |json| self.value(values, json))
+            }
+            Kind::Map(keys, values) => {
+                list(json, |json| self.pair(keys, values, json)).map(Value::Map)
+            }
+            Kind::Struct(fields) => self.fields(fields, json),
+        }
+    }
+
+    fn null(self, schema: &Schema, json: &mut Scanner) -> Result {
+        match &schema.default {
+            Some(default) if self.replaces_null || !schema.is_optional => {
+                json.expand(size(default)).map(|()| default.clone())
+            }
+            _ if schema.is_optional => Ok(Value::Null),
+            _ => Err(JsonError::Required),
+        }
+    }
+
+    fn pair(self, keys: &Schema, values: &Schema, json: &mut Scanner) -> Result<(Value, Value)> {
+        json.require(b'[', "a pair of key and value")?;
+        let key = self.value(keys, json)?;
+        json.require(b',', "a comma")?;
+        let value = self.value(values, json)?;
+        json.require(b']', "the end of the pair")?;
+        Ok((key, value))
+    }
+
+    fn fields(self, fields: &[Field], json: &mut Scanner) -> Result {
+        let mut values = Vec::with_capacity(fields.len());
+        let mut is_in_order = true;
+        json.object(|json, name| {
+            let read = |field: &Field, json: &mut Scanner| {
+                self.value(&field.schema, json)
+                    .map_err(|cause| cause.within(&name))
+            };
+            if let Some(next) = fields.get(values.len()).filter(|next| next.name == name) {
+                values.push(read(next, json)?);
+            } else if let Some(index) = fields.iter().position(|field| field.name == name) {
+                is_in_order = false;
+                values.resize(values.len().max(index + 1), Value::Null);
+                values[index] = read(&fields[index], json)?;
+            } else {
+                json.skip()?;
+            }
+            Ok(())
+        })?;
+        if !is_in_order || values.len() < fields.len() {
+            values.resize(fields.len(), Value::Null);
+            for (field, value) in fields
+                .iter()
+                .zip(&mut values)
+                .filter(|(_, value)| value.is_null())
+            {
+                json.expand(size_of::<Value>())?;
+                *value = self
+                    .null(&field.schema, json)
+                    .map_err(|cause| cause.within(&field.name))?;
+            }
+        }
+        Ok(Value::Struct(values))
+    }
+}
+
+pub fn schemaless(json: &mut Scanner) -> Result {
+    match json.peek() {
+        Some(b'{') => object(json, schemaless),
+        Some(b'[') => list(json, schemaless).map(Value::Array),
+        Some(b'"') => Ok(Value::String(json.string()?.into_owned())),
+        Some(b't' | b'f') => json.boolean().map(Value::Boolean),
+        _ if json.accept(b"null") => Ok(Value::Null),
+        _ => json.number("a value", |text| {
+            text.parse()
+                .map(Value::Int)
+                .or_else(|_| text.parse().map(Value::Float))
+                .ok()
+        }),
+    }
+}
+
+pub fn list<T>(json: &mut Scanner, read: impl Fn(&mut Scanner) -> Result<T>) -> Result<Vec<T>> {
+    let mut items = Vec::new();
+    json.array(|json| read(json).map(|item| items.push(item)))?;
+    Ok(items)
+}
+
+/// If a name repeats, its last value counts.
+fn object(json: &mut Scanner, read: impl Fn(&mut Scanner) -> Result) -> Result {
+    /// Up to this many entries, a search is faster than a set.
+    const SMALL: usize = 64;
+    let mut entries: Vec<(Value, Value)> = Vec::new();
+    json.object(|json, name| {
+        let value = read(json)?;
+        match entries
+            .iter_mut()
+            .take(SMALL)
+            .find(|(key, _)| key.as_str() == Some(&name))
+        {
+            Some(entry) => entry.1 = value,
+            None => entries.push((Value::String(name.into_owned()), value)),
+        }
+        Ok(())
+    })?;
+    if entries.len() > SMALL {
+        let mut names = HashSet::with_capacity(entries.len());
+        let mut is_last: Vec<bool> = entries
+            .iter()
+            .rev()
+            .map(|(key, _)| names.insert(key.as_str()))
+            .collect();
+        entries.retain(|_| is_last.pop() == Some(true));
+    }
+    Ok(Value::Map(entries))
+}
+
+/// Also accepts whole numbers such as `1.0` and `1e3`.
+fn integer<T: TryFrom<i64>>(text: &str) -> Option<Value> {
+    let whole = || {
+        // The range check spares the work of expanding a huge exponent.
+        text.parse::<f64>()
+            .ok()
+            .filter(|number| number.abs() < 1e19)?;
+        decimal::to_i128(&decimal::parse(text, 0)?)?.try_into().ok()
+    };
+    let number = text.parse().ok().or_else(whole)?;
+    T::try_from(number).is_ok().then_some(Value::Int(number))
+}
+
+fn float<T: std::str::FromStr + Into<f64>>(json: &mut Scanner) -> Result {
+    let special = [
+        ("\"NaN\"", f64::NAN),
+        ("\"Infinity\"", f64::INFINITY),
+        ("\"-Infinity\"", f64::NEG_INFINITY),
+    ];
+    match special
+        .iter()
+        .find(|(text, _)| json.accept(text.as_bytes()))
+    {
+        Some((_, number)) => Ok(Value::Float(*number)),
+        None => json.number("a number", |text| {
+            Some(Value::Float(text.parse::<T>().ok()?.into()))
+        }),
+    }
+}
+
+fn bytes(schema: &Schema, json: &mut Scanner) -> Result<Vec<u8>> {
+    if json.peek() != Some(b'"')
+        && let Some(scale) = decimal::scale_of(schema)
+    {
+        let bytes = json.number("a number that fits the decimal's scale", |text| {
+            decimal::parse(text, scale)
+        })?;
+        return json.expand(bytes.len()).map(|()| bytes);
+    }
+    BASE64_STANDARD
+        .decode(json.string()?.as_bytes())
+        .map_err(|_| json.expected("Base64"))
+}
+
+fn size(value: &Value) -> usize {
+    let contents = match value {
+        Value::String(text) => text.len(),
+        Value::Bytes(bytes) => bytes.len(),
+        Value::Array(items) | Value::Struct(items) => items.iter().map(size).sum(),
+        Value::Map(entries) => entries
+            .iter()
+            .map(|(key, value)| size(key) + size(value))
+            .sum(),
+        _ => 0,
+    };
+    size_of::<Value>() + contents
+}
