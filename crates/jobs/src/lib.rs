@@ -34,6 +34,6 @@ pub use output::{Output, OutputRecord, Rejected};
 pub use progress::Position;
 pub use query::run;
 pub use running::RunningJob;
-pub use sink::{Refused, Sink, run_sink};
+pub use sink::{Refused, Sink, report_if_slow, run_sink};
 pub use state::State;
 pub use status::Status;

@@ -110,7 +110,7 @@ impl<S: Sink> Copying<S> {
         let positions = session.inputs.progress(&[]);
         loop {
             let committed = self.sink.commit(&positions);
-            let committed = report_if_slow(log, session, committed).await;
+            let committed = report_if_slow(log, &self.job, session.status, committed).await;
             let refused = committed.map_err(|error| self.failed(error))?;
             if refused.is_empty() {
                 break;
@@ -142,9 +142,10 @@ impl<S: Sink> Copying<S> {
 }
 
 /// Waits for a sink. Its own timeouts may be long, so the status tells what the job waits for.
-async fn report_if_slow<T>(
+pub async fn report_if_slow<T>(
     log: &mut impl Log,
-    session: &Session<'_>,
+    job: &str,
+    status: &Status,
     work: impl Future<Output = T>,
 ) -> T {
     let mut work = pin!(work);
@@ -156,9 +157,9 @@ async fn report_if_slow<T>(
             () = log.sleep(SINK_SLOW) => {}
         }
         waited += SINK_SLOW;
-        let (job, seconds) = (&session.job.name, waited.as_secs());
+        let seconds = waited.as_secs();
         let problem = format!("{job}: the sink hasn't responded for {seconds} s");
-        session.status.interrupt(problem);
+        status.interrupt(problem);
     }
 }
 

@@ -237,12 +237,12 @@ impl Status {
         let _ = wanted.wait_for(|wanted| wanted.mode != Mode::Paused).await; // the sender is in `self`
     }
 
-    pub(crate) fn is_stopped(&self) -> bool {
+    pub fn is_stopped(&self) -> bool {
         self.wanted.borrow().mode == Mode::Stopped
     }
 
     /// Waits until the job has to stop.
-    pub(crate) async fn stopped(&self) {
+    pub async fn stopped(&self) {
         let mut wanted = self.wanted();
         let _ = wanted.wait_for(|wanted| wanted.mode == Mode::Stopped).await; // the sender is in `self`
     }
@@ -262,16 +262,16 @@ impl Status {
         *self.reached.borrow() < request
     }
 
-    pub(crate) fn note_started(&self) {
+    pub fn note_started(&self) {
         self.has_started.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn note_read(&self, records: usize) {
+    pub fn note_read(&self, records: usize) {
         self.read.fetch_add(count(records), Ordering::Relaxed);
     }
 
     /// Called after a commit. `oldest` is the timestamp of the oldest record that was read.
-    pub(crate) fn note_committed(&self, written: usize, oldest: i64, now: i64) {
+    pub fn note_committed(&self, written: usize, oldest: i64, now: i64) {
         self.written.fetch_add(count(written), Ordering::Relaxed);
         let delay = now.saturating_sub(oldest).max(0);
         self.delay_ms.store(delay, Ordering::Relaxed);
@@ -287,7 +287,7 @@ impl Status {
         self.state_bytes.store(count(bytes), Ordering::Relaxed);
     }
 
-    pub(crate) fn set_lag(&self, records: u64) {
+    pub fn set_lag(&self, records: u64) {
         self.lag.store(records, Ordering::Relaxed);
     }
 
@@ -300,12 +300,12 @@ impl Status {
     }
 
     /// Reports a problem that doesn't end the job.
-    pub(crate) fn warn(&self, problem: String) {
+    pub fn warn(&self, problem: String) {
         self.note(problem, false);
     }
 
     /// Reports a problem that ends as soon as the job works again.
-    pub(crate) fn interrupt(&self, problem: String) {
+    pub fn interrupt(&self, problem: String) {
         self.note(problem, true);
     }
 
@@ -318,7 +318,7 @@ impl Status {
     }
 
     /// Called when the job works, possibly after an interruption.
-    pub(crate) fn recover(&self) {
+    pub fn recover(&self) {
         let mut messages = lock(&self.messages);
         if std::mem::take(&mut messages.is_interruption) {
             messages.open = None;

@@ -18,7 +18,7 @@ use mainstem_protocol::Str;
 
 pub use assign::assign;
 
-/// The group of all workers, and the type of its protocol.
+/// The group of SQL's workers, and the protocol type of all groups of workers.
 pub const WORKERS: &str = "mainstem-jobs";
 /// A worker that is silent for so long has ended, and its jobs move. Kafka accepts no shorter time by default.
 const SESSION: Duration = Duration::from_secs(6);
@@ -76,13 +76,13 @@ pub struct Seat {
 }
 
 impl Seat {
-    /// Joins the other workers. If it `keeps_seat`, a worker that starts again with the same id gets its jobs back at once.
-    pub fn take(cluster: &Cluster, worker: &Worker, keeps_seat: bool) -> Self {
+    /// Joins the other workers of a group. If it `keeps_seat`, a worker that starts again with the same id gets its jobs back at once.
+    pub fn take(cluster: &Cluster, group: &str, worker: &Worker, keeps_seat: bool) -> Self {
         let options = MemberOptions {
             instance: keeps_seat.then(|| worker.id.clone()),
             session_timeout: SESSION,
             heartbeat: HEARTBEAT,
-            ..MemberOptions::new(WORKERS)
+            ..MemberOptions::new(group)
         };
         let line = Bytes::from(line(worker));
         Self {

@@ -185,7 +185,7 @@ async fn work(
     let group = cluster.describe_group(WORKERS).await?;
     let is_alone = group.is_none_or(|group| group.members.is_empty());
     let mut team = is_alone.then(|| Team::alone(&me));
-    let seat = seat.insert(Seat::take(&cluster, &me, options.keeps_seat));
+    let seat = seat.insert(Seat::take(&cluster, WORKERS, &me, options.keeps_seat));
     let mut reporter = Reporter::new(&cluster);
     let mut position = definitions.position()?;
     let mut counted = Instant::now();

@@ -2,7 +2,7 @@
 //!
 //! Each claim opens new connections, so nothing is left of what failed before.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 use mainstem_client::{
@@ -109,6 +109,12 @@ impl Log for ClusterLog {
         Ok(())
     }
 
+    async fn topics(&mut self) -> Result<Vec<Str>, LogError> {
+        let topics = self.claimed().cluster.topics().await?.into_iter();
+        let topics = topics.filter(|topic| !topic.is_internal);
+        Ok(topics.map(|topic| Str::from(topic.name)).collect())
+    }
+
     async fn find(&mut self, topic: &Str) -> Result<Option<Topic>, LogError> {
         let cluster = &self.claimed().cluster;
         let Some(found) = cluster.find_topic(topic).await? else {
@@ -143,7 +149,9 @@ impl Log for ClusterLog {
     async fn create(&mut self, topic: &NewTopic) -> Result<bool, LogError> {
         let mut topic = topic.clone();
         let size = ("max.message.bytes".to_owned(), RECORD_BYTES_MAX.to_string());
-        topic.configs.push(size);
+        if topic.configs.iter().all(|(name, _)| *name != size.0) {
+            topic.configs.push(size);
+        }
         match self.claimed().cluster.create_topic(&topic, false).await {
             Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => Ok(false),
             created => {
@@ -185,10 +193,10 @@ impl Log for ClusterLog {
         records: impl Iterator<Item = NewRecord<'a>>,
     ) -> Result<(), LogError> {
         let claimed = self.claimed.as_mut().expect(CLAIMED);
-        let mut checked = None;
+        let (mut last, mut checked) = (None, BTreeSet::new());
         for record in records {
             // The writer would wait minutes for a deleted topic.
-            if checked.replace(record.topic) != Some(record.topic) {
+            if last.replace(record.topic) != Some(record.topic) && checked.insert(record.topic) {
                 let id = claimed.id_of(record.topic).await?;
                 let known = claimed.written.insert(record.topic.clone(), id.clone());
                 check_id(record.topic, known.as_ref().unwrap_or(&id), &id)?;

@@ -41,6 +41,9 @@ pub trait Log {
     /// until the next `assign`.
     fn claim(&mut self, id: &Str) -> impl Future<Output = Result<(), LogError>>;
 
+    /// The names of all topics, except the cluster's own.
+    fn topics(&mut self) -> impl Future<Output = Result<Vec<Str>, LogError>>;
+
     /// Looks for a topic.
     fn find(&mut self, topic: &Str) -> impl Future<Output = Result<Option<Topic>, LogError>>;
 

@@ -157,6 +157,10 @@ impl Log for MemoryClient {
         })
     }
 
+    async fn topics(&mut self) -> Result<Vec<Str>, LogError> {
+        self.call(|_, contents| Ok(contents.topics.keys().cloned().collect()))
+    }
+
     async fn find(&mut self, topic: &Str) -> Result<Option<Topic>, LogError> {
         self.call(|_, contents| {
             let Some(found) = contents.topics.get(topic) else {
