@@ -1,4 +1,4 @@
-//! Bounded caches for what a stage derives from a schema or a topic.
+//! A bounded cache for what a stage derives from a schema.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::sync::{Arc, Weak};

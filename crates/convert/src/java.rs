@@ -7,4 +7,4 @@ mod text;
 pub use date::{DatePattern, PatternError};
 pub use pattern::{Replacement, whole_match};
 pub use text::to_string;
-pub(crate) use text::{DAY_MS, to_literal, write_float};
+pub(crate) use text::{DAY_MS, to_literal, to_millis, write_float};

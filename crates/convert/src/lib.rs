@@ -4,20 +4,20 @@
 
 mod cache;
 pub mod decimal;
+mod entries;
 mod header;
 pub mod java;
 pub mod json;
 mod limits;
 mod predicates;
 mod primitive;
+mod transforms;
 
 use mainstem_plugin::{Converter, Plugin};
 
 pub use cache::SchemaCache;
 pub use predicates::PREDICATES;
-
-/// All transforms.
-pub static TRANSFORMS: &[Plugin<dyn mainstem_plugin::Transform>] = &[];
+pub use transforms::TRANSFORMS;
 
 /// All converters. Each works for keys, values and headers.
 pub static CONVERTERS: &[Plugin<dyn Converter>] = &[

@@ -14,3 +14,9 @@ pub const DECIMAL_DIGITS_MAX: usize = 150_000;
 
 /// How much memory the defaults and missing fields of one JSON record may take. Nested defaults grow exponentially.
 pub const EXPANSION_BYTES_MAX: usize = 32 << 20;
+
+/// The longest name of a topic. Routers don't cache longer texts.
+pub const TOPIC_BYTES_MAX: usize = 249;
+
+/// How many shapes of payload the outbox router recognises.
+pub const RECENT_SCHEMAS_MAX: usize = 64;

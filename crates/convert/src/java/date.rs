@@ -124,7 +124,7 @@ impl DatePattern {
                     match letter {
                         // Java's century moves with the clock. A transform must be repeatable, so ours is 1950 to 2049.
                         'y' | 'Y' if width <= 2 && digits.len() == 2 => {
-                            time = time.year(1950 + (digits.parse::<i16>().ok()? + 50) % 100)
+                            time = time.year(1950 + (digits.parse::<i16>().ok()? + 50) % 100);
                         }
                         'y' | 'Y' => time = time.year(digits.parse().ok()?),
                         'M' => time = time.month(digits.parse().ok()?),
@@ -134,7 +134,7 @@ impl DatePattern {
                         'm' => time = time.minute(digits.parse().ok()?),
                         's' => time = time.second(digits.parse().ok()?),
                         _ => {
-                            time = time.millisecond(digits.get(..3).unwrap_or(digits).parse().ok()?)
+                            time = time.millisecond(digits.get(..3).unwrap_or(digits).parse().ok()?);
                         }
                     }
                 }

@@ -2,7 +2,6 @@
 //!
 //! A value that doesn't fit its schema is an error. Apache's converter turns it into 0, false or null.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -11,6 +10,7 @@ use mainstem_plugin::{Datum, Field, Kind, Schema, Value};
 use super::error::JsonError;
 use super::scanner::Scanner;
 use crate::decimal;
+use crate::entries::deduplicate;
 
 type Result<T = Value> = std::result::Result<T, JsonError>;
 
@@ -132,30 +132,12 @@ pub fn list<T>(json: &mut Scanner, read: impl Fn(&mut Scanner) -> Result<T>) -> 
 
 /// If a name repeats, its last value counts.
 fn object(json: &mut Scanner, read: impl Fn(&mut Scanner) -> Result) -> Result {
-    /// Up to this many entries, a search is faster than a set.
-    const SMALL: usize = 64;
-    let mut entries: Vec<(Value, Value)> = Vec::new();
+    let mut entries = Vec::new();
     json.object(|json, name| {
-        let value = read(json)?;
-        match entries
-            .iter_mut()
-            .take(SMALL)
-            .find(|(key, _)| key.as_str() == Some(&name))
-        {
-            Some(entry) => entry.1 = value,
-            None => entries.push((Value::String(name.into_owned()), value)),
-        }
+        entries.push((Value::String(name.into_owned()), read(json)?));
         Ok(())
     })?;
-    if entries.len() > SMALL {
-        let mut names = HashSet::with_capacity(entries.len());
-        let mut is_last: Vec<bool> = entries
-            .iter()
-            .rev()
-            .map(|(key, _)| names.insert(key.as_str()))
-            .collect();
-        entries.retain(|_| is_last.pop() == Some(true));
-    }
+    deduplicate(&mut entries);
     Ok(Value::Map(entries))
 }
 

@@ -44,7 +44,7 @@ fn read_with_field_name(json: &mut Scanner) -> Result<(Arc<Schema>, Option<Strin
             ("name", b'"') => schema.name = Some(json.string()?.into_owned()),
             ("doc", b'"') => schema.doc = Some(json.string()?.into_owned()),
             ("version", b'-' | b'0'..=b'9') => {
-                schema.version = json.number("a version", |text| Some(text.parse().ok()))?
+                schema.version = json.number("a version", |text| Some(text.parse().ok()))?;
             }
             ("parameters", b'{') => json.object(|json, name| {
                 schema.parameters.push((name.into(), json.string()?.into()));

@@ -45,16 +45,16 @@ impl Writer {
             (Value::String(text), None | Some(Kind::String)) => write_string(text, out),
             (Value::Bytes(bytes), None | Some(Kind::Bytes)) => self.bytes(schema, bytes, out),
             (Value::Array(items), None) => {
-                join(b"[]", items, out, |item, out| self.value(None, item, out))?
+                join(b"[]", items, out, |item, out| self.value(None, item, out))?;
             }
             (Value::Array(items), Some(Kind::Array(schema))) => {
                 join(b"[]", items, out, |item, out| {
                     self.value(Some(schema), item, out)
-                })?
+                })?;
             }
             (Value::Map(entries), None) => self.map(None, entries, out)?,
             (Value::Map(entries), Some(Kind::Map(keys, values))) => {
-                self.map(Some((keys, values)), entries, out)?
+                self.map(Some((keys, values)), entries, out)?;
             }
             (Value::Struct(values), Some(Kind::Struct(fields))) if values.len() == fields.len() => {
                 join(
