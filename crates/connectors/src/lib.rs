@@ -2,7 +2,27 @@
 //!
 //! Invariant: a connector talks only to its own system. The runtime reads and writes the log.
 
+mod datagen;
+mod elasticsearch;
+mod file;
+#[cfg(test)]
+mod fixtures;
+mod http;
+mod redis;
+mod text;
+mod unsupported;
+
 use mainstem_plugin::Connector;
 
 /// All connectors, in the order of the docs.
-pub static CONNECTORS: &[&Connector] = &[];
+pub static CONNECTORS: &[&Connector] = &[
+    &elasticsearch::CONNECTOR,
+    &redis::CONNECTOR,
+    &file::SOURCE,
+    &file::SINK,
+    &datagen::CONNECTOR,
+];
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/write-a-connector.md")]
+struct Tutorial;

@@ -1,0 +1,128 @@
+//! Names indexes, creates them, and derives their mappings.
+
+use std::sync::Arc;
+
+use mainstem_plugin::{BadRecord, Kind, Partition, Schema, logical};
+use serde_json::{Map, Value as Json, json};
+
+use super::client::Client;
+use super::error::SearchError;
+use super::limits::{INDEX_BYTES_MAX, MAPPING_DEPTH_MAX};
+
+/// The key in the `_meta` of an index under which it has the id of its topic.
+const TOPIC_IDS: &str = "mainstem_topic_ids";
+
+pub struct Index {
+    pub name: Arc<str>,
+    /// The schema of the first record that had one, unless schemas are ignored.
+    pub schema: Option<Arc<Schema>>,
+    /// A partition of the topic whose offsets are in the ids or versions.
+    pub offsets_of: Option<Arc<Partition>>,
+    pub is_prepared: bool,
+}
+
+/// The result is safe in a URL.
+pub fn name(topic: &str) -> Result<Arc<str>, BadRecord> {
+    let name = topic
+        .strip_prefix(['-', '_'])
+        .unwrap_or(topic)
+        .to_lowercase();
+    let is_valid = name.len() <= INDEX_BYTES_MAX
+        && !matches!(name.as_str(), "" | "." | "..")
+        && !name.starts_with(['-', '_'])
+        && name
+            .chars()
+            .all(|letter| letter.is_alphanumeric() || "._-".contains(letter));
+    match is_valid {
+        true => Ok(name.into()),
+        false => Err(BadRecord(format!(
+            "\"{topic}\" can't name an index; rename it with the transform RegexRouter"
+        ))),
+    }
+}
+
+impl Index {
+    /// Creates the index first and maps it afterwards, so the mapping of an index template wins.
+    pub async fn prepare(&mut self, client: &mut Client) -> Result<(), SearchError> {
+        let path = format!("{}/_mapping", self.name);
+        let found = match client.get(&path).await {
+            Err(SearchError::Status { status: 404, .. }) => {
+                self.create(client).await?;
+                client.get(&path).await?
+            }
+            other => other?,
+        };
+        // Null if the name is an alias. Then the user manages the index.
+        let mappings = &found[&*self.name]["mappings"];
+        if let Some(partition) = &self.offsets_of
+            && let Some(id) = mappings["_meta"][TOPIC_IDS][&*partition.topic].as_str()
+            && *id != *partition.topic_id
+        {
+            return Err(SearchError::TopicRecreated {
+                index: self.name.to_string(),
+                topic: partition.topic.to_string(),
+            });
+        }
+        if mappings.is_object()
+            && mappings["properties"].is_null()
+            && let Some(schema) = &self.schema
+        {
+            client.put(&path, &properties(schema, 1)).await?;
+        }
+        self.is_prepared = true;
+        Ok(())
+    }
+
+    async fn create(&self, client: &mut Client) -> Result<(), SearchError> {
+        let mut body = json!({});
+        if let Some(partition) = &self.offsets_of {
+            body["mappings"]["_meta"][TOPIC_IDS][&*partition.topic] = json!(*partition.topic_id);
+        }
+        match client.put(&self.name, &body).await {
+            Err(SearchError::Status { reason, .. })
+                if reason.starts_with("resource_already_exists") =>
+            {
+                Ok(())
+            }
+            other => other.map(drop),
+        }
+    }
+}
+
+fn properties(schema: &Schema, depth: usize) -> Json {
+    let fields = schema.fields().iter();
+    let fields =
+        fields.filter_map(|field| Some((field.name.clone(), mapping(&field.schema, depth + 1)?)));
+    json!({ "properties": Map::from_iter(fields) })
+}
+
+/// `None` leaves the choice to the cluster.
+fn mapping(schema: &Schema, depth: usize) -> Option<Json> {
+    let kind = match (schema.name.as_deref(), &schema.kind) {
+        _ if depth > MAPPING_DEPTH_MAX => return None,
+        (
+            Some(
+                logical::TIMESTAMP
+                | "io.debezium.time.Timestamp"
+                | "io.debezium.time.ZonedTimestamp",
+            ),
+            _,
+        ) => "date",
+        (Some(logical::DECIMAL), _) | (_, Kind::Float64) => "double",
+        (_, Kind::Boolean) => "boolean",
+        (_, Kind::Int8) => "byte",
+        (_, Kind::Int16) => "short",
+        (_, Kind::Int32) => "integer",
+        (_, Kind::Int64) => "long",
+        (_, Kind::Float32) => "float",
+        (_, Kind::Bytes) => "binary",
+        (_, Kind::String) => {
+            let keyword = json!({ "type": "keyword", "ignore_above": 256 });
+            return Some(json!({ "type": "text", "fields": { "keyword": keyword } }));
+        }
+        (_, Kind::Array(item)) => return mapping(item, depth + 1),
+        (_, Kind::Struct(_)) => return Some(properties(schema, depth)),
+        (_, Kind::Map(..)) => return None,
+    };
+    Some(json!({ "type": kind }))
+}

@@ -1,0 +1,157 @@
+//! Writes documents to Elasticsearch or OpenSearch, with one bulk request in flight per task.
+
+mod action;
+mod bulk;
+mod client;
+mod config;
+mod error;
+mod index;
+mod limits;
+
+use std::collections::btree_map::{BTreeMap, Entry};
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::time::Duration;
+
+use mainstem_plugin::{
+    BadRecord, Commit, Config, Connector, Direction, Error, Guarantee, Origin, Pending, Position,
+    Record, Sink,
+};
+use mainstem_stdx::Backoff;
+use reqwest::Method;
+
+use action::Encoder;
+use bulk::Bulk;
+use client::Client;
+use config::TopicSwitch;
+use error::SearchError;
+use index::Index;
+use limits::{BACKOFF_MAX, INDEXES_MAX};
+
+pub static CONNECTOR: Connector = Connector {
+    class: "io.confluent.connect.elasticsearch.ElasticsearchSinkConnector",
+    alias: "elasticsearch-sink",
+    readme: include_str!("README.md"),
+    options: config::OPTIONS,
+    check: config::check,
+    tasks_max: |_| usize::MAX,
+    guarantee: |_| Guarantee::EffectivelyOnce,
+    direction: Direction::Sink(|context| Box::pin(async { start(context.config) })),
+};
+
+struct SearchSink {
+    client: Client,
+    encoder: Encoder,
+    bulk: Bulk,
+    ignores_schema: TopicSwitch,
+    /// By the name of the topic after the transforms.
+    indexes: BTreeMap<Arc<str>, Index>,
+    config: Config,
+}
+
+fn start(config: Config) -> Result<Box<dyn Sink>, Error> {
+    Ok(Box::new(SearchSink {
+        client: Client::new(&config)?,
+        encoder: Encoder::new(&config),
+        bulk: Bulk::new(&config),
+        ignores_schema: TopicSwitch::new(&config, "schema.ignore"),
+        indexes: BTreeMap::new(),
+        config,
+    }))
+}
+
+impl Sink for SearchSink {
+    fn put(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord> {
+        match self.enqueue(origin, record) {
+            Err(_) if self.config.boolean("drop.invalid.message") => Ok(()),
+            result => result,
+        }
+    }
+
+    fn is_due(&self, since: Duration) -> bool {
+        self.bulk.is_full() || since.as_millis() >= self.config.number("linger.ms")
+    }
+
+    fn commit<'a>(&'a mut self, _: &'a [Position]) -> Pending<'a, Commit> {
+        Box::pin(async {
+            for index in self.indexes.values_mut().filter(|index| !index.is_prepared) {
+                index.prepare(&mut self.client).await?;
+            }
+            if self.indexes.len() > INDEXES_MAX {
+                self.indexes.clear();
+            }
+            self.flush().await?;
+            let rejected = std::mem::take(&mut self.bulk.rejected);
+            match self.config.text("behavior.on.malformed.documents") {
+                "fail" if !rejected.is_empty() => return Ok(Commit::Refused(rejected)),
+                "warn" => {
+                    for (Origin { partition, offset }, cause) in rejected {
+                        let (topic, partition) = (&*partition.topic, partition.index);
+                        tracing::warn!(topic, partition, offset, "dropped a document: {cause}");
+                    }
+                }
+                _ => {}
+            }
+            Ok(Commit::Stored)
+        })
+    }
+}
+
+impl SearchSink {
+    fn enqueue(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord> {
+        let topic = &record.topic;
+        let index = match self.indexes.entry(topic.clone()) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(Index {
+                name: index::name(topic)?,
+                schema: None,
+                offsets_of: self
+                    .encoder
+                    .uses_offsets(topic)
+                    .then(|| origin.partition.clone()),
+                is_prepared: false,
+            }),
+        };
+        if index.schema.is_none()
+            && record.value.schema.is_some()
+            && !self.ignores_schema.is_on(topic)
+        {
+            index.schema.clone_from(&record.value.schema);
+            index.is_prepared = false;
+        }
+        self.bulk
+            .queue
+            .extend(self.encoder.encode(index.name.clone(), origin, record)?);
+        Ok(())
+    }
+
+    async fn flush(&mut self) -> Result<(), SearchError> {
+        let first_pause = Duration::from_millis(self.config.number("retry.backoff.ms"));
+        let (mut backoff, mut retries) = (Backoff::new(first_pause, BACKOFF_MAX), 0u32);
+        while let Some(body) = self.bulk.request() {
+            let queued = self.bulk.queue.len();
+            let response = self
+                .client
+                .send(Method::POST, bulk::PATH, body.into())
+                .await;
+            let result = response.and_then(|response| self.bulk.apply(&response));
+            if self.bulk.queue.len() < queued {
+                retries = 0;
+                backoff.reset();
+            }
+            match result {
+                Err(cause)
+                    if cause.is_transient() && retries < self.config.number("max.retries") =>
+                {
+                    retries += 1;
+                    tokio::time::sleep(backoff.next(RandomState::new().hash_one(()))).await;
+                }
+                other => other?,
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,76 @@
+//! Requests and responses without a cluster. `interop/connect/check_search.py` uses a real one.
+
+use mainstem_plugin::{Datum, Header};
+use mainstem_stdx::transcript::{self, word};
+use serde_json::json;
+
+use super::*;
+use crate::fixtures::{config, origin, record};
+use crate::http::Response;
+
+#[test]
+fn transcript() {
+    let start = |options: &str| {
+        let config = config(&CONNECTOR, &format!("connection.url=http://a {options}"));
+        (Encoder::new(&config), Bulk::new(&config), 0..)
+    };
+    let (mut encoder, mut bulk, mut offsets) = start("");
+    let expected = include_str!("transcript.txt");
+    let actual = transcript::run(expected, |command| {
+        match command.split(' ').collect::<Vec<_>>()[..] {
+            ["start", ref options @ ..] => {
+                (encoder, bulk, offsets) = start(&options.join(" "));
+                "started".to_owned()
+            }
+            ["put", key, value, ..] => {
+                let mut record = record(key, value);
+                record.headers.extend(word(command, "v").map(|text| Header {
+                    name: "v".to_owned(),
+                    value: Datum::schemaless(text.into()),
+                }));
+                match encoder.encode("t".into(), origin(offsets.next().unwrap()), record) {
+                    Ok(Some(action)) => {
+                        let lines = String::from_utf8(action.lines.clone()).unwrap();
+                        bulk.queue.push_back(action);
+                        lines
+                    }
+                    Ok(None) => "skipped".to_owned(),
+                    Err(cause) => cause.0,
+                }
+            }
+            ["respond", status, ref items @ ..] => respond(&mut bulk, status, items),
+            _ => panic!("{command}"),
+        }
+    });
+    assert_eq!(actual, expected);
+}
+
+/// An item is `STATUS` or `STATUS:ERROR`.
+fn respond(bulk: &mut Bulk, status: &str, items: &[&str]) -> String {
+    let items = items.iter().map(|item| {
+        let error = item.get(4..).map(|kind| json!({ "type": kind }));
+        json!({ "index": { "status": item[..3].parse::<u16>().unwrap(), "error": error } })
+    });
+    bulk.request().unwrap();
+    let result = bulk.apply(&Response {
+        status: status.parse().unwrap(),
+        headers: Default::default(),
+        body: json!({ "items": Vec::from_iter(items) }).to_string().into(),
+    });
+    let next = match result {
+        Ok(()) => "continue",
+        Err(cause) if cause.is_transient() => "retry",
+        Err(cause) => return cause.to_string(),
+    };
+    let queued = Vec::from_iter(bulk.queue.iter().map(|action| action.origin.offset));
+    let rejected = Vec::from_iter(bulk.rejected.drain(..).map(|(origin, _)| origin.offset));
+    format!("{next} queued={queued:?} rejected={rejected:?}")
+}
+
+#[test]
+fn a_topic_never_names_an_endpoint() {
+    assert_eq!(&*index::name("_Shop.Orders").unwrap(), "shop.orders");
+    for topic in ["", "..", "__all", "a/_close", "a*", "a?b"] {
+        assert!(index::name(topic).is_err(), "{topic}");
+    }
+}

@@ -1,0 +1,158 @@
+//! Follows a file and returns its lines.
+//!
+//! Invariant: the position is the start of a line, so a restart never splits one.
+
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use mainstem_plugin::{
+    Batch, Connector, Context, Datum, Direction, Error, Guarantee, Kind, OptionDef, OptionType,
+    Pending, Record, Schema, Source, SourceOffset, Value,
+};
+use serde_json::{Map, Value as Json};
+
+use super::limits::{POLL_INTERVAL, READ_BYTES_MAX};
+use super::{FileError, io_error, refuse_special};
+
+pub static SOURCE: Connector = Connector {
+    class: "org.apache.kafka.connect.file.FileStreamSourceConnector",
+    alias: "file-source",
+    readme: include_str!("source.md"),
+    options: &[
+        OptionDef::required("file", OptionType::String, "The file to read."),
+        OptionDef::required("topic", OptionType::String, "The topic to write."),
+        OptionDef::new(
+            "batch.size",
+            OptionType::Int(1, 100_000),
+            "2000",
+            "The most lines in one batch.",
+        ),
+    ],
+    check: |_| Ok(()),
+    tasks_max: |_| 1,
+    guarantee: |_| Guarantee::ExactlyOnce,
+    direction: Direction::Source(|context, offsets| {
+        Box::pin(async move { start(&context, &offsets) })
+    }),
+};
+
+struct FileSource {
+    path: PathBuf,
+    topic: Arc<str>,
+    schema: Arc<Schema>,
+    batch_size: usize,
+    partition: Map<String, Json>,
+    position: u64,
+    /// The bytes of the file from `position` on.
+    buffer: Vec<u8>,
+    is_missing: bool,
+}
+
+fn start(context: &Context, offsets: &[SourceOffset]) -> Result<Box<dyn Source>, Error> {
+    let config = &context.config;
+    let partition = Map::from_iter([("filename".to_owned(), config.text("file").into())]);
+    let stored = offsets.iter().find(|stored| stored.partition == partition);
+    let position = stored.map_or(Some(0), |stored| stored.offset.get("position")?.as_u64());
+    Ok(Box::new(FileSource {
+        path: context.files.permit("file", config.text("file"))?,
+        topic: config.text("topic").into(),
+        schema: Schema::new(Kind::String).into(),
+        batch_size: config.number("batch.size"),
+        partition,
+        position: position.ok_or_else(|| Error::fatal(FileError::Offset))?,
+        buffer: Vec::new(),
+        is_missing: false,
+    }))
+}
+
+impl Source for FileSource {
+    fn poll(&mut self) -> Pending<'_, Batch> {
+        Box::pin(async {
+            if split_line(&self.buffer).is_none() {
+                self.fill()?;
+            }
+            let records = self.take_lines();
+            if records.is_empty() {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                return Ok(Batch::default());
+            }
+            Ok(Batch {
+                records,
+                offsets: vec![SourceOffset {
+                    partition: self.partition.clone(),
+                    offset: Map::from_iter([("position".to_owned(), self.position.into())]),
+                }],
+                has_more: split_line(&self.buffer).is_some(),
+            })
+        })
+    }
+
+    fn warning(&self) -> Option<String> {
+        self.is_missing.then(|| {
+            format!(
+                "{} doesn't exist; the task waits for it",
+                self.path.display()
+            )
+        })
+    }
+}
+
+impl FileSource {
+    fn fill(&mut self) -> Result<(), Error> {
+        refuse_special(&self.path)?;
+        let length = self.read();
+        self.is_missing = matches!(&length, Err(cause) if cause.kind() == io::ErrorKind::NotFound);
+        if self.is_missing {
+            return Ok(());
+        }
+        let (path, position) = (self.path.clone(), self.position);
+        if length.map_err(|cause| io_error(&path, cause))? < position {
+            return Err(Error::fatal(FileError::Truncated { path, position }));
+        }
+        if self.buffer.len() == READ_BYTES_MAX && split_line(&self.buffer).is_none() {
+            return Err(Error::fatal(FileError::LongLine { path, position }));
+        }
+        Ok(())
+    }
+
+    /// Returns the length of the file.
+    fn read(&mut self) -> io::Result<u64> {
+        let mut file = File::open(&self.path)?;
+        file.seek(SeekFrom::Start(self.position))?;
+        self.buffer.clear();
+        (&file)
+            .take(READ_BYTES_MAX as u64)
+            .read_to_end(&mut self.buffer)?;
+        Ok(file.metadata()?.len())
+    }
+
+    fn take_lines(&mut self) -> Vec<Record> {
+        let (mut records, mut rest) = (Vec::new(), self.buffer.as_slice());
+        while records.len() < self.batch_size
+            && let Some((line, after)) = split_line(rest)
+        {
+            let text = String::from_utf8_lossy(line).into_owned();
+            records.push(Record {
+                topic: self.topic.clone(),
+                value: Datum::new(self.schema.clone(), Value::String(text)),
+                ..Record::default()
+            });
+            rest = after;
+        }
+        let taken = self.buffer.len() - rest.len();
+        self.buffer.drain(..taken);
+        self.position += taken as u64;
+        records
+    }
+}
+
+/// Returns the first complete line and the rest. A final CR doesn't end a line yet, because LF may follow.
+fn split_line(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (line, ending) = bytes.split_at(memchr::memchr2(b'\n', b'\r', bytes)?);
+    match ending {
+        [] | [b'\r'] => None,
+        [b'\r', b'\n', rest @ ..] | [_, rest @ ..] => Some((line, rest)),
+    }
+}

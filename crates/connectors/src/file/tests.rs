@@ -1,0 +1,54 @@
+//! The file connectors on real files.
+
+use std::fs;
+
+use super::*;
+use crate::fixtures::{origin, record, sink, source};
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_after_every_byte_yields_each_line_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("in");
+    let options = format!("topic=t file={}", path.display());
+    let text = "é\r\n\nb\rc\nincomplete".as_bytes();
+    let (mut lines, mut offsets) = (Vec::new(), Vec::new());
+    for length in 0..text.len() {
+        let mut task = source(&SOURCE, &options, offsets.clone()).await;
+        let batch = task.poll().await.unwrap();
+        assert_eq!(task.warning().is_some(), length == 0);
+        lines.extend(batch.records.into_iter().map(|record| record.value.value));
+        if !batch.offsets.is_empty() {
+            offsets = batch.offsets;
+        }
+        fs::write(&path, &text[..length]).unwrap();
+    }
+    assert_eq!(lines, ["é", "", "b", "c"].map(Into::into));
+    assert_eq!(offsets[0].offset["position"], 9);
+
+    for (length, expected) in [(3, "is shorter than"), (2 << 20, "is longer than")] {
+        fs::write(&path, vec![b'x'; length]).unwrap();
+        let mut task = source(&SOURCE, &options, offsets.clone()).await;
+        assert!(
+            task.poll()
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains(expected)
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_sink_ends_a_torn_line_and_prints_like_java() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, "torn").unwrap();
+    let mut task = sink(&SINK, &format!("file={}", file.path().display())).await;
+    for value in [r#""a""#, "null", r#"{"a":[1,2.0],"b":true}"#] {
+        task.put(origin(0), record("null", value)).unwrap();
+        task.commit(&[]).await.unwrap();
+    }
+    assert_eq!(
+        fs::read_to_string(&file).unwrap(),
+        "torn\na\nnull\n{a=[1, 2.0], b=true}\n"
+    );
+}

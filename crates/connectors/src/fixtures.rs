@@ -1,0 +1,79 @@
+//! Starts tasks and builds records for tests.
+
+use std::sync::Arc;
+
+use mainstem_plugin::{
+    Config, Connector, Context, Datum, Direction, Origin, Partition, Record, Sink, Source,
+    SourceOffset, Value,
+};
+use serde_json::Value as Json;
+
+/// Parses options such as `a=1 b=2`.
+pub fn config(connector: &Connector, options: &str) -> Config {
+    let pairs: Vec<_> = options
+        .split_whitespace()
+        .map(|pair| pair.split_once('=').unwrap())
+        .collect();
+    Config::of(connector.options, &pairs).unwrap()
+}
+
+pub async fn source(
+    connector: &Connector,
+    options: &str,
+    offsets: Vec<SourceOffset>,
+) -> Box<dyn Source> {
+    let Direction::Source(start) = connector.direction else {
+        panic!("not a source")
+    };
+    start(Context::single("test", config(connector, options)), offsets)
+        .await
+        .unwrap()
+}
+
+pub async fn sink(connector: &Connector, options: &str) -> Box<dyn Sink> {
+    let Direction::Sink(start) = connector.direction else {
+        panic!("not a sink")
+    };
+    start(Context::single("test", config(connector, options)))
+        .await
+        .unwrap()
+}
+
+/// An offset in partition 0 of the topic `t`.
+pub fn origin(offset: i64) -> Origin {
+    let partition = Arc::new(Partition {
+        topic: "t".into(),
+        topic_id: "id".into(),
+        index: 0,
+    });
+    Origin { partition, offset }
+}
+
+/// A record of the topic `t` without schemas. Key and value are JSON.
+pub fn record(key: &str, value: &str) -> Record {
+    let datum = |text| Datum::schemaless(from_json(&serde_json::from_str(text).unwrap()));
+    Record {
+        topic: "t".into(),
+        key: datum(key),
+        value: datum(value),
+        ..Record::default()
+    }
+}
+
+fn from_json(json: &Json) -> Value {
+    match json {
+        Json::Null => Value::Null,
+        Json::Bool(flag) => Value::Boolean(*flag),
+        Json::Number(number) => number
+            .as_i64()
+            .map_or(Value::Float(number.as_f64().unwrap()), Value::Int),
+        Json::String(text) => text.as_str().into(),
+        Json::Array(items) => Value::Array(items.iter().map(from_json).collect()),
+        Json::Object(entries) => Value::Map(
+            entries
+                .iter()
+                .map(|(name, value)| (name.as_str().into(), from_json(value)))
+                .collect(),
+        ),
+    }
+}

@@ -1,0 +1,168 @@
+//! Sets, deletes and expires keys in Redis.
+//!
+//! Invariant: the commands of a record are in one transaction, so a crash never leaves a key without its expiry.
+
+mod commands;
+mod config;
+mod limits;
+
+use std::time::Duration;
+
+use mainstem_plugin::{
+    BadRecord, Commit, Config, Connector, Direction, Error, Guarantee, Origin, Pending, Position,
+    Record, Sink,
+};
+use redis::aio::{ConnectionLike, MultiplexedConnection};
+use redis::{AsyncConnectionConfig, Cmd, ErrorKind, RedisError, Value as Reply};
+
+use commands::Encoder;
+use limits::TRANSACTION_COMMANDS_MAX;
+
+pub static CONNECTOR: Connector = Connector {
+    class: "com.redis.kafka.connect.RedisSinkConnector",
+    alias: "redis-sink",
+    readme: include_str!("README.md"),
+    options: config::OPTIONS,
+    check: config::check,
+    tasks_max: |_| usize::MAX,
+    guarantee: |_| Guarantee::EffectivelyOnce,
+    direction: Direction::Sink(|context| Box::pin(start(context.config))),
+};
+
+#[derive(Debug, thiserror::Error)]
+enum CacheError {
+    #[error("can't write to Redis at {address}: {cause}; {remedy}")]
+    Failed {
+        address: String,
+        cause: RedisError,
+        remedy: &'static str,
+    },
+    #[error("the response to EXEC doesn't match the transaction; connect to Redis without a proxy")]
+    Unreadable,
+}
+
+struct RedisSink {
+    address: String,
+    connection: MultiplexedConnection,
+    encoder: Encoder,
+    pending: Vec<(Origin, Vec<Cmd>)>,
+}
+
+async fn start(config: Config) -> Result<Box<dyn Sink>, Error> {
+    // The client uses the provider of the process. An error means that there is one already.
+    #[allow(deprecated, reason = "all connectors use ring")]
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let info = config::connection(&config)?;
+    let address = info.addr().to_string();
+    let timeout = Some(Duration::from_secs(config.number("redis.timeout")));
+    let timeouts = AsyncConnectionConfig::new()
+        .set_connection_timeout(timeout)
+        .set_response_timeout(timeout);
+    let client = redis::Client::open(info).map_err(|cause| classify(&address, cause))?;
+    let connection = client
+        .get_multiplexed_async_connection_with_config(&timeouts)
+        .await;
+    let mut sink = RedisSink {
+        connection: connection.map_err(|cause| classify(&address, cause))?,
+        address,
+        encoder: Encoder::new(&config),
+        pending: Vec::new(),
+    };
+    // Reveals a missing password before the first record.
+    sink.transact(Vec::new()).await?;
+    Ok(Box::new(sink))
+}
+
+impl Sink for RedisSink {
+    fn put(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord> {
+        self.pending.push((origin, self.encoder.encode(record)?));
+        Ok(())
+    }
+
+    fn commit<'a>(&'a mut self, _: &'a [Position]) -> Pending<'a, Commit> {
+        Box::pin(async {
+            let mut pending = std::mem::take(&mut self.pending).into_iter().peekable();
+            let mut refused = Vec::new();
+            while pending.peek().is_some() {
+                let (mut origins, mut commands) = (Vec::new(), Vec::new());
+                while commands.len() < TRANSACTION_COMMANDS_MAX
+                    && let Some((origin, more)) = pending.next()
+                {
+                    commands.extend(more);
+                    origins.resize(commands.len(), origin);
+                }
+                for (origin, reply) in origins.into_iter().zip(self.transact(commands).await?) {
+                    if let Reply::ServerError(cause) = reply {
+                        refused.push((
+                            origin,
+                            BadRecord(format!("Redis rejected the record: {cause}")),
+                        ));
+                    }
+                }
+            }
+            refused.dedup_by(|later, earlier| later.0 == earlier.0);
+            Ok(if refused.is_empty() {
+                Commit::Stored
+            } else {
+                Commit::Refused(refused)
+            })
+        })
+    }
+}
+
+impl RedisSink {
+    /// Returns a reply for each command. Redis reports its own problems, such as full memory, while it queues the commands. So an error among the
+    /// returned replies is about one record.
+    async fn transact(&mut self, commands: Vec<Cmd>) -> Result<Vec<Reply>, Error> {
+        let count = commands.len();
+        let mut pipeline = redis::pipe();
+        pipeline.cmd("MULTI");
+        for command in commands {
+            pipeline.add_command(command);
+        }
+        pipeline.cmd("EXEC");
+        let replies = self
+            .connection
+            .req_packed_commands(&pipeline, 0, pipeline.len())
+            .await;
+        for reply in replies.map_err(|cause| classify(&self.address, cause))? {
+            match reply {
+                Reply::ServerError(cause) => return Err(classify(&self.address, cause.into())),
+                Reply::Array(replies) if replies.len() == count => return Ok(replies),
+                _ => {}
+            }
+        }
+        Err(Error::fatal(CacheError::Unreadable))
+    }
+}
+
+fn classify(address: &str, cause: RedisError) -> Error {
+    const LOGIN: &str = "check redis.username and redis.password";
+    let (is_fatal, remedy) = match cause.code() {
+        _ if cause.kind() == ErrorKind::AuthenticationFailed => (true, LOGIN),
+        Some("NOAUTH" | "WRONGPASS") => (true, LOGIN),
+        Some("NOPERM") => (true, "give the user access to these keys and commands"),
+        Some("MOVED" | "ASK" | "CROSSSLOT") => (true, "Redis Cluster isn't supported"),
+        Some("ERR") if cause.to_string().contains("JSON.SET") => {
+            (true, "load the JSON module, or set redis.type=STRING")
+        }
+        Some("OOM") => (false, "raise its maxmemory, or set redis.key.ttl"),
+        _ => (
+            false,
+            "check the address, and that Redis is running and accepts writes",
+        ),
+    };
+    let error = CacheError::Failed {
+        address: address.to_owned(),
+        cause,
+        remedy,
+    };
+    if is_fatal {
+        Error::fatal(error)
+    } else {
+        Error::retry(error)
+    }
+}
+
+#[cfg(test)]
+mod tests;
