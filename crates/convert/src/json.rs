@@ -216,3 +216,6 @@ impl JsonConverter {
         Ok(Some(schema))
     }
 }
+
+#[cfg(test)]
+mod tests;

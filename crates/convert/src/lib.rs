@@ -32,3 +32,6 @@ pub static CONVERTERS: &[Plugin<dyn Converter>] = &[
     primitive::DOUBLE,
     header::PLUGIN,
 ];
+
+#[cfg(test)]
+mod tests;

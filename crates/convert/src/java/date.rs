@@ -134,7 +134,8 @@ impl DatePattern {
                         'm' => time = time.minute(digits.parse().ok()?),
                         's' => time = time.second(digits.parse().ok()?),
                         _ => {
-                            time = time.millisecond(digits.get(..3).unwrap_or(digits).parse().ok()?);
+                            time =
+                                time.millisecond(digits.get(..3).unwrap_or(digits).parse().ok()?);
                         }
                     }
                 }

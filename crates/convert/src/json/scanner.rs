@@ -212,6 +212,7 @@ pub fn plain_length(bytes: &[u8]) -> usize {
     words.len() * 8 + special.unwrap_or(tail.len())
 }
 
+/// Leading zeros are allowed, as in Apache's converter.
 fn number_length(text: &[u8]) -> Option<usize> {
     let after_digits = |start: usize| {
         let count = text
@@ -222,10 +223,7 @@ fn number_length(text: &[u8]) -> Option<usize> {
         (count > 0).then_some(start + count)
     };
     let start = usize::from(text.first() == Some(&b'-'));
-    let mut end = match text.get(start)? {
-        b'0' => start + 1,
-        _ => after_digits(start)?,
-    };
+    let mut end = after_digits(start)?;
     if text.get(end) == Some(&b'.') {
         end = after_digits(end + 1)?;
     }
