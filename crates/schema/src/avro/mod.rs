@@ -1,0 +1,143 @@
+//! Apache Avro: schemas, their compatibility, and the binary encoding.
+//!
+//! Texts and verdicts are those of Java Avro 1.12, which Confluent's registry uses.
+//! `interop/connect/check_avro.py` compares the two.
+
+pub mod binary;
+mod compatibility;
+mod defaults;
+mod from_json;
+mod logical;
+mod model;
+mod parse;
+mod print;
+mod strict;
+#[cfg(test)]
+mod tests;
+mod to_json;
+mod validate;
+
+use std::ops::Index;
+
+pub use model::{
+    Enum, Field, Fixed, Kind, Logical, Named, Properties, Record, TimeUnit, Type, TypeId,
+    split_name,
+};
+
+use crate::{Incompatibility, SchemaError, Violation};
+
+/// See [`crate::Schema`] for the methods that all formats have.
+#[derive(Debug, Clone)]
+pub struct Schema {
+    types: Vec<Type>,
+    /// The types before this one come from references.
+    first_own: TypeId,
+    root: TypeId,
+    canonical: String,
+}
+
+impl Schema {
+    pub fn parse(text: &str, imports: &[(String, String)]) -> Result<Self, SchemaError> {
+        let mut parser = parse::Parser::default();
+        for (name, text) in imports {
+            parser
+                .document(text)
+                .map_err(|cause| cause.in_import(name))?;
+        }
+        let first_own = TypeId(parser.types.len());
+        let root = parser.document(text)?;
+        let mut schema = Self {
+            types: parser.types,
+            first_own,
+            root,
+            canonical: String::new(),
+        };
+        schema.canonical = print::print(&schema, print::Order::Original)?;
+        Ok(schema)
+    }
+
+    pub fn check_new(&self) -> Result<(), SchemaError> {
+        strict::check(self)
+    }
+
+    pub fn root(&self) -> TypeId {
+        self.root
+    }
+
+    /// The other branch, if the type is a union of null and one other type.
+    pub fn nullable(&self, id: TypeId) -> Option<TypeId> {
+        let Kind::Union(branches) = &self[id].kind else {
+            return None;
+        };
+        match branches[..] {
+            [null, other] | [other, null] if matches!(self[null].kind, Kind::Null) => Some(other),
+            _ => None,
+        }
+    }
+
+    pub fn canonical(&self) -> &str {
+        &self.canonical
+    }
+
+    pub fn normalized(&self) -> String {
+        print::print(self, print::Order::Sorted).expect("`parse` printed the same types")
+    }
+
+    pub fn can_read(&self, writer: &Self) -> Vec<Incompatibility> {
+        compatibility::check(self, writer)
+    }
+
+    pub fn validate(&self, payload: &[u8]) -> Result<(), Violation> {
+        validate::validate(self, payload)
+    }
+
+    /// Bytes become Base64, and floats that aren't finite become strings such as `"NaN"`.
+    pub fn to_json(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
+        let start = out.len();
+        to_json::convert(self, payload, out).inspect_err(|_| out.truncate(start))
+    }
+
+    /// Also accepts wrapped unions such as `{"string": "a"}`, and numbers for dates and times.
+    /// A missing field gets its default, or null if its type allows that.
+    pub fn encode_json(&self, json: &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
+        let start = out.len();
+        from_json::convert(self, json, out).inspect_err(|_| out.truncate(start))
+    }
+
+    /// The binary encoding of a default. `None` if the default doesn't fit the type.
+    pub fn encode_default(&self, id: TypeId, default: &serde_json::Value) -> Option<Vec<u8>> {
+        defaults::Encoder::exact(self, 0).encode(id, default)
+    }
+
+    /// True for the schema `"bytes"`. Confluent's serializers write its payload without a length.
+    pub fn is_raw_bytes(&self) -> bool {
+        matches!(
+            self[self.root],
+            Type {
+                kind: Kind::Bytes,
+                logical: None,
+                ..
+            }
+        )
+    }
+
+    /// A type for error messages, such as `null or string`.
+    fn describe(&self, id: TypeId) -> String {
+        match &self[id].kind {
+            Kind::Union(branches) => {
+                let names: Vec<_> = branches.iter().map(|&id| self[id].kind.name()).collect();
+                names.join(" or ")
+            }
+            kind => kind.name().to_owned(),
+        }
+    }
+}
+
+impl Index<TypeId> for Schema {
+    type Output = Type;
+
+    #[inline]
+    fn index(&self, id: TypeId) -> &Type {
+        &self.types[id.0]
+    }
+}

@@ -1,0 +1,133 @@
+//! Converts a payload to plain JSON in one pass.
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde::Serialize;
+use uuid::Uuid;
+
+use super::binary::{BinaryError, Reader};
+use super::logical::format_decimal;
+use super::{Kind, Logical, Record, Schema, TypeId};
+use crate::Violation;
+use crate::limits::AVRO_OUTPUT_BYTES_MAX;
+
+struct Converter<'a> {
+    schema: &'a Schema,
+    start: usize,
+    out: &'a mut Vec<u8>,
+}
+
+pub(super) fn convert(schema: &Schema, payload: &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
+    let mut converter = Converter {
+        schema,
+        start: out.len(),
+        out,
+    };
+    if schema.is_raw_bytes() {
+        return Ok(converter.bytes(payload, None)?);
+    }
+    let mut reader = Reader::new(payload);
+    converter.value(schema.root, &mut reader, 0)?;
+    Ok(reader.finish()?)
+}
+
+impl Converter<'_> {
+    fn value(&mut self, id: TypeId, reader: &mut Reader, depth: usize) -> Result<(), Violation> {
+        if self.out.len() - self.start > AVRO_OUTPUT_BYTES_MAX {
+            return Err(BinaryError::TooLarge.into());
+        }
+        let this = &self.schema[id];
+        match &this.kind {
+            Kind::Null => self.write(()),
+            Kind::Boolean => self.write(reader.boolean()?),
+            Kind::Int => self.integer(reader.int()?.into(), this.logical),
+            Kind::Long => self.integer(reader.long()?, this.logical),
+            Kind::Float => self.float(reader.float()?),
+            Kind::Double => self.float(reader.double()?),
+            Kind::String => self.write(reader.string()?),
+            Kind::Bytes => self.bytes(reader.bytes()?, this.logical)?,
+            Kind::Fixed(fixed) => self.bytes(reader.fixed(fixed.size)?, this.logical)?,
+            Kind::Enum(enumeration) => self.write(reader.choice(&enumeration.symbols)?),
+            Kind::Union(branches) => self.value(*reader.choice(branches)?, reader, depth)?,
+            Kind::Record(record) => self.record(record, reader, depth)?,
+            Kind::Array(items) => {
+                self.out.push(b'[');
+                reader.items(depth, |reader, index| {
+                    self.separate(index);
+                    self.value(*items, reader, depth + 1)
+                })?;
+                self.out.push(b']');
+            }
+            Kind::Map(values) => {
+                self.out.push(b'{');
+                reader.items(depth, |reader, index| {
+                    self.key(index, reader.string()?);
+                    self.value(*values, reader, depth + 1)
+                })?;
+                self.out.push(b'}');
+            }
+        }
+        Ok(())
+    }
+
+    fn record(
+        &mut self,
+        record: &Record,
+        reader: &mut Reader,
+        depth: usize,
+    ) -> Result<(), Violation> {
+        reader.begin_record(record.fields.len(), depth)?;
+        self.out.push(b'{');
+        for (index, field) in record.fields.iter().enumerate() {
+            self.key(index, &field.name);
+            self.value(field.type_id, reader, depth + 1)
+                .map_err(|violation| violation.in_field(&field.name))?;
+        }
+        self.out.push(b'}');
+        Ok(())
+    }
+
+    fn integer(&mut self, number: i64, logical: Option<Logical>) {
+        match logical.and_then(|logical| logical.format_time(number)) {
+            Some(text) => self.write(text),
+            None => self.write(number),
+        }
+    }
+
+    fn float(&mut self, number: impl Into<f64> + Serialize + Copy) {
+        match number.into() {
+            f64::INFINITY => self.write("Infinity"),
+            f64::NEG_INFINITY => self.write("-Infinity"),
+            wide if wide.is_nan() => self.write("NaN"),
+            _ => self.write(number),
+        }
+    }
+
+    fn bytes(&mut self, bytes: &[u8], logical: Option<Logical>) -> Result<(), BinaryError> {
+        match (logical, bytes.try_into()) {
+            (Some(Logical::Decimal { scale, .. }), _) => {
+                let text = format_decimal(bytes, scale).ok_or(BinaryError::Overflow)?;
+                self.out.extend_from_slice(text.as_bytes());
+            }
+            (Some(Logical::Uuid), Ok(bytes)) => self.write(Uuid::from_bytes(bytes).to_string()),
+            _ => self.write(BASE64_STANDARD.encode(bytes)),
+        }
+        Ok(())
+    }
+
+    fn key(&mut self, index: usize, key: &str) {
+        self.separate(index);
+        self.write(key);
+        self.out.push(b':');
+    }
+
+    fn separate(&mut self, index: usize) {
+        if index > 0 {
+            self.out.push(b',');
+        }
+    }
+
+    fn write(&mut self, scalar: impl Serialize) {
+        serde_json::to_writer(&mut *self.out, &scalar)
+            .expect("a scalar always serializes into a Vec");
+    }
+}

@@ -1,0 +1,43 @@
+//! Bounds on the stack, time and memory that a schema or a payload can use.
+
+/// JSON levels in an Avro schema. A nested record takes three, or four if it is optional.
+pub const AVRO_SCHEMA_DEPTH_MAX: usize = 256;
+
+/// The full name of an Avro type. Every nested type and alias stores a copy of the namespace.
+pub const AVRO_NAME_BYTES_MAX: usize = 1024;
+
+/// Records, arrays and maps inside each other in an Avro value.
+pub const AVRO_VALUE_DEPTH_MAX: usize = 128;
+
+/// Fields and items that an Avro value of this size may contain. Nulls and records take no bytes,
+/// so ten bytes could otherwise announce 2^62 of them.
+pub const fn avro_values_max(bytes: usize) -> usize {
+    bytes.saturating_mul(8).saturating_add(16_384)
+}
+
+/// An Avro decimal with a higher precision counts as plain bytes. Printing takes quadratic time.
+pub const AVRO_DECIMAL_DIGITS_MAX: u32 = 4096;
+
+/// The result of converting one Avro value from or to JSON. Names and defaults can inflate it.
+pub const AVRO_OUTPUT_BYTES_MAX: usize = 64 << 20;
+
+/// JSON levels in a JSON Schema. A nested object takes two.
+pub const JSON_SCHEMA_DEPTH_MAX: usize = 128;
+
+/// Subschemas that apply each other to the same value in a row, through `$ref`, `allOf` and so on.
+pub const JSON_SCHEMA_CHAIN_MAX: usize = 64;
+
+/// The levels of a JSON value times the longest chain of its schema. Validation recurses that deep.
+pub const JSON_VALIDATION_DEPTH_MAX: usize = 1024;
+
+/// Pairs of types inside each other in one compatibility check.
+pub const COMPARISON_DEPTH_MAX: usize = 256;
+
+/// Pairs of types that one compatibility check visits.
+pub const COMPARISON_STEPS_MAX: usize = 1_000_000;
+
+/// Reasons that one compatibility check reports.
+pub const REASONS_MAX: usize = 100;
+
+/// The text of all reasons that one compatibility check builds, including discarded ones.
+pub const REASON_BYTES_MAX: usize = 64 << 20;
