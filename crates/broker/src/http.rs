@@ -1,11 +1,10 @@
 //! The HTTP server: `/healthz`, `/readyz` and `/metrics`. `/` lists them.
 //!
-//! Healthy means that the process responds. Ready means that the node serves Kafka. [`slow_peers`] limits how many connections there are and how
+//! Healthy means that the process responds. Ready means that the node serves Kafka. [`LimitedListener`] limits how many connections there are and how
 //! slow they may be.
 
 mod lag;
 mod metrics_page;
-mod slow_peers;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,11 +14,11 @@ use axum::Router;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
+use mainstem_web::LimitedListener;
 
 use crate::limits::{HTTP_CONNECTIONS_MAX, HTTP_TIMEOUT};
 use crate::pages::Pages;
 pub(crate) use metrics_page::MetricsPage;
-use slow_peers::LimitedListener;
 
 /// The page at `/`.
 const PATHS: &str = "/healthz  the process responds

@@ -3,23 +3,28 @@
 //! Invariants:
 //! - The number of open connections is limited. More of them wait to be accepted.
 //! - A connection is closed if nothing was written to its peer for `timeout`. A peer can't extend this by sending a byte now and then.
+//! - The deadline doesn't apply after [`Activity::work`], while the peer waits for its response.
 
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use axum::extract::connect_info::Connected;
+use axum::serve::IncomingStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, Sleep, sleep, sleep_until};
+use tokio::time::{Instant, Sleep, sleep};
 
 /// How long to wait after a failed accept.
 const PAUSE: Duration = Duration::from_millis(50);
 
-pub(super) struct LimitedListener {
+/// A listener for [`axum::serve()`].
+pub struct LimitedListener {
     listener: TcpListener,
     /// One permit for each connection that may still be accepted.
     free: Arc<Semaphore>,
@@ -27,15 +32,34 @@ pub(super) struct LimitedListener {
 }
 
 /// An accepted connection with its deadline.
-pub(super) struct TimedConnection {
+pub struct TimedConnection {
     stream: TcpStream,
     timeout: Duration,
     deadline: Pin<Box<Sleep>>,
+    activity: Activity,
     _permit: OwnedSemaphorePermit,
 }
 
+/// Tells a connection that the server is working on its request.
+#[derive(Clone, Default)]
+pub(crate) struct Activity(Arc<AtomicBool>);
+
+impl Activity {
+    /// Suspends the deadline until the server starts to write its response.
+    pub(crate) fn work(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Connected<IncomingStream<'_, LimitedListener>> for Activity {
+    fn connect_info(stream: IncomingStream<'_, LimitedListener>) -> Self {
+        stream.io().activity.clone()
+    }
+}
+
 impl LimitedListener {
-    pub(super) fn new(listener: TcpListener, connections_max: usize, timeout: Duration) -> Self {
+    /// Wraps a bound listener.
+    pub fn new(listener: TcpListener, connections_max: usize, timeout: Duration) -> Self {
         Self {
             listener,
             free: Arc::new(Semaphore::new(connections_max)),
@@ -60,6 +84,7 @@ impl axum::serve::Listener for LimitedListener {
                         stream,
                         timeout: self.timeout,
                         deadline: Box::pin(sleep(self.timeout)),
+                        activity: Activity::default(),
                         _permit: permit,
                     };
                     return (connection, peer);
@@ -80,6 +105,9 @@ impl axum::serve::Listener for LimitedListener {
 
 impl TimedConnection {
     fn check_deadline(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        if self.activity.0.load(Ordering::Relaxed) {
+            return Ok(());
+        }
         match self.deadline.as_mut().poll(cx) {
             Poll::Ready(()) => Err(io::ErrorKind::TimedOut.into()),
             Poll::Pending => Ok(()),
@@ -92,17 +120,13 @@ impl TimedConnection {
         cx: &mut Context<'_>,
         written: Poll<io::Result<usize>>,
     ) -> Poll<io::Result<usize>> {
-        match written {
-            Poll::Ready(Ok(count)) => {
-                self.deadline = Box::pin(sleep_until(Instant::now() + self.timeout));
-                Poll::Ready(Ok(count))
-            }
-            Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
-            Poll::Pending => match self.check_deadline(cx) {
-                Ok(()) => Poll::Pending,
-                Err(error) => Poll::Ready(Err(error)),
-            },
+        let was_working = self.activity.0.swap(false, Ordering::Relaxed);
+        if was_working || written.is_ready() {
+            self.deadline.as_mut().reset(Instant::now() + self.timeout);
         }
+        // This also registers the waker, so that an idle connection is closed after its last response.
+        self.check_deadline(cx)?;
+        written
     }
 }
 
