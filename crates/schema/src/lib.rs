@@ -4,6 +4,7 @@
 //! every recursion and every expansion has a bound in [`limits`].
 
 pub mod avro;
+pub mod client;
 mod comparison;
 mod error;
 pub mod json_schema;
