@@ -10,6 +10,7 @@ mod error;
 pub mod json_schema;
 mod json_text;
 pub mod limits;
+pub mod protobuf;
 pub mod wire;
 
 use std::fmt;
@@ -68,6 +69,7 @@ pub struct Reference {
 pub enum Schema {
     Avro(avro::Schema),
     Json(json_schema::Schema),
+    Protobuf(protobuf::Schema),
 }
 
 /// Evaluates the same expression for whichever format the schema has.
@@ -76,6 +78,7 @@ macro_rules! dispatch {
         match $any {
             Schema::Avro($schema) => $call,
             Schema::Json($schema) => $call,
+            Schema::Protobuf($schema) => $call,
         }
     };
 }
@@ -90,7 +93,7 @@ impl Schema {
         match schema_type {
             SchemaType::Avro => avro::Schema::parse(text, imports).map(Self::Avro),
             SchemaType::Json => json_schema::Schema::parse(text, imports).map(Self::Json),
-            SchemaType::Protobuf => Err(SchemaError::invalid("Protobuf is not supported")),
+            SchemaType::Protobuf => protobuf::Schema::parse(text, imports).map(Self::Protobuf),
         }
     }
 
@@ -106,6 +109,7 @@ impl Schema {
         match self {
             Self::Avro(_) => SchemaType::Avro,
             Self::Json(_) => SchemaType::Json,
+            Self::Protobuf(_) => SchemaType::Protobuf,
         }
     }
 
@@ -124,6 +128,7 @@ impl Schema {
         match (self, writer) {
             (Self::Avro(reader), Self::Avro(writer)) => reader.can_read(writer),
             (Self::Json(reader), Self::Json(writer)) => reader.can_read(writer),
+            (Self::Protobuf(reader), Self::Protobuf(writer)) => reader.can_read(writer),
             _ => vec![Incompatibility::new(
                 "SCHEMA_TYPE_CHANGED",
                 "/",

@@ -41,3 +41,18 @@ pub const REASONS_MAX: usize = 100;
 
 /// The text of all reasons that one compatibility check builds, including discarded ones.
 pub const REASON_BYTES_MAX: usize = 64 << 20;
+
+/// Brackets inside each other in a `.proto` file, and dots in one name. `protoc` nests 31 messages.
+pub const PROTOBUF_SOURCE_DEPTH_MAX: usize = 40;
+
+/// Messages inside each other in a Protobuf payload. Google's libraries have the same limit.
+pub const PROTOBUF_DEPTH_MAX: usize = 100;
+
+/// Fields and items in a decoded Protobuf payload. Absent fields count too.
+pub const PROTOBUF_VALUES_MAX: usize = 2 << 20;
+
+/// The digits of a Protobuf decimal in JSON.
+pub const PROTOBUF_DECIMAL_DIGITS_MAX: u32 = AVRO_DECIMAL_DIGITS_MAX;
+
+/// The JSON for one Protobuf payload. The names of absent fields inflate it.
+pub const PROTOBUF_JSON_BYTES_MAX: usize = 64 << 20;

@@ -103,7 +103,7 @@ fn decimal(json: &Value, precision_max: u32) -> Option<Logical> {
 }
 
 /// `None` if the number is far longer than any precision allows.
-pub(super) fn format_decimal(unscaled: &[u8], scale: u32) -> Option<String> {
+pub(crate) fn format_decimal(unscaled: &[u8], scale: u32) -> Option<String> {
     if unscaled.len() > AVRO_DECIMAL_DIGITS_MAX as usize {
         return None;
     }
@@ -121,7 +121,7 @@ pub(super) fn format_decimal(unscaled: &[u8], scale: u32) -> Option<String> {
 }
 
 /// The unscaled number in two's complement. `None` unless it fits without rounding.
-pub(super) fn parse_decimal(text: &str, precision: u32, scale: u32) -> Option<Vec<u8>> {
+pub(crate) fn parse_decimal(text: &str, precision: u32, scale: u32) -> Option<Vec<u8>> {
     let (sign, text) = text
         .strip_prefix('-')
         .map_or(("", text), |rest| ("-", rest));

@@ -7,7 +7,7 @@ pub mod binary;
 mod compatibility;
 mod defaults;
 mod from_json;
-mod logical;
+pub(crate) mod logical;
 mod model;
 mod parse;
 mod print;

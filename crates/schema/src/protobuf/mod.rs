@@ -1,0 +1,122 @@
+//! Protobuf schemas in proto2 and proto3 syntax, and payloads in Confluent's framing.
+//!
+//! `protox` parses a file and `prost-reflect` resolves its names. Both run only in [`Schema::parse`].
+//! Payloads use the compact [`model`], so a record needs no lookup by name.
+
+mod builtin;
+mod compatibility;
+mod decode;
+mod encode;
+mod from_json;
+mod link;
+pub mod model;
+mod serialized;
+#[cfg(test)]
+mod tests;
+mod text;
+mod to_json;
+mod value;
+
+use std::ops::Index;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+
+use crate::{Incompatibility, SchemaError, Violation};
+use model::{Enum, EnumId, Message, MessageId, Model, Type};
+pub use value::Value;
+
+/// A `.proto` file and the types that it uses.
+#[derive(Debug)]
+pub struct Schema {
+    model: Model,
+    canonical: String,
+    normalized: String,
+    serialized: String,
+}
+
+impl Schema {
+    /// Each text is either `.proto` source or a `FileDescriptorProto` in base64.
+    pub fn parse(text: &str, imports: &[(String, String)]) -> Result<Self, SchemaError> {
+        let file = link::link(text, imports)?;
+        Ok(Self {
+            model: Model::new(&file.resolved),
+            canonical: text::canonical(&file.written),
+            normalized: text::normalized(file.written, file.resolved.file_descriptor_proto()),
+            serialized: BASE64_STANDARD.encode(file.resolved.encode_to_vec()),
+        })
+    }
+
+    pub fn canonical(&self) -> &str {
+        &self.canonical
+    }
+
+    pub fn normalized(&self) -> String {
+        self.normalized.clone()
+    }
+
+    /// The `FileDescriptorProto` in base64, for clients that request `format=serialized`.
+    pub fn serialized(&self) -> &str {
+        &self.serialized
+    }
+
+    pub fn can_read(&self, writer: &Self) -> Vec<Incompatibility> {
+        compatibility::compare(self, writer)
+    }
+
+    /// The message type that [`Self::encode`] and [`Self::encode_json`] write.
+    pub fn first_message(&self) -> Result<MessageId, Violation> {
+        let first = self.model.top_level.first().copied();
+        first.ok_or_else(|| Violation::new("the schema defines no message"))
+    }
+
+    /// Returns the message type that the payload's indexes select, and the message.
+    pub fn decode<'a>(&self, payload: &'a [u8]) -> Result<(MessageId, Value<'a>), Violation> {
+        decode::payload(self, payload)
+    }
+
+    /// Appends the payload for a value of the first message type.
+    pub fn encode(&self, value: &Value, out: &mut Vec<u8>) -> Result<(), Violation> {
+        let (message, start) = (self.first_message()?, out.len());
+        // The list of message indexes `[0]` has this short form.
+        out.push(0);
+        encode::message(self, message, value, out).inspect_err(|_| out.truncate(start))
+    }
+
+    /// Unknown field numbers are valid, as they are for every Protobuf reader.
+    pub fn validate(&self, payload: &[u8]) -> Result<(), Violation> {
+        self.decode(payload).map(drop)
+    }
+
+    pub fn to_json(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
+        let (message, value) = self.decode(payload)?;
+        to_json::write(self, message, &value, out)
+    }
+
+    pub fn encode_json(&self, json: &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
+        from_json::encode(self, json, out)
+    }
+
+    fn type_name(&self, kind: Type) -> &str {
+        match kind {
+            Type::Message(id) => &self[id].full_name,
+            Type::Enum(id) => &self[id].full_name,
+            scalar => scalar.keyword(),
+        }
+    }
+}
+
+impl Index<MessageId> for Schema {
+    type Output = Message;
+
+    fn index(&self, id: MessageId) -> &Message {
+        &self.model.messages[id.0]
+    }
+}
+
+impl Index<EnumId> for Schema {
+    type Output = Enum;
+
+    fn index(&self, id: EnumId) -> &Enum {
+        &self.model.enums[id.0]
+    }
+}

@@ -1,0 +1,147 @@
+//! Prints a message as plain JSON.
+//!
+//! Unlike Protobuf's own JSON mapping, every field appears under its declared name, and 64-bit integers
+//! are numbers. A well-known message without a text form, such as a date with day 0, stays an object.
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::model::{Field, MessageId, Role, Type};
+use super::{Schema, Value};
+use crate::Violation;
+use crate::avro::logical::format_decimal;
+use crate::limits::{PROTOBUF_DECIMAL_DIGITS_MAX, PROTOBUF_JSON_BYTES_MAX};
+
+struct Printer<'a> {
+    schema: &'a Schema,
+    out: &'a mut Vec<u8>,
+    /// Printing stops once `out` is longer.
+    length_max: usize,
+}
+
+pub(super) fn write(
+    schema: &Schema,
+    id: MessageId,
+    value: &Value,
+    out: &mut Vec<u8>,
+) -> Result<(), Violation> {
+    let start = out.len();
+    let length_max = start + PROTOBUF_JSON_BYTES_MAX;
+    Printer {
+        schema,
+        out,
+        length_max,
+    }
+    .message(id, value);
+    if out.len() > length_max {
+        out.truncate(start);
+        return Err(Violation::new(format!(
+            "the JSON has more than {PROTOBUF_JSON_BYTES_MAX} bytes"
+        )));
+    }
+    Ok(())
+}
+
+impl Printer<'_> {
+    fn message(&mut self, id: MessageId, value: &Value) {
+        let message = &self.schema[id];
+        let text = match message.role {
+            Role::Wrapper => return self.field(&message.fields[0], value.get(0)),
+            Role::Decimal => value.to_decimal().and_then(decimal),
+            Role::Date => value.to_date().map(|date| format!("\"{date}\"")),
+            Role::Time => value.to_time().map(|time| format!("\"{time}\"")),
+            Role::Timestamp => value
+                .to_timestamp()
+                .and_then(|(seconds, nanos)| Timestamp::new(seconds, nanos).ok())
+                .map(|instant| format!("\"{instant}\"")),
+            Role::Plain | Role::MapEntry => None,
+        };
+        if let Some(text) = text {
+            return self.out.extend_from_slice(text.as_bytes());
+        }
+        self.join(
+            *b"{}",
+            message.fields.iter().enumerate(),
+            |printer, (index, field)| {
+                printer.scalar(&field.name);
+                printer.out.push(b':');
+                printer.field(field, value.get(index));
+            },
+        );
+    }
+
+    fn field(&mut self, field: &Field, value: &Value) {
+        let schema = self.schema;
+        match (value.or_implied(field), field.kind) {
+            (Value::Message(_), Type::Message(id)) => self.message(id, value),
+            (Value::Absent | Value::Message(_), _) => self.scalar(()),
+            (Value::Bool(flag), _) => self.scalar(flag),
+            (&Value::Int(number), Type::Enum(id)) => match schema[id].symbol(number) {
+                Some(symbol) => self.scalar(symbol),
+                None => self.scalar(number),
+            },
+            (Value::Int(number), Type::Uint64 | Type::Fixed64) => {
+                self.scalar(number.cast_unsigned())
+            }
+            (Value::Int(number), _) => self.scalar(number),
+            (Value::Float(number), _) if !number.is_finite() => {
+                self.scalar(number.to_string().replace("inf", "Infinity"))
+            }
+            (&Value::Float(number), Type::Float) => self.scalar(number as f32),
+            (Value::Float(number), _) => self.scalar(number),
+            (Value::String(text), _) => self.scalar(text),
+            (Value::Bytes(bytes), _) => self.scalar(BASE64_STANDARD.encode(bytes)),
+            (Value::List(entries), Type::Message(id)) if schema[id].role == Role::MapEntry => {
+                self.join(*b"{}", entries, |printer, entry| {
+                    printer.entry(&schema[id].fields, entry)
+                });
+            }
+            (Value::List(items), _) => {
+                self.join(*b"[]", items, |printer, item| printer.field(field, item))
+            }
+        }
+    }
+
+    fn entry(&mut self, fields: &[Field], entry: &Value) {
+        let quote = (fields[0].kind != Type::String).then_some(b'"');
+        self.out.extend(quote);
+        self.field(&fields[0], entry.get(0));
+        self.out.extend(quote);
+        self.out.push(b':');
+        self.field(&fields[1], entry.get(1));
+    }
+
+    fn join<T>(
+        &mut self,
+        [open, close]: [u8; 2],
+        items: impl IntoIterator<Item = T>,
+        print: impl Fn(&mut Self, T),
+    ) {
+        self.out.push(open);
+        for (index, item) in items.into_iter().enumerate() {
+            if self.out.len() > self.length_max {
+                return;
+            }
+            self.out.extend((index > 0).then_some(b','));
+            print(self, item);
+        }
+        self.out.push(close);
+    }
+
+    fn scalar(&mut self, value: impl Serialize) {
+        serde_json::to_writer(&mut *self.out, &value)
+            .expect("writing a scalar to memory can't fail");
+    }
+}
+
+fn decimal((unscaled, scale): (&[u8], i32)) -> Option<String> {
+    match u32::try_from(scale) {
+        Ok(scale @ ..=PROTOBUF_DECIMAL_DIGITS_MAX) => format_decimal(unscaled, scale),
+        _ => Some(format!(
+            "{}e{}",
+            format_decimal(unscaled, 0)?,
+            -i64::from(scale)
+        )),
+    }
+}
