@@ -8,6 +8,7 @@ mod file;
 #[cfg(test)]
 mod fixtures;
 mod http;
+mod postgres;
 mod redis;
 mod text;
 mod unsupported;
@@ -16,6 +17,7 @@ use mainstem_plugin::Connector;
 
 /// All connectors, in the order of the docs.
 pub static CONNECTORS: &[&Connector] = &[
+    &postgres::CONNECTOR,
     &elasticsearch::CONNECTOR,
     &redis::CONNECTOR,
     &file::SOURCE,

@@ -1,0 +1,206 @@
+//! Queries of PostgreSQL's catalog.
+
+use serde::Deserialize;
+
+use super::error::Result;
+use super::pgoutput::{Relation, RelationColumn};
+use super::session::{Session, commas, identifier, literal};
+use super::settings::Settings;
+
+/// A table that can be published.
+#[derive(Deserialize)]
+pub struct TableEntry {
+    pub oid: u32,
+    pub schema: String,
+    pub name: String,
+    pub is_partitioned: bool,
+    pub is_partition: bool,
+    /// `pg_class.relreplident`.
+    pub identity: char,
+    /// False if the table, or one of its partitions, can't be updated while it is published.
+    pub has_identity: bool,
+    pub published: Option<Published>,
+}
+
+/// The part of a table that is published. Before PostgreSQL 15, it is always the whole.
+#[derive(Deserialize)]
+pub struct Published {
+    #[serde(rename = "attnames")]
+    pub columns: Option<Vec<String>>,
+    #[serde(rename = "rowfilter")]
+    pub rows: Option<String>,
+}
+
+#[derive(Clone, Default, Deserialize)]
+pub struct ColumnEntry {
+    pub name: String,
+    pub type_oid: u32,
+    pub modifier: i32,
+    /// What follows `::` in a cast to the column's type and collation.
+    pub cast: String,
+    pub is_required: bool,
+    pub is_identity: bool,
+    pub default: Option<String>,
+    /// The place in the primary key or, without one, in a unique index of required columns.
+    pub key_rank: Option<i32>,
+}
+
+#[derive(Default, Deserialize)]
+pub struct TypeEntry {
+    pub oid: u32,
+    pub name: String,
+    /// False for types such as composites, which users can name like a built-in type.
+    pub is_scalar: bool,
+    /// The base type of a domain.
+    pub base: Option<u32>,
+    /// The modifier of a domain, or the scale of `money` in the server's locale.
+    pub modifier: i32,
+    /// The element type of an array.
+    pub element: Option<u32>,
+    /// The labels of an enum, with commas between them.
+    pub labels: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub struct SlotEntry {
+    pub is_ours: bool,
+    pub is_lost: bool,
+    pub process: Option<i32>,
+    pub confirmed: Option<String>,
+    pub held_bytes: Option<i64>,
+    /// How much more WAL may be written until the slot is lost.
+    pub safe_bytes: Option<i64>,
+}
+
+impl TableEntry {
+    pub fn full_name(&self) -> String {
+        format!("{}.{}", self.schema, self.name)
+    }
+
+    /// The name in a statement. It includes partitions, but no tables that inherit from this one.
+    pub fn sql(&self) -> String {
+        let only = if self.is_partitioned { "" } else { "ONLY " };
+        format!(
+            "{only}{}.{}",
+            identifier(&self.schema),
+            identifier(&self.name)
+        )
+    }
+
+    pub fn is_captured(&self, settings: &Settings) -> bool {
+        self.published.is_some() && settings.captures(&self.schema, &self.name)
+    }
+
+    /// True if the options ask for this table, whether it is published or not.
+    pub fn is_wanted(&self, settings: &Settings) -> bool {
+        let has_own_topic = match settings.config.boolean("publish.via.partition.root") {
+            true => !self.is_partition,
+            false => !self.is_partitioned,
+        };
+        has_own_topic && settings.captures(&self.schema, &self.name)
+    }
+
+    /// The table as the stream would describe it.
+    pub fn relation(&self, columns: &[ColumnEntry]) -> Relation {
+        let listed = self
+            .published
+            .as_ref()
+            .and_then(|part| part.columns.as_ref());
+        let columns = columns
+            .iter()
+            .filter(|column| listed.is_none_or(|names| names.contains(&column.name)));
+        let columns = columns.map(|column| RelationColumn {
+            is_identity: column.is_identity,
+            name: column.name.clone(),
+            type_oid: column.type_oid,
+            modifier: column.modifier,
+        });
+        Relation {
+            oid: self.oid,
+            schema: self.schema.clone(),
+            name: self.name.clone(),
+            has_full_identity: self.identity == 'f',
+            columns: columns.collect(),
+        }
+    }
+}
+
+/// True if the index `i` is the replica identity of the table `t`.
+const IS_IDENTITY: &str = "i.indrelid = t.oid AND i.indisvalid AND i.indimmediate
+    AND CASE t.relreplident WHEN 'd' THEN i.indisprimary WHEN 'i' THEN i.indisreplident END";
+/// The columns of the index `i`, without those in `INCLUDE`.
+const INDEXED: &str = "(i.indkey::int2[])[0:i.indnkeyatts - 1]";
+
+/// All logged tables of users, in the order of their oids.
+pub async fn tables(session: &mut Session, publication: &str) -> Result<Vec<TableEntry>> {
+    let publication = literal(publication);
+    let sql = format!(
+        "WITH published AS MATERIALIZED (SELECT * FROM pg_publication_tables WHERE pubname = {publication})
+         SELECT c.oid::int8, nspname AS schema, relname AS name, relkind = 'p' AS is_partitioned, relispartition AS is_partition,
+             relreplident AS identity, to_json(published) AS published,
+             NOT EXISTS (
+                 SELECT FROM pg_class t
+                 WHERE t.oid = ANY (ARRAY(
+                     WITH RECURSIVE tree (id) AS (SELECT c.oid UNION SELECT inhrelid FROM pg_inherits, tree WHERE inhparent = id AND c.relkind = 'p')
+                     TABLE tree
+                 ))
+                     AND t.relkind = 'r' AND t.relreplident <> 'f' AND NOT EXISTS (SELECT FROM pg_index i WHERE {IS_IDENTITY})
+             ) AS has_identity
+         FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+             LEFT JOIN published ON schemaname = nspname AND tablename = relname
+         WHERE relkind IN ('r', 'p') AND relpersistence = 'p' AND nspname NOT IN ('pg_catalog', 'information_schema')
+         ORDER BY c.oid"
+    );
+    session.select(&sql).await
+}
+
+/// The columns of a table, without generated ones, which the stream lacks. Empty if the table was dropped.
+pub async fn columns(session: &mut Session, table: u32) -> Result<Vec<ColumnEntry>> {
+    let sql = format!(
+        r#"WITH stored AS (SELECT * FROM pg_attribute WHERE attrelid = {table} AND attnum > 0 AND NOT attisdropped AND attgenerated = ''),
+           best AS (
+               SELECT {INDEXED} FROM pg_index i
+               WHERE indrelid = {table} AND indisunique AND indisvalid AND indpred IS NULL
+                   AND ARRAY(SELECT attnum FROM stored WHERE attnotnull) OPERATOR(pg_catalog.@>) {INDEXED}
+               ORDER BY indisprimary DESC, indisreplident DESC, indexrelid LIMIT 1
+           )
+           SELECT attname AS name, atttypid::int8 AS type_oid, atttypmod AS modifier, attnotnull AS is_required,
+               format_type(atttypid, atttypmod) || coalesce(' COLLATE ' || nullif(attcollation, 0)::regcollation, '') AS "cast",
+               pg_get_expr(adbin, 0) AS "default", array_position((TABLE best), attnum) AS key_rank,
+               t.relreplident = 'f' OR EXISTS (SELECT FROM pg_index i WHERE {IS_IDENTITY} AND attnum = ANY ({INDEXED})) AS is_identity
+           FROM stored JOIN pg_class t ON t.oid = attrelid LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
+           ORDER BY attnum"#
+    );
+    session.select(&sql).await
+}
+
+/// The types of a table's columns, and those that they are built from.
+pub async fn types(session: &mut Session, relation: &Relation) -> Result<Vec<TypeEntry>> {
+    let oids = commas(
+        relation
+            .columns
+            .iter()
+            .map(|column| column.type_oid.to_string()),
+    );
+    let sql = format!(
+        "WITH RECURSIVE needed (oid) AS (
+             SELECT unnest(ARRAY[{oids}]::oid[]) UNION SELECT unnest(ARRAY[typbasetype, typelem]) FROM pg_type JOIN needed USING (oid)
+         )
+         SELECT t.oid::int8, typname AS name, typtype IN ('b', 'r') AS is_scalar, nullif(typbasetype, 0)::int8 AS base,
+             CASE WHEN t.oid = 'money'::regtype THEN scale(0::money::numeric) ELSE typtypmod END AS modifier,
+             CASE WHEN typoutput = 'array_out'::regproc THEN typelem::int8 END AS element,
+             (SELECT string_agg(enumlabel, ',' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid) AS labels
+         FROM pg_type t JOIN needed USING (oid)"
+    );
+    session.select(&sql).await
+}
+
+pub async fn slot(session: &mut Session, name: &str) -> Result<Option<SlotEntry>> {
+    let sql = format!(
+        "SELECT (plugin = 'pgoutput' AND database = current_database()) IS TRUE AS is_ours, (wal_status = 'lost') IS TRUE AS is_lost,
+             active_pid AS process, confirmed_flush_lsn AS confirmed, pg_current_wal_lsn() - restart_lsn AS held_bytes, safe_wal_size AS safe_bytes
+         FROM pg_replication_slots WHERE slot_name = {}",
+        literal(name)
+    );
+    Ok(session.select(&sql).await?.pop())
+}

@@ -1,0 +1,174 @@
+//! Why capturing stops, and whether a retry can help.
+
+use mainstem_plugin::Error;
+use pgwire_replication::protocol::ErrorFields;
+use pgwire_replication::{Lsn, PgWireError};
+
+use super::limits::{LISTED_MAX, MESSAGE_BYTES_MAX};
+
+pub type Result<T, E = CaptureError> = std::result::Result<T, E>;
+
+const START_OVER: &str =
+    "To take a new snapshot, stop the connector, delete its offsets and resume it";
+
+#[derive(Debug, thiserror::Error)]
+pub enum CaptureError {
+    #[error(
+        "can't reach PostgreSQL at {address}: {cause}. Check that it runs, and check database.hostname and database.port"
+    )]
+    Unreachable {
+        address: String,
+        cause: std::io::Error,
+    },
+    #[error("lost the connection to PostgreSQL: {0}")]
+    Disconnected(#[from] std::io::Error),
+    #[error(
+        "can't open a session with PostgreSQL: {0}. Check database.sslmode and the certificates"
+    )]
+    Handshake(PgWireError),
+    #[error(
+        "PostgreSQL asks for authentication method {0}. Use scram-sha-256, md5, password or cert in pg_hba.conf"
+    )]
+    Authentication(i32),
+    #[error("PostgreSQL reports: {message} (SQLSTATE {code}){}", remedy(.code))]
+    Server { code: String, message: String },
+    #[error(
+        "the server sent a malformed {0}. Check that database.port belongs to PostgreSQL itself, not to a pooler"
+    )]
+    Malformed(&'static str),
+    #[error(
+        "PostgreSQL sent a row of {0} bytes, and the limit is {MESSAGE_BYTES_MAX}. Remove its table from the publication. {START_OVER}"
+    )]
+    TooLarge(usize),
+    #[error("the connector needs PostgreSQL 13 or later, and the server has version {0}")]
+    OldServer(u32),
+    #[error("wal_level is {0}. Run ALTER SYSTEM SET wal_level = logical, and restart PostgreSQL")]
+    WalLevel(String),
+    #[error(
+        "no table matches. Check table.include.list and the publication: a pattern must match all of schema.table"
+    )]
+    NoTables,
+    #[error(
+        "the publication {0} doesn't exist. Create it, or set publication.autocreate.mode=filtered"
+    )]
+    NoPublication(String),
+    #[error(
+        "the publication {0} was dropped, so the changes since then can't be read. {START_OVER}"
+    )]
+    PublicationDropped(String),
+    #[error(
+        "publishing {} would make every UPDATE and DELETE there fail, because a replica identity is missing. \
+         Add a primary key, run ALTER TABLE ... REPLICA IDENTITY FULL, or leave the table out", list(.0)
+    )]
+    NoIdentity(Vec<String>),
+    #[error(
+        "deletes from {table} would lack the key column {column}. Run ALTER TABLE {table} REPLICA IDENTITY FULL, or change message.key.columns"
+    )]
+    KeyNotSent { table: String, column: String },
+    #[error("message.key.columns matches the table {0}, but none of its columns")]
+    NoKeyColumn(String),
+    #[error(
+        "the replication slot {slot} is in use by process {process}. If this lasts, give each connector its own slot.name"
+    )]
+    SlotInUse { slot: String, process: i32 },
+    #[error(
+        "the replication slot {0} belongs to another database or plugin. Choose another slot.name"
+    )]
+    ForeignSlot(String),
+    #[error("can't continue with the replication slot {slot}: {gap}. {START_OVER}")]
+    Gap { slot: String, gap: Gap },
+    #[error("the stored offset has no valid {0}. {START_OVER}")]
+    BadOffset(&'static str),
+    #[error("{0} was truncated or rewritten while the snapshot began")]
+    Rewritten(String),
+    #[error(
+        "a value of {table}.{column} doesn't fit its field. Choose another handling mode for its type, or add it to column.exclude.list"
+    )]
+    BadValue { table: String, column: String },
+}
+
+/// Why the server can't send the changes after the stored position.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Gap {
+    #[error("this is another server, with the system id {found} instead of {stored}")]
+    OtherServer { stored: String, found: String },
+    #[error(
+        "the server's history doesn't contain the position {0}, as after a restore or a failover"
+    )]
+    OtherHistory(Lsn),
+    #[error("it doesn't exist any more")]
+    SlotDropped,
+    #[error("PostgreSQL has removed its WAL, see max_slot_wal_keep_size")]
+    SlotLost,
+    #[error(
+        "it is at {found} and the connector at {stored}, so it was created again or used by another client"
+    )]
+    SlotAhead { stored: Lsn, found: Lsn },
+}
+
+impl CaptureError {
+    pub fn from_response(payload: &[u8]) -> Self {
+        let fields = ErrorFields::parse(payload);
+        Self::Server {
+            code: fields.code.unwrap_or_default(),
+            message: fields.message.unwrap_or_default(),
+        }
+    }
+
+    fn is_retriable(&self) -> bool {
+        // Connections, deadlocks, resources, shutdowns, I/O, an object in use, a lock timeout.
+        const PASSING: [&str; 7] = ["08", "40", "53", "57", "58", "55006", "55P03"];
+        match self {
+            Self::Server { code, .. } => PASSING.iter().any(|prefix| code.starts_with(prefix)),
+            // A server that dies during the TLS handshake looks like a bad certificate.
+            Self::Handshake(cause) => cause.is_tls(),
+            Self::Unreachable { .. }
+            | Self::Disconnected(_)
+            | Self::SlotInUse { .. }
+            | Self::Rewritten(_) => true,
+            _ => false,
+        }
+    }
+}
+
+impl From<PgWireError> for CaptureError {
+    fn from(error: PgWireError) -> Self {
+        match error {
+            PgWireError::Io(cause) => Self::Disconnected(std::io::Error::other(cause)),
+            other => Self::Handshake(other),
+        }
+    }
+}
+
+impl From<CaptureError> for Error {
+    fn from(error: CaptureError) -> Self {
+        match error.is_retriable() {
+            true => Self::retry(error),
+            false => Self::fatal(error),
+        }
+    }
+}
+
+/// The first few names, for a message.
+pub fn list(names: &[String]) -> String {
+    match names.len().saturating_sub(LISTED_MAX) {
+        0 => names.join(", "),
+        more => format!("{} and {more} more", names[..LISTED_MAX].join(", ")),
+    }
+}
+
+fn remedy(code: &str) -> &'static str {
+    match code {
+        "28P01" => ". Check database.user and database.password",
+        "28000" => ". Check database.user, database.sslmode and pg_hba.conf",
+        "3D000" => ". Check database.dbname",
+        "42501" => {
+            ". The user needs REPLICATION and SELECT on all rows. To publish tables, it must own them and have CREATE on the database"
+        }
+        "42704" => {
+            ". If the publication is newer than the slot, drop the slot and delete the offsets"
+        }
+        "53400" => ". Raise max_replication_slots: a snapshot needs a second slot for a moment",
+        _ => "",
+    }
+}

@@ -1,0 +1,182 @@
+//! Turns rows and changes into the records of one batch.
+
+use mainstem_plugin::{Datum, Header, Record, Value};
+
+use super::envelope::{Envelope, Provenance};
+use super::error::Result;
+use super::limits::{BATCH_BYTES_MAX, BATCH_MESSAGES_MAX};
+use super::pgoutput::{Cell, Change};
+use super::settings::Settings;
+use super::table::Table;
+
+pub struct Events<'a> {
+    pub settings: &'a Settings,
+    /// When the connector read the events.
+    pub unix_micros: i64,
+    pub records: Vec<Record>,
+    pub warnings: Vec<String>,
+    /// A table whose copy was interrupted.
+    pub partial_table: Option<u32>,
+    /// The index and the key of each record of that table. A record stays only if its row was copied.
+    pub undecided: Vec<(usize, Vec<String>)>,
+    messages: usize,
+    bytes: usize,
+}
+
+impl<'a> Events<'a> {
+    pub fn new(settings: &'a Settings) -> Self {
+        Self {
+            settings,
+            unix_micros: 0,
+            records: Vec::new(),
+            warnings: Vec::new(),
+            partial_table: None,
+            undecided: Vec::new(),
+            messages: 0,
+            bytes: 0,
+        }
+    }
+
+    /// Counts a message towards the limits of the batch, whether it leads to records or not.
+    pub fn count(&mut self, message: &[u8]) {
+        self.messages += 1;
+        self.bytes += message.len();
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.messages >= BATCH_MESSAGES_MAX || self.bytes >= BATCH_BYTES_MAX
+    }
+
+    pub fn read(&mut self, table: &mut Table, at: &Provenance, row: &[Cell]) -> Result<()> {
+        let value = self.envelope(table, at, 'r', None, Some(row))?;
+        self.push(table, row, value, None)
+    }
+
+    pub fn change(&mut self, table: &mut Table, at: &Provenance, change: &Change) -> Result<()> {
+        match change {
+            Change::Insert(new) => self.create(table, at, new, None),
+            Change::Delete(old) => self.delete(table, at, old, None),
+            Change::Update { .. } if self.skips('u') => Ok(()),
+            Change::Update {
+                old: Some(old),
+                new,
+            } if table
+                .key_indexes()
+                .any(|index| old.get(index) != new.get(index)) =>
+            {
+                let header = |name: &str, value| {
+                    Some(Header {
+                        name: name.to_owned(),
+                        value,
+                    })
+                };
+                let (old_key, new_key) = (table.key(old)?, table.key(new)?);
+                self.delete(table, at, old, header("__debezium.newkey", new_key))?;
+                self.create(table, at, new, header("__debezium.oldkey", old_key))
+            }
+            Change::Update { old, new } => {
+                let value = self.envelope(table, at, 'u', old.as_deref(), Some(new))?;
+                self.push(table, new, value, None)
+            }
+        }
+    }
+
+    pub fn truncate(&mut self, table: &mut Table, at: &Provenance) -> Result<()> {
+        if !self.skips('t') {
+            let value = self.envelope(table, at, 't', None, None)?;
+            self.records.push(Record {
+                topic: table.topic.clone(),
+                value,
+                ..Record::default()
+            });
+        }
+        Ok(())
+    }
+
+    /// Removes the records with these indexes, which are sorted.
+    pub fn discard(&mut self, indexes: &[usize]) {
+        let mut all = 0..;
+        self.records.retain(|_| {
+            all.next()
+                .is_some_and(|index| indexes.binary_search(&index).is_err())
+        });
+    }
+
+    fn create(
+        &mut self,
+        table: &mut Table,
+        at: &Provenance,
+        row: &[Cell],
+        header: Option<Header>,
+    ) -> Result<()> {
+        if self.skips('c') {
+            return Ok(());
+        }
+        let value = self.envelope(table, at, 'c', None, Some(row))?;
+        self.push(table, row, value, header)
+    }
+
+    fn delete(
+        &mut self,
+        table: &mut Table,
+        at: &Provenance,
+        row: &[Cell],
+        header: Option<Header>,
+    ) -> Result<()> {
+        if self.skips('d') {
+            return Ok(());
+        }
+        let value = self.envelope(table, at, 'd', Some(row), None)?;
+        self.push(table, row, value, header.clone())?;
+        if self.settings.has_tombstones {
+            self.push(table, row, Datum::default(), header)?;
+        }
+        Ok(())
+    }
+
+    fn skips(&self, operation: char) -> bool {
+        self.settings.skipped.contains(&operation)
+    }
+
+    fn envelope(
+        &self,
+        table: &mut Table,
+        at: &Provenance,
+        operation: char,
+        old: Option<&[Cell]>,
+        new: Option<&[Cell]>,
+    ) -> Result<Datum> {
+        let envelope = Envelope {
+            before: old.map_or(Ok(Value::Null), |row| table.value(row))?,
+            after: new.map_or(Ok(Value::Null), |row| table.value(row))?,
+            source: at.to_source(self.settings, &table.relation),
+            operation,
+            unix_micros: self.unix_micros,
+        };
+        Ok(Datum::new(table.envelope.clone(), envelope.into_value()))
+    }
+
+    fn push(
+        &mut self,
+        table: &mut Table,
+        row: &[Cell],
+        value: Datum,
+        header: Option<Header>,
+    ) -> Result<()> {
+        if self.partial_table == Some(table.relation.oid) {
+            self.undecided
+                .push((self.records.len(), table.key_texts(row)));
+        }
+        self.records.push(Record {
+            topic: table.topic.clone(),
+            partition: None,
+            offset: None,
+            timestamp: None,
+            key: table.key(row)?,
+            value,
+            headers: Vec::from_iter(header),
+        });
+        self.warnings.append(&mut table.warnings);
+        Ok(())
+    }
+}

@@ -1,0 +1,47 @@
+//! Change data capture from PostgreSQL, in Debezium's format.
+//!
+//! Invariant: the topics hold the copied rows exactly as they were at the stored [`position::Position`].
+//!
+//! `pgoutput`, `values`, `table`, `envelope`, `events` and `position` are pure. `startup`, `snapshot`, `stream` and `monitor` drive them over a `session`.
+
+mod catalog;
+mod config;
+mod envelope;
+mod error;
+mod events;
+mod limits;
+mod monitor;
+mod pgoutput;
+mod position;
+mod publication;
+mod session;
+mod settings;
+mod snapshot;
+mod source;
+mod startup;
+mod stream;
+mod table;
+#[cfg(test)]
+mod tests;
+mod values;
+
+use mainstem_plugin::{Connector, Direction, Guarantee, Source};
+
+pub static CONNECTOR: Connector = Connector {
+    class: "io.debezium.connector.postgresql.PostgresConnector",
+    alias: "postgres-source",
+    readme: include_str!("README.md"),
+    options: config::OPTIONS,
+    check: |config| settings::Settings::new(config).map(drop),
+    tasks_max: |_| 1,
+    guarantee: |config| match config.text("snapshot.mode") {
+        "always" | "when_needed" => Guarantee::AtLeastOnce,
+        _ => Guarantee::ExactlyOnce,
+    },
+    direction: Direction::Source(|context, offsets| {
+        Box::pin(async move {
+            let capture = source::Capture::start(&context, &offsets).await?;
+            Ok(Box::new(capture) as Box<dyn Source>)
+        })
+    }),
+};

@@ -1,0 +1,111 @@
+//! Watches for problems that don't stop the stream: a slot that fills the disk, and tables that come or go.
+
+use tokio::time::Instant;
+
+use super::catalog::{self, SlotEntry, TableEntry};
+use super::error::{Result, list};
+use super::limits::MONITOR_INTERVAL;
+use super::session::Session;
+use super::settings::Settings;
+
+#[derive(Default)]
+pub struct Monitor {
+    checked: Option<Instant>,
+    /// The captured tables at the first check.
+    expected: Option<Vec<String>>,
+    pub warnings: Vec<String>,
+}
+
+impl Monitor {
+    pub async fn check_if_due(&mut self, session: &mut Session, settings: &Settings) -> Result<()> {
+        if self
+            .checked
+            .is_some_and(|checked| checked.elapsed() < MONITOR_INTERVAL)
+        {
+            return Ok(());
+        }
+        let slot = catalog::slot(session, &settings.slot).await?;
+        let mut warnings = Vec::from_iter(slot.and_then(|slot| slot_warning(settings, &slot)));
+        let tables = catalog::tables(session, &settings.publication).await?;
+        warnings.extend(self.table_warnings(settings, &tables));
+        for warning in warnings
+            .iter()
+            .filter(|warning| !self.warnings.contains(warning))
+        {
+            tracing::warn!("{warning}");
+        }
+        (self.warnings, self.checked) = (warnings, Some(Instant::now()));
+        Ok(())
+    }
+
+    fn table_warnings(&mut self, settings: &Settings, tables: &[TableEntry]) -> Vec<String> {
+        let names = |test: &dyn Fn(&TableEntry) -> bool| {
+            Vec::from_iter(
+                tables
+                    .iter()
+                    .filter(|table| test(table))
+                    .map(TableEntry::full_name),
+            )
+        };
+        let mut captured = names(&|table| table.is_captured(settings));
+        captured.sort_unstable();
+        let mut gone = self
+            .expected
+            .get_or_insert_with(|| captured.clone())
+            .clone();
+        gone.retain(|name| captured.binary_search(name).is_err());
+        let is_filtered = settings.config.text("publication.autocreate.mode") == "filtered";
+        let has_partitions = tables
+            .iter()
+            .any(|table| table.is_partition && table.is_captured(settings));
+        let is_left_out = |table: &TableEntry| {
+            table.published.is_none() && settings.captures(&table.schema, &table.name)
+        };
+        let findings = [
+            (
+                gone,
+                "dropped, renamed or removed from the publication. If that was intended, restart the task",
+            ),
+            (
+                names(&|table| is_filtered && is_left_out(table) && table.is_wanted(settings)),
+                "not in the publication yet. Restart the task to capture changes from then on",
+            ),
+            (
+                names(&|table| {
+                    table.is_partitioned
+                        && !table.is_partition
+                        && !has_partitions
+                        && is_left_out(table)
+                }),
+                "partitioned, and no partition is captured. Include the partitions, or set publish.via.partition.root=true",
+            ),
+            (
+                names(&|table| !table.has_identity && table.is_captured(settings)),
+                "published without a replica identity, so UPDATE and DELETE may fail. Add a primary key or REPLICA IDENTITY FULL",
+            ),
+        ];
+        let found = findings.iter().filter(|(names, _)| !names.is_empty());
+        found
+            .map(|(names, finding)| format!("{}: {finding}", list(names)))
+            .collect()
+    }
+}
+
+fn slot_warning(settings: &Settings, slot: &SlotEntry) -> Option<String> {
+    let held = slot.held_bytes?;
+    let danger = match slot.safe_bytes {
+        Some(safe) if safe < held => format!(
+            "max_slot_wal_keep_size ends it after {} MiB more",
+            safe.max(0) >> 20
+        ),
+        _ if held > settings.config.number::<i64>("slot.warning.bytes") => {
+            "that can fill the server's disk".to_owned()
+        }
+        _ => return None,
+    };
+    Some(format!(
+        "the replication slot {} holds {} MiB of WAL, and {danger}. Look for a long transaction, a running snapshot or a slow connector",
+        settings.slot,
+        held >> 20
+    ))
+}

@@ -1,0 +1,338 @@
+//! Copies the existing rows, as they are at one LSN.
+//!
+//! A snapshot dies with its connection, so an interrupted copy continues in a newer one. Say rows 1 to 500 were copied at LSN 100, and the new
+//! snapshot is at LSN 180. The stream first catches up from 100 to 180, for keys up to 500 only. Now the topic looks as if those rows had been
+//! copied at 180, and the copy continues after key 500. This works after any number of interruptions, also during the catch-up.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use jiff::Timestamp;
+use pgwire_replication::Lsn;
+use tokio::time::Instant;
+
+use super::catalog::{self, ColumnEntry, TableEntry};
+use super::envelope::Provenance;
+use super::error::{CaptureError, Result};
+use super::events::Events;
+use super::limits::POLL_TIMEOUT;
+use super::pgoutput::data_row;
+use super::position::{Copied, LastRow, Position, parse_lsn};
+use super::session::{DATA_ROW, Login, READY, Session, commas, identifier, literal};
+use super::settings::Settings;
+use super::table::Table;
+
+pub struct Snapshot {
+    /// In the transaction that sees the snapshot.
+    pub session: Session,
+    at: Provenance,
+    /// The tables that still have rows to copy. The first is the current one.
+    scans: VecDeque<Scan>,
+    is_scanning: bool,
+    /// The row that was read last. Only the next message shows whether it is the last of its table.
+    held: Option<Bytes>,
+    /// The place of the next row, unless it is a last one.
+    place: &'static str,
+}
+
+struct Scan {
+    entry: TableEntry,
+    table: Table,
+    /// The columns of the record key, if it is unique.
+    order: Vec<ColumnEntry>,
+    start: Start,
+}
+
+enum Start {
+    First,
+    After(Vec<String>),
+    /// Some rows were copied, but nothing says which.
+    Again,
+}
+
+impl Snapshot {
+    pub async fn open(
+        login: &Login,
+        replication: &mut Session,
+        settings: &Settings,
+        copied: &Copied,
+    ) -> Result<Self> {
+        let mut session = Session::for_queries(login).await?;
+        let lsn = import(&mut session, replication).await?;
+        let mut scans = VecDeque::new();
+        for entry in catalog::tables(&mut session, &settings.publication).await? {
+            let is_wanted =
+                entry.is_captured(settings) && settings.snapshot_tables.allows(&entry.full_name());
+            if is_wanted && !copied.has_finished(entry.oid) {
+                lock(&mut session, &entry).await?;
+                scans.push_back(Scan::new(&mut session, settings, entry, copied).await?);
+            }
+        }
+        // Without empty tables at the end, the last row of the last table is the last of all.
+        while let Some(scan) = scans
+            .back()
+            .filter(|scan| matches!(scan.start, Start::First))
+            && session
+                .row(&format!("SELECT EXISTS (SELECT {})", scan.rows()))
+                .await?
+                == ["f"]
+        {
+            scans.pop_back();
+        }
+        let place = match copied {
+            Copied { table: 0, .. } => "first",
+            Copied { last: Some(_), .. } => "true",
+            _ => "first_in_data_collection",
+        };
+        let at = Provenance {
+            unix_micros: Timestamp::now().as_microsecond(),
+            lsn,
+            ..Provenance::default()
+        };
+        Ok(Self {
+            session,
+            at,
+            scans,
+            is_scanning: false,
+            held: None,
+            place,
+        })
+    }
+
+    /// The snapshot includes exactly the transactions that commit before this.
+    pub fn lsn(&self) -> Lsn {
+        self.at.lsn
+    }
+
+    /// The table whose copy continues after a key.
+    pub fn partial_table(&self) -> Option<u32> {
+        let scan = self.scans.front()?;
+        matches!(scan.start, Start::After(_)).then_some(scan.entry.oid)
+    }
+
+    /// Drops the changes of rows that are still to be copied. PostgreSQL compares the keys, because only it has their collations.
+    pub async fn discard_uncopied(&mut self, events: &mut Events<'_>) -> Result<()> {
+        let Some(
+            scan @ Scan {
+                start: Start::After(last),
+                ..
+            },
+        ) = self.scans.front()
+        else {
+            return Ok(());
+        };
+        let last = scan.tuple(last);
+        let keys = events
+            .undecided
+            .iter()
+            .filter(|(_, key)| key.len() == scan.order.len());
+        let tests = commas(keys.map(|(index, key)| {
+            format!("CASE WHEN {} > {last} THEN {index} END", scan.tuple(key))
+        }));
+        let [later] = self
+            .session
+            .row(&format!(
+                "SELECT to_json(array_remove(ARRAY[{tests}]::int[], NULL))"
+            ))
+            .await?;
+        let later: Vec<usize> =
+            serde_json::from_str(&later).map_err(|_| CaptureError::Malformed("result"))?;
+        events.discard(&later);
+        Ok(())
+    }
+
+    /// Copies some rows of one table. Returns false if it had to wait.
+    pub async fn poll(&mut self, position: &mut Position, events: &mut Events<'_>) -> Result<bool> {
+        let is_last_table = self.scans.len() == 1;
+        let Some(scan) = self.scans.front_mut() else {
+            position.copied = None;
+            return Ok(true);
+        };
+        events.unix_micros = Timestamp::now().as_microsecond();
+        if !std::mem::replace(&mut self.is_scanning, true) {
+            scan.announce_repeat(&self.at, events)?;
+            self.session.send(&scan.query()).await?;
+        }
+        let (deadline, mut emitted) = (Instant::now() + POLL_TIMEOUT, None);
+        while self.is_scanning
+            && !events.is_full()
+            && let Some(message) = self.session.next_before(deadline).await?
+        {
+            let (row, place) = match message.tag {
+                DATA_ROW => (self.held.replace(message.payload), self.place),
+                READY if is_last_table => (self.held.take(), "last"),
+                READY if self.place == "first" => (self.held.take(), "first"),
+                READY => (self.held.take(), "last_in_data_collection"),
+                _ => continue,
+            };
+            self.is_scanning = message.tag == DATA_ROW;
+            if let Some(row) = row {
+                self.at.snapshot = Some(place);
+                self.place = if self.is_scanning {
+                    "true"
+                } else {
+                    "first_in_data_collection"
+                };
+                events.count(&row);
+                events.read(&mut scan.table, &self.at, &data_row(&row)?)?;
+                emitted = Some(row);
+            }
+        }
+        let table = scan.entry.oid;
+        if !self.is_scanning {
+            position.copied = (!is_last_table).then_some(Copied { table, last: None });
+            self.scans.pop_front();
+        } else if let Some(row) = emitted {
+            position.copied = Some(Copied {
+                table,
+                last: Some(scan.last_row(&row)?),
+            });
+        }
+        Ok(!self.is_scanning || events.is_full())
+    }
+}
+
+impl Scan {
+    async fn new(
+        session: &mut Session,
+        settings: &Settings,
+        entry: TableEntry,
+        copied: &Copied,
+    ) -> Result<Self> {
+        let columns = catalog::columns(session, entry.oid).await?;
+        let relation = entry.relation(&columns);
+        let types = catalog::types(session, &relation).await?;
+        let table = Table::new(settings, relation, &columns, &types)?;
+        let mut order = Vec::from_iter(
+            table
+                .key_indexes()
+                .map(|index| table.entries[index].clone()),
+        );
+        let ranked = |columns: &[ColumnEntry]| {
+            columns
+                .iter()
+                .filter(|column| column.key_rank.is_some())
+                .count()
+        };
+        if ranked(&order) != order.len() || ranked(&columns) != order.len() {
+            order.clear();
+        }
+        let start = match copied.last.as_ref().filter(|_| copied.table == entry.oid) {
+            Some(last) if !order.is_empty() && last.order == describe(&order) => {
+                Start::After(last.key.clone())
+            }
+            Some(_) => Start::Again,
+            None => Start::First,
+        };
+        Ok(Self {
+            entry,
+            table,
+            order,
+            start,
+        })
+    }
+
+    fn query(&self) -> String {
+        let columns = self.table.relation.columns.iter().enumerate();
+        let columns = commas(
+            columns.map(|(index, column)| match self.table.is_needed(index) {
+                true => identifier(&column.name),
+                false => "NULL".to_owned(),
+            }),
+        );
+        let select = format!("SELECT {columns} {}", self.rows());
+        let key = commas(self.order.iter().map(|column| identifier(&column.name)));
+        match &self.start {
+            _ if self.order.is_empty() => select,
+            Start::After(last) => {
+                format!("{select} AND ({key}) > {} ORDER BY {key}", self.tuple(last))
+            }
+            Start::First | Start::Again => format!("{select} ORDER BY {key}"),
+        }
+    }
+
+    fn rows(&self) -> String {
+        let filter = self
+            .entry
+            .published
+            .as_ref()
+            .and_then(|part| part.rows.as_deref());
+        format!(
+            "FROM {} WHERE ({})",
+            self.entry.sql(),
+            filter.unwrap_or("true")
+        )
+    }
+
+    fn tuple(&self, key: &[String]) -> String {
+        let values = key
+            .iter()
+            .zip(&self.order)
+            .map(|(text, column)| format!("{}::{}", literal(text), column.cast));
+        format!("({})", commas(values))
+    }
+
+    fn last_row(&self, row: &[u8]) -> Result<LastRow> {
+        let mut key = self.table.key_texts(&data_row(row)?);
+        key.truncate(self.order.len());
+        Ok(LastRow {
+            order: describe(&self.order),
+            key,
+        })
+    }
+
+    fn announce_repeat(&mut self, at: &Provenance, events: &mut Events) -> Result<()> {
+        if let Start::Again = self.start {
+            events.warnings.push(format!(
+                "the snapshot of {} was interrupted and started again, so some rows came twice. A primary key avoids that",
+                self.entry.full_name()
+            ));
+            events.truncate(&mut self.table, at)?;
+        }
+        Ok(())
+    }
+}
+
+fn describe(order: &[ColumnEntry]) -> String {
+    commas(
+        order
+            .iter()
+            .map(|column| format!("{} {}", column.name, column.cast)),
+    )
+}
+
+/// Begins a transaction whose snapshot has an exact LSN. Only a new slot provides that.
+async fn import(session: &mut Session, replication: &mut Session) -> Result<Lsn> {
+    let [process] = replication.row("SELECT pg_backend_pid()").await?;
+    let slot = identifier(&format!("mainstem_snapshot_{process}"));
+    let [_, lsn, name, _] = replication
+        .row(&format!(
+            "CREATE_REPLICATION_SLOT {slot} TEMPORARY LOGICAL pgoutput EXPORT_SNAPSHOT"
+        ))
+        .await?;
+    session
+        .execute(&format!(
+            "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT {}",
+            literal(&name)
+        ))
+        .await?;
+    replication
+        .execute(&format!("DROP_REPLICATION_SLOT {slot}"))
+        .await?;
+    parse_lsn(&lsn)
+}
+
+/// A table that is truncated or rewritten looks empty to older snapshots. This prevents that, and checks that it hasn't just happened.
+async fn lock(session: &mut Session, table: &TableEntry) -> Result<()> {
+    let (name, oid) = (table.sql(), table.oid);
+    // Unlike LOCK TABLE, a query also works if the user may read only some columns.
+    let sql = format!(
+        "SELECT FROM {name} LIMIT 0;
+         SELECT count(*) FROM pg_class WHERE oid IN (SELECT {oid}::oid UNION SELECT relid FROM pg_partition_tree({oid}::oid))
+             AND relkind = 'r' AND relfilenode IS DISTINCT FROM pg_relation_filenode(oid)"
+    );
+    match session.row(&sql).await? == ["0"] {
+        true => Ok(()),
+        false => Err(CaptureError::Rewritten(table.full_name())),
+    }
+}

@@ -1,0 +1,237 @@
+//! The task: it runs snapshot and stream in turn, and hands their records to the runtime together with the position.
+//!
+//! | snapshot | stream | phase |
+//! |---|---|---|
+//! | open | open | the stream catches up with the snapshot |
+//! | open | | copying |
+//! | | open | streaming |
+//! | | | the copy has just ended, or `initial_only` is done |
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use mainstem_plugin::{Batch, Context, Error, Pending, Source, SourceOffset};
+use serde_json::{Map, Value as Json};
+use tokio::time::Instant;
+
+use super::error::Result;
+use super::events::Events;
+use super::limits::{LISTED_MAX, POLL_TIMEOUT};
+use super::monitor::Monitor;
+use super::position::{Copied, Position};
+use super::session::{Login, Session};
+use super::settings::{Settings, SnapshotMode};
+use super::snapshot::Snapshot;
+use super::stream::Stream;
+use super::{envelope, startup};
+
+pub struct Capture {
+    settings: Settings,
+    reader: Reader,
+    /// The last position that the runtime got.
+    reported: Option<Position>,
+    monitor: Monitor,
+    /// Warnings about records. They stay until the task restarts.
+    warnings: BTreeSet<String>,
+    last_heartbeat: Instant,
+    is_slot_dropped: bool,
+}
+
+struct Reader {
+    login: Login,
+    queries: Session,
+    position: Position,
+    snapshot: Option<Snapshot>,
+    stream: Option<Stream>,
+}
+
+impl Capture {
+    pub async fn start(context: &Context, offsets: &[SourceOffset]) -> Result<Self, Error> {
+        let settings = Settings::new(&context.config)?;
+        let stored = offsets
+            .iter()
+            .find(|stored| stored.partition == partition(&settings));
+        let stored = stored
+            .map(|stored| Position::from_offset(&stored.offset))
+            .transpose()?;
+        Ok(Self {
+            reader: Reader::open(settings.login(&context.files)?, &settings, stored.clone())
+                .await?,
+            settings,
+            reported: stored,
+            monitor: Monitor::default(),
+            warnings: BTreeSet::new(),
+            last_heartbeat: Instant::now(),
+            is_slot_dropped: false,
+        })
+    }
+
+    async fn next_batch(&mut self) -> Result<Batch> {
+        let Self {
+            settings, reader, ..
+        } = self;
+        self.monitor
+            .check_if_due(&mut reader.queries, settings)
+            .await?;
+        let mut events = Events::new(settings);
+        let has_more = reader.poll(&mut events).await?;
+        let Events {
+            mut records,
+            warnings,
+            ..
+        } = events;
+        for warning in warnings {
+            if self.warnings.len() < LISTED_MAX && !self.warnings.contains(&warning) {
+                tracing::warn!("{warning}");
+                self.warnings.insert(warning);
+            }
+        }
+        let is_streaming = reader.stream.is_some() && reader.snapshot.is_none();
+        if is_streaming
+            && settings
+                .heartbeat
+                .is_some_and(|interval| self.last_heartbeat.elapsed() >= interval)
+        {
+            self.last_heartbeat = Instant::now();
+            if let Some(sql) = settings.config.get("heartbeat.action.query") {
+                reader.queries.execute(sql).await?;
+            }
+            records.push(envelope::heartbeat(
+                settings,
+                Timestamp::now().as_microsecond(),
+            ));
+        }
+        let mut offsets = Vec::new();
+        if self.reported.as_ref() != Some(&reader.position) {
+            offsets.push(SourceOffset {
+                partition: partition(settings),
+                offset: reader.position.to_offset(),
+            });
+            self.reported = Some(reader.position.clone());
+        }
+        Ok(Batch {
+            records,
+            offsets,
+            has_more,
+        })
+    }
+}
+
+impl Source for Capture {
+    fn poll(&mut self) -> Pending<'_, Batch> {
+        Box::pin(async { Ok(self.next_batch().await?) })
+    }
+
+    fn committed(&mut self) -> Pending<'_, ()> {
+        Box::pin(async {
+            let Some(durable) = &self.reported else {
+                return Ok(());
+            };
+            if let Some(stream) = &mut self.reader.stream {
+                stream.durable = durable.lsn;
+            } else if is_done(&self.settings, durable) && !self.is_slot_dropped {
+                startup::drop_slot(&mut self.reader.queries, &self.settings).await?;
+                self.is_slot_dropped = true;
+            }
+            Ok(())
+        })
+    }
+
+    fn warning(&self) -> Option<String> {
+        let all = Vec::from_iter(
+            self.monitor
+                .warnings
+                .iter()
+                .chain(&self.warnings)
+                .map(String::as_str),
+        );
+        (!all.is_empty()).then(|| all.join("\n"))
+    }
+}
+
+impl Reader {
+    async fn open(login: Login, settings: &Settings, stored: Option<Position>) -> Result<Self> {
+        let mut queries = Session::for_queries(&login).await?;
+        startup::check_server(&mut queries).await?;
+        let position = stored.clone().unwrap_or_default();
+        let mut reader = Self {
+            login,
+            queries,
+            position,
+            snapshot: None,
+            stream: None,
+        };
+        if !stored
+            .as_ref()
+            .is_some_and(|stored| is_done(settings, stored))
+        {
+            reader.begin(settings, stored).await?;
+        }
+        Ok(reader)
+    }
+
+    async fn begin(&mut self, settings: &Settings, stored: Option<Position>) -> Result<()> {
+        let mut replication = Session::for_replication(&self.login).await?;
+        self.position = startup::prepare(&mut replication, settings, stored).await?;
+        let is_always = settings.snapshot == SnapshotMode::Always;
+        if let Some(copied) = self
+            .position
+            .copied
+            .clone()
+            .or(is_always.then(Copied::default))
+        {
+            let snapshot = Snapshot::open(&self.login, &mut replication, settings, &copied).await?;
+            if self.position.lsn.is_zero() {
+                self.position.advance(snapshot.lsn());
+            }
+            self.snapshot = Some(snapshot);
+        }
+        let (from, until) = (self.position.lsn, self.snapshot.as_ref().map(Snapshot::lsn));
+        if until != Some(from) {
+            self.stream = Some(Stream::start(replication, settings, from, until).await?);
+        }
+        Ok(())
+    }
+
+    /// Returns true if the next poll won't have to wait.
+    async fn poll(&mut self, events: &mut Events<'_>) -> Result<bool> {
+        let position = &mut self.position;
+        match (&mut self.snapshot, &mut self.stream) {
+            (Some(snapshot), Some(stream)) => {
+                events.partial_table = snapshot.partial_table();
+                stream.poll(&mut snapshot.session, position, events).await?;
+                snapshot.discard_uncopied(events).await?;
+                if let Some(stream) = self.stream.take_if(|_| position.lsn >= snapshot.lsn()) {
+                    stream.close().await?;
+                    // `snapshot.mode=always` starts over only now, so no delete is lost.
+                    position.copied.get_or_insert_default();
+                }
+            }
+            (Some(snapshot), None) => {
+                let has_more = snapshot.poll(position, events).await?;
+                self.snapshot.take_if(|_| position.copied.is_none());
+                return Ok(has_more && self.snapshot.is_some());
+            }
+            (None, Some(stream)) => stream.poll(&mut self.queries, position, events).await?,
+            (None, None) if is_done(events.settings, position) => {
+                tokio::time::sleep(POLL_TIMEOUT).await;
+            }
+            // The slot was idle during the copy, so it is checked again.
+            (None, None) => {
+                let mut replication = Session::for_replication(&self.login).await?;
+                startup::check_slot(&mut replication, events.settings, position).await?;
+                self.stream =
+                    Some(Stream::start(replication, events.settings, position.lsn, None).await?);
+            }
+        }
+        Ok(events.is_full())
+    }
+}
+
+fn is_done(settings: &Settings, position: &Position) -> bool {
+    settings.snapshot == SnapshotMode::InitialOnly && position.copied.is_none()
+}
+
+fn partition(settings: &Settings) -> Map<String, Json> {
+    Map::from_iter([("server".to_owned(), settings.prefix.as_str().into())])
+}

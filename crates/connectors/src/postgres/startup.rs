@@ -1,0 +1,151 @@
+//! Checks the server, prepares publication and slot, and decides where to start.
+//!
+//! Invariant: a stored position is given up only if `snapshot.mode` asks for that.
+
+use pgwire_replication::Lsn;
+
+use super::catalog::{self, SlotEntry};
+use super::error::{CaptureError, Gap, Result};
+use super::position::{Available, Copied, Position, ServerId, parse_lsn};
+use super::publication;
+use super::session::{Session, identifier, literal};
+use super::settings::{Settings, SnapshotMode};
+
+/// Returns the position to start at. Its LSN is zero if a first snapshot will provide it.
+pub async fn prepare(
+    replication: &mut Session,
+    settings: &Settings,
+    stored: Option<Position>,
+) -> Result<Position> {
+    let available = available(replication, settings).await?;
+    let (server, confirmed) = (
+        available.server.clone(),
+        available.slot.as_ref().ok().copied(),
+    );
+    let resumed = match stored {
+        Some(position) => resume(replication, settings, position, available).await?,
+        None => None,
+    };
+    // Decoding looks up the publication as it was at each change, so it must be older than the slot.
+    publication::prepare(replication, settings, resumed.is_some()).await?;
+    let slot_lsn = match confirmed {
+        Some(lsn) => lsn,
+        None => create_slot(replication, settings).await?,
+    };
+    let mut position = resumed.unwrap_or(Position {
+        copied: Some(Copied::default()),
+        ..Position::default()
+    });
+    position.server = Some(server);
+    if settings.snapshot == SnapshotMode::NoData {
+        position.copied = None;
+    }
+    if position.copied.is_none() || !position.lsn.is_zero() {
+        // This moves only a new position, or one of Debezium's.
+        position.advance(slot_lsn);
+    }
+    Ok(position)
+}
+
+/// Fails unless the slot can continue at the position.
+pub async fn check_slot(
+    replication: &mut Session,
+    settings: &Settings,
+    position: &Position,
+) -> Result<()> {
+    let checked = position.check(available(replication, settings).await?);
+    checked.map_err(|gap| CaptureError::Gap {
+        slot: settings.slot.clone(),
+        gap,
+    })
+}
+
+pub async fn check_server(session: &mut Session) -> Result<()> {
+    let [version, level] = session.row("SELECT current_setting('server_version_num')::int / 10000, current_setting('wal_level')").await?;
+    match version.parse() {
+        Ok(version @ ..13) => Err(CaptureError::OldServer(version)),
+        _ if level != "logical" => Err(CaptureError::WalLevel(level)),
+        _ => Ok(()),
+    }
+}
+
+/// Drops the slot if it exists.
+pub async fn drop_slot(session: &mut Session, settings: &Settings) -> Result<()> {
+    let name = literal(&settings.slot);
+    session.execute(&format!("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = {name}")).await
+}
+
+/// Replaces a lost slot. PostgreSQL first waits for all open transactions that have written.
+async fn create_slot(replication: &mut Session, settings: &Settings) -> Result<Lsn> {
+    drop_slot(replication, settings).await?;
+    let name = identifier(&settings.slot);
+    let sql = format!("CREATE_REPLICATION_SLOT {name} LOGICAL pgoutput NOEXPORT_SNAPSHOT");
+    let [_, lsn, _, _] = replication.row(&sql).await?;
+    parse_lsn(&lsn)
+}
+
+/// `None` if the connector starts over.
+async fn resume(
+    session: &mut Session,
+    settings: &Settings,
+    position: Position,
+    available: Available,
+) -> Result<Option<Position>> {
+    let error = match position.check(available) {
+        Ok(()) if publication::exists(session, settings).await? => return Ok(Some(position)),
+        Ok(()) => CaptureError::PublicationDropped(settings.publication.clone()),
+        Err(gap) => CaptureError::Gap {
+            slot: settings.slot.clone(),
+            gap,
+        },
+    };
+    if !matches!(
+        settings.snapshot,
+        SnapshotMode::WhenNeeded | SnapshotMode::Always
+    ) {
+        return Err(error);
+    }
+    tracing::warn!(%error, "taking a new snapshot, as snapshot.mode demands");
+    Ok(None)
+}
+
+async fn free_slot(session: &mut Session, settings: &Settings) -> Result<Option<SlotEntry>> {
+    let slot = settings.slot.clone();
+    match catalog::slot(session, &slot).await? {
+        Some(SlotEntry { is_ours: false, .. }) => Err(CaptureError::ForeignSlot(slot)),
+        Some(SlotEntry {
+            process: Some(process),
+            ..
+        }) => Err(CaptureError::SlotInUse { slot, process }),
+        entry => Ok(entry),
+    }
+}
+
+async fn available(replication: &mut Session, settings: &Settings) -> Result<Available> {
+    let [system, timeline, wal_end, _] = replication.row("IDENTIFY_SYSTEM").await?;
+    let timeline = timeline
+        .parse()
+        .map_err(|_| CaptureError::Malformed("timeline"))?;
+    let [_, history] = match timeline {
+        1 => Default::default(),
+        _ => {
+            replication
+                .row(&format!("TIMELINE_HISTORY {timeline}"))
+                .await?
+        }
+    };
+    Ok(Available {
+        server: ServerId { system, timeline },
+        wal_end: parse_lsn(&wal_end)?,
+        history,
+        slot: match &free_slot(replication, settings).await? {
+            Some(SlotEntry {
+                is_lost: false,
+                confirmed: Some(lsn),
+                ..
+            }) => Ok(parse_lsn(lsn)?),
+            Some(_) => Err(Gap::SlotLost),
+            None => Err(Gap::SlotDropped),
+        },
+    })
+}

@@ -1,0 +1,232 @@
+//! Reads changes from the slot.
+//!
+//! Invariants: a batch may end anywhere in a transaction, so its size doesn't matter. The slot never passes the stored position.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use pgwire_replication::Lsn;
+use pgwire_replication::protocol::replication::{PG_EPOCH_MICROS, encode_standby_status_update};
+use tokio::time::Instant;
+
+use super::catalog;
+use super::envelope::Provenance;
+use super::error::{CaptureError, Result};
+use super::events::Events;
+use super::limits::{POLL_TIMEOUT, RELATIONS_MAX, SILENCE_MAX, STATUS_INTERVAL};
+use super::pgoutput::{self, Message, Relation};
+use super::position::Position;
+use super::session::{COMMAND_COMPLETE, COPY_DATA, Session, identifier, literal};
+use super::settings::Settings;
+use super::table::Table;
+
+/// The pure part of the stream: it applies messages to the position, and emits their events.
+#[derive(Default)]
+pub struct Follower {
+    /// `None` for a table that isn't captured.
+    pub tables: BTreeMap<u32, Option<Table>>,
+    /// The position doesn't move past this.
+    pub until: Option<Lsn>,
+    /// How many changes of the open transaction have arrived. `None` between transactions.
+    changes: Option<u64>,
+    at: Provenance,
+}
+
+impl Follower {
+    /// Returns a relation that the caller must add to `tables`.
+    pub fn apply(
+        &mut self,
+        message: Message,
+        position: &mut Position,
+        events: &mut Events,
+    ) -> Result<Option<Relation>> {
+        let mut advance =
+            |lsn: Lsn| position.advance(self.until.map_or(lsn, |until| lsn.min(until)));
+        match message {
+            Message::Relation(relation) => return Ok(Some(relation)),
+            // This lets the slot move while only other tables change.
+            Message::Keepalive(lsn) if self.changes.is_none() => advance(lsn),
+            Message::Keepalive(_) | Message::Type => {}
+            Message::Begin {
+                commit,
+                unix_micros,
+                xid,
+            } => {
+                advance(commit);
+                // After a restart, the end of the previous transaction is unknown. This keeps `sequence` growing.
+                let previous = self.at.previous.or(Some(commit));
+                self.at = Provenance {
+                    unix_micros,
+                    xid: Some(xid),
+                    previous,
+                    ..Provenance::default()
+                };
+                self.changes = Some(0);
+            }
+            Message::Origin { lsn, name } => self.at.origin = Some((name.to_owned(), lsn)),
+            Message::Commit { end } => {
+                advance(end);
+                (self.changes, self.at.previous) = (None, Some(end));
+            }
+            Message::Change { lsn, oid, change } => {
+                if let Some((table, at)) = self.admit(position, lsn, oid)? {
+                    events.change(table, at, &change)?;
+                }
+            }
+            Message::Truncate { lsn, oids } => {
+                for oid in oids {
+                    if let Some((table, at)) = self.admit(position, lsn, oid)? {
+                        events.truncate(table, at)?;
+                    }
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    pub fn has_arrived(&self, position: &Position) -> bool {
+        self.until.is_some_and(|until| position.lsn >= until)
+    }
+
+    /// Counts a change before any filter, so that the position stays valid if the options change.
+    fn admit(
+        &mut self,
+        position: &mut Position,
+        lsn: Lsn,
+        oid: u32,
+    ) -> Result<Option<(&mut Table, &Provenance)>> {
+        let (Some(number), Some(table)) = (&mut self.changes, self.tables.get_mut(&oid)) else {
+            return Err(CaptureError::Malformed("transaction"));
+        };
+        *number += 1;
+        self.at.lsn = lsn;
+        let is_new = position.admit(*number);
+        // A table that is still to be copied will include this change.
+        let has_begun = position
+            .copied
+            .as_ref()
+            .is_none_or(|copied| copied.has_begun(oid));
+        let is_pending = |table: &Table| table.is_in_snapshot && !has_begun;
+        Ok(table
+            .as_mut()
+            .filter(|table| is_new && !is_pending(table))
+            .map(|table| (table, &self.at)))
+    }
+}
+
+pub struct Stream {
+    session: Session,
+    follower: Follower,
+    /// The position that is stored. Zero until the first commit, which PostgreSQL ignores.
+    pub durable: Lsn,
+    reported: Instant,
+    silence: Duration,
+}
+
+impl Stream {
+    pub async fn start(
+        mut session: Session,
+        settings: &Settings,
+        from: Lsn,
+        until: Option<Lsn>,
+    ) -> Result<Self> {
+        let (slot, publication) = (
+            identifier(&settings.slot),
+            literal(&identifier(&settings.publication)),
+        );
+        session.send(&format!("START_REPLICATION SLOT {slot} LOGICAL {from} (proto_version '1', publication_names {publication})")).await?;
+        let follower = Follower {
+            until,
+            ..Follower::default()
+        };
+        Ok(Self {
+            session,
+            follower,
+            durable: Lsn::ZERO,
+            reported: Instant::now(),
+            silence: Duration::ZERO,
+        })
+    }
+
+    /// Reads what has arrived, or waits a moment for the first record. `catalog` describes tables.
+    pub async fn poll(
+        &mut self,
+        catalog: &mut Session,
+        position: &mut Position,
+        events: &mut Events<'_>,
+    ) -> Result<()> {
+        let start = Instant::now();
+        let deadline = start + POLL_TIMEOUT;
+        self.report_if_due(start).await?;
+        self.silence += POLL_TIMEOUT;
+        while !events.is_full() && !self.follower.has_arrived(position) {
+            let is_first = events.records.is_empty();
+            let Some(message) = self
+                .session
+                .next_before(if is_first { deadline } else { start })
+                .await?
+            else {
+                break;
+            };
+            self.silence = Duration::ZERO;
+            events.count(&message.payload);
+            let message = match message.tag {
+                COPY_DATA => pgoutput::decode(&message.payload)?,
+                COMMAND_COMPLETE => {
+                    return Err(std::io::Error::other("the server is shutting down").into());
+                }
+                _ => continue,
+            };
+            if is_first || matches!(message, Message::Begin { .. }) {
+                events.unix_micros = Timestamp::now().as_microsecond();
+            }
+            if let Some(relation) = self.follower.apply(message, position, events)? {
+                self.describe(catalog, events.settings, relation).await?;
+            }
+        }
+        match self.silence > SILENCE_MAX {
+            true => Err(CaptureError::Disconnected(ErrorKind::TimedOut.into())),
+            false => Ok(()),
+        }
+    }
+
+    /// Ends the session, and waits until the slot is free.
+    pub async fn close(self) -> Result<()> {
+        self.session.close().await
+    }
+
+    async fn report_if_due(&mut self, now: Instant) -> Result<()> {
+        if now - self.reported < STATUS_INTERVAL {
+            return Ok(());
+        }
+        self.reported = now;
+        let clock = Timestamp::now().as_microsecond() - PG_EPOCH_MICROS;
+        self.session
+            .send_copy_data(&encode_standby_status_update(self.durable, clock, true))
+            .await
+    }
+
+    async fn describe(
+        &mut self,
+        session: &mut Session,
+        settings: &Settings,
+        relation: Relation,
+    ) -> Result<()> {
+        let (oid, tables) = (relation.oid, &mut self.follower.tables);
+        if tables.len() >= RELATIONS_MAX {
+            return Err(std::io::Error::other("the session has seen too many tables").into());
+        }
+        let previous = tables.insert(oid, None).flatten();
+        if settings.captures(&relation.schema, &relation.name) {
+            let columns = match (catalog::columns(session, oid).await?, previous) {
+                (dropped, Some(previous)) if dropped.is_empty() => previous.entries,
+                (columns, _) => columns,
+            };
+            let types = catalog::types(session, &relation).await?;
+            tables.insert(oid, Some(Table::new(settings, relation, &columns, &types)?));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,335 @@
+//! A captured table: its topic, its schemas, and the conversion of its rows.
+//!
+//! The stream has the names and types of columns as they were at a change. NOT NULL and defaults come from the catalog, which may be newer.
+
+use std::sync::Arc;
+
+use mainstem_plugin::{Datum, Field, Kind, Schema, Value};
+
+use super::catalog::{ColumnEntry, TypeEntry};
+use super::envelope;
+use super::error::{CaptureError, Result};
+use super::pgoutput::{Cell, Relation, RelationColumn};
+use super::settings::{Settings, is_topic_character};
+use super::values::Mapping;
+
+pub struct Table {
+    pub relation: Relation,
+    /// The catalog's entry for each column of the relation.
+    pub entries: Vec<ColumnEntry>,
+    pub is_in_snapshot: bool,
+    pub topic: Arc<str>,
+    pub envelope: Arc<Schema>,
+    /// What the conversion can't preserve. The caller takes these.
+    pub warnings: Vec<String>,
+    envelope_name: String,
+    key: Projection,
+    value: Projection,
+}
+
+/// Some columns of a row, as a struct.
+struct Projection {
+    schema: Arc<Schema>,
+    columns: Vec<Column>,
+}
+
+struct Column {
+    index: usize,
+    mapping: Mapping,
+    field: Field,
+    /// What stands for [`Cell::Unchanged`]. Null if the type has no room for a placeholder.
+    unchanged: Value,
+}
+
+impl Table {
+    pub fn new(
+        settings: &Settings,
+        relation: Relation,
+        catalog: &[ColumnEntry],
+        types: &[TypeEntry],
+    ) -> Result<Self> {
+        let config = &settings.config;
+        let entries = match_entries(&relation, catalog);
+        let mapping = |index: usize| Mapping::new(config, types, &relation.columns[index]);
+        let column = |index: usize, mapping: Mapping| {
+            let (entry, mut schema) = (&entries[index], mapping.schema.clone());
+            schema.is_optional = !entry.is_required;
+            schema.default = entry
+                .default
+                .as_ref()
+                .and_then(|sql| mapping.default_value(sql));
+            let name = adjust(
+                config.text("field.name.adjustment.mode"),
+                &relation.columns[index].name,
+            );
+            let unchanged = mapping.placeholder(config.text("unavailable.value.placeholder"));
+            Column {
+                index,
+                field: Field::new(name, schema),
+                unchanged,
+                mapping,
+            }
+        };
+        // A key without one of its columns wouldn't be unique, so unknown types stay.
+        let key = key_columns(settings, &relation, &entries)?.into_iter();
+        let key = key.map(|index| {
+            column(
+                index,
+                mapping(index).unwrap_or_else(|| Mapping::unknown(config)),
+            )
+        });
+        let (mut value, mut warnings) = (Vec::new(), Vec::new());
+        for (index, RelationColumn { name, .. }) in relation.columns.iter().enumerate() {
+            let name = format!("{}.{name}", relation.full_name());
+            match mapping(index) {
+                _ if !settings.columns.allows(&name) => {}
+                Some(mapping) => value.push(column(index, mapping)),
+                None => warnings.push(format!(
+                    "{name} is left out, because its type is unknown. Set include.unknown.datatypes=true, or add it to column.exclude.list"
+                )),
+            }
+        }
+        let topic = [&*settings.prefix, &relation.schema, &relation.name]
+            .join(config.text("topic.delimiter"));
+        let topic = topic.replace(|character| !is_topic_character(character), "_");
+        let parts = topic
+            .split('.')
+            .map(|part| adjust(config.text("schema.name.adjustment.mode"), part));
+        let namespace = Vec::from_iter(parts).join(".");
+        let key = Projection::new(format!("{namespace}.Key"), key.collect());
+        let mut value = Projection::new(format!("{namespace}.Value"), value);
+        Arc::make_mut(&mut value.schema).is_optional = true;
+        let envelope_name = format!("{namespace}.Envelope");
+        let envelope = envelope::schema(&envelope_name, &value.schema);
+        Ok(Self {
+            is_in_snapshot: settings.snapshot_tables.allows(&relation.full_name()),
+            relation,
+            entries,
+            topic: topic.into(),
+            envelope,
+            warnings,
+            envelope_name,
+            key,
+            value,
+        })
+    }
+
+    pub fn key(&mut self, row: &[Cell]) -> Result<Datum> {
+        if self.key.columns.is_empty() {
+            return Ok(Datum::default());
+        }
+        let values = self.key.convert(&self.relation, row, &mut self.warnings)?;
+        self.key.allow_nulls(&values);
+        Ok(Datum::new(self.key.schema.clone(), Value::Struct(values)))
+    }
+
+    /// May change [`Self::envelope`].
+    pub fn value(&mut self, row: &[Cell]) -> Result<Value> {
+        let values = self
+            .value
+            .convert(&self.relation, row, &mut self.warnings)?;
+        if self.value.allow_nulls(&values) {
+            self.envelope = envelope::schema(&self.envelope_name, &self.value.schema);
+        }
+        Ok(Value::Struct(values))
+    }
+
+    pub fn key_indexes(&self) -> impl Iterator<Item = usize> {
+        self.key.columns.iter().map(|column| column.index)
+    }
+
+    /// The key as PostgreSQL prints it.
+    pub fn key_texts(&self, row: &[Cell]) -> Vec<String> {
+        self.key_indexes()
+            .filter_map(|index| Some(row.get(index)?.text()?.to_owned()))
+            .collect()
+    }
+
+    /// The columns whose values the events need.
+    pub fn is_needed(&self, index: usize) -> bool {
+        self.key
+            .columns
+            .iter()
+            .chain(&self.value.columns)
+            .any(|column| column.index == index)
+    }
+}
+
+impl Projection {
+    fn new(name: String, columns: Vec<Column>) -> Self {
+        Self {
+            schema: Arc::new(Schema::new(fields(&columns)).named(name)),
+            columns,
+        }
+    }
+
+    fn convert(
+        &self,
+        relation: &Relation,
+        row: &[Cell],
+        warnings: &mut Vec<String>,
+    ) -> Result<Vec<Value>> {
+        let mut values = Vec::with_capacity(self.columns.len());
+        for Column {
+            index,
+            mapping,
+            field,
+            unchanged,
+        } in &self.columns
+        {
+            values.push(match row.get(*index) {
+                Some(Cell::Text(text)) => mapping.parse(text).ok_or_else(|| CaptureError::BadValue {
+                    table: relation.full_name(),
+                    column: relation.columns[*index].name.clone(),
+                })?,
+                Some(Cell::NotSent) if !field.schema.is_optional => field.schema.default.as_ref().unwrap_or(&mapping.zero).clone(),
+                Some(Cell::NotSent | Cell::Null) => Value::Null,
+                Some(Cell::Unchanged) => {
+                    if unchanged.is_null() {
+                        let (table, name) = (relation.full_name(), &field.name);
+                        warnings.push(format!(
+                            "an unchanged value of {table}.{name} became null, because its type has no placeholder. \
+                             Run ALTER TABLE {table} REPLICA IDENTITY FULL"
+                        ));
+                    }
+                    unchanged.clone()
+                }
+                None => return Err(CaptureError::Malformed("row")),
+            });
+        }
+        Ok(values)
+    }
+
+    /// Makes the fields optional that are null here, as in a change from before `SET NOT NULL`. Returns true if the schema changed.
+    fn allow_nulls(&mut self, values: &[Value]) -> bool {
+        let mut is_changed = false;
+        for (column, value) in self.columns.iter_mut().zip(values) {
+            if value.is_null() && !column.field.schema.is_optional {
+                Arc::make_mut(&mut column.field.schema).is_optional = true;
+                is_changed = true;
+            }
+        }
+        if is_changed {
+            self.schema = Arc::new(Schema {
+                kind: fields(&self.columns),
+                ..Schema::clone(&self.schema)
+            });
+        }
+        is_changed
+    }
+}
+
+fn fields(columns: &[Column]) -> Kind {
+    Kind::Struct(columns.iter().map(|column| column.field.clone()).collect())
+}
+
+/// Fails unless deletes will have the key that the catalog or the options name.
+pub fn check_key(settings: &Settings, relation: &Relation, catalog: &[ColumnEntry]) -> Result<()> {
+    let key = custom_key(settings, relation)?
+        .unwrap_or_else(|| catalog_key(&match_entries(relation, catalog)));
+    require_sent(relation, &key)
+}
+
+fn key_columns(
+    settings: &Settings,
+    relation: &Relation,
+    entries: &[ColumnEntry],
+) -> Result<Vec<usize>> {
+    if let Some(key) = custom_key(settings, relation)? {
+        return require_sent(relation, &key).map(|()| key);
+    }
+    let key = catalog_key(entries);
+    if !key.is_empty() && require_sent(relation, &key).is_ok() || relation.has_full_identity {
+        return Ok(key);
+    }
+    // The table or its key has been dropped since. The replica identity was the key then.
+    Ok((0..entries.len())
+        .filter(|&index| relation.columns[index].is_identity)
+        .collect())
+}
+
+fn catalog_key(entries: &[ColumnEntry]) -> Vec<usize> {
+    let mut key =
+        Vec::from_iter((0..entries.len()).filter(|&index| entries[index].key_rank.is_some()));
+    key.sort_by_key(|&index| entries[index].key_rank);
+    key
+}
+
+fn custom_key(settings: &Settings, relation: &Relation) -> Result<Option<Vec<usize>>> {
+    let table = relation.full_name();
+    let Some((_, patterns)) = settings
+        .keys
+        .iter()
+        .find(|(pattern, _)| pattern.is_match(&table))
+    else {
+        return Ok(None);
+    };
+    let rank = |index: &usize| {
+        patterns
+            .iter()
+            .position(|pattern| pattern.is_match(&relation.columns[*index].name))
+    };
+    let mut key = Vec::from_iter((0..relation.columns.len()).filter(|index| rank(index).is_some()));
+    key.sort_by_key(rank);
+    match key.is_empty() {
+        true => Err(CaptureError::NoKeyColumn(table)),
+        false => Ok(Some(key)),
+    }
+}
+
+fn require_sent(relation: &Relation, key: &[usize]) -> Result<()> {
+    let has_deletes = relation.columns.iter().any(|column| column.is_identity);
+    match key
+        .iter()
+        .map(|&index| &relation.columns[index])
+        .find(|column| !column.is_identity)
+    {
+        Some(column) if has_deletes => Err(CaptureError::KeyNotSent {
+            table: relation.full_name(),
+            column: column.name.clone(),
+        }),
+        _ => Ok(()),
+    }
+}
+
+/// Finds each column in the catalog by its name or, if it has been renamed since, by its place and type.
+fn match_entries(relation: &Relation, catalog: &[ColumnEntry]) -> Vec<ColumnEntry> {
+    let is_new = |entry: &&ColumnEntry| {
+        relation
+            .columns
+            .iter()
+            .all(|column| column.name != entry.name)
+    };
+    let find = |(index, column): (usize, &RelationColumn)| {
+        let renamed = || {
+            catalog
+                .get(index)
+                .filter(is_new)
+                .filter(|entry| entry.type_oid == column.type_oid)
+        };
+        let found = catalog
+            .iter()
+            .find(|entry| entry.name == column.name)
+            .or_else(renamed);
+        found.cloned().unwrap_or_else(|| ColumnEntry {
+            is_required: column.is_identity && !relation.has_full_identity,
+            ..ColumnEntry::default()
+        })
+    };
+    relation.columns.iter().enumerate().map(find).collect()
+}
+
+fn adjust(mode: &str, name: &str) -> String {
+    if mode == "none" {
+        return name.to_owned();
+    }
+    let start = if name.starts_with(|c: char| c.is_ascii_digit()) {
+        "_"
+    } else {
+        ""
+    };
+    format!(
+        "{start}{}",
+        name.replace(|c: char| !c.is_ascii_alphanumeric(), "_")
+    )
+}

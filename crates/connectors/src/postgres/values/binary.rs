@@ -1,0 +1,72 @@
+//! Booleans, bit strings and bytes.
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE};
+use mainstem_plugin::{Config, Kind, Schema, Value};
+use md5::{Digest, Md5};
+
+use super::{Mapping, debezium};
+
+pub fn boolean() -> Mapping {
+    let parse = |text: &str| Some(Value::Boolean(text.starts_with(['t', '1'])));
+    Mapping::of(Schema::new(Kind::Boolean), "f", parse).with_defaults("f")
+}
+
+/// A little-endian number without leading zeros.
+pub fn bits(length: i32) -> Mapping {
+    let length = match length {
+        1 => return boolean(),
+        ..=0 => i32::MAX,
+        _ => length,
+    };
+    let schema = debezium(Kind::Bytes, "data.Bits").with_parameter("length", length.to_string());
+    let parse = |text: &str| {
+        let octets = text.trim_start_matches('0').as_bytes().rchunks(8);
+        Some(Value::Bytes(
+            octets
+                .map(|digits| {
+                    digits
+                        .iter()
+                        .fold(0, |byte, digit| (byte << 1) | (digit & 1))
+                })
+                .collect(),
+        ))
+    };
+    Mapping::of(schema, "", parse).with_defaults("")
+}
+
+pub fn bytes(config: &Config, decode: fn(&str) -> Option<Vec<u8>>) -> Mapping {
+    let (kind, encode): (_, fn(Vec<u8>) -> Value) = match config.text("binary.handling.mode") {
+        "hex" => (Kind::String, |bytes| Value::String(to_hex(&bytes))),
+        "base64" => (Kind::String, |bytes| Value::String(STANDARD.encode(bytes))),
+        "base64-url-safe" => (Kind::String, |bytes| Value::String(URL_SAFE.encode(bytes))),
+        _ => (Kind::Bytes, Value::Bytes),
+    };
+    Mapping::of(Schema::new(kind), "", move |text| decode(text).map(encode))
+}
+
+pub fn from_hex(text: &str) -> Option<Vec<u8>> {
+    let (pairs, []) = text.trim_start_matches("\\x").as_bytes().as_chunks() else {
+        return None;
+    };
+    let digit = |digit| char::from(digit).to_digit(16);
+    let mut bytes = Vec::with_capacity(pairs.len());
+    for &[high, low] in pairs {
+        bytes.push((digit(high)? * 16 + digit(low)?) as u8);
+    }
+    Some(bytes)
+}
+
+pub fn to_hex(bytes: &[u8]) -> String {
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    digits
+        .map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)]))
+        .collect()
+}
+
+/// Java's `UUID.nameUUIDFromBytes`.
+pub fn name_uuid(name: &str) -> String {
+    uuid::Builder::from_md5_bytes(Md5::digest(name).into())
+        .into_uuid()
+        .to_string()
+}
