@@ -30,6 +30,14 @@ impl<T> SchemaCache<T> {
         schema: &Arc<Schema>,
         derive: impl FnOnce() -> Result<T, E>,
     ) -> Result<&T, E> {
+        Ok(self.get_mut_or_try(schema, derive)?)
+    }
+
+    pub(crate) fn get_mut_or_try<E>(
+        &mut self,
+        schema: &Arc<Schema>,
+        derive: impl FnOnce() -> Result<T, E>,
+    ) -> Result<&mut T, E> {
         if std::mem::take(&mut self.has_grown) {
             self.entries
                 .retain(|_, (schema, _)| schema.strong_count() > 0);

@@ -2,11 +2,11 @@
 //!
 //! The schema is most of an envelope, and it rarely changes. So the converter prints and parses each schema once.
 
-mod error;
-mod read;
-mod scanner;
+pub(crate) mod error;
+pub(crate) mod read;
+pub(crate) mod scanner;
 mod schema;
-mod write;
+pub(crate) mod write;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

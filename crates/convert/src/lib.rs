@@ -8,9 +8,12 @@ mod entries;
 mod header;
 pub mod java;
 pub mod json;
+mod json_schema;
 mod limits;
 mod predicates;
 mod primitive;
+mod protobuf;
+mod registry;
 mod transforms;
 
 use mainstem_plugin::{Converter, Plugin};
@@ -22,6 +25,8 @@ pub use transforms::TRANSFORMS;
 /// All converters. Each works for keys, values and headers.
 pub static CONVERTERS: &[Plugin<dyn Converter>] = &[
     json::PLUGIN,
+    json_schema::PLUGIN,
+    protobuf::PLUGIN,
     primitive::STRING,
     primitive::BYTES,
     primitive::BOOLEAN,

@@ -20,3 +20,18 @@ pub const TOPIC_BYTES_MAX: usize = 249;
 
 /// How many shapes of payload the outbox router recognises.
 pub const RECENT_SCHEMAS_MAX: usize = 64;
+
+/// How many registered schemas a converter keeps ready to read.
+pub const READERS_MAX: usize = 256;
+
+/// How many message types of one Protobuf schema it keeps ready.
+pub const MESSAGE_TYPES_MAX: usize = 64;
+
+/// How long a refusal of the schema registry applies to further records without a new request.
+pub const REFUSAL_LIFETIME: std::time::Duration = std::time::Duration::from_secs(5);
+
+/// The memory of the Connect schema for one registered schema.
+pub const EXPANDED_BYTES_MAX: usize = 4 << 20;
+
+/// Its types inside each other. One type can take two levels in Connect.
+pub const EXPANDED_DEPTH_MAX: usize = DEPTH_MAX / 2;

@@ -49,7 +49,9 @@ impl Reader {
             Kind::Map(keys, values) => {
                 list(json, |json| self.pair(keys, values, json)).map(Value::Map)
             }
-            Kind::Struct(fields) => self.fields(fields, json),
+            Kind::Struct(fields) => {
+                self.fields(fields, json, |schema, json| self.value(schema, json))
+            }
         }
     }
 
@@ -72,13 +74,17 @@ impl Reader {
         Ok((key, value))
     }
 
-    fn fields(self, fields: &[Field], json: &mut Scanner) -> Result {
+    pub fn fields(
+        self,
+        fields: &[Field],
+        json: &mut Scanner,
+        value: impl Fn(&Schema, &mut Scanner) -> Result,
+    ) -> Result {
         let mut values = Vec::with_capacity(fields.len());
         let mut is_in_order = true;
         json.object(|json, name| {
             let read = |field: &Field, json: &mut Scanner| {
-                self.value(&field.schema, json)
-                    .map_err(|cause| cause.within(&name))
+                value(&field.schema, json).map_err(|cause| cause.within(&name))
             };
             if let Some(next) = fields.get(values.len()).filter(|next| next.name == name) {
                 values.push(read(next, json)?);
@@ -131,7 +137,7 @@ pub fn list<T>(json: &mut Scanner, read: impl Fn(&mut Scanner) -> Result<T>) -> 
 }
 
 /// If a name repeats, its last value counts.
-fn object(json: &mut Scanner, read: impl Fn(&mut Scanner) -> Result) -> Result {
+pub fn object(json: &mut Scanner, read: impl Fn(&mut Scanner) -> Result) -> Result {
     let mut entries = Vec::new();
     json.object(|json, name| {
         entries.push((Value::String(name.into_owned()), read(json)?));
@@ -185,7 +191,7 @@ fn bytes(schema: &Schema, json: &mut Scanner) -> Result<Vec<u8>> {
         .map_err(|_| json.expected("Base64"))
 }
 
-fn size(value: &Value) -> usize {
+pub fn size(value: &Value) -> usize {
     let contents = match value {
         Value::String(text) => text.len(),
         Value::Bytes(bytes) => bytes.len(),

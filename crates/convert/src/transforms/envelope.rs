@@ -8,12 +8,13 @@ use super::path::Place;
 use super::row;
 
 /// Debezium checks the name of the schema. Without a schema, the fields decide.
+/// The Protobuf converter drops the package, so the name may have none.
 pub fn is_change_event(datum: &Datum) -> bool {
     match &datum.schema {
         Some(schema) => schema
             .name
             .as_ref()
-            .is_some_and(|name| name.ends_with(".Envelope")),
+            .is_some_and(|name| name.rsplit('.').next() == Some("Envelope")),
         None => ["before", "after", "source", "op"]
             .iter()
             .all(|name| row::get(&datum.value, name).is_some()),

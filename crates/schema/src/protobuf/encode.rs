@@ -93,7 +93,7 @@ fn single(schema: &Schema, kind: Type, value: &Value, out: &mut Vec<u8>) -> Resu
         (Type::String, Value::String(text)) => bytes(text.as_bytes(), out),
         (Type::Bytes, Value::Bytes(data)) => bytes(data, out),
         (Type::Message(id), Value::Message(_)) => {
-            delimited(out, |out| message(schema, id, value, out))?
+            delimited(out, |out| message(schema, id, value, out))?;
         }
         (_, Value::Absent) => return Err(Violation::new("a repeated field can't hold null")),
         _ => return Err(mismatch()),

@@ -82,11 +82,11 @@ impl Printer<'_> {
                 None => self.scalar(number),
             },
             (Value::Int(number), Type::Uint64 | Type::Fixed64) => {
-                self.scalar(number.cast_unsigned())
+                self.scalar(number.cast_unsigned());
             }
             (Value::Int(number), _) => self.scalar(number),
             (Value::Float(number), _) if !number.is_finite() => {
-                self.scalar(number.to_string().replace("inf", "Infinity"))
+                self.scalar(number.to_string().replace("inf", "Infinity"));
             }
             (&Value::Float(number), Type::Float) => self.scalar(number as f32),
             (Value::Float(number), _) => self.scalar(number),
@@ -94,11 +94,11 @@ impl Printer<'_> {
             (Value::Bytes(bytes), _) => self.scalar(BASE64_STANDARD.encode(bytes)),
             (Value::List(entries), Type::Message(id)) if schema[id].role == Role::MapEntry => {
                 self.join(*b"{}", entries, |printer, entry| {
-                    printer.entry(&schema[id].fields, entry)
+                    printer.entry(&schema[id].fields, entry);
                 });
             }
             (Value::List(items), _) => {
-                self.join(*b"[]", items, |printer, item| printer.field(field, item))
+                self.join(*b"[]", items, |printer, item| printer.field(field, item));
             }
         }
     }

@@ -1,0 +1,112 @@
+//! Connect data through Protobuf and back, and messages from other producers.
+
+use mainstem_plugin::{Field, Kind};
+
+use super::*;
+use crate::registry::tests::{change, config, read, round_trip, show, write};
+
+/// Turns the options on.
+fn format(options: &[&str]) -> Protobuf {
+    let options: Vec<_> = options.iter().map(|name| (*name, "true")).collect();
+    Protobuf::new(&config(&PLUGIN, &options))
+}
+
+fn read_json(format: &Protobuf, body: &str, json: &str) -> Result<Datum, BadRecord> {
+    let (source, mut payload) = (format!("syntax = 'proto3'; {body}"), Vec::new());
+    protobuf::Schema::parse(&source, &[])
+        .unwrap()
+        .encode_json(json.as_bytes(), &mut payload)
+        .unwrap();
+    read(format, &source, &payload)
+}
+
+#[test]
+fn a_change_event_keeps_its_values_and_logical_types() {
+    let types = |datum: &Datum| -> Vec<_> {
+        let columns = datum.schema.as_ref().unwrap().fields()[1]
+            .schema
+            .fields()
+            .iter();
+        let scalars = columns.map(|field| (field.schema.kind.clone(), field.schema.name.clone()));
+        scalars
+            .filter(|(kind, _)| !matches!(kind, Kind::Array(_) | Kind::Map(..)))
+            .collect()
+    };
+    for option in ["optional.for.nullables", "wrapper.for.nullables"] {
+        let copy = round_trip(&format(&[option]), &change());
+        assert_eq!(show(Ok(copy.clone())), show(Ok(change())));
+        assert_eq!(types(&copy), types(&change()));
+    }
+    let (schema, _) = write(&format(&["optional.for.nullables"]), &change()).unwrap();
+    assert_eq!(schema, include_str!("../registry/testdata/change.proto"));
+}
+
+#[test]
+fn a_scalar_travels_in_a_wrapper() {
+    for (kind, value) in [(Kind::String, "".into()), (Kind::Int32, Value::Int(-5))] {
+        let datum = Datum::new(Schema::new(kind), value);
+        assert_eq!(round_trip(&format(&[]), &datum), datum);
+    }
+}
+
+#[test]
+fn enums_oneofs_and_maps_keep_their_shape() {
+    let source = "message A { E e = 4; oneof pay { string card = 7; sint32 cash = 2; }
+        map<string, uint32> unit_prices = 9; } enum E { X = 0; Y = 5; }";
+    let json = r#"{"e":"Y","cash":0,"unit_prices":{"a":4294967295}}"#;
+    let cases: [(&[_], _); 2] = [
+        (
+            &[],
+            r#"{"pay_0":{"card":null,"cash":0},"e":"Y","unit_prices":{"a":4294967295}}"#,
+        ),
+        (
+            &["flatten.unions", "int.for.enums"],
+            r#"{"card":null,"cash":0,"e":5,"#,
+        ),
+    ];
+    for (options, expected) in cases {
+        let found = show(read_json(&format(options), source, json));
+        assert!(found.starts_with(expected), "{found}");
+    }
+    let datum = read_json(&format(&[]), source, json).unwrap();
+    assert_eq!(round_trip(&format(&[]), &datum), datum);
+}
+
+#[test]
+fn invalid_names_are_refused_or_scrubbed() {
+    let fields = vec![Field::new("1st price$", Schema::new(Kind::Int8))];
+    let datum = Datum::new(
+        Schema::new(Kind::Struct(fields)),
+        Value::Struct(vec![Value::Int(1)]),
+    );
+    assert!(
+        write(&format(&[]), &datum)
+            .unwrap_err()
+            .0
+            .contains("scrub.invalid.names")
+    );
+    let copy = round_trip(&format(&["scrub.invalid.names"]), &datum);
+    assert_eq!(show(Ok(copy)), r#"{"x1st_price_24":1}"#);
+}
+
+#[test]
+fn data_that_connect_cannot_hold_is_refused() {
+    let doubling: String = (0..40)
+        .map(|n| format!("message M{n} {{ M{0} a = 1; M{0} b = 2; }}", n + 1))
+        .collect();
+    let decimal =
+        "import 'confluent/type/decimal.proto'; message A { confluent.type.Decimal d = 1; }";
+    let cases = [
+        (
+            "message A { A next = 1; }",
+            "{}",
+            "field next: the type contains itself",
+        ),
+        (&(doubling + "message M40 {}"), "{}", "expands to more"),
+        (decimal, r#"{"d":1.5}"#, "field d: the decimal has scale 1"),
+    ];
+    for (source, json, expected) in cases {
+        let found = show(read_json(&format(&[]), source, json));
+        assert!(found.contains(expected), "{found}");
+    }
+}
