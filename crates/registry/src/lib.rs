@@ -1,1 +1,54 @@
 //! A schema registry with Confluent's API, and data contracts.
+//!
+//! The topic `_schemas` holds everything, in Confluent's format. The core is pure: `api` turns a request and the `state` into records and a
+//! response, and the state is the fold of all records in offset order. `store` reads and writes the topic. Any number of registries may
+//! share it, and each one accepts writes.
+
+mod api;
+mod decide;
+mod error;
+mod http;
+pub mod limits;
+mod lookup;
+mod model;
+mod record;
+mod state;
+mod store;
+
+use std::sync::Arc;
+
+use mainstem_client::ClusterOptions;
+use tokio::net::TcpListener;
+
+pub use error::{RegistryError, StoreError};
+pub use lookup::{Latest, Lookup};
+use store::Store;
+
+/// A schema registry. Clones are cheap, and share its state.
+#[derive(Clone, Debug)]
+pub struct Registry {
+    store: Arc<Store>,
+}
+
+impl Registry {
+    /// A registry that stores its schemas in a cluster. The first use connects, and the first write creates the topic.
+    pub fn new(cluster: ClusterOptions) -> Self {
+        Self {
+            store: Arc::new(Store::new(cluster)),
+        }
+    }
+
+    /// Serves the REST API, and runs the refreshes that [`Registry::find`] requests. It doesn't return unless the listener fails.
+    pub async fn serve(&self, listener: Option<TcpListener>) -> std::io::Result<()> {
+        let api = async {
+            match listener {
+                Some(listener) => http::serve(listener, self.store.clone()).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            result = api => result,
+            never = self.store.refresh_on_request() => never,
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Connects HTTP requests to the API and the store.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{Method, StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use axum::routing::any;
+use mainstem_web::{ApiError, Limits};
+use tokio::net::TcpListener;
+
+use crate::api::{self, Body, Request};
+use crate::limits::{CONNECTIONS_MAX, KNOWN_ID_WAIT};
+use crate::store::Store;
+
+const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+
+pub(crate) async fn serve(listener: TcpListener, store: Arc<Store>) -> std::io::Result<()> {
+    let router = Router::new()
+        .route("/", any(respond))
+        .route("/{*path}", any(respond));
+    let limits = Limits {
+        connections_max: CONNECTIONS_MAX,
+        ..Limits::default()
+    };
+    mainstem_web::serve(listener, router.with_state(store), limits).await
+}
+
+async fn respond(
+    State(store): State<Arc<Store>>,
+    method: Method,
+    uri: Uri,
+    body: Bytes,
+) -> Response {
+    let result = async { run(&store, &Request::new(method, &uri, body.into())?).await };
+    match result.await {
+        Ok(body) if body.is_empty() => StatusCode::NO_CONTENT.into_response(),
+        result => ([(CONTENT_TYPE, MEDIA_TYPE)], result).into_response(),
+    }
+}
+
+async fn run(store: &Store, request: &Request) -> Result<Body, ApiError> {
+    // Consumers can still decode records while the topic is unavailable. The refresh only detects a hard delete.
+    if request.is_by_id() && api::handle(&store.snapshot().state, request).is_ok() {
+        let _ = tokio::time::timeout(KNOWN_ID_WAIT, store.refresh(Instant::now())).await;
+        return Ok(api::handle(&store.snapshot().state, request)?.response);
+    }
+    Ok(store.run(|state| api::handle(state, request)).await?)
+}

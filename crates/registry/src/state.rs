@@ -1,0 +1,179 @@
+//! The registry's state: the fold of the records of `_schemas` in offset order.
+//!
+//! Invariants: the compacted topic folds to the same state as the full one. Clones are cheap, so readers use snapshots and take no lock.
+
+mod apply;
+mod references;
+
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use uuid::Uuid;
+
+use crate::RegistryError;
+use crate::model::{Config, LATEST, Mode, Version, subject};
+use crate::record::Key;
+
+/// A subject and a version number.
+type Place = (String, i32);
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct State {
+    versions: OrdMap<Place, Arc<Version>>,
+    by_id: OrdSet<(i32, Place)>,
+    by_guid: OrdSet<(Uuid, Place)>,
+    /// Pairs of a version and one that references it.
+    by_reference: OrdSet<(Place, Place)>,
+    configs: OrdMap<Option<String>, Arc<Config>>,
+    modes: OrdMap<Option<String>, Mode>,
+    /// Without the default context.
+    contexts: OrdSet<String>,
+    /// The highest id in any record. All contexts take new ids from this one counter.
+    max_id: i32,
+    /// The highest id according to the latest `NOOP` record.
+    reserved_id: i32,
+    /// The sizes of the records that the state holds, and their sum.
+    sizes: OrdMap<Key, usize>,
+    bytes: usize,
+}
+
+impl State {
+    /// All versions, including soft-deleted ones, by subject and number.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Version> {
+        self.versions.values().map(Arc::as_ref)
+    }
+
+    /// The versions of a subject in ascending order. `deleted` includes the soft-deleted ones, here and below.
+    pub(crate) fn versions(
+        &self,
+        subject: &str,
+        deleted: bool,
+    ) -> impl DoubleEndedIterator<Item = &Version> + use<'_> {
+        let places = (subject.to_owned(), 0)..=(subject.to_owned(), i32::MAX);
+        let versions = self.versions.range(places).map(|(_, version)| &**version);
+        versions.filter(move |version| deleted || version.is_live())
+    }
+
+    pub(crate) fn latest(&self, subject: &str, deleted: bool) -> Result<&Version, RegistryError> {
+        let latest = self.versions(subject, deleted).next_back();
+        latest.ok_or_else(|| RegistryError::SubjectNotFound(subject.to_owned()))
+    }
+
+    /// A version by its number, or [`LATEST`]. A live version counts as later than any soft-deleted one.
+    pub(crate) fn version(
+        &self,
+        subject: &str,
+        number: i32,
+        deleted: bool,
+    ) -> Result<&Version, RegistryError> {
+        let latest = self.latest(subject, deleted)?;
+        if number == LATEST {
+            return Ok(self.latest(subject, false).unwrap_or(latest));
+        }
+        match self.versions.get(&(subject.to_owned(), number)) {
+            Some(version) if deleted || version.is_live() => Ok(version),
+            _ => Err(RegistryError::VersionNotFound(number)),
+        }
+    }
+
+    /// The versions with an id, in all contexts.
+    pub(crate) fn with_id(&self, id: i32) -> impl Iterator<Item = &Version> {
+        self.indexed(&self.by_id, id)
+    }
+
+    /// Any version with an id in one context.
+    pub(crate) fn by_id(&self, context: &str, id: i32) -> Result<&Version, RegistryError> {
+        let found = self
+            .with_id(id)
+            .find(|version| version.context() == context);
+        found.ok_or(RegistryError::IdNotFound(id))
+    }
+
+    pub(crate) fn with_guid(&self, guid: Uuid) -> impl Iterator<Item = &Version> {
+        self.indexed(&self.by_guid, guid)
+    }
+
+    /// The versions that reference one directly.
+    pub(crate) fn referrers(&self, to: &Version, deleted: bool) -> impl Iterator<Item = &Version> {
+        let referrers = self.indexed(&self.by_reference, (to.subject.clone(), to.number));
+        referrers.filter(move |version| deleted || version.is_live())
+    }
+
+    fn indexed<'a, K: Ord + Clone>(
+        &'a self,
+        index: &'a OrdSet<(K, Place)>,
+        key: K,
+    ) -> impl Iterator<Item = &'a Version> {
+        let entries = index.range((key.clone(), Place::default())..);
+        let entries = entries.take_while(move |(found, _)| *found == key);
+        entries.map(|(_, place)| {
+            &**self
+                .versions
+                .get(place)
+                .expect("indexes list only stored versions")
+        })
+    }
+
+    /// The config that was set for exactly this scope.
+    pub(crate) fn own_config(&self, scope: Option<&str>) -> Option<&Config> {
+        Some(self.configs.get(&scope.map(str::to_owned))?)
+    }
+
+    /// The config that applies. It always has a level.
+    pub(crate) fn config(&self, scope: Option<&str>) -> Config {
+        let configs = widening(scope).filter_map(|scope| self.own_config(scope.as_deref()));
+        let mut config = configs.cloned().fold(Config::default(), Config::or);
+        config.compatibility_level.get_or_insert_default();
+        config
+    }
+
+    /// The subject that requests for this name go to.
+    pub(crate) fn follow_alias(&self, name: &str) -> String {
+        match self
+            .own_config(Some(name))
+            .and_then(|config| config.alias.as_deref())
+        {
+            None | Some("") => name.to_owned(),
+            Some(alias) => subject::qualify(subject::context(name), alias),
+        }
+    }
+
+    /// The mode that was set for exactly this scope.
+    pub(crate) fn own_mode(&self, scope: Option<&str>) -> Option<Mode> {
+        self.modes.get(&scope.map(str::to_owned)).copied()
+    }
+
+    /// The mode that applies.
+    pub(crate) fn mode(&self, scope: Option<&str>) -> Mode {
+        let modes = || widening(scope).filter_map(|scope| self.modes.get(&scope).copied());
+        let overriding = modes().find(|mode| *mode == Mode::ReadOnlyOverride);
+        overriding.or_else(|| modes().next()).unwrap_or_default()
+    }
+
+    /// The subjects and contexts that have a mode of their own.
+    pub(crate) fn scopes_with_mode(&self) -> impl Iterator<Item = &str> {
+        self.modes.keys().filter_map(Option::as_deref)
+    }
+
+    pub(crate) fn contexts(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(subject::DEFAULT_CONTEXT).chain(self.contexts.iter().map(String::as_str))
+    }
+
+    pub(crate) fn max_id(&self) -> i32 {
+        self.max_id
+    }
+
+    pub(crate) fn reserved_id(&self) -> i32 {
+        self.reserved_id
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
+
+/// A scope, its context, and the whole registry.
+fn widening(scope: Option<&str>) -> impl Iterator<Item = Option<String>> {
+    let context = scope.map(|name| format!(":{}:", subject::context(name)));
+    [scope.map(str::to_owned), context, None].into_iter()
+}

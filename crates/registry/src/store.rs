@@ -1,0 +1,148 @@
+//! Keeps the state in step with `_schemas`, and stores decisions.
+//!
+//! Invariants:
+//! - A request is decided on a state that contains every write that any registry acknowledged before the request arrived.
+//! - All registries write with one transactional id. So a commit succeeds only if nobody else has written since the claim.
+//! - Nothing runs between requests, and a caller may stop waiting at any point.
+
+mod snapshot;
+mod writer;
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use arc_swap::ArcSwap;
+use mainstem_client::{Cluster, ClusterOptions, OffsetSpec, TransactionError};
+use mainstem_stdx::Backoff;
+use tokio::sync::{Mutex, Notify};
+use tokio::time::{sleep, timeout};
+
+use crate::decide::Decided;
+use crate::limits::{FENCED_BACKOFF, STATE_AGE_MAX};
+use crate::state::State;
+use crate::{RegistryError, StoreError};
+pub(crate) use snapshot::Snapshot;
+use writer::Writer;
+
+const TOPIC: &str = "_schemas";
+
+#[derive(Debug)]
+pub(crate) struct Store {
+    options: ClusterOptions,
+    snapshot: ArcSwap<Snapshot>,
+    /// The connection for reading. Only the holder of this lock replaces the snapshot.
+    reader: Mutex<Option<Cluster>>,
+    /// A write takes the writer out, and puts it back only on success. The next claim ends any transaction that was left open.
+    writer: Mutex<Option<Writer>>,
+    refresh_requested: Notify,
+}
+
+impl Store {
+    pub(crate) fn new(options: ClusterOptions) -> Self {
+        Self {
+            options,
+            snapshot: ArcSwap::default(),
+            reader: Mutex::default(),
+            writer: Mutex::default(),
+            refresh_requested: Notify::new(),
+        }
+    }
+
+    /// The state in memory. It may be stale.
+    pub(crate) fn snapshot(&self) -> Arc<Snapshot> {
+        self.snapshot.load_full()
+    }
+
+    /// A state with everything that was committed before `since`. Concurrent callers share one read.
+    pub(crate) async fn refresh(&self, since: Instant) -> Result<Arc<Snapshot>, StoreError> {
+        self.read(Some(since), OffsetSpec::LastStable).await
+    }
+
+    pub(crate) fn request_refresh(&self) {
+        self.refresh_requested.notify_one();
+    }
+
+    pub(crate) async fn refresh_on_request(&self) -> ! {
+        loop {
+            self.refresh_requested.notified().await;
+            if let Err(error) = self.refresh(Instant::now()).await {
+                tracing::warn!(%error, "new schemas are unknown until {TOPIC} can be read again");
+                sleep(STATE_AGE_MAX).await;
+            }
+        }
+    }
+
+    /// Decides on the current state, stores the records, and returns the response. A decision without records needs no claim.
+    pub(crate) async fn run<T>(
+        &self,
+        decide: impl Fn(&State) -> Decided<T>,
+    ) -> Result<T, RegistryError> {
+        let decision = decide(&self.refresh(Instant::now()).await?.state)?;
+        if decision.records.is_empty() {
+            return Ok(decision.response);
+        }
+        let write = async {
+            let mut slot = self.writer.lock().await;
+            let mut backoff = Backoff::new(FENCED_BACKOFF.0, FENCED_BACKOFF.1);
+            loop {
+                match self.write(&mut slot, &decide).await {
+                    Err(RegistryError::Store(StoreError::Write(TransactionError::Fenced {
+                        ..
+                    }))) => {}
+                    done => return done,
+                }
+                // A random pause keeps two registries from fencing each other forever.
+                sleep(backoff.next(getrandom::u64().unwrap_or(0))).await;
+            }
+        };
+        timeout(self.options.timeout, write)
+            .await
+            .map_err(|_| StoreError::Timeout)?
+    }
+
+    async fn write<T>(
+        &self,
+        slot: &mut Option<Writer>,
+        decide: &impl Fn(&State) -> Decided<T>,
+    ) -> Result<T, RegistryError> {
+        let mut writer = match slot.take() {
+            Some(writer) if writer.is_usable(&self.snapshot()) => writer,
+            _ => {
+                let writer = Writer::claim(&self.options).await?;
+                // The previous writer's last commit may not be stable yet.
+                self.read(None, OffsetSpec::Latest).await?;
+                writer
+            }
+        };
+        let decided = decide(&self.snapshot().state);
+        if let Ok(decision) = &decided {
+            writer.write(&decision.records).await?;
+            self.read(None, OffsetSpec::Latest).await?;
+        }
+        *slot = Some(writer);
+        Ok(decided?.response)
+    }
+
+    /// Reads the topic up to `end`, unless a read has started after `since`.
+    async fn read(
+        &self,
+        since: Option<Instant>,
+        end: OffsetSpec,
+    ) -> Result<Arc<Snapshot>, StoreError> {
+        let reader = timeout(self.options.timeout, self.reader.lock()).await;
+        let mut reader = reader.map_err(|_| StoreError::Timeout)?;
+        let old = self.snapshot();
+        if since.is_some_and(|since| old.is_newer_than(since)) {
+            return Ok(old);
+        }
+        // Connect again after any failure: the sockets belong to an earlier caller's runtime, which may have ended.
+        let cluster = match reader.take() {
+            Some(cluster) => cluster,
+            None => Cluster::connect(self.options.clone()).await?,
+        };
+        let new = Arc::new(old.advance(&cluster, end, self.options.timeout).await?);
+        self.snapshot.store(new.clone());
+        *reader = Some(cluster);
+        Ok(new)
+    }
+}
