@@ -1,1 +1,21 @@
-//! The runtime of connectors, with Kafka Connect's API.
+//! The runtime of connectors, with Kafka Connect's REST API and topics. See `docs/adr/0012-connect.md`.
+//!
+//! `rest` checks a configuration against its `plan` and writes it to the `topics`. Every `worker` follows them, and runs its share of the tasks.
+//! A `task` moves records between a plugin and the log.
+//!
+//! Invariant: workers share nothing but the topics. There is no leader, so any worker serves any request.
+
+pub mod docs;
+mod error;
+mod limits;
+mod loggers;
+mod plan;
+mod redrive;
+mod rest;
+mod service;
+mod task;
+mod topics;
+mod worker;
+
+pub use service::{Connect, ConnectOptions};
+pub use worker::TaskMetrics;

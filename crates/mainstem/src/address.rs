@@ -48,8 +48,44 @@ pub(crate) fn is_local(host: &str, port: u16) -> bool {
     }
 }
 
+/// Where a server listens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Listen {
+    At(SocketAddr),
+    Off,
+}
+
+impl Listen {
+    pub(crate) fn address(self) -> Option<SocketAddr> {
+        match self {
+            Self::At(address) => Some(address),
+            Self::Off => None,
+        }
+    }
+}
+
+/// Parses `host:port` or `off`.
+pub(crate) fn listen(text: &str) -> Result<Listen, String> {
+    match text {
+        "off" => Ok(Listen::Off),
+        _ => socket(text).map(Listen::At),
+    }
+}
+
+/// Like [`listen`], for an API that other machines must not reach.
+#[cfg(feature = "products")]
+pub(crate) fn listen_locally(text: &str) -> Result<Listen, String> {
+    match listen(text)? {
+        Listen::At(address) if !address.ip().is_loopback() => Err(format!(
+            "this API has no login yet, so it listens on loopback only, such as 127.0.0.1:{}",
+            address.port()
+        )),
+        local => Ok(local),
+    }
+}
+
 /// The socket address of `host:port`. If a name has several, IPv4 comes first: `localhost` is 127.0.0.1.
-pub(crate) fn socket(text: &str) -> Result<SocketAddr, String> {
+fn socket(text: &str) -> Result<SocketAddr, String> {
     let wrong = || format!("{text:?} is not HOST:PORT, for example 127.0.0.1:8080");
     let (host, port) = split(text).ok_or_else(wrong)?;
     let host = if host.is_empty() { "0.0.0.0" } else { host };

@@ -1,6 +1,8 @@
 //! The grammar of the command line: `mainstem <noun> <verb> [NAME] [--options]`. Everyday commands have no noun.
 
 #[cfg(feature = "products")]
+mod connector;
+#[cfg(feature = "products")]
 mod demo;
 mod group;
 mod help;
@@ -12,14 +14,18 @@ mod topic;
 mod txn;
 mod verify;
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use clap_complete::engine::ArgValueCandidates;
 
+use crate::address::Listen;
 use crate::complete;
 
+#[cfg(feature = "products")]
+pub(crate) use connector::{
+    ConnectorCommand, ConnectorConfig, ConnectorOptions, Named, ServiceOptions,
+};
 #[cfg(feature = "products")]
 pub(crate) use demo::DemoOptions;
 pub(crate) use group::{GroupCommand, ResetOptions, ResetTarget};
@@ -123,9 +129,13 @@ pub(crate) enum Command {
     /// Query topics with SQL.
     Sql(SqlOptions),
     #[cfg(feature = "products")]
-    /// Run views and sinks of a cluster. Every Mainstem node does so already.
+    /// Move data between topics and databases, lakes, search and files.
+    Connector(ConnectorOptions),
+    #[cfg(feature = "products")]
+    /// Run views, sinks, connectors and a schema registry for a cluster. Every Mainstem node does so already.
     #[command(before_help = "Examples:
-  mainstem worker --bootstrap kafka-1:9092")]
+  mainstem worker --bootstrap kafka-1:9092
+  mainstem worker --bootstrap kafka-1:9092 --registry 127.0.0.1:8081 --connect 127.0.0.1:8083")]
     Worker(WorkerOptions),
     /// Check that a cluster loses, doubles and mixes up nothing.
     Verify(VerifyOptions),
@@ -180,9 +190,12 @@ pub(crate) struct ServerOptions {
     #[arg(long, value_name = "HOST:PORT", env = "MAINSTEM_LISTEN")]
     pub(crate) listen: Option<String>,
     /// The address for HTTP: /healthz, /readyz, /metrics and /sql [default: 127.0.0.1:8080]
-    #[arg(long, value_name = "HOST:PORT", env = "MAINSTEM_HTTP", value_parser = crate::address::socket)]
-    pub(crate) http: Option<SocketAddr>,
-    /// Where sinks may write files; may be repeated. By default anywhere, but nowhere if the node serves other machines.
+    #[arg(long, value_name = "HOST:PORT|off", env = "MAINSTEM_HTTP", value_parser = crate::address::listen)]
+    pub(crate) http: Option<Listen>,
+    #[cfg(feature = "products")]
+    #[command(flatten)]
+    pub(crate) services: ServiceOptions,
+    /// Where sinks and connectors may use files; may be repeated. By default anywhere, but nowhere if the node serves other machines.
     #[cfg(feature = "products")]
     #[arg(long, value_name = "DIR")]
     pub(crate) files: Vec<PathBuf>,

@@ -203,13 +203,3 @@ fn start_hint(address: &str) -> String {
         _ => "check the address, and that a node is running there".to_owned(),
     }
 }
-
-/// Logs the requests of the client if `MAINSTEM_LOG` is set. Example: `MAINSTEM_LOG=debug`.
-pub(crate) fn logging() {
-    if let Ok(filter) = tracing_subscriber::EnvFilter::try_from_env("MAINSTEM_LOG") {
-        tracing_subscriber::fmt()
-            .with_env_filter(filter)
-            .with_writer(std::io::stderr)
-            .init();
-    }
-}

@@ -18,6 +18,7 @@ mod confirm;
 mod failure;
 mod input;
 mod limits;
+mod logging;
 mod output;
 mod paste;
 mod spelling;
@@ -81,7 +82,7 @@ fn shown(asked: &clap::Error) -> std::process::ExitCode {
 
 /// Runs a command that talks to a cluster.
 fn run_client(global: &cli::Global, command: Command) -> Result<(), Failure> {
-    failure::logging();
+    logging::start_on_request();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

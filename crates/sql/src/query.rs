@@ -18,8 +18,8 @@ use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 use futures::StreamExt;
 use mainstem_client::ClusterOptions;
-use mainstem_sinks::LakeTable;
 use mainstem_jobs::background;
+use mainstem_sinks::LakeTable;
 use tokio::sync::mpsc::Sender;
 
 use crate::broken::Broken;

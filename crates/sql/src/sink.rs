@@ -10,12 +10,12 @@ use datafusion::arrow::compute::{filter, filter_record_batch};
 use datafusion::arrow::datatypes::Schema;
 use datafusion::arrow::error::ArrowError;
 use mainstem_client::{ClusterOptions, Record};
+use mainstem_jobs::{ClusterLog, JobError, Position, Refused, Status, Topic};
+use mainstem_protocol::Str;
 use mainstem_sinks::{
     Changes, IcebergOptions, IcebergSink, Job, Layout, PostgresOptions, PostgresSink, RefusedRow,
     Sink, SinkError, SqliteOptions, SqliteSink,
 };
-use mainstem_jobs::{ClusterLog, JobError, Position, Refused, Status, Topic};
-use mainstem_protocol::Str;
 
 use crate::decode::Decoder;
 use crate::definitions::{Catalog, Definition};

@@ -231,9 +231,9 @@ async fn restart_transactions(node: Arc<Node>) {
 
 impl RunningNode {
     /// Returns a cheap way to ask whether a topic exists.
-    pub fn topic_check(&self, topic: &str) -> impl Fn() -> bool + Send + use<> {
-        let (metadata, topic) = (self.node.metadata.clone(), topic.to_owned());
-        move || metadata.load().topic(&topic).is_some()
+    pub fn topic_check(&self) -> impl Fn(&str) -> bool + Send + Sync + use<> {
+        let metadata = self.node.metadata.clone();
+        move |topic| metadata.load().topic(topic).is_some()
     }
 
     /// Stops cleanly: finishes the requests in flight, closes the logs, and leaves the mark of a clean stop.

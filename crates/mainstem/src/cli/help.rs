@@ -15,6 +15,10 @@ fn used(path: &str) -> &'static [&'static str] {
         "storage" | "storage info" | "storage format" => &["json", "quiet"],
         "topic" | "topic delete" | "group" | "group delete" | "group reset" | "txn"
         | "txn abort" | "config where" => &["bootstrap", "timeout", "json", "quiet", "yes"],
+        "connector" | "connector delete" | "connector offsets" | "connector redrive" => {
+            &["timeout", "json", "quiet", "yes"]
+        }
+        _ if path.starts_with("connector ") => &["timeout", "json", "quiet"],
         _ => &["bootstrap", "timeout", "json", "quiet"],
     }
 }

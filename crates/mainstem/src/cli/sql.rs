@@ -31,7 +31,9 @@ pub(crate) struct WorkerOptions {
     /// A unique name. A worker that restarts under the same name gets its jobs back at once.
     #[arg(long, value_parser = name)]
     pub(crate) name: Option<String>,
-    /// Where sinks may write files; may be repeated [default: the current directory]
+    #[command(flatten)]
+    pub(crate) services: super::ServiceOptions,
+    /// Where sinks and connectors may use files; may be repeated [default: the current directory]
     #[arg(long, value_name = "DIR")]
     pub(crate) files: Vec<PathBuf>,
     /// Memory for the state of all views. If they need more, the largest fails [default: half of the machine's]
@@ -50,8 +52,8 @@ pub(super) fn mebibytes(text: &str) -> Result<u64, &'static str> {
     }
 }
 
-/// The name becomes part of a group instance id, so it follows the rules for those.
-fn name(text: &str) -> Result<String, &'static str> {
+/// The name becomes part of a group instance id or of a topic, so it follows the rules for those.
+pub(super) fn name(text: &str) -> Result<String, &'static str> {
     let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     match (1..=200).contains(&text.len()) && text.bytes().all(is_valid) {
         true => Ok(text.to_owned()),

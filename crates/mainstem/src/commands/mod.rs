@@ -2,6 +2,8 @@
 
 mod cluster;
 mod config;
+#[cfg(feature = "products")]
+mod connector;
 mod consume;
 #[cfg(feature = "products")]
 mod demo;
@@ -11,6 +13,8 @@ mod man;
 mod own_process;
 mod produce;
 pub(crate) mod server;
+#[cfg(feature = "products")]
+mod services;
 #[cfg(feature = "products")]
 mod sql;
 mod storage;
@@ -42,6 +46,8 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Failure
         Command::Sql(options) => sql::run(global, &options).await,
         #[cfg(feature = "products")]
         Command::Worker(options) => worker::run(global, &options).await,
+        #[cfg(feature = "products")]
+        Command::Connector(options) => connector::run(global, options).await,
         Command::Verify(options) => verify::run(global, &options).await,
         Command::Group(command) => group::run(global, command).await,
         Command::Txn(command) => txn::run(global, command).await,

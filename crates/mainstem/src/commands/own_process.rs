@@ -135,6 +135,7 @@ fn spawn(program: &Path, arguments: &[OsString], log: &Path) -> Result<Child, Fa
     let mut command = Command::new(program);
     command
         .args(arguments)
+        .envs([("MAINSTEM_REGISTRY", "off"), ("MAINSTEM_CONNECT", "off")])
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(log);

@@ -6,18 +6,17 @@ mod http_sql;
 #[cfg(feature = "products")]
 mod products;
 
-use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use mainstem_broker::{ConfigError, NodeConfig, Pages, Properties, PropertyError};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::address::{check_host, host_and_port, is_local};
+use crate::address::{Listen, check_host, host_and_port, is_local};
 use crate::advice::in_unit_of;
 use crate::cli::{LogFormat, ServerOptions};
 use crate::failure::Failure;
-use crate::output::colours;
+use crate::logging;
 use banner::Wanted;
 
 const DATA_DIR: &str = "./mainstem-data";
@@ -26,7 +25,7 @@ const HTTP: ([u8; 4], u16) = ([127, 0, 0, 1], 8080);
 
 /// Runs a node until a signal stops it.
 pub(crate) fn run(options: &ServerOptions) -> ExitCode {
-    logging(options.log_format);
+    logging::start(options.log_format);
     match (serve(options), options.log_format) {
         (Ok(()), _) => ExitCode::SUCCESS,
         (Err(failure), LogFormat::Text) => failure.report(),
@@ -44,7 +43,7 @@ pub(crate) fn wrong_usage(error: &clap::Error) -> ExitCode {
     if !is_json {
         error.exit();
     }
-    logging(LogFormat::Json);
+    logging::start(LogFormat::Json);
     let text = error.render().to_string();
     let message = text.split("\n\n").next().unwrap_or_default();
     let message = message.strip_prefix("error: ").unwrap_or(message);
@@ -57,7 +56,7 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
     }
     let config = configure(options)?;
     #[cfg(feature = "products")]
-    let products = products::Products::new();
+    let products = products::Products::new(options)?;
     #[cfg(feature = "products")]
     let config = products.with_pages(config);
     let wanted = Wanted {
@@ -73,8 +72,10 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
     let node = mainstem_broker::start(config)?;
     let format = options.log_format;
     #[cfg(feature = "products")]
-    let worker = products.start(&node, options)?;
-    banner::show(&node, &wanted, format)?;
+    let (products, apis) = products.start(&node, options)?;
+    #[cfg(not(feature = "products"))]
+    let apis = banner::Apis::default();
+    banner::show(&node, &wanted, &apis, format)?;
     runtime.block_on(signals.next());
     tell(format, "stopping (Ctrl-C again stops at once)");
     std::thread::spawn(move || {
@@ -88,7 +89,7 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
         });
     });
     #[cfg(feature = "products")]
-    drop(worker);
+    drop(products);
     node.stop()?;
     tell(format, "stopped cleanly");
     Ok(())
@@ -99,24 +100,6 @@ fn tell(format: LogFormat, text: &str) {
     match format {
         LogFormat::Text => eprintln!("{text}"),
         LogFormat::Json => tracing::info!("{text}"),
-    }
-}
-
-fn logging(format: LogFormat) {
-    let filter = tracing_subscriber::EnvFilter::try_from_env("MAINSTEM_LOG")
-        .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info"));
-    let builder = tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(std::io::stderr);
-    match format {
-        LogFormat::Text => {
-            let is_coloured = colours(std::io::stderr().is_terminal());
-            builder.with_target(false).with_ansi(is_coloured).init();
-        }
-        LogFormat::Json => {
-            builder.json().init();
-            std::panic::set_hook(Box::new(|panic| tracing::error!("{panic}")));
-        }
     }
 }
 
@@ -184,11 +167,13 @@ fn configure(options: &ServerOptions) -> Result<NodeConfig, Failure> {
     };
     let (host, port) = host_and_port(&listener)?;
     check_host(&host, port)?;
-    let http = options.http.unwrap_or_else(|| HTTP.into());
+    let http = options.http.map_or(Some(HTTP.into()), Listen::address);
     if !options.insecure {
         check_reach(&listener, is_local(&host, port), "--listen 127.0.0.1:9092")?;
-        let is_local = http.ip().is_loopback();
-        check_reach(&http.to_string(), is_local, "--http 127.0.0.1:8080")?;
+        if let Some(http) = http {
+            let is_local = http.ip().is_loopback();
+            check_reach(&http.to_string(), is_local, "--http 127.0.0.1:8080")?;
+        }
     }
     let advertised = properties.given("advertised.listeners");
     let advertised = advertised.map(advertised_address).transpose()?;
@@ -199,7 +184,7 @@ fn configure(options: &ServerOptions) -> Result<NodeConfig, Failure> {
         host,
         port,
         advertised,
-        http: Some(http),
+        http,
         http_optional: options.http.is_none(),
         pages: Pages::default(),
         properties,

@@ -1,8 +1,9 @@
-//! `mainstem worker`: runs views and sinks of a cluster that has other nodes than ours, or needs more workers.
+//! `mainstem worker`: runs views, sinks, connectors and a schema registry for Apache Kafka, or for a node that needs help.
 
 use mainstem_client::ClusterOptions;
 use mainstem_sql::{Files, Worker, WorkerOptions};
 
+use super::services::Sockets;
 use crate::cli::{self, Global};
 use crate::failure::Failure;
 use crate::output::say;
@@ -33,6 +34,12 @@ pub(crate) async fn run(global: &Global, options: &cli::WorkerOptions) -> Result
         worker.keeps_seat = true;
     }
     let line = format!("{} works for {}", worker.name, global.bootstrap);
+    let sockets = Sockets::bind(&options.services)?;
+    for (name, url) in sockets.urls() {
+        crate::logging::start(cli::LogFormat::Text);
+        say(global, &format!("{name:<10} {url}"));
+    }
+    let _services = sockets.start(&worker, |_| true)?;
     let worker = Worker::start(worker)?;
     say(global, &format!("{line}   ·   Ctrl-C stops"));
     tokio::signal::ctrl_c().await?;

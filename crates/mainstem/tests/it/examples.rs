@@ -16,9 +16,13 @@ use crate::node::BINARY;
 use crate::terminal::Terminal;
 use page::Language;
 
-/// The usual ports, which the pages show.
-const KAFKA: u16 = 9092;
-const HTTP: u16 = 8080;
+/// Each server of a node: its name in the banner, the usual port that the pages show, and the variable that changes it.
+const SERVERS: [(&str, u16, &str); 4] = [
+    ("kafka", 9092, "MAINSTEM_LISTEN"),
+    ("health", 8080, "MAINSTEM_HTTP"),
+    ("registry", 8081, "MAINSTEM_REGISTRY"),
+    ("connect", 8083, "MAINSTEM_CONNECT"),
+];
 /// What the SQL shell prints when it waits for a line.
 const PROMPTS: [&str; 2] = ["sql> ", "  -> "];
 const CARGO: &str = r#"#!/bin/sh
@@ -43,8 +47,8 @@ struct Busy {
 struct Reader {
     dir: tempfile::TempDir,
     node: Option<Busy>,
-    /// Where the node listens: for Kafka clients, and for HTTP.
-    addresses: (String, String),
+    /// Where the [`SERVERS`] listen.
+    addresses: [String; 4],
     shell: Option<Busy>,
     /// The statements that create sinks.
     sinks: String,
@@ -71,7 +75,7 @@ impl Reader {
         Self {
             dir,
             node: None,
-            addresses: ("127.0.0.1:0".to_owned(), "127.0.0.1:0".to_owned()),
+            addresses: SERVERS.map(|_| "127.0.0.1:0".to_owned()),
             shell: None,
             sinks: String::new(),
         }
@@ -80,14 +84,16 @@ impl Reader {
     /// Pastes a command into a new terminal.
     fn paste(&self, command: &str) -> Busy {
         let path = std::env::var("PATH").unwrap();
-        let (kafka, http) = &self.addresses;
-        let command = command
-            .replace(&usual(KAFKA), kafka)
-            .replace(&usual(HTTP), http);
-        let mut sh = Command::new("sh");
+        let [kafka, _, registry, connect] = &self.addresses;
+        let (mut command, mut sh) = (command.to_owned(), Command::new("sh"));
+        for ((_, port, variable), address) in SERVERS.iter().zip(&self.addresses) {
+            command = command.replace(&usual(*port), address);
+            sh.env(variable, address);
+        }
         sh.args(["-c", &command]);
         sh.env("PATH", format!("{}/bin:{path}", self.dir.path().display()));
-        sh.env("MAINSTEM_LISTEN", kafka).env("MAINSTEM_HTTP", http);
+        sh.env("MAINSTEM_REGISTRY_URL", format!("http://{registry}"));
+        sh.env("MAINSTEM_CONNECT_URL", format!("http://{connect}"));
         sh.env("MAINSTEM_BOOTSTRAP", kafka);
         sh.env("XDG_STATE_HOME", self.dir.path());
         sh.env("NO_COLOR", "1").env("TERM", "dumb");
@@ -118,7 +124,7 @@ impl Reader {
             let address = address.trim_start_matches("http://");
             address.split('/').next().unwrap().to_owned()
         };
-        self.addresses = (address("kafka"), address("health"));
+        self.addresses = SERVERS.map(|(name, ..)| address(name));
         self.node = Some(node);
         shown
     }
@@ -176,12 +182,12 @@ impl Reader {
             Language::Sh if text == "mainstem sql --wait\n" => self.start_shell(text),
             Language::Sh => self.run(text),
         };
-        let (kafka, http) = &self.addresses;
-        let shown = shown.replace('\r', "");
-        let shown = shown.replace(&format!(" --bootstrap {kafka}"), "");
-        let shown = shown
-            .replace(kafka, &usual(KAFKA))
-            .replace(http, &usual(HTTP));
+        let mut shown = shown
+            .replace('\r', "")
+            .replace(&format!(" --bootstrap {}", self.addresses[0]), "");
+        for ((_, port, _), address) in SERVERS.iter().zip(&self.addresses) {
+            shown = shown.replace(address, &usual(*port));
+        }
         let lines = shown.lines().flat_map(|line| [line.trim_end(), "\n"]);
         lines.collect()
     }

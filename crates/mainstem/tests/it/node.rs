@@ -64,6 +64,10 @@ impl Node {
         let mut command = Command::new(BINARY);
         command.arg("server").arg("--data-dir").arg(dir);
         command.args(["--listen", listen, "--http", "127.0.0.1:0"]);
+        command.envs([
+            ("MAINSTEM_REGISTRY", "127.0.0.1:0"),
+            ("MAINSTEM_CONNECT", "127.0.0.1:0"),
+        ]);
         command.args(["-o", "group.initial.rebalance.delay.ms=0"]);
         command
     }
@@ -138,12 +142,24 @@ impl Node {
         (self.child.wait().unwrap().code(), said)
     }
 
+    /// A URL in the banner: `registry`, `connect` or `metrics`.
+    pub(crate) fn url(&self, name: &str) -> Option<&str> {
+        self.banner
+            .lines()
+            .find_map(|line| Some(line.trim().strip_prefix(name)?.trim()))
+    }
+
     /// A command that connects to this node.
     pub(crate) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(BINARY);
         command
             .args(arguments)
             .env("MAINSTEM_BOOTSTRAP", &self.address);
+        command.envs(
+            self.url("registry")
+                .map(|url| ("MAINSTEM_REGISTRY_URL", url)),
+        );
+        command.envs(self.url("connect").map(|url| ("MAINSTEM_CONNECT_URL", url)));
         command
     }
 

@@ -189,6 +189,7 @@ fn spawn(which: Which, dir: &Path, settings: &Settings, port: u16) -> Result<Chi
         }
     };
     let child = command
+        .envs([("MAINSTEM_REGISTRY", "off"), ("MAINSTEM_CONNECT", "off")])
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)

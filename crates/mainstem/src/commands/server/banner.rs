@@ -20,25 +20,44 @@ pub(super) struct Wanted {
     pub(super) is_advertised: bool,
 }
 
+/// The REST APIs next to the node.
+#[derive(Default)]
+pub(super) struct Apis {
+    /// The name and the URL of each.
+    pub(super) urls: Vec<(&'static str, String)>,
+    pub(super) warnings: Vec<String>,
+}
+
 /// Shows the report as text, or as lines of the JSON log.
-pub(super) fn show(node: &RunningNode, wanted: &Wanted, format: LogFormat) -> Result<(), Failure> {
+pub(super) fn show(
+    node: &RunningNode,
+    wanted: &Wanted,
+    apis: &Apis,
+    format: LogFormat,
+) -> Result<(), Failure> {
     let mut warnings = node.report.warnings.clone();
     if let (None, Some(taken)) = (node.http_address, wanted.http) {
         warnings.push(format!(
             "/metrics and /readyz are off, because another program uses {taken}; choose another address: --http 127.0.0.1:{}",
-            taken.port().saturating_add(1)
+            taken.port().saturating_add(10)
         ));
     }
+    warnings.extend_from_slice(&apis.warnings);
     match format {
-        LogFormat::Text => text(node, wanted, &warnings),
+        LogFormat::Text => text(node, wanted, apis, &warnings),
         LogFormat::Json => {
-            log(node, &warnings);
+            log(node, apis, &warnings);
             Ok(())
         }
     }
 }
 
-fn text(node: &RunningNode, wanted: &Wanted, warnings: &[String]) -> Result<(), Failure> {
+fn text(
+    node: &RunningNode,
+    wanted: &Wanted,
+    apis: &Apis,
+    warnings: &[String],
+) -> Result<(), Failure> {
     let report = &node.report;
     let mut out = std::io::stderr().lock();
     writeln!(
@@ -62,6 +81,9 @@ fn text(node: &RunningNode, wanted: &Wanted, warnings: &[String]) -> Result<(), 
         writeln!(out, "  health     http://{http}/readyz")?;
         writeln!(out, "  metrics    http://{http}/metrics")?;
     }
+    for (name, url) in &apis.urls {
+        writeln!(out, "  {name:<10} {url}")?;
+    }
     for repair in &report.repairs {
         writeln!(out, "  repaired   {}", repaired(repair))?;
     }
@@ -84,7 +106,7 @@ fn text(node: &RunningNode, wanted: &Wanted, warnings: &[String]) -> Result<(), 
     Ok(())
 }
 
-fn log(node: &RunningNode, warnings: &[String]) {
+fn log(node: &RunningNode, apis: &Apis, warnings: &[String]) {
     let report = &node.report;
     for repair in &report.repairs {
         tracing::warn!("repaired {}", repaired(repair));
@@ -92,6 +114,12 @@ fn log(node: &RunningNode, warnings: &[String]) {
     for warning in warnings {
         tracing::warn!("{warning}");
     }
+    let url = |wanted| {
+        apis.urls
+            .iter()
+            .find(|(name, _)| *name == wanted)
+            .map(|(_, url)| url)
+    };
     tracing::info!(
         version = VERSION,
         node_id = report.node_id,
@@ -100,6 +128,8 @@ fn log(node: &RunningNode, warnings: &[String]) {
         found = found(report),
         kafka = %node.kafka_address,
         http = node.http_address.map(|address| address.to_string()),
+        registry = url("registry"),
+        connect = url("connect"),
         took_ms = u64::try_from(report.took.as_millis()).unwrap_or(u64::MAX),
         "ready"
     );

@@ -1,27 +1,41 @@
-//! What runs on the node besides the log: a worker for views and sinks, its metrics, and SQL over HTTP.
+//! What runs on the node besides the log: views, sinks, connectors, their metrics, the schema registry, and SQL over HTTP.
 
 use std::sync::{Arc, OnceLock, PoisonError};
 
 use mainstem_broker::{MetricsText, MoreMetrics, NodeConfig, Pages, RunningNode};
 use mainstem_client::ClusterOptions;
+use mainstem_connect::{Connect, TaskMetrics};
 use mainstem_sql::{DEFINITIONS, Files, JobState, Report, Reports, Worker, WorkerOptions};
 
+use super::banner::Apis;
 use super::http_sql;
 use crate::cli::ServerOptions;
+use crate::commands::services::{Services, Sockets};
+use crate::failure::Failure;
 
 /// The parts of the products that exist before the node starts.
 pub(super) struct Products {
     /// How to reach the node, once it runs.
     cluster: Arc<OnceLock<ClusterOptions>>,
     reports: Reports,
+    sockets: Sockets,
+    connect: Arc<OnceLock<Option<Connect>>>,
+}
+
+/// The running products. They end when this is dropped.
+pub(super) struct Running {
+    _worker: Worker,
+    _services: Services,
 }
 
 impl Products {
-    pub(super) fn new() -> Self {
-        Self {
+    pub(super) fn new(options: &ServerOptions) -> Result<Self, Failure> {
+        Ok(Self {
             cluster: Arc::default(),
             reports: Reports::default(),
-        }
+            sockets: Sockets::bind(&options.services)?,
+            connect: Arc::default(),
+        })
     }
 
     /// Adds pages to the node's HTTP server. Only this machine gets more than metrics, because there is no login yet.
@@ -34,10 +48,13 @@ impl Products {
     }
 
     fn pages(&self, is_local: bool) -> Pages {
-        let reports = self.reports.clone();
+        let (reports, connect) = (self.reports.clone(), self.connect.clone());
         let metrics = move |text: &mut MetricsText| {
             let reports = reports.lock().unwrap_or_else(PoisonError::into_inner);
             write_metrics(text, reports.iter());
+            if let Some(Some(connect)) = connect.get() {
+                write_task_metrics(text, &connect.metrics());
+            }
         };
         let pages = Pages {
             metrics: Some(MoreMetrics(Arc::new(metrics))),
@@ -53,12 +70,12 @@ impl Products {
         }
     }
 
-    /// Starts the worker. Until there is a view or a sink, it costs nothing.
+    /// Starts the products. Until they are used, they cost nothing.
     pub(super) fn start(
-        &self,
+        mut self,
         node: &RunningNode,
         options: &ServerOptions,
-    ) -> std::io::Result<Worker> {
+    ) -> std::io::Result<(Running, Apis)> {
         let mut address = node.kafka_address;
         let is_local = address.ip().is_loopback();
         if address.ip().is_unspecified() {
@@ -75,7 +92,8 @@ impl Products {
             directories => Files::Below(directories),
         };
         let node_id = node.report.node_id;
-        Worker::start(WorkerOptions {
+        let exists = node.topic_check();
+        let worker = WorkerOptions {
             cluster,
             files,
             state_memory: options.state_memory,
@@ -84,8 +102,23 @@ impl Products {
             id: format!("node-{node_id}"),
             name: format!("node {node_id}"),
             reports: self.reports.clone(),
-            may_have_work: Box::new(node.topic_check(DEFINITIONS)),
-        })
+            may_have_work: Box::new(move || exists(DEFINITIONS)),
+        };
+        // Only now, because the user may have given one of their ports to the node.
+        let warnings = self.sockets.bind_defaults();
+        let apis = Apis {
+            urls: self.sockets.urls(),
+            warnings,
+        };
+        let services = self.sockets.start(&worker, node.topic_check())?;
+        self.connect.get_or_init(|| services.connect.clone());
+        Ok((
+            Running {
+                _worker: Worker::start(worker)?,
+                _services: services,
+            },
+            apis,
+        ))
     }
 }
 
@@ -150,6 +183,58 @@ fn write_metrics<'a>(
         text.family(name, kind, help);
         for (job, report) in reports.clone() {
             text.sample(name, &[("job", job)], value(report));
+        }
+    }
+}
+
+fn write_task_metrics(text: &mut MetricsText, tasks: &[TaskMetrics]) {
+    type Value = fn(&TaskMetrics) -> u64;
+    let families: [(&str, &str, &str, Value); 5] = [
+        (
+            "mainstem_connector_up",
+            "gauge",
+            "1 if a task works, 0 if it has failed, retries or is paused.",
+            |task| task.is_up.into(),
+        ),
+        (
+            "mainstem_connector_read_records_total",
+            "counter",
+            "Records read since the task started.",
+            |task| task.read,
+        ),
+        (
+            "mainstem_connector_written_records_total",
+            "counter",
+            "Records written since the task started.",
+            |task| task.written,
+        ),
+        (
+            "mainstem_connector_bad_records_total",
+            "counter",
+            "Records that couldn't be processed, since the task started.",
+            |task| task.bad_records,
+        ),
+        (
+            "mainstem_connector_lag_records",
+            "gauge",
+            "Records that a sink hasn't stored yet.",
+            |task| task.lag,
+        ),
+    ];
+    if tasks.is_empty() {
+        return;
+    }
+    for (name, kind, help, value) in families {
+        text.family(name, kind, help);
+        for task in tasks {
+            text.sample(
+                name,
+                &[
+                    ("connector", &task.connector),
+                    ("task", &task.task.to_string()),
+                ],
+                value(task),
+            );
         }
     }
 }

@@ -1,0 +1,38 @@
+//! The limits of this crate.
+
+use std::time::Duration;
+
+/// Tasks of one connector. Each has a thread and its own connections.
+pub(crate) const TASKS_MAX: usize = 64;
+/// Transforms of one connector, and predicates.
+pub(crate) const STAGES_MAX: usize = 100;
+/// Bytes in the name of a connector.
+pub(crate) const NAME_BYTES_MAX: usize = 200;
+/// Bytes of a file with secrets.
+pub(crate) const SECRET_FILE_BYTES_MAX: u64 = 1024 * 1024;
+/// Loggers with a level of their own.
+pub(crate) const LOGGERS_MAX: usize = 1000;
+/// Characters of a cause, in a status or in a dead letter.
+pub(crate) const CAUSE_CHARS_MAX: usize = 4000;
+/// Topics that one task of a source may write.
+pub(crate) const TOPICS_MAX: usize = 10_000;
+/// A task ends its step after this much memory for records.
+pub(crate) const STEP_BYTES: usize = 4 * 1024 * 1024;
+/// A sink must commit after this much memory for records.
+pub(crate) const PENDING_BYTES: usize = 64 * 1024 * 1024;
+/// Offsets of dead letters that a sink remembers for each partition. After a crash, letters beyond these may be written again.
+pub(crate) const LETTERS_REMEMBERED: usize = 10_000;
+/// The first pause before a task or a worker starts again.
+pub(crate) const RETRY_FIRST: Duration = Duration::from_millis(50);
+/// The longest pause before a worker connects again.
+pub(crate) const RECONNECT_MAX: Duration = Duration::from_secs(2);
+/// How often a worker checks its tasks.
+pub(crate) const TICK: Duration = Duration::from_millis(100);
+/// How often a worker without tasks checks the cluster.
+pub(crate) const IDLE_TICK: Duration = Duration::from_secs(1);
+/// How long the reader of an internal topic waits in one poll.
+pub(crate) const FOLLOW_WAIT: Duration = Duration::from_secs(60);
+/// How long a request may wait for an internal topic, or for tasks to stop.
+pub(crate) const REQUEST_TIME: Duration = Duration::from_secs(60);
+/// How often a change is tried while other workers write, too.
+pub(crate) const WRITE_ATTEMPTS: usize = 20;

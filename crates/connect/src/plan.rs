@@ -1,0 +1,128 @@
+//! A connector's configuration, checked and taken apart: the connector, its converters and transforms, and its handling of errors.
+//!
+//! Invariant: validation and tasks use the same [`check`], so what is valid also starts.
+
+mod check;
+pub(crate) mod classes;
+pub(crate) mod options;
+pub(crate) mod secrets;
+
+use mainstem_plugin::{
+    Config, Connector, Converter, Files, Part, Plugin, Predicate, Problem, Transform,
+};
+use mainstem_protocol::Str;
+use regex::Regex;
+
+use crate::limits::TASKS_MAX;
+pub(crate) use check::{Section, check};
+use classes::Connectors;
+use secrets::Secrets;
+
+/// What a worker offers to connectors.
+#[derive(Clone)]
+pub(crate) struct Environment {
+    pub(crate) connectors: Connectors,
+    pub(crate) files: Files,
+    /// The default of `schema.registry.url`.
+    pub(crate) registry_url: Option<String>,
+}
+
+/// A valid configuration.
+pub(crate) struct Plan {
+    pub(crate) connector: &'static Connector,
+    /// The connector's own options.
+    pub(crate) config: Config,
+    /// [`options::COMMON`].
+    pub(crate) common: Config,
+    /// [`options::ERRORS`].
+    pub(crate) errors: Config,
+    /// [`options::SINK`] or [`options::SOURCE`].
+    pub(crate) transport: Config,
+    /// `topics.regex` of a sink.
+    pub(crate) pattern: Option<Regex>,
+    pub(crate) key: Chosen<dyn Converter>,
+    pub(crate) value: Chosen<dyn Converter>,
+    pub(crate) header: Chosen<dyn Converter>,
+    pub(crate) transforms: Vec<Step>,
+    pub(crate) secrets: Secrets,
+}
+
+/// A transform, and when it applies.
+pub(crate) struct Step {
+    pub(crate) transform: Chosen<dyn Transform>,
+    pub(crate) predicate: Option<Chosen<dyn Predicate>>,
+    pub(crate) is_negated: bool,
+}
+
+/// A plugin with its options.
+pub(crate) struct Chosen<T: ?Sized + 'static> {
+    pub(crate) plugin: &'static Plugin<T>,
+    config: Config,
+    part: Part,
+}
+
+impl<T: ?Sized> Chosen<T> {
+    pub(crate) fn build(&self) -> Result<Box<T>, Problem> {
+        (self.plugin.new)(&self.config, self.part)
+    }
+}
+
+impl<T: ?Sized> Clone for Chosen<T> {
+    fn clone(&self) -> Self {
+        Self {
+            config: self.config.clone(),
+            ..*self
+        }
+    }
+}
+
+impl Plan {
+    pub(crate) fn name(&self) -> &str {
+        self.common.text("name")
+    }
+
+    pub(crate) fn tasks(&self) -> usize {
+        let useful = (self.connector.tasks_max)(&self.config);
+        useful
+            .min(self.common.number("tasks.max"))
+            .clamp(1, TASKS_MAX)
+    }
+
+    pub(crate) fn tolerates_errors(&self) -> bool {
+        self.errors.text("errors.tolerance") == "all"
+    }
+
+    /// The topic for bad records, if they are kept.
+    pub(crate) fn dead_letters(&self) -> Option<Str> {
+        let is_illegal = |letter: char| !letter.is_ascii_alphanumeric() && !"._-".contains(letter);
+        match self.errors.get("errors.deadletterqueue.topic.name") {
+            Some("") => None,
+            Some(topic) => Some(Str::from(topic)),
+            None => self
+                .tolerates_errors()
+                .then(|| format!("connect-dlq.{}", self.name().replace(is_illegal, "_")).into()),
+        }
+    }
+
+    /// True if this sink reads the topic. It never reads its own dead letters.
+    pub(crate) fn reads(&self, topic: &str) -> bool {
+        match &self.pattern {
+            Some(pattern) => {
+                pattern.is_match(topic) && self.dead_letters().as_deref() != Some(topic)
+            }
+            None => self.transport.list("topics").contains(&topic),
+        }
+    }
+
+    /// The consumer group of this sink.
+    pub(crate) fn group(&self) -> Str {
+        group(self.name(), self.transport.get(GROUP))
+    }
+}
+
+/// The option that names the consumer group of a sink.
+pub(crate) const GROUP: &str = "consumer.override.group.id";
+
+pub(crate) fn group(connector: &str, chosen: Option<&str>) -> Str {
+    chosen.map_or_else(|| format!("connect-{connector}").into(), Str::from)
+}

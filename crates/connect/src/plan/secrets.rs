@@ -1,0 +1,151 @@
+//! Config providers: placeholders such as `${env:PASSWORD}`, which each worker resolves for itself.
+//!
+//! Invariant: every text that leaves a task or a validation passes [`Secrets::hide`].
+
+use std::io::Read;
+
+use mainstem_plugin::{Files, Problem};
+
+use crate::limits::{CAUSE_CHARS_MAX, SECRET_FILE_BYTES_MAX};
+
+/// What is shown for a password.
+pub(crate) const HIDDEN: &str = "[hidden]";
+/// A shorter secret is hidden only where it is a whole word. Otherwise the secret `1` would ruin every number.
+const DISTINCT_BYTES: usize = 6;
+
+/// Each secret of a configuration, with the text to show instead.
+#[derive(Clone, Default)]
+pub(crate) struct Secrets(Vec<(String, String)>);
+
+impl Secrets {
+    pub(crate) fn add(&mut self, secret: &str, shown: &str) {
+        let secret = secret.trim();
+        if !secret.is_empty() {
+            // Longest first, because one secret may contain another.
+            let at = self
+                .0
+                .partition_point(|(other, _)| other.len() >= secret.len());
+            self.0.insert(at, (secret.to_owned(), shown.to_owned()));
+        }
+    }
+
+    /// Fills in the placeholders of a value. Those without a known provider stay, such as `${topic}`.
+    pub(crate) fn resolve(
+        &mut self,
+        option: &str,
+        value: &str,
+        files: &Files,
+    ) -> Result<String, Problem> {
+        let (mut resolved, mut rest) = (String::new(), value);
+        while let Some((before, after)) = rest.split_once("${")
+            && let Some((reference, after)) = after.split_once('}')
+        {
+            let placeholder = format!("${{{reference}}}");
+            let secret = provide(reference, files).transpose();
+            let secret = secret.map_err(|cause| {
+                Problem::new(option, format!("{placeholder} can't be resolved: {cause}"))
+            })?;
+            self.add(secret.as_deref().unwrap_or_default(), &placeholder);
+            resolved.extend([before, &secret.unwrap_or(placeholder)]);
+            rest = after;
+        }
+        Ok(resolved + rest)
+    }
+
+    /// Returns the text without secrets, and cut to a length that fits into a status.
+    pub(crate) fn hide(&self, text: &str) -> String {
+        let (mut shown, mut rest) = (String::new(), text);
+        for _ in 0..CAUSE_CHARS_MAX {
+            let found = self.0.iter().find_map(|(secret, instead)| {
+                let after = rest.strip_prefix(secret.as_str())?;
+                let is_word = !shown.ends_with(char::is_alphanumeric)
+                    && !after.starts_with(char::is_alphanumeric);
+                (is_word || secret.len() >= DISTINCT_BYTES).then_some((instead.as_str(), after))
+            });
+            let Some(first) = rest.chars().next() else {
+                break;
+            };
+            let (next, after) = found.unwrap_or(rest.split_at(first.len_utf8()));
+            shown.push_str(next);
+            rest = after;
+        }
+        shown
+    }
+}
+
+/// Reads a secret. `None` if the reference names no provider.
+fn provide(reference: &str, files: &Files) -> Option<Result<String, String>> {
+    let (provider, place) = reference.split_once(':')?;
+    Some(match (provider, place.split_once(':')) {
+        // Such a node serves other machines, and anybody there can write a configuration to its topic.
+        ("env", _) if *files == Files::Below(Vec::new()) => {
+            Err("this worker shares no secrets; start it with --files DIRECTORY".to_owned())
+        }
+        ("env", _) => std::env::var(place.trim_start_matches(':'))
+            .map_err(|_| "the worker has no such variable".to_owned()),
+        ("file", None) => read(place, files),
+        ("file", Some((path, key))) => read(path, files).and_then(|text| property(&text, key)),
+        ("dir" | "directory", Some((path, file))) => read(&format!("{path}/{file}"), files),
+        _ => return None,
+    })
+}
+
+/// The content of a file, without the line break at its end.
+fn read(path: &str, files: &Files) -> Result<String, String> {
+    let path = files.permit("", path).map_err(|problem| problem.message)?;
+    // Opening a pipe would block.
+    if !path.is_file() {
+        return Err("the worker has no such file".to_owned());
+    }
+    let mut text = String::new();
+    let read = std::fs::File::open(path)
+        .and_then(|file| file.take(SECRET_FILE_BYTES_MAX).read_to_string(&mut text));
+    read.map_err(|error| error.to_string())?;
+    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+}
+
+/// The value of the last line `key=value` or `key: value`.
+fn property(text: &str, key: &str) -> Result<String, String> {
+    let mut lines = text.lines().filter_map(|line| line.split_once(['=', ':']));
+    let found = lines.rfind(|(name, _)| name.trim() == key);
+    found
+        .map(|(_, value)| value.trim_start().to_owned())
+        .ok_or_else(|| "the file has no such key".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn placeholders_are_resolved_and_their_values_hidden() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(
+            dir.path().join("db"),
+            "#password=old\npassword = s3=cret!\nport: 1\n",
+        )
+        .unwrap();
+        std::fs::write(dir.path().join("token"), "abcdefg\n").unwrap();
+        let files = Files::Below(vec![dir.path().to_owned()]);
+        for (value, expected) in [
+            ("x${file:DIR/db:password}y", Some("xs3=cret!y")),
+            ("10:${file:DIR/db:port}", Some("10:1")),
+            ("${dir:DIR:token}", Some("abcdefg")),
+            ("${file:DIR/token}", Some("abcdefg")),
+            ("${env:CARGO_PKG_NAME}", Some("mainstem-connect")),
+            ("ä_${topic}_${", Some("ä_${topic}_${")),
+            ("${file:DIR/db:user}", None),
+            ("${file:/etc/passwd}", None),
+            ("${env:NO_SUCH_VARIABLE}", None),
+        ] {
+            let value = value.replace("DIR", dir.path().to_str().unwrap());
+            let mut secrets = Secrets::default();
+            let resolved = secrets.resolve("option", &value, &files).ok();
+            assert_eq!(resolved.as_deref(), expected, "{value}");
+            assert!(
+                resolved.is_none_or(|resolved| secrets.hide(&resolved) == value),
+                "{value}"
+            );
+        }
+    }
+}

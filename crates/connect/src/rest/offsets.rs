@@ -1,0 +1,179 @@
+//! `/connectors/{name}/offsets` (KIP-875), and the other way to process records again: `redrive`.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use mainstem_jobs::{ClusterLog, Place};
+use mainstem_web::{Json, Path};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{Reply, Shared, find, kind, plan};
+use crate::error::RequestError;
+use crate::limits::REQUEST_TIME;
+use crate::plan::{GROUP, group};
+use crate::redrive::Redriven;
+use crate::service::Service;
+use crate::task::Task;
+use crate::task::alter::{self, Alteration, partition_key};
+use crate::topics::configs::Target;
+use crate::topics::offsets::{Object, Offsets};
+use crate::topics::{Follower, TaskId};
+
+#[derive(Deserialize)]
+pub(super) struct Changes {
+    #[serde(default)]
+    offsets: Vec<Change>,
+}
+
+#[derive(Deserialize)]
+struct Change {
+    partition: Object,
+    offset: Option<Object>,
+}
+
+impl Change {
+    fn of_source(self) -> Reply<(Object, Option<Object>)> {
+        let is_nested = |object: &Object| {
+            object
+                .values()
+                .any(|value| value.is_array() || value.is_object())
+        };
+        match is_nested(&self.partition) || self.offset.as_ref().is_some_and(is_nested) {
+            true => Err(RequestError::Body(
+                "Offsets may only contain primitive types as values",
+            )),
+            false => Ok((self.partition, self.offset)),
+        }
+    }
+
+    fn of_sink(self) -> Reply<(Place, Option<i64>)> {
+        let number = |value: &Value| {
+            value
+                .as_i64()
+                .or_else(|| value.as_str()?.parse().ok())
+                .filter(|number| *number >= 0)
+        };
+        let topic = self.partition.get("kafka_topic").and_then(Value::as_str);
+        let index = self
+            .partition
+            .get("kafka_partition")
+            .and_then(number)
+            .and_then(|index| i32::try_from(index).ok());
+        let (Some(topic), Some(index)) = (topic, index) else {
+            return Err(RequestError::Body(
+                "The partition for a sink connector offset must contain the keys 'kafka_topic' and 'kafka_partition'",
+            ));
+        };
+        let invalid = RequestError::Body(
+            "The offset for a sink connector should either be null or contain the key 'kafka_offset'",
+        );
+        let next = self
+            .offset
+            .map(|offset| offset.get("kafka_offset").and_then(number).ok_or(invalid));
+        Ok(((topic.into(), index), next.transpose()?))
+    }
+}
+
+pub(super) async fn get(State(service): Shared, Path(name): Path<String>) -> Reply {
+    let (topics, definition) = find(&service, &name).await?;
+    let offsets: Value = if kind(&service, &definition.properties) == "sink" {
+        let group = group(&name, definition.properties.get(GROUP).map(String::as_str));
+        let committed = topics
+            .cluster
+            .committed(&group)
+            .await?
+            .into_iter()
+            .filter(|(_, next)| *next >= 0);
+        committed.map(|(place, next)| json!({"partition": partition_key(&place), "offset": {"kafka_offset": next}})).collect()
+    } else {
+        let stored =
+            Follower::open(&topics.cluster, &topics.names.offsets, Offsets::new(&name)).await?;
+        stored.reach(mainstem_client::OffsetSpec::Latest).await?;
+        stored
+            .read(Offsets::all)
+            .iter()
+            .map(|found| json!({"partition": found.partition, "offset": found.offset}))
+            .collect()
+    };
+    Ok(Json(json!({"offsets": offsets})))
+}
+
+pub(super) async fn patch(
+    State(service): Shared,
+    Path(name): Path<String>,
+    Json(changes): Json<Changes>,
+) -> Reply {
+    if changes.offsets.is_empty() {
+        return Err(RequestError::Body(
+            "Partitions / offsets need to be provided for an alter offsets request",
+        ));
+    }
+    let (_, definition) = find(&service, &name).await?;
+    let changes = changes.offsets.into_iter();
+    let alteration = match kind(&service, &definition.properties) {
+        "sink" => Alteration::Sink(changes.map(Change::of_sink).collect::<Reply<_>>()?),
+        _ => Alteration::Source(changes.map(Change::of_source).collect::<Reply<_>>()?),
+    };
+    alter(&service, name, alteration).await?;
+    Ok(Json(
+        json!({"message": "The offsets for this connector have been altered successfully"}),
+    ))
+}
+
+pub(super) async fn reset(State(service): Shared, Path(name): Path<String>) -> Reply {
+    alter(&service, name, Alteration::Reset).await?;
+    Ok(Json(
+        json!({"message": "The offsets for this connector have been reset successfully"}),
+    ))
+}
+
+async fn alter(service: &Arc<Service>, connector: String, alteration: Alteration) -> Reply<()> {
+    let (topics, definition) = find(service, &connector).await?;
+    if definition.target != Target::Stopped {
+        return Err(RequestError::NotStopped(connector));
+    }
+    // A task commits once more when it stops.
+    topics
+        .statuses
+        .wait_for(|statuses| !statuses.has_tasks(&connector))
+        .await?;
+    topics.fence(&connector, definition.unfenced_tasks).await?;
+    let work = async move |task: &Task, log: &mut ClusterLog| {
+        tokio::time::timeout(REQUEST_TIME, alter::run(task, log, alteration))
+            .await
+            .map_err(RequestError::from)?
+    };
+    let job = crate::worker::spawn(
+        service,
+        (TaskId::new(&connector, 0), 1),
+        definition.properties,
+        Arc::default(),
+        work,
+    );
+    // The job goes on if the client disconnects. Dropping it would block this thread.
+    let ended = tokio::spawn(async {
+        let job = job.map_err(|error| error.to_string())?;
+        job.status().end().await;
+        job.status().failure().map_or(Ok(()), Err)
+    });
+    let ended = ended.await.unwrap_or_else(|error| Err(error.to_string()));
+    ended.map_err(|cause| RequestError::Offsets { connector, cause })
+}
+
+pub(super) async fn redrive(
+    State(service): Shared,
+    Path(name): Path<String>,
+) -> Reply<Json<Redriven>> {
+    let (topics, definition) = find(&service, &name).await?;
+    let is_sink = kind(&service, &definition.properties) == "sink";
+    let Some(letters) = plan(&service, &definition.properties)?
+        .dead_letters()
+        .filter(|_| is_sink)
+    else {
+        return Err(RequestError::NoLetters(name));
+    };
+    Ok(Json(
+        crate::redrive::redrive(&topics, &name, &letters).await?,
+    ))
+}

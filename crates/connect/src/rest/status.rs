@@ -1,0 +1,200 @@
+//! What connectors and tasks do: statuses, restarts, and the topics in use.
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use mainstem_client::OffsetSpec;
+use mainstem_plugin::Direction;
+use mainstem_web::{Json, Path, Query};
+use serde_json::{Value, json};
+
+use super::{Reply, Shared, VERSION, existing, find, kind};
+use crate::error::RequestError;
+use crate::plan::{Plan, check};
+use crate::service::Service;
+use crate::topics::configs::{self, Definition, Restart};
+use crate::topics::statuses::{self, Report};
+use crate::topics::{TaskId, Topics};
+
+pub(super) async fn connector(State(service): Shared, Path(name): Path<String>) -> Reply {
+    match find(&service, &name).await {
+        Ok((topics, definition)) => Ok(Json(describe(&service, &topics, &name, &definition))),
+        Err(RequestError::NoConnector(name)) => Err(RequestError::NoStatus(name)),
+        Err(error) => Err(error),
+    }
+}
+
+pub(super) async fn task(
+    State(service): Shared,
+    Path((name, index)): Path<(String, usize)>,
+) -> Reply {
+    let task = TaskId::new(&name, index);
+    match find(&service, &name).await {
+        Ok((topics, definition)) if index < definition.tasks() => {
+            Ok(Json(describe_task(&topics, &task, &definition)))
+        }
+        Ok(_) | Err(RequestError::NoConnector(_)) => Err(RequestError::NoTask(task.to_string())),
+        Err(error) => Err(error),
+    }
+}
+
+pub(super) async fn restart(
+    State(service): Shared,
+    Path(name): Path<String>,
+    query: Query,
+) -> Reply<Response> {
+    let (topics, definition) = find(&service, &name).await?;
+    let (includes_tasks, only_failed) = (query.flag("includeTasks"), query.flag("onlyFailed"));
+    let mut status = describe(&service, &topics, &name, &definition);
+    // Apart from its tasks, a connector has nothing to restart.
+    if includes_tasks {
+        let entry = configs::restart(
+            &name,
+            if only_failed {
+                Restart::Failed
+            } else {
+                Restart::All
+            },
+        );
+        topics
+            .change(|configs| existing(configs, &name).map(|_| vec![entry.clone()]))
+            .await?;
+        restarting(&mut status["connector"], only_failed);
+        status["tasks"]
+            .as_array_mut()
+            .into_iter()
+            .flatten()
+            .for_each(|task| restarting(task, only_failed));
+    }
+    Ok(match includes_tasks || only_failed {
+        true => (StatusCode::ACCEPTED, Json(status)).into_response(),
+        false => StatusCode::NO_CONTENT.into_response(),
+    })
+}
+
+/// The response shows the plan of the restart, however fast the workers are.
+fn restarting(status: &mut Value, only_failed: bool) {
+    if (!only_failed || status["state"] == json!(statuses::State::Failed))
+        && let Some(fields) = status.as_object_mut()
+    {
+        fields.insert("state".to_owned(), json!(statuses::State::Restarting));
+        fields.shift_remove("trace");
+    }
+}
+
+pub(super) async fn restart_task(
+    State(service): Shared,
+    Path((name, index)): Path<(String, usize)>,
+) -> Reply<StatusCode> {
+    let (topics, _) = find(&service, &name).await?;
+    topics
+        .change(|configs| match index < existing(configs, &name)?.tasks() {
+            true => Ok(vec![configs::restart(&name, Restart::Task(index))]),
+            false => Err(RequestError::NoTask(TaskId::new(&name, index).to_string())),
+        })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(super) async fn topics(State(service): Shared, Path(name): Path<String>) -> Reply {
+    let used = service.topics().await?.map(|topics| {
+        topics
+            .statuses
+            .read(|statuses| statuses.topics(&name).clone())
+    });
+    Ok(Json(json!({name: {"topics": used.unwrap_or_default()}})))
+}
+
+pub(super) async fn reset_topics(
+    State(service): Shared,
+    Path(name): Path<String>,
+) -> Reply<StatusCode> {
+    if let Some(topics) = service.topics().await? {
+        topics
+            .report(
+                &topics
+                    .statuses
+                    .read(|statuses| statuses.reset_topics(&name)),
+            )
+            .await?;
+    }
+    Ok(StatusCode::ACCEPTED)
+}
+
+/// The status, and what else a person wants to know.
+pub(super) async fn summary(State(service): Shared, Path(name): Path<String>) -> Reply {
+    let (topics, definition) = find(&service, &name).await?;
+    let mut summary = describe(&service, &topics, &name, &definition);
+    let checked = check(&service.environment, &definition.properties);
+    summary["warnings"] = json!(checked.warnings);
+    if let Ok(plan) = checked.plan {
+        summary["class"] = plan.connector.alias.into();
+        summary["guarantee"] = (plan.connector.guarantee)(&plan.config).name().into();
+        summary["dead_letter_topic"] = plan.dead_letters().as_deref().into();
+        if matches!(plan.connector.direction, Direction::Sink(_)) {
+            let (lag, missing) = progress(&topics, &plan).await?;
+            summary["lag"] = lag.into();
+            summary["missing_topics"] = missing.into();
+        }
+    }
+    Ok(Json(summary))
+}
+
+/// The lag of a sink, and the topics that it waits for.
+async fn progress<'a>(topics: &Topics, plan: &'a Plan) -> Reply<(i64, Vec<&'a str>)> {
+    let cluster = &topics.cluster;
+    let mut read = cluster.topics().await?;
+    read.retain(|topic| {
+        !topic.is_internal && !topics.names.contains(&topic.name) && plan.reads(&topic.name)
+    });
+    let mut missing = plan.transport.list("topics");
+    missing.retain(|name| read.iter().all(|topic| topic.name != *name));
+    let places = read.iter().flat_map(|topic| {
+        topic
+            .partitions
+            .iter()
+            .map(|partition| (topic.name.as_str().into(), partition.index))
+    });
+    let places: Vec<_> = places.collect();
+    let committed = cluster.committed(&plan.group()).await?;
+    let starts = cluster.offsets(&places, OffsetSpec::Earliest).await?;
+    let ends = cluster.offsets(&places, OffsetSpec::Latest).await?;
+    let lags = ends.iter().map(|(place, end)| {
+        (end - starts.get(place).max(committed.get(place)).unwrap_or(end)).max(0)
+    });
+    Ok((lags.sum(), missing))
+}
+
+pub(super) fn describe(
+    service: &Service,
+    topics: &Topics,
+    name: &str,
+    definition: &Definition,
+) -> Value {
+    let connector = topics
+        .statuses
+        .read(|statuses| statuses.connectors.get(name).cloned());
+    let tasks: Value = (0..definition.tasks())
+        .map(|index| describe_task(topics, &TaskId::new(name, index), definition))
+        .collect();
+    json!({"name": name, "connector": with_report(json!({}), connector.unwrap_or_default()), "tasks": tasks, "type": kind(service, &definition.properties)})
+}
+
+fn describe_task(topics: &Topics, task: &TaskId, definition: &Definition) -> Value {
+    with_report(
+        json!({"id": task.index}),
+        topics
+            .statuses
+            .read(|statuses| statuses.current(task, definition)),
+    )
+}
+
+fn with_report(mut status: Value, report: Report) -> Value {
+    status["state"] = json!(report.state);
+    status["worker_id"] = report.worker_id.into();
+    if let Some(trace) = report.trace {
+        status["trace"] = trace.into();
+    }
+    status["version"] = VERSION.into();
+    status
+}

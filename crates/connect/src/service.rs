@@ -1,0 +1,145 @@
+//! One worker with its REST API. It neither connects nor creates a topic before there is something to do.
+
+use std::sync::{Arc, Mutex};
+
+use mainstem_client::{Cluster, ClusterOptions, OffsetSpec};
+use mainstem_jobs::workers::Worker as Member;
+use mainstem_plugin::{Connector, Files};
+use tokio::net::TcpListener;
+use tokio::sync::{Notify, OnceCell};
+
+use crate::error::RequestError;
+use crate::loggers::Loggers;
+use crate::plan::Environment;
+use crate::task::lock;
+use crate::topics::{Names, Topics};
+use crate::worker::{TaskMetrics, Worker};
+
+/// How a worker runs.
+pub struct ConnectOptions {
+    pub cluster: ClusterOptions,
+    /// The topics are `PREFIX-configs`, `PREFIX-offsets` and `PREFIX-status`. Workers with the same prefix share their connectors.
+    pub topic_prefix: String,
+    /// Unique among the workers.
+    pub id: String,
+    /// True if the id survives a restart. Then the worker gets its tasks back at once.
+    pub keeps_seat: bool,
+    /// The `worker_id` in statuses: the address of the REST API.
+    pub address: String,
+    pub connectors: &'static [&'static Connector],
+    pub files: Files,
+    /// The schema registry for converters that name none.
+    pub registry_url: Option<String>,
+    /// False if a topic certainly doesn't exist. A node can tell without a request.
+    pub may_exist: Box<dyn Fn(&str) -> bool + Send + Sync>,
+    /// Applies levels for the log, such as `info,mainstem_connect=debug`.
+    pub set_log_filter: fn(&str),
+}
+
+/// What the REST API and the worker share.
+pub(crate) struct Service {
+    pub(crate) options: ConnectOptions,
+    pub(crate) environment: Environment,
+    pub(crate) names: Names,
+    pub(crate) loggers: Mutex<Loggers>,
+    pub(crate) metrics: Mutex<Vec<TaskMetrics>>,
+    /// Wakes the worker when a request has created the topics.
+    pub(crate) created: Notify,
+    cluster: OnceCell<Cluster>,
+    topics: tokio::sync::Mutex<Option<Arc<Topics>>>,
+}
+
+/// A worker of Connect. Clones share it.
+#[derive(Clone)]
+pub struct Connect(Arc<Service>);
+
+impl Connect {
+    pub fn new(options: ConnectOptions) -> Self {
+        Self(Arc::new(Service {
+            environment: Environment {
+                connectors: options.connectors,
+                files: options.files.clone(),
+                registry_url: options.registry_url.clone(),
+            },
+            names: Names::new(&options.topic_prefix),
+            loggers: Mutex::new(Loggers::new(options.set_log_filter)),
+            metrics: Mutex::default(),
+            created: Notify::new(),
+            cluster: OnceCell::new(),
+            topics: tokio::sync::Mutex::default(),
+            options,
+        }))
+    }
+
+    /// Serves the REST API and runs tasks until `stop` completes. Then it ends the tasks, so that other workers take over at once.
+    pub async fn serve(
+        &self,
+        listener: TcpListener,
+        stop: impl Future<Output = ()>,
+    ) -> std::io::Result<()> {
+        let mut worker = Worker::new(self.0.clone());
+        let router = crate::rest::router(self.0.clone());
+        let served = tokio::select! {
+            served = mainstem_web::serve(listener, router, mainstem_web::Limits::default()) => served,
+            never = worker.run() => match never {},
+            () = stop => Ok(()),
+        };
+        worker.leave().await;
+        served
+    }
+
+    /// The figures of this worker's tasks.
+    pub fn metrics(&self) -> Vec<TaskMetrics> {
+        lock(&self.0.metrics).clone()
+    }
+}
+
+impl Service {
+    pub(crate) fn member(&self) -> Member {
+        Member {
+            id: self.options.id.clone(),
+            name: self.options.address.clone(),
+            abilities: String::new(),
+        }
+    }
+
+    pub(crate) async fn cluster(&self) -> Result<&Cluster, RequestError> {
+        Ok(self
+            .cluster
+            .get_or_try_init(|| Cluster::connect(self.options.cluster.clone()))
+            .await?)
+    }
+
+    /// `None` before the first connector.
+    pub(crate) async fn topics(&self) -> Result<Option<Arc<Topics>>, RequestError> {
+        let mut topics = self.topics.lock().await;
+        if !(self.options.may_exist)(&self.names.configs) {
+            *topics = None;
+        } else if !topics.as_deref().is_some_and(Topics::is_following) {
+            *topics = Topics::open(self.cluster().await?, &self.names)
+                .await?
+                .map(Arc::new);
+        }
+        Ok(topics.clone())
+    }
+
+    /// The topics, with every change that any worker has confirmed.
+    pub(crate) async fn current_topics(&self) -> Result<Option<Arc<Topics>>, RequestError> {
+        let topics = self.topics().await?;
+        if let Some(topics) = &topics {
+            topics.configs.reach(OffsetSpec::LastStable).await?;
+        }
+        Ok(topics)
+    }
+
+    pub(crate) async fn create_topics(&self) -> Result<Arc<Topics>, RequestError> {
+        if let Some(topics) = self.topics().await? {
+            return Ok(topics);
+        }
+        Topics::create(self.cluster().await?, &self.names).await?;
+        self.created.notify_one();
+        self.topics()
+            .await?
+            .ok_or_else(|| RequestError::Interrupted(self.names.configs.to_string()))
+    }
+}

@@ -1,0 +1,207 @@
+//! A task moves records between a plugin and a [`Log`].
+//!
+//! There is one way to recover, as in every job: after a failure that may pass, the task drops everything and starts again at its committed
+//! positions.
+
+pub(crate) mod alter;
+mod inputs;
+pub(crate) mod letters;
+mod outbox;
+mod sink;
+mod source;
+mod stages;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use mainstem_jobs::limits::IDLE_WAIT;
+use mainstem_jobs::{Log, LogError, Status};
+use mainstem_plugin::{Context, Direction, Error, Files};
+use mainstem_protocol::Str;
+use mainstem_stdx::Backoff;
+
+use crate::error::RequestError;
+use crate::limits::{RETRY_FIRST, TOPICS_MAX};
+use crate::plan::Plan;
+use crate::topics::offsets::Offsets;
+use crate::topics::{Fold, Names, TaskId};
+
+/// Why a task can't go on.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TaskError {
+    #[error(transparent)]
+    Log(#[from] LogError),
+    #[error(transparent)]
+    Plugin(#[from] Error),
+    /// The configurations can't be read.
+    #[error(transparent)]
+    Configs(#[from] RequestError),
+    #[error(
+        "{record} can't be processed: {cause}. Fix the cause and restart the task, or set errors.tolerance=all to turn such records into dead letters"
+    )]
+    Intolerable { record: String, cause: String },
+    #[error("the task writes more than {TOPICS_MAX} topics")]
+    TooManyTopics,
+    #[error("{topic} has no partition {partition} that this connector reads")]
+    NoPartition { topic: Str, partition: i32 },
+    #[error("{0}; gave up after errors.retry.timeout")]
+    GaveUp(Box<Self>),
+}
+
+impl TaskError {
+    fn is_retriable(&self) -> bool {
+        match self {
+            Self::Log(error) => error.is_retriable(),
+            // A fenced task may be the rightful one. If it isn't, its worker stops it.
+            Self::Plugin(Error::Retry(_) | Error::Fenced) | Self::Configs(_) => true,
+            _ => false,
+        }
+    }
+}
+
+/// What a task tells its worker, besides its [`Status`].
+#[derive(Debug, Default)]
+pub(crate) struct Notes {
+    /// The topics that were used since the worker last took them, and when.
+    pub(crate) topics: BTreeMap<Str, i64>,
+    pub(crate) warning: Option<String>,
+    pub(crate) bad_records: u64,
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// What stays the same between the starts of a task.
+pub(crate) struct Task {
+    pub(crate) id: TaskId,
+    /// The number of tasks of the connector.
+    pub(crate) tasks: usize,
+    pub(crate) plan: Plan,
+    pub(crate) names: Names,
+    pub(crate) files: Files,
+    pub(crate) status: Arc<Status>,
+    pub(crate) notes: Arc<Mutex<Notes>>,
+}
+
+impl Task {
+    /// Runs until the task is stopped or fails for good. `is_current` reads whether its configuration is still the newest.
+    pub(crate) async fn run(
+        &self,
+        log: &mut impl Log,
+        is_current: impl AsyncFn() -> Result<bool, RequestError>,
+    ) -> Result<(), TaskError> {
+        let patience: i64 = self.plan.errors.number("errors.retry.timeout");
+        let longest = Duration::from_millis(self.plan.errors.number("errors.retry.delay.max.ms"));
+        let mut backoff = Backoff::new(RETRY_FIRST, longest.max(RETRY_FIRST));
+        let mut failing_since = None;
+        while !self.status.is_stopped() {
+            let error = match self.attempt(log, &is_current).await {
+                Ok(()) => continue,
+                Err(error) if error.is_retriable() => error,
+                Err(error) => return Err(error),
+            };
+            // A task that has worked in between has cleared its problem.
+            if self.status.open_problem().is_none() {
+                backoff.reset();
+                failing_since = None;
+            }
+            if patience > 0 && log.now() - *failing_since.get_or_insert(log.now()) > patience {
+                return Err(TaskError::GaveUp(Box::new(error)));
+            }
+            self.status
+                .interrupt(format!("{}: {}; retrying", self.id, self.describe(&error)));
+            self.unless_stopped(log.sleep(backoff.next(0))).await;
+        }
+        Ok(())
+    }
+
+    /// One start. It ends without an error if the task is stopped, or if its partitions change.
+    async fn attempt(
+        &self,
+        log: &mut impl Log,
+        is_current: impl AsyncFn() -> Result<bool, RequestError>,
+    ) -> Result<(), TaskError> {
+        let Some(offsets) = self.unless_stopped(self.claim(log)).await.transpose()? else {
+            return Ok(());
+        };
+        // A stale task could undo its fencing with that claim (KIP-618).
+        if !is_current().await? {
+            self.status.stop();
+            return Ok(());
+        }
+        match self.plan.connector.direction {
+            Direction::Source(start) => match self
+                .unless_stopped(start(self.context(), offsets.all()))
+                .await
+            {
+                Some(source) => source::run(self, log, source?, &offsets).await,
+                None => Ok(()),
+            },
+            Direction::Sink(start) => match self.unless_stopped(start(self.context())).await {
+                Some(sink) => sink::run(self, log, sink?, &offsets).await,
+                None => Ok(()),
+            },
+        }
+    }
+
+    /// Fences the previous owner of the task, then reads the offsets of the connector.
+    async fn claim(&self, log: &mut impl Log) -> Result<Offsets, LogError> {
+        log.claim(&self.names.transactional_id(&self.id)).await?;
+        let name = &self.names.offsets;
+        let topic = log.find(name).await?.ok_or_else(|| LogError::Missing {
+            topic: name.clone(),
+        })?;
+        let starts = topic
+            .partitions
+            .iter()
+            .map(|(index, range)| ((name.clone(), *index), range.start));
+        log.assign(&[(name.clone(), topic.clone())].into(), &starts.collect());
+        let mut offsets = Offsets::new(&self.id.connector);
+        while log
+            .positions()
+            .values()
+            .zip(topic.partitions.values())
+            .any(|(next, range)| *next < range.end)
+        {
+            log.poll(IDLE_WAIT)
+                .await?
+                .iter()
+                .for_each(|record| offsets.apply(record));
+        }
+        log.assign(&BTreeMap::new(), &BTreeMap::new());
+        Ok(offsets)
+    }
+
+    fn context(&self) -> Context {
+        Context {
+            connector: self.id.connector.clone(),
+            task: self.id.index,
+            tasks: self.tasks,
+            config: self.plan.config.clone(),
+            files: self.files.clone(),
+        }
+    }
+
+    async fn unless_stopped<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased; // so that tests can be repeated
+            () = self.status.stopped() => None,
+            done = work => Some(done),
+        }
+    }
+
+    /// The text of an error, without secrets.
+    pub(crate) fn describe(&self, error: &impl ToString) -> String {
+        self.plan.secrets.hide(&error.to_string())
+    }
+}
+
+/// The time since a reading of the log's clock.
+fn since(log: &impl Log, then: i64) -> Duration {
+    Duration::from_millis(log.now().abs_diff(then))
+}
+
+#[cfg(test)]
+mod tests;

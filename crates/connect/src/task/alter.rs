@@ -1,0 +1,105 @@
+//! Changes the offsets of a stopped connector. A sink that keeps positions gets the new ones, too: they win over the group's.
+
+use std::collections::BTreeMap;
+
+use mainstem_jobs::{Log, Place};
+use mainstem_plugin::{Direction, Position};
+
+use super::inputs::Inputs;
+pub(crate) use super::inputs::partition_key;
+use super::outbox::Outbox;
+use super::{Task, TaskError};
+use crate::topics::offsets::Object;
+
+/// The offset of a partition that has none.
+const UNSET: i64 = -1;
+
+/// New offsets. `None` removes one.
+pub(crate) enum Alteration {
+    /// Removes all of them.
+    Reset,
+    Source(Vec<(Object, Option<Object>)>),
+    Sink(BTreeMap<Place, Option<i64>>),
+}
+
+/// `task` must be the only one, so that it has all partitions.
+pub(crate) async fn run(
+    task: &Task,
+    log: &mut impl Log,
+    alteration: Alteration,
+) -> Result<(), TaskError> {
+    let offsets = task.claim(log).await?;
+    let changes = match &alteration {
+        Alteration::Reset => offsets
+            .all()
+            .into_iter()
+            .map(|stored| (stored.partition, None))
+            .collect(),
+        Alteration::Source(changes) => changes.clone(),
+        // Without its mark, a record that is read again gets a new dead letter.
+        Alteration::Sink(changes) => changes
+            .keys()
+            .map(|place| (partition_key(place), None))
+            .collect(),
+    };
+    move_sink(task, log, alteration).await?;
+    let entries: Vec<_> = changes
+        .into_iter()
+        .map(|(partition, offset)| offsets.entry(&partition, offset))
+        .collect();
+    Outbox::default().commit(task, log, &entries).await
+}
+
+async fn move_sink(
+    task: &Task,
+    log: &mut impl Log,
+    alteration: Alteration,
+) -> Result<(), TaskError> {
+    let Direction::Sink(start) = task.plan.connector.direction else {
+        return Ok(());
+    };
+    let (inputs, group) = (Inputs::find(task, log).await?, task.plan.group());
+    let mut moved: BTreeMap<Place, i64> = match &alteration {
+        Alteration::Sink(changes) => changes
+            .iter()
+            .map(|(place, next)| (place.clone(), next.unwrap_or(UNSET)))
+            .collect(),
+        _ => inputs
+            .places
+            .keys()
+            .map(|place| (place.clone(), UNSET))
+            .collect(),
+    };
+    let mut positions = Vec::new();
+    for (place, &next) in &moved {
+        let input = inputs
+            .places
+            .get(place)
+            .ok_or_else(|| TaskError::NoPartition {
+                topic: place.0.clone(),
+                partition: place.1,
+            })?;
+        positions.push(Position {
+            partition: input.partition.clone(),
+            next,
+        });
+    }
+    let mut sink = start(task.context()).await?;
+    let mut kept = sink.claim(&inputs.partitions()).await?;
+    if !kept.is_empty() {
+        kept.retain(|kept| positions.iter().all(|new| new.partition != kept.partition));
+        sink.commit(&[kept, positions].concat()).await?;
+    }
+    if matches!(alteration, Alteration::Reset) {
+        moved = log
+            .committed(&group)
+            .await?
+            .into_keys()
+            .map(|place| (place, UNSET))
+            .collect();
+    }
+    if !moved.is_empty() {
+        log.publish(&group, &moved).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,111 @@
+//! What happens to a bad record: the task fails, or the record becomes a dead letter with Kafka Connect's headers.
+
+use mainstem_client::Record;
+use mainstem_plugin::BadRecord;
+
+use super::outbox::{Encoded, Outbox};
+use super::{Task, TaskError, lock};
+
+/// How the names of the added headers start.
+pub(crate) const HEADER_PREFIX: &str = "__connect.errors.";
+
+/// Why a record is bad, and where that was found.
+pub(super) struct Rejection {
+    pub(super) stage: &'static str,
+    pub(super) class: &'static str,
+    pub(super) cause: BadRecord,
+}
+
+impl Rejection {
+    /// The error of a task that tolerates none. `place` is the partition and the offset, if the record was read from the log.
+    pub(super) fn fatal(&self, topic: &str, place: Option<(i32, i64)>) -> TaskError {
+        TaskError::Intolerable {
+            record: describe(topic, place),
+            cause: self.explain(),
+        }
+    }
+
+    fn explain(&self) -> String {
+        let class = self.class.rsplit('.').next().unwrap_or_default();
+        format!("{} ({}, {class})", self.cause, self.stage)
+    }
+
+    /// Counts a bad record, logs it, and adds its dead letter to the outbox, as far as the options ask for that.
+    ///
+    /// The record of a source has a negative offset.
+    pub(super) fn tolerate(&self, task: &Task, record: &Record, outbox: &mut Outbox) {
+        let options = &task.plan.errors;
+        let place = (record.offset >= 0).then_some((record.partition, record.offset));
+        lock(&task.notes).bad_records += 1;
+        if options.boolean("errors.log.enable") {
+            let value = record
+                .value
+                .as_deref()
+                .filter(|_| options.boolean("errors.log.include.messages"));
+            let value = value.map(|value| task.describe(&String::from_utf8_lossy(value)));
+            tracing::warn!(task = %task.id, value, "{} can't be processed: {}", describe(&record.topic, place), task.describe(&self.explain()));
+        }
+        let Some(topic) = task.plan.dead_letters() else {
+            return;
+        };
+        let mut headers = Vec::new();
+        for (name, value) in &record.headers {
+            headers.push((
+                outbox.store(name),
+                value.as_ref().map(|value| outbox.store(value)),
+            ));
+        }
+        if options.boolean("errors.deadletterqueue.context.headers.enable") {
+            for (name, value) in self.context(task, &record.topic, place) {
+                headers.push((
+                    outbox.store([HEADER_PREFIX, name].concat().as_bytes()),
+                    Some(outbox.store(value.as_bytes())),
+                ));
+            }
+        }
+        let letter = Encoded {
+            partition: None,
+            timestamp: (record.timestamp >= 0).then_some(record.timestamp),
+            key: record.key.as_ref().map(|key| outbox.store(key)),
+            value: record.value.as_ref().map(|value| outbox.store(value)),
+            headers,
+        };
+        outbox.push(&topic, letter);
+    }
+
+    fn context(
+        &self,
+        task: &Task,
+        topic: &str,
+        place: Option<(i32, i64)>,
+    ) -> Vec<(&'static str, String)> {
+        let mut context = vec![("topic", topic.to_owned())];
+        if let Some((partition, offset)) = place {
+            context.extend([
+                ("partition", partition.to_string()),
+                ("offset", offset.to_string()),
+            ]);
+        }
+        context.extend([
+            ("connector.name", task.id.connector.clone()),
+            ("task.id", task.id.index.to_string()),
+            ("stage", self.stage.to_owned()),
+            ("class.name", self.class.to_owned()),
+            (
+                "exception.class.name",
+                "org.apache.kafka.connect.errors.DataException".to_owned(),
+            ),
+            ("exception.message", task.describe(&self.cause)),
+        ]);
+        context
+    }
+}
+
+fn describe(topic: &str, place: Option<(i32, i64)>) -> String {
+    match place {
+        Some((partition, offset)) => {
+            format!("the record at offset {offset} of {topic}-{partition}")
+        }
+        None => format!("a record for topic {topic}"),
+    }
+}

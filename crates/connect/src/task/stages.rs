@@ -1,0 +1,206 @@
+//! The converters and transforms of a task.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use mainstem_plugin::{
+    BadRecord, ConvertError, Converter, Datum, Error, Header, Predicate, Problem, Record, Transform,
+};
+
+use super::letters::Rejection;
+use super::outbox::{Encoded, Outbox};
+use crate::plan::{Chosen, Plan, Step};
+
+/// Why a record didn't pass.
+pub(super) enum Failure {
+    Rejected(Rejection),
+    /// It isn't the record's fault, as when the registry is down.
+    Interrupted(Error),
+}
+
+impl From<Rejection> for Failure {
+    fn from(rejection: Rejection) -> Self {
+        Self::Rejected(rejection)
+    }
+}
+
+/// A plugin, and the names that a dead letter gives it.
+struct Stage<T: ?Sized> {
+    plugin: Box<T>,
+    name: &'static str,
+    class: &'static str,
+}
+
+impl<T: ?Sized> Stage<T> {
+    fn new(name: &'static str, chosen: &Chosen<T>) -> Result<Self, Problem> {
+        Ok(Self {
+            plugin: chosen.build()?,
+            name,
+            class: chosen.plugin.class,
+        })
+    }
+
+    fn rejects(&self, cause: BadRecord) -> Rejection {
+        Rejection {
+            stage: self.name,
+            class: self.class,
+            cause,
+        }
+    }
+}
+
+impl Stage<dyn Converter> {
+    async fn convert<T>(
+        &mut self,
+        mut call: impl FnMut(&mut dyn Converter) -> Result<T, ConvertError>,
+    ) -> Result<T, Failure> {
+        loop {
+            match call(self.plugin.as_mut()) {
+                Ok(converted) => return Ok(converted),
+                Err(ConvertError::Bad(cause)) => return Err(self.rejects(cause).into()),
+                Err(ConvertError::Unresolved) => {
+                    self.plugin.resolve().await.map_err(Failure::Interrupted)?
+                }
+            }
+        }
+    }
+
+    async fn decode(&mut self, topic: &str, bytes: Option<&[u8]>) -> Result<Datum, Failure> {
+        self.convert(|converter| converter.decode(topic, bytes))
+            .await
+    }
+
+    async fn encode(
+        &mut self,
+        topic: &str,
+        datum: &Datum,
+        out: &mut Vec<u8>,
+    ) -> Result<Option<Range<usize>>, Failure> {
+        let start = out.len();
+        let is_some = self
+            .convert(|converter| {
+                converter
+                    .encode(topic, datum, out)
+                    .inspect_err(|_| out.truncate(start))
+            })
+            .await?;
+        Ok(is_some.then_some(start..out.len()))
+    }
+}
+
+/// A transform, and when it applies.
+struct Conditional {
+    transform: Stage<dyn Transform>,
+    predicate: Option<Box<dyn Predicate>>,
+    is_negated: bool,
+}
+
+/// The converters and transforms of a task.
+pub(super) struct Stages {
+    key: Stage<dyn Converter>,
+    value: Stage<dyn Converter>,
+    header: Stage<dyn Converter>,
+    transforms: Vec<Conditional>,
+}
+
+impl Stages {
+    pub(super) fn new(plan: &Plan) -> Result<Self, Error> {
+        let conditional = |step: &Step| {
+            let predicate = step.predicate.as_ref().map(Chosen::build).transpose()?;
+            Ok(Conditional {
+                transform: Stage::new("TRANSFORMATION", &step.transform)?,
+                predicate,
+                is_negated: step.is_negated,
+            })
+        };
+        Ok(Self {
+            key: Stage::new("KEY_CONVERTER", &plan.key)?,
+            value: Stage::new("VALUE_CONVERTER", &plan.value)?,
+            header: Stage::new("HEADER_CONVERTER", &plan.header)?,
+            transforms: plan
+                .transforms
+                .iter()
+                .map(conditional)
+                .collect::<Result<_, Problem>>()?,
+        })
+    }
+
+    fn transform(&mut self, mut record: Record) -> Result<Option<Record>, Rejection> {
+        for Conditional {
+            transform,
+            predicate,
+            is_negated,
+        } in &mut self.transforms
+        {
+            if predicate
+                .as_ref()
+                .is_none_or(|predicate| predicate.test(&record) != *is_negated)
+            {
+                match transform
+                    .plugin
+                    .apply(record)
+                    .map_err(|cause| transform.rejects(cause))?
+                {
+                    Some(changed) => record = changed,
+                    None => return Ok(None),
+                }
+            }
+        }
+        Ok(Some(record))
+    }
+
+    /// Prepares a record for a sink. `None` if a transform drops it.
+    pub(super) async fn read(
+        &mut self,
+        topic: &Arc<str>,
+        stored: &mainstem_client::Record,
+    ) -> Result<Option<Record>, Failure> {
+        let mut record = Record {
+            topic: topic.clone(),
+            partition: Some(stored.partition),
+            offset: Some(stored.offset),
+            timestamp: (stored.timestamp >= 0).then_some(stored.timestamp),
+            key: self.key.decode(topic, stored.key.as_deref()).await?,
+            value: self.value.decode(topic, stored.value.as_deref()).await?,
+            headers: Vec::new(),
+        };
+        for (name, value) in &stored.headers {
+            let value = self.header.decode(topic, value.as_deref()).await?;
+            record.headers.push(Header {
+                name: String::from_utf8_lossy(name).into_owned(),
+                value,
+            });
+        }
+        Ok(self.transform(record)?)
+    }
+
+    /// Adds a record of a source to the outbox. False if a transform drops it.
+    pub(super) async fn write(
+        &mut self,
+        record: Record,
+        outbox: &mut Outbox,
+    ) -> Result<bool, Failure> {
+        let Some(record) = self.transform(record)? else {
+            return Ok(false);
+        };
+        let (topic, out) = (&*record.topic, &mut outbox.bytes);
+        let mut encoded = Encoded {
+            partition: record.partition,
+            timestamp: record.timestamp,
+            key: self.key.encode(topic, &record.key, out).await?,
+            value: self.value.encode(topic, &record.value, out).await?,
+            headers: Vec::new(),
+        };
+        for header in &record.headers {
+            let value = self
+                .header
+                .encode(topic, &header.value, &mut outbox.bytes)
+                .await?;
+            encoded
+                .headers
+                .push((outbox.store(header.name.as_bytes()), value));
+        }
+        outbox.push(topic, encoded);
+        Ok(true)
+    }
+}

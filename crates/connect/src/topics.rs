@@ -1,0 +1,302 @@
+//! Kafka Connect's three topics: configurations, statuses and offsets. Their formats are Apache's, so connectors can move in and out.
+//!
+//! Each format is a pure [`Fold`]. This file creates the topics, and writes to them.
+
+pub(crate) mod configs;
+mod follower;
+pub(crate) mod offsets;
+pub(crate) mod statuses;
+
+use mainstem_client::{
+    Cluster, NewRecord, NewTopic, OffsetSpec, Outcome, Producer, ProducerOptions, Record,
+    TransactionError, TransactionalWriter, WriterOptions,
+};
+use mainstem_protocol::{ErrorCode, Str};
+use mainstem_stdx::Backoff;
+use serde_json::Value as Json;
+use tokio::sync::Mutex;
+
+use crate::error::RequestError;
+use crate::limits::{RECONNECT_MAX, RETRY_FIRST, WRITE_ATTEMPTS};
+use configs::{Configs, OUR_HEADER, Owner};
+pub(crate) use follower::Follower;
+use statuses::Statuses;
+
+/// Small segments, so that compaction soon removes old offsets. Every start of a task reads them all.
+const PROPERTIES: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("segment.bytes", "8388608")];
+
+/// The state that the records of a topic add up to. It skips records that it can't read, as Kafka Connect does.
+pub(crate) trait Fold {
+    fn apply(&mut self, record: &Record);
+}
+
+/// A record for one of the topics.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Entry {
+    pub(crate) key: String,
+    pub(crate) value: Option<String>,
+}
+
+impl Entry {
+    fn new(key: String, value: Option<Json>) -> Self {
+        Self {
+            key,
+            value: value.map(|value| value.to_string()),
+        }
+    }
+
+    pub(crate) fn record<'a>(&'a self, topic: &'a Str) -> NewRecord<'a> {
+        NewRecord::new(
+            topic,
+            Some(self.key.as_bytes()),
+            self.value.as_deref().map(str::as_bytes),
+        )
+    }
+}
+
+/// The key and the value of a record. A tombstone is null.
+fn parse(record: &Record) -> Option<(&str, Json)> {
+    let key = std::str::from_utf8(record.key.as_deref()?).ok()?;
+    let value = record
+        .value
+        .as_deref()
+        .map(serde_json::from_slice)
+        .transpose();
+    Some((key, value.ok()?.unwrap_or_default()))
+}
+
+/// A task of a connector.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TaskId {
+    pub(crate) connector: String,
+    pub(crate) index: usize,
+}
+
+impl TaskId {
+    pub(crate) fn new(connector: &str, index: usize) -> Self {
+        Self {
+            connector: connector.to_owned(),
+            index,
+        }
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let (connector, index) = text.rsplit_once('-')?;
+        Some(Self::new(connector, index.parse().ok()?))
+    }
+}
+
+impl std::fmt::Display for TaskId {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(out, "{}-{}", self.connector, self.index)
+    }
+}
+
+/// The names that a group of workers uses in the cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Names {
+    pub(crate) configs: Str,
+    pub(crate) statuses: Str,
+    pub(crate) offsets: Str,
+    /// The group of the workers, and the transactional id that writes configurations.
+    pub(crate) group: String,
+}
+
+impl Names {
+    pub(crate) fn new(prefix: &str) -> Self {
+        let topic = |suffix| Str::from(format!("{prefix}-{suffix}"));
+        Self {
+            configs: topic("configs"),
+            statuses: topic("status"),
+            offsets: topic("offsets"),
+            group: format!("mainstem-{prefix}"),
+        }
+    }
+
+    /// True for the three topics.
+    pub(crate) fn contains(&self, topic: &str) -> bool {
+        [&self.configs, &self.statuses, &self.offsets]
+            .iter()
+            .any(|name| name.as_str() == topic)
+    }
+
+    pub(crate) fn transactional_id(&self, task: &TaskId) -> Str {
+        format!("{}-{task}", self.group).into()
+    }
+}
+
+/// The open topics.
+pub(crate) struct Topics {
+    pub(crate) cluster: Cluster,
+    pub(crate) names: Names,
+    pub(crate) configs: Follower<Configs>,
+    pub(crate) statuses: Follower<Statuses>,
+    producer: Producer,
+    /// Keeps the requests of this worker from fencing each other.
+    writing: Mutex<()>,
+}
+
+impl Topics {
+    /// Creates the topics that don't exist yet. The one for configurations is last, because workers wait for it.
+    pub(crate) async fn create(cluster: &Cluster, names: &Names) -> Result<(), RequestError> {
+        for name in [&names.offsets, &names.statuses, &names.configs] {
+            let configs = PROPERTIES
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .into();
+            let topic = NewTopic {
+                name: name.to_string(),
+                partitions: Some(1),
+                replication_factor: None,
+                configs,
+            };
+            match cluster.create_topic(&topic, false).await {
+                Err(error) if error.code() != Some(ErrorCode::TopicAlreadyExists) => {
+                    return Err(error.into());
+                }
+                // Brokers of Apache Kafka learn of a new topic a moment later.
+                _ => cluster.partition_count(name).await?,
+            };
+        }
+        Ok(())
+    }
+
+    /// Reads the topics. `None` unless all of them exist.
+    pub(crate) async fn open(
+        cluster: &Cluster,
+        names: &Names,
+    ) -> Result<Option<Self>, RequestError> {
+        for name in [&names.configs, &names.offsets, &names.statuses] {
+            let Some(topic) = cluster.find_topic(name).await? else {
+                return Ok(None);
+            };
+            let unsuitable = |needs| {
+                Err(RequestError::Unsuitable {
+                    topic: topic.name.clone(),
+                    needs,
+                })
+            };
+            let properties = cluster.topic_config(name).await?;
+            if !properties
+                .iter()
+                .any(|(name, value, _)| name == "cleanup.policy" && value == "compact")
+            {
+                return unsuitable("cleanup.policy=compact");
+            }
+            if *name == names.configs && topic.partitions.len() != 1 {
+                return unsuitable("a single partition");
+            }
+        }
+        Ok(Some(Self {
+            cluster: cluster.clone(),
+            names: names.clone(),
+            configs: Follower::open(cluster, &names.configs, Configs::default()).await?,
+            statuses: Follower::open(cluster, &names.statuses, Statuses::default()).await?,
+            producer: Producer::new(cluster, ProducerOptions::default()),
+            writing: Mutex::default(),
+        }))
+    }
+
+    pub(crate) fn is_following(&self) -> bool {
+        self.configs.is_following() && self.statuses.is_following()
+    }
+
+    /// Decides on the newest configurations and writes the result in one transaction. If another worker gets in between, it decides again.
+    pub(crate) async fn change(
+        &self,
+        mut decide: impl FnMut(&Configs) -> Result<Vec<Entry>, RequestError>,
+    ) -> Result<(), RequestError> {
+        let _turn = self.writing.lock().await;
+        let mut backoff = Backoff::new(RETRY_FIRST, RECONNECT_MAX);
+        for _ in 0..WRITE_ATTEMPTS {
+            match self.try_change(&mut decide).await {
+                Err(RequestError::Write(TransactionError::Fenced { .. })) => {}
+                done => return done,
+            }
+            // Two workers with equal pauses would fence each other again.
+            let clock = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+            tokio::time::sleep(backoff.next(clock.subsec_nanos().into())).await;
+        }
+        Err(RequestError::Conflict)
+    }
+
+    async fn try_change(
+        &self,
+        decide: impl FnOnce(&Configs) -> Result<Vec<Entry>, RequestError>,
+    ) -> Result<(), RequestError> {
+        let mut writer = self.claim(&self.names.group).await?;
+        self.configs.reach(OffsetSpec::Latest).await?;
+        if self.configs.read(|configs| configs.owner == Owner::Apache) {
+            self.check_abandoned().await?;
+        }
+        for entry in self.configs.read(decide)? {
+            let record = NewRecord {
+                headers: &[(OUR_HEADER, None)],
+                ..entry.record(&self.names.configs)
+            };
+            drop(writer.append(record).await?); // the commit reports what isn't stored
+        }
+        commit(&mut writer).await?;
+        self.configs.reach(OffsetSpec::Latest).await
+    }
+
+    /// Fails while workers of Apache Kafka Connect may use the topics. Otherwise both would run each connector.
+    async fn check_abandoned(&self) -> Result<(), RequestError> {
+        let mut groups = self.cluster.groups().await?.into_iter();
+        match groups.find(|group| group.protocol_type == "connect" && group.state != "Empty") {
+            Some(found) => Err(RequestError::Foreign {
+                topic: self.names.configs.to_string(),
+                group: found.group,
+            }),
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) async fn claim(
+        &self,
+        transactional_id: &str,
+    ) -> Result<TransactionalWriter, RequestError> {
+        Ok(
+            TransactionalWriter::claim(&self.cluster, transactional_id, WriterOptions::default())
+                .await?,
+        )
+    }
+
+    /// Ends the transactions of a connector's tasks, and keeps them from committing any more.
+    pub(crate) async fn fence(&self, connector: &str, tasks: usize) -> Result<(), RequestError> {
+        for index in 0..tasks {
+            self.claim(&self.names.transactional_id(&TaskId::new(connector, index)))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Writes statuses, and returns once this worker has read them back.
+    pub(crate) async fn report(&self, entries: &[Entry]) -> Result<(), RequestError> {
+        if entries.is_empty() {
+            return Ok(());
+        }
+        let mut deliveries = Vec::new();
+        for entry in entries {
+            deliveries.push(
+                self.producer
+                    .send(entry.record(&self.names.statuses))
+                    .await?,
+            );
+        }
+        for delivery in deliveries {
+            delivery.await?;
+        }
+        self.statuses.reach(OffsetSpec::Latest).await
+    }
+}
+
+pub(crate) async fn commit(writer: &mut TransactionalWriter) -> Result<(), RequestError> {
+    match writer.commit().await {
+        Outcome::Committed => Ok(()),
+        Outcome::Aborted(error) => Err(error.into()),
+        Outcome::Unknown(error) => Err(error.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,239 @@
+//! The topic of configurations: which connectors exist, and what the user wants them to do.
+//!
+//! Tasks run from the connector's own record, so half of an update can't take effect. The records of single tasks are only written, for
+//! Apache's workers. Offsets serve as a clock: a task is stale if a record that concerns it came after its start.
+
+use std::collections::BTreeMap;
+
+use mainstem_client::Record;
+use mainstem_plugin::Properties;
+use serde_json::json;
+
+use super::{Entry, Fold, TaskId, parse};
+use crate::limits::TASKS_MAX;
+
+/// Tells our records from those of Apache's workers, which ignore headers.
+pub(crate) const OUR_HEADER: &[u8] = b"mainstem";
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Owner {
+    #[default]
+    Nobody,
+    Mainstem,
+    Apache,
+}
+
+/// What the user wants a connector to do.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Target {
+    #[default]
+    Started,
+    Paused,
+    Stopped,
+}
+
+/// Which tasks a restart concerns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Restart {
+    All,
+    Failed,
+    Task(usize),
+}
+
+/// Everything that the topic has about one name.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Definition {
+    /// Empty if the connector doesn't exist. After compaction, its other records may come first.
+    pub(crate) properties: Properties,
+    pub(crate) target: Target,
+    /// The offset after the last change of the above, or of the number of tasks.
+    pub(crate) generation: i64,
+    committed_tasks: usize,
+    /// How many tasks may have open transactions.
+    pub(crate) unfenced_tasks: usize,
+    /// The offset after the last restart of each kind.
+    restarts: BTreeMap<Restart, i64>,
+}
+
+impl Definition {
+    pub(crate) fn tasks(&self) -> usize {
+        match self.target {
+            Target::Stopped => 0,
+            _ => self.committed_tasks.clamp(1, TASKS_MAX),
+        }
+    }
+
+    /// True if the user asked for a restart of a task after the offset `since`.
+    pub(crate) fn restarts(&self, task: usize, has_failed: bool, since: i64) -> bool {
+        let was_asked = |restart| self.restarts.get(&restart).is_some_and(|at| *at > since);
+        was_asked(Restart::All)
+            || was_asked(Restart::Task(task))
+            || (has_failed && was_asked(Restart::Failed))
+    }
+
+    /// The offset after the last record that concerns the tasks.
+    pub(crate) fn position(&self) -> i64 {
+        self.restarts
+            .values()
+            .copied()
+            .fold(self.generation, i64::max)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Configs {
+    definitions: BTreeMap<String, Definition>,
+    /// The level of each logger that was set for all workers, after the offset of its record.
+    pub(crate) loggers: BTreeMap<String, (i64, String)>,
+    /// Who wrote the last record, and so runs the connectors.
+    pub(crate) owner: Owner,
+}
+
+impl Configs {
+    pub(crate) fn are_ours(&self) -> bool {
+        self.owner == Owner::Mainstem
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&Definition> {
+        self.definitions
+            .get(name)
+            .filter(|found| !found.properties.is_empty())
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&String, &Definition)> {
+        self.definitions
+            .iter()
+            .filter(|(_, found)| !found.properties.is_empty())
+    }
+
+    fn of(&mut self, name: &str) -> &mut Definition {
+        self.definitions.entry(name.to_owned()).or_default()
+    }
+
+    fn changing(&mut self, name: &str, next: i64) -> &mut Definition {
+        let definition = self.of(name);
+        definition.generation = next;
+        definition
+    }
+}
+
+impl Fold for Configs {
+    fn apply(&mut self, record: &Record) {
+        let is_ours = record.headers.iter().any(|(name, _)| name == OUR_HEADER);
+        self.owner = if is_ours {
+            Owner::Mainstem
+        } else {
+            Owner::Apache
+        };
+        let Some((key, value)) = parse(record) else {
+            return;
+        };
+        let next = record.offset + 1;
+        let count = |field: &str| {
+            value[field]
+                .as_u64()
+                .and_then(|count| usize::try_from(count).ok())
+                .unwrap_or(0)
+                .min(TASKS_MAX)
+        };
+        if let Some(name) = key.strip_prefix("connector-") {
+            let pairs = value["properties"].as_object().into_iter().flatten();
+            let pairs =
+                pairs.filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())));
+            self.changing(name, next).properties = pairs.collect();
+        } else if let Some(name) = key.strip_prefix("commit-") {
+            self.changing(name, next).committed_tasks = count("tasks");
+        } else if let Some(name) = key.strip_prefix("target-state-") {
+            self.changing(name, next).target =
+                match value["state.v2"].as_str().or(value["state"].as_str()) {
+                    Some("PAUSED") => Target::Paused,
+                    Some("STOPPED") => Target::Stopped,
+                    _ => Target::Started,
+                };
+        } else if let Some(name) = key.strip_prefix("tasks-fencing-") {
+            self.of(name).unfenced_tasks = count("task-count");
+        } else if let Some(name) = key.strip_prefix("restart-connector-") {
+            let restart = if value["only-failed"] == true {
+                Restart::Failed
+            } else {
+                Restart::All
+            };
+            self.of(name).restarts.insert(restart, next);
+        } else if let Some(task) = key.strip_prefix("restart-task-").and_then(TaskId::parse) {
+            self.of(&task.connector)
+                .restarts
+                .insert(Restart::Task(task.index), next);
+        } else if let (Some(logger), Some(level)) =
+            (key.strip_prefix("logger-cluster-"), value["level"].as_str())
+        {
+            self.loggers
+                .insert(logger.to_owned(), (next, level.to_owned()));
+        }
+    }
+}
+
+pub(crate) fn connector(name: &str, properties: &Properties) -> Entry {
+    Entry::new(
+        format!("connector-{name}"),
+        Some(json!({"properties": properties})),
+    )
+}
+
+/// The configurations of the tasks, and the record that makes them count.
+pub(crate) fn tasks(name: &str, properties: &Properties, count: usize) -> Vec<Entry> {
+    let task = |index| {
+        Entry::new(
+            format!("task-{name}-{index}"),
+            Some(json!({"properties": properties})),
+        )
+    };
+    let commit = Entry::new(format!("commit-{name}"), Some(json!({"tasks": count})));
+    (0..count).map(task).chain([commit]).collect()
+}
+
+pub(crate) fn target(name: &str, target: Target) -> Entry {
+    // Workers before Kafka 3.5 know only the first field, and can't stop a connector.
+    let (old, new) = match target {
+        Target::Started => ("STARTED", "STARTED"),
+        Target::Paused => ("PAUSED", "PAUSED"),
+        Target::Stopped => ("PAUSED", "STOPPED"),
+    };
+    Entry::new(
+        format!("target-state-{name}"),
+        Some(json!({"state": old, "state.v2": new})),
+    )
+}
+
+pub(crate) fn deletion(name: &str) -> Vec<Entry> {
+    // Compaction removes the tombstones. This record stays, so the last one is still ours.
+    let mut entries = tasks(name, &Properties::new(), 0);
+    entries.extend(
+        ["connector", "target-state"].map(|kind| Entry::new(format!("{kind}-{name}"), None)),
+    );
+    entries
+}
+
+pub(crate) fn fenced(name: &str, tasks: usize) -> Entry {
+    Entry::new(
+        format!("tasks-fencing-{name}"),
+        Some(json!({"task-count": tasks})),
+    )
+}
+
+pub(crate) fn restart(name: &str, restart: Restart) -> Entry {
+    match restart {
+        // Apache's workers forward this request by HTTP instead. They skip the record.
+        Restart::Task(index) => Entry::new(format!("restart-task-{name}-{index}"), Some(json!({}))),
+        _ => Entry::new(
+            format!("restart-connector-{name}"),
+            Some(json!({"include-tasks": true, "only-failed": restart == Restart::Failed})),
+        ),
+    }
+}
+
+pub(crate) fn logger(name: &str, level: &str) -> Entry {
+    Entry::new(
+        format!("logger-cluster-{name}"),
+        Some(json!({"level": level})),
+    )
+}

@@ -1,0 +1,111 @@
+//! Keeps the fold of a topic up to date. Unlike a `LogTable`, it sees the order of the records, and reads any number of partitions.
+
+use std::collections::BTreeMap;
+
+use mainstem_client::{Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, Start};
+use mainstem_jobs::Place;
+use mainstem_protocol::Str;
+use tokio::sync::watch;
+
+use super::Fold;
+use crate::error::RequestError;
+use crate::limits::{FOLLOW_WAIT, REQUEST_TIME, TICK};
+
+/// A fold, and the positions up to which it is complete.
+pub(crate) struct Folded<F> {
+    fold: F,
+    positions: BTreeMap<Place, i64>,
+}
+
+/// The fold of a topic. Its reader ends when this is dropped.
+pub(crate) struct Follower<F> {
+    cluster: Cluster,
+    topic: Str,
+    places: Vec<Place>,
+    folded: watch::Receiver<Folded<F>>,
+}
+
+impl<F: Fold + Send + Sync + 'static> Follower<F> {
+    /// Reads what is committed now.
+    pub(crate) async fn open(
+        cluster: &Cluster,
+        topic: &Str,
+        fold: F,
+    ) -> Result<Self, RequestError> {
+        let partitions = 0..cluster.partition_count(topic).await?;
+        let places: Vec<Place> = partitions.map(|index| (topic.clone(), index)).collect();
+        let options = ConsumerOptions {
+            isolation: Isolation::ReadCommitted,
+            ..ConsumerOptions::default()
+        };
+        let mut consumer = Consumer::new(cluster, options);
+        consumer.assign_all(&places, Start::Earliest).await?;
+        let (sender, folded) = watch::channel(Folded {
+            fold,
+            positions: consumer.positions().clone(),
+        });
+        tokio::spawn(follow(consumer, sender));
+        let follower = Self {
+            cluster: cluster.clone(),
+            topic: topic.clone(),
+            places,
+            folded,
+        };
+        follower.reach(OffsetSpec::LastStable).await?;
+        Ok(follower)
+    }
+
+    pub(crate) fn read<T>(&self, look: impl FnOnce(&F) -> T) -> T {
+        look(&self.folded.borrow().fold)
+    }
+
+    /// False after an error that won't pass, as when the topic was replaced.
+    pub(crate) fn is_following(&self) -> bool {
+        self.folded.has_changed().is_ok()
+    }
+
+    pub(crate) fn changes(&self) -> watch::Receiver<Folded<F>> {
+        self.folded.clone()
+    }
+
+    /// Waits until the fold is complete up to an end of the topic.
+    pub(crate) async fn reach(&self, end: OffsetSpec) -> Result<(), RequestError> {
+        let ends = self.cluster.offsets(&self.places, end).await?;
+        self.wait(|folded| {
+            ends.iter()
+                .all(|(place, end)| folded.positions.get(place) >= Some(end))
+        })
+        .await
+    }
+
+    pub(crate) async fn wait_for(&self, is_true: impl Fn(&F) -> bool) -> Result<(), RequestError> {
+        self.wait(|folded| is_true(&folded.fold)).await
+    }
+
+    async fn wait(&self, is_true: impl Fn(&Folded<F>) -> bool) -> Result<(), RequestError> {
+        let mut changes = self.changes();
+        let reached = tokio::time::timeout(REQUEST_TIME, changes.wait_for(is_true)).await?;
+        reached
+            .map(drop)
+            .map_err(|_| RequestError::Interrupted(self.topic.to_string()))
+    }
+}
+
+async fn follow<F: Fold>(mut consumer: Consumer, folded: watch::Sender<Folded<F>>) {
+    loop {
+        let polled = tokio::select! {
+            polled = consumer.poll(FOLLOW_WAIT) => polled,
+            () = folded.closed() => return,
+        };
+        match polled {
+            Ok(records) => folded.send_modify(|folded| {
+                records.iter().for_each(|record| folded.fold.apply(record));
+                folded.positions.clone_from(consumer.positions());
+            }),
+            Err(error) if error.is_retriable() => tokio::time::sleep(TICK).await,
+            Err(error) => {
+                return tracing::warn!(%error, "the state of the connectors must be read again");
+            }
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! A task on its worker: its thread, and what there is to report.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use mainstem_client::OffsetSpec;
+use mainstem_jobs::{ClusterLog, RunningJob, Status};
+use mainstem_plugin::Properties;
+use mainstem_protocol::Str;
+
+use crate::error::lines;
+use crate::plan::check;
+use crate::service::Service;
+use crate::task::{Notes, Task, TaskError, lock};
+use crate::topics::configs::{Definition, Target};
+use crate::topics::statuses::{Report, State};
+use crate::topics::{TaskId, Topics};
+
+/// The figures of a task. Counters start at zero with the task.
+#[derive(Clone, Debug)]
+pub struct TaskMetrics {
+    pub connector: String,
+    pub task: usize,
+    /// False while it is paused, has failed, or retries.
+    pub is_up: bool,
+    pub read: u64,
+    pub written: u64,
+    pub bad_records: u64,
+    /// Records that a sink hasn't stored yet.
+    pub lag: u64,
+}
+
+enum Activity {
+    Paused,
+    Running(RunningJob),
+    /// The system refused a thread.
+    Unstarted(std::io::Error),
+}
+
+pub(super) struct Slot {
+    task: TaskId,
+    activity: Activity,
+    notes: Arc<Mutex<Notes>>,
+    /// The [`Definition::position`] that it has acted on.
+    position: i64,
+    is_leaving: bool,
+}
+
+impl Slot {
+    pub(super) fn start(
+        service: &Arc<Service>,
+        topics: &Arc<Topics>,
+        task: TaskId,
+        definition: Definition,
+    ) -> Self {
+        let (topics, generation, position) =
+            (topics.clone(), definition.generation, definition.position());
+        let work = async move |task: &Task, log: &mut ClusterLog| {
+            let is_current = async || {
+                topics.configs.reach(OffsetSpec::LastStable).await?;
+                Ok(topics.configs.read(|configs| {
+                    configs
+                        .get(&task.id.connector)
+                        .is_some_and(|now| now.generation == generation)
+                }))
+            };
+            task.run(log, is_current).await
+        };
+        let notes = Arc::<Mutex<Notes>>::default();
+        let activity = match definition.target {
+            Target::Started => spawn(
+                service,
+                (task.clone(), definition.tasks()),
+                definition.properties,
+                notes.clone(),
+                work,
+            )
+            .map_or_else(Activity::Unstarted, Activity::Running),
+            Target::Paused | Target::Stopped => Activity::Paused,
+        };
+        Self {
+            task,
+            activity,
+            notes,
+            position,
+            is_leaving: false,
+        }
+    }
+
+    fn status(&self) -> Option<&Status> {
+        match &self.activity {
+            Activity::Running(job) => Some(job.status()),
+            _ => None,
+        }
+    }
+
+    /// Stops the task if it is stale, or isn't this worker's any more. False once the slot can be dropped.
+    pub(super) fn follow(&mut self, definition: Option<&Definition>) -> bool {
+        let has_failed = self.state().0 == State::Failed;
+        let is_current = |now: &&Definition| {
+            now.generation <= self.position
+                && !now.restarts(self.task.index, has_failed, self.position)
+        };
+        match definition.filter(is_current) {
+            Some(definition) if !self.is_leaving => self.position = definition.position(),
+            _ => {
+                self.is_leaving = true;
+                self.stop();
+            }
+        }
+        !self.is_leaving || self.status().is_some_and(|status| !status.has_ended())
+    }
+
+    pub(super) fn is_leaving(&self) -> bool {
+        self.is_leaving
+    }
+
+    pub(super) fn stop(&self) {
+        if let Some(status) = self.status() {
+            status.stop();
+        }
+    }
+
+    /// Waits for a task that was stopped.
+    pub(super) async fn end(self) {
+        if let Some(status) = self.status() {
+            status.end().await;
+        }
+    }
+
+    fn state(&self) -> (State, Option<String>) {
+        let status = match &self.activity {
+            Activity::Paused => return (State::Paused, None),
+            Activity::Unstarted(error) => {
+                return (
+                    State::Failed,
+                    Some(format!("the task got no thread: {error}")),
+                );
+            }
+            Activity::Running(job) => job.status(),
+        };
+        match (status.failure(), status.open_problem()) {
+            (Some(failure), _) => (State::Failed, Some(failure)),
+            (None, Some(problem)) => (State::Running, Some(problem)),
+            (None, None) if status.has_started() => {
+                (State::Running, lock(&self.notes).warning.clone())
+            }
+            (None, None) => (State::Unassigned, None),
+        }
+    }
+
+    pub(super) fn report(&self, address: &str) -> Report {
+        let (state, trace) = self.state();
+        Report {
+            state,
+            trace,
+            worker_id: address.to_owned(),
+            generation: self.position,
+        }
+    }
+
+    pub(super) fn take_topics(&self) -> BTreeMap<Str, i64> {
+        std::mem::take(&mut lock(&self.notes).topics)
+    }
+
+    pub(super) fn metrics(&self) -> TaskMetrics {
+        let status = self.status();
+        let is_up =
+            self.state().0 == State::Running && status.and_then(Status::open_problem).is_none();
+        TaskMetrics {
+            connector: self.task.connector.clone(),
+            task: self.task.index,
+            is_up,
+            read: status.map_or(0, Status::read),
+            written: status.map_or(0, Status::written),
+            bad_records: lock(&self.notes).bad_records,
+            lag: status.map_or(0, Status::lag),
+        }
+    }
+}
+
+/// Starts a thread that checks the configuration and then does the work. A failure ends up in its status, without secrets.
+pub(crate) fn spawn(
+    service: &Arc<Service>,
+    (id, tasks): (TaskId, usize),
+    properties: Properties,
+    notes: Arc<Mutex<Notes>>,
+    work: impl AsyncFnOnce(&Task, &mut ClusterLog) -> Result<(), TaskError> + Send + 'static,
+) -> std::io::Result<RunningJob> {
+    let service = service.clone();
+    RunningJob::start(&id.to_string(), async move |status| {
+        let checked = check(&service.environment, &properties);
+        let plan = checked.plan.map_err(|problems| lines(&problems))?;
+        for warning in checked.warnings {
+            tracing::warn!(task = %id, "{warning}");
+        }
+        let task = Task {
+            id,
+            tasks,
+            plan,
+            names: service.names.clone(),
+            files: service.environment.files.clone(),
+            status,
+            notes,
+        };
+        let done = work(&task, &mut ClusterLog::new(service.options.cluster.clone())).await;
+        done.map_err(|error| task.describe(&error))
+            .inspect_err(|cause| tracing::error!(task = %task.id, "{cause}"))
+    })
+}

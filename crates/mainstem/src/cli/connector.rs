@@ -1,0 +1,103 @@
+//! `mainstem connector`, and where `server` and `worker` serve their REST APIs.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use crate::address::{Listen, listen_locally};
+
+#[derive(Debug, Args)]
+pub(crate) struct ServiceOptions {
+    /// The address of the schema registry, on this machine only [default: 127.0.0.1:8081 for a node, off for a worker]
+    #[arg(long, value_name = "HOST:PORT|off", env = "MAINSTEM_REGISTRY", value_parser = listen_locally)]
+    pub(crate) registry: Option<Listen>,
+    /// The address of Kafka Connect's API, on this machine only. With off, no connectors run here [default: 127.0.0.1:8083 for a node, off for a worker]
+    #[arg(long, value_name = "HOST:PORT|off", env = "MAINSTEM_CONNECT", value_parser = listen_locally)]
+    pub(crate) connect: Option<Listen>,
+    /// Connectors are stored in the topics PREFIX-configs, PREFIX-offsets and PREFIX-status.
+    #[arg(long, value_name = "PREFIX", default_value = "connect", value_parser = super::sql::name)]
+    pub(crate) connect_topics: String,
+}
+
+#[derive(Debug, Args)]
+#[command(before_help = "Examples:
+  mainstem connector create orders connector.class=datagen kafka.topic=orders quickstart=orders
+  mainstem connector create --file shop.json
+  mainstem connector list
+  mainstem connector status orders")]
+pub(crate) struct ConnectorOptions {
+    /// The address of Kafka Connect's API: Mainstem's, or Apache's.
+    #[arg(long, global = true, value_name = "URL", env = "MAINSTEM_CONNECT_URL", default_value = "http://127.0.0.1:8083", help_heading = super::CONNECTION)]
+    pub(crate) connect_url: String,
+    #[command(subcommand)]
+    pub(crate) command: ConnectorCommand,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConnectorCommand {
+    /// List the connectors.
+    List,
+    /// Create a connector, and wait until its tasks have started.
+    Create {
+        #[command(flatten)]
+        config: ConnectorConfig,
+        /// If the connector exists, replace its configuration.
+        #[arg(long)]
+        replace: bool,
+    },
+    /// Check a configuration without running it.
+    Validate(ConnectorConfig),
+    /// Show the tasks of a connector, and their problems. Fails if a task has failed.
+    Status {
+        #[command(flatten)]
+        connector: Named,
+        /// Wait until a sink has no lag.
+        #[arg(long)]
+        wait: bool,
+    },
+    /// Pause the tasks.
+    Pause(Named),
+    /// Remove the tasks and keep the configuration, so that offsets can be changed.
+    Stop(Named),
+    /// Continue after a pause or a stop.
+    Resume(Named),
+    /// Restart the tasks.
+    Restart {
+        #[command(flatten)]
+        connector: Named,
+        /// Restart only the tasks that have failed.
+        #[arg(long)]
+        failed: bool,
+    },
+    /// Show the offsets, or change those of a stopped connector.
+    Offsets {
+        #[command(flatten)]
+        connector: Named,
+        /// Remove all offsets, so that the connector starts from the beginning.
+        #[arg(long, conflicts_with = "set")]
+        reset: bool,
+        /// Set an offset, in the form that --json prints; may be repeated.
+        #[arg(long, value_name = "JSON", value_parser = |text: &str| text.parse::<serde_json::Value>())]
+        set: Vec<serde_json::Value>,
+    },
+    /// Put the dead letters of a sink back into their topics.
+    Redrive(Named),
+    /// Delete a connector. Its offsets and its data stay.
+    Delete(Named),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Named {
+    /// The connector.
+    pub(crate) name: String,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ConnectorConfig {
+    /// The name of the connector, and its options. They override the file.
+    #[arg(value_name = "NAME|KEY=VALUE", required_unless_present = "file")]
+    pub(crate) words: Vec<String>,
+    /// A configuration: JSON as for Kafka Connect's API, or KEY=VALUE lines. With -, standard input.
+    #[arg(long, short = 'f', value_name = "FILE")]
+    pub(crate) file: Option<PathBuf>,
+}

@@ -1,0 +1,150 @@
+//! Reads the configuration of a connector, and has the server validate it.
+
+use std::path::Path;
+
+use reqwest::Method;
+use serde_json::{Map, Value};
+
+use super::api::Api;
+use super::{items, text};
+use crate::cli::ConnectorConfig;
+use crate::failure::Failure;
+use crate::output::warn;
+
+/// The options of the file and of the command line, including `name`.
+pub(super) fn read(given: &ConnectorConfig) -> Result<Value, Failure> {
+    let mut config = given
+        .file
+        .as_deref()
+        .map(read_file)
+        .transpose()?
+        .unwrap_or_default();
+    for (at, word) in given.words.iter().enumerate() {
+        match word.split_once('=') {
+            Some((option, value)) => drop(config.insert(option.to_owned(), value.into())),
+            None if word.ends_with(".json") || word.ends_with(".properties") => {
+                config = read_file(Path::new(word))?
+                    .into_iter()
+                    .chain(config)
+                    .collect()
+            }
+            None if at == 0 => drop(config.insert("name".to_owned(), word.as_str().into())),
+            None => {
+                return Err(Failure::usage(
+                    format!("{word:?} is not KEY=VALUE"),
+                    "write the name first, then options such as topics=orders",
+                ));
+            }
+        }
+    }
+    match ["name", "connector.class"]
+        .into_iter()
+        .find(|option| !config.get(*option).is_some_and(Value::is_string))
+    {
+        Some(option) => Err(Failure::usage(
+            format!("the configuration has no {option}"),
+            format!("add it: {option}=VALUE"),
+        )),
+        None => Ok(config.into()),
+    }
+}
+
+fn read_file(path: &Path) -> Result<Map<String, Value>, Failure> {
+    let invalid = |cause: String| {
+        Failure::usage(
+            format!("{}: {cause}", path.display()),
+            "give a file with a JSON object, or with KEY=VALUE lines",
+        )
+    };
+    let text = if path == "-" {
+        std::io::read_to_string(std::io::stdin())
+    } else {
+        std::fs::read_to_string(path)
+    };
+    parse(&text.map_err(|error| invalid(error.to_string()))?).map_err(invalid)
+}
+
+/// Accepts the bodies of both `POST /connectors` and `PUT /connectors/NAME/config`, and properties.
+fn parse(text: &str) -> Result<Map<String, Value>, String> {
+    if !text.trim_start().starts_with('{') {
+        let lines = (1..)
+            .zip(text.lines().map(str::trim))
+            .filter(|(_, line)| !line.is_empty() && !line.starts_with(['#', '!']));
+        let pair = |(number, line): (u32, &str)| {
+            let (option, value) = line
+                .split_once('=')
+                .ok_or(format!("line {number} is not KEY=VALUE"))?;
+            Ok((
+                option.trim().to_owned(),
+                value.trim().replace(r"\\", r"\").into(),
+            ))
+        };
+        return lines.map(pair).collect();
+    }
+    let mut outer: Map<String, Value> =
+        serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let Some(Value::Object(mut config)) = outer.remove("config") else {
+        return Ok(outer);
+    };
+    config.extend(outer.remove_entry("name"));
+    match outer
+        .keys()
+        .find(|field| !["tasks", "type"].contains(&field.as_str()))
+    {
+        Some(field) => Err(format!("\"{field}\" can't stand next to \"config\"")),
+        None => Ok(config),
+    }
+}
+
+/// Prints the warnings, and fails with all problems.
+pub(super) async fn validate(api: &Api, config: &Value) -> Result<(), Failure> {
+    let path = [
+        "connector-plugins",
+        text(&config["connector.class"]),
+        "config",
+        "validate",
+    ];
+    let result = api
+        .call(Method::PUT, &path, "warnings=true", Some(config))
+        .await?;
+    items(&result["warnings"]).map(text).for_each(warn);
+    let mut problems = String::new();
+    for value in items(&result["configs"]).map(|row| &row["value"]) {
+        problems.extend(
+            items(&value["errors"])
+                .map(|error| format!("\n  {}: {}", text(&value["name"]), text(error))),
+        );
+    }
+    match problems.is_empty() {
+        true => Ok(()),
+        false => Err(Failure::no(format!(
+            "the configuration of {} is invalid{problems}",
+            text(&config["name"])
+        ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::parse;
+
+    #[test]
+    fn all_usual_forms_of_a_file_are_read() {
+        for text in [
+            r#"{"name": "a", "config": {"k": "v=\\."}}"#,
+            r#" {"name": "a", "k": "v=\\."}"#,
+            "# note\nname = a\n\nk=v=\\\\.\n",
+        ] {
+            assert_eq!(
+                json!(parse(text).unwrap()),
+                json!({"name": "a", "k": r"v=\."}),
+                "{text}"
+            );
+        }
+        for text in ["name", "{", r#"{"config": {}, "topics": "a"}"#] {
+            assert!(parse(text).is_err(), "{text}");
+        }
+    }
+}

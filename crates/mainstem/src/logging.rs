@@ -1,0 +1,61 @@
+//! The log on standard error. `MAINSTEM_LOG` sets its levels, and Connect's `/admin/loggers` changes them later.
+
+use std::io::IsTerminal;
+use std::sync::OnceLock;
+
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
+
+use crate::cli::LogFormat;
+use crate::output::colours;
+
+const VARIABLE: &str = "MAINSTEM_LOG";
+
+static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
+
+fn initial_filter() -> EnvFilter {
+    EnvFilter::try_from_env(VARIABLE).unwrap_or_else(|_| EnvFilter::new("info"))
+}
+
+/// Starts the log, unless it is started already.
+pub(crate) fn start(format: LogFormat) {
+    FILTER.get_or_init(|| {
+        let (filter, handle) = reload::Layer::new(initial_filter());
+        let (log, output) = (
+            Registry::default().with(filter),
+            fmt::layer().with_writer(std::io::stderr),
+        );
+        match format {
+            LogFormat::Text => {
+                let is_coloured = colours(std::io::stderr().is_terminal());
+                log.with(output.with_target(false).with_ansi(is_coloured))
+                    .init();
+            }
+            LogFormat::Json => {
+                log.with(output.json()).init();
+                std::panic::set_hook(Box::new(|panic| tracing::error!("{panic}")));
+            }
+        }
+        handle
+    });
+}
+
+/// Commands log only on request. Example: `MAINSTEM_LOG=debug` shows the requests of the client.
+pub(crate) fn start_on_request() {
+    if std::env::var_os(VARIABLE).is_some() {
+        start(LogFormat::Text);
+    }
+}
+
+/// Applies directives on top of the initial levels.
+#[cfg(feature = "products")]
+pub(crate) fn set_filter(directives: &str) {
+    let directives = directives
+        .split_terminator(',')
+        .filter_map(|directive| directive.parse().ok());
+    let filter = directives.fold(initial_filter(), EnvFilter::add_directive);
+    if let Some(Err(error)) = FILTER.get().map(|handle| handle.reload(filter)) {
+        tracing::warn!(%error, "the levels of the log are unchanged");
+    }
+}
