@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use mainstem_client::{
     Consumer, ConsumerOptions, GroupIdentity, Isolation, NewRecord, OffsetSpec, Record,
+    TransactionalWriter,
 };
 use mainstem_jobs::Place;
 use mainstem_protocol::Str;
@@ -77,27 +78,11 @@ pub(crate) async fn redrive(
         polled
             .retain(|letter| Some(&letter.offset) < ends.get(&(letters.clone(), letter.partition)));
         for letter in polled {
-            let Some((topic, partition)) = origin(&letter, connector).filter(exists) else {
+            let Some(place) = origin(&letter, connector).filter(exists) else {
                 done.skipped += 1;
                 continue;
             };
-            let headers = letter
-                .headers
-                .iter()
-                .filter(|(name, _)| !name.starts_with(HEADER_PREFIX.as_bytes()));
-            let headers: Vec<_> = headers
-                .map(|(name, value)| (&name[..], value.as_deref()))
-                .collect();
-            let (key, value) = (letter.key.as_deref(), letter.value.as_deref());
-            let record = NewRecord {
-                topic: &topic,
-                partition: Some(partition),
-                timestamp: letter.timestamp,
-                key,
-                value,
-                headers: &headers,
-            };
-            drop(writer.append(record).await?); // the commit reports what isn't stored
+            put_back(&mut writer, &letter, place).await?;
             done.records += 1;
         }
         let positions = consumer.positions().iter().zip(ends.values());
@@ -110,6 +95,31 @@ pub(crate) async fn redrive(
         commit(&mut writer).await?;
     }
     Ok(done)
+}
+
+async fn put_back(
+    writer: &mut TransactionalWriter,
+    letter: &Record,
+    (topic, partition): Place,
+) -> Result<(), RequestError> {
+    let headers = letter
+        .headers
+        .iter()
+        .filter(|(name, _)| !name.starts_with(HEADER_PREFIX.as_bytes()));
+    let headers: Vec<_> = headers
+        .map(|(name, value)| (&name[..], value.as_deref()))
+        .collect();
+    let (key, value) = (letter.key.as_deref(), letter.value.as_deref());
+    let record = NewRecord {
+        topic: &topic,
+        partition: Some(partition),
+        timestamp: letter.timestamp,
+        key,
+        value,
+        headers: &headers,
+    };
+    drop(writer.append(record).await?); // the commit reports what isn't stored
+    Ok(())
 }
 
 /// Where a letter of this connector came from.

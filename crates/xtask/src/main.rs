@@ -10,6 +10,7 @@
 
 mod bench;
 mod codegen;
+mod connect;
 mod demo;
 mod flights;
 mod interop;
@@ -31,6 +32,8 @@ enum Task {
     Tidy,
     /// Run Kafka clients and tools against Mainstem and Apache Kafka, and compare the results.
     Interop(interop::Options),
+    /// Check the schema registry and the connectors with real databases and other people's clients.
+    Connect(connect::Options),
     /// Run the test suites of other projects against Mainstem.
     Judges(judges::Options),
     /// Measure the performance of Mainstem and Apache Kafka.
@@ -46,6 +49,7 @@ fn main() -> Result<()> {
         Task::Codegen(options) => codegen::run(&options),
         Task::Tidy => tidy::run(),
         Task::Interop(options) => interop::run(&options),
+        Task::Connect(options) => connect::run(&options),
         Task::Judges(options) => judges::run(&options),
         Task::Bench(options) => bench::run(&options),
         Task::Demo(options) => demo::run(&options),

@@ -185,7 +185,7 @@ impl Running<'_> {
                     );
                 }
                 Some(rejection) if input.mark.add_letter(record.offset) => {
-                    rejection.tolerate(task, record, &mut self.letters)
+                    rejection.tolerate(task, record, &mut self.letters);
                 }
                 _ => {}
             }

@@ -87,7 +87,7 @@ impl Running<'_> {
                     return Err(rejection.fatal(&topic, None));
                 }
                 (Err(Failure::Rejected(rejection)), Some(original)) => {
-                    rejection.tolerate(self.task, &as_json(&original), &mut self.outbox)
+                    rejection.tolerate(self.task, &as_json(&original), &mut self.outbox);
                 }
             }
         }

@@ -59,7 +59,7 @@ impl Stage<dyn Converter> {
                 Ok(converted) => return Ok(converted),
                 Err(ConvertError::Bad(cause)) => return Err(self.rejects(cause).into()),
                 Err(ConvertError::Unresolved) => {
-                    self.plugin.resolve().await.map_err(Failure::Interrupted)?
+                    self.plugin.resolve().await.map_err(Failure::Interrupted)?;
                 }
             }
         }

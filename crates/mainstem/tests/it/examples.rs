@@ -261,6 +261,11 @@ fn the_readme_works() {
 }
 
 #[test]
+fn the_page_on_connectors_works() {
+    check("docs/connect.md", 1);
+}
+
+#[test]
 fn the_tutorial_works() {
     check("docs/tutorial.md", 0);
 }

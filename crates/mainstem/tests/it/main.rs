@@ -5,6 +5,8 @@
 mod administration;
 mod completions;
 #[cfg(feature = "products")]
+mod connect;
+#[cfg(feature = "products")]
 mod demo;
 mod directories;
 mod end_to_end;

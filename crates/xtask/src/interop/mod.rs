@@ -32,7 +32,7 @@ use clap::ValueEnum;
 pub use cli::Mainstem;
 pub use deadline::Deadline;
 use programs::Program;
-pub use programs::{class_path, must, python, target_dir};
+pub use programs::{class_path, must, python, python_with, target_dir};
 pub use systems::{Profile, Settings, System, TempDir, Which, binary};
 use transcript::Transcript;
 
@@ -56,14 +56,14 @@ pub struct Options {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Against {
+pub enum Against {
     Mainstem,
     Kafka,
     Both,
 }
 
 impl Against {
-    fn systems(self) -> &'static [Which] {
+    pub fn systems(self) -> &'static [Which] {
         match self {
             Self::Mainstem => &[Which::Mainstem],
             Self::Kafka => &[Which::Kafka],

@@ -96,8 +96,14 @@ pub fn flink_class_path() -> Result<String> {
 
 /// A Python interpreter with the packages of `interop/requirements.txt`.
 pub fn python() -> Result<PathBuf> {
-    let wanted = std::fs::read_to_string(crate::root().join("interop/requirements.txt"))?;
-    let venv = cache_dir()?.join("interop-python");
+    python_with("interop")
+}
+
+/// A Python interpreter with the packages in the `requirements.txt` of a folder.
+pub fn python_with(folder: &str) -> Result<PathBuf> {
+    let requirements = crate::root().join(folder).join("requirements.txt");
+    let wanted = std::fs::read_to_string(&requirements)?;
+    let venv = cache_dir()?.join(format!("{}-python", folder.replace('/', "-")));
     let python = venv.join("bin/python");
     let mark = venv.join("requirements");
     if std::fs::read_to_string(&mark).is_ok_and(|there| there == wanted) {
@@ -108,7 +114,6 @@ pub fn python() -> Result<PathBuf> {
             .args(["-m", "venv", "--clear"])
             .arg(&venv),
     )?;
-    let requirements = crate::root().join("interop/requirements.txt");
     must(
         Command::new(&python)
             .args([

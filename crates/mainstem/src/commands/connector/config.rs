@@ -26,7 +26,7 @@ pub(super) fn read(given: &ConnectorConfig) -> Result<Value, Failure> {
                 config = read_file(Path::new(word))?
                     .into_iter()
                     .chain(config)
-                    .collect()
+                    .collect();
             }
             None if at == 0 => drop(config.insert("name".to_owned(), word.as_str().into())),
             None => {

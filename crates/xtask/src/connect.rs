@@ -1,0 +1,103 @@
+//! `cargo xtask connect`: checks the registry and the connectors with other people's programs. Each check is a script in `interop/connect/`.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Instant;
+
+use anyhow::{Result, ensure};
+
+use crate::interop::{Against, Profile, Which, binary, must, python_with};
+
+const FOLDER: &str = "interop/connect";
+/// These check something that Apache Kafka doesn't have, or that doesn't depend on the log.
+const MAINSTEM_ONLY: [&str; 3] = ["avro", "contracts", "transforms"];
+
+/// Options of `cargo xtask connect`.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// The checks to run, such as `pipeline`. By default, all.
+    checks: Vec<String>,
+    /// Whose log to use.
+    #[arg(long, default_value = "mainstem")]
+    against: Against,
+    /// How often a check kills a worker, a node or a database.
+    #[arg(long, default_value_t = 5)]
+    kills: u32,
+    /// Decides what is killed, and when.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Check this build of Mainstem instead of building one.
+    #[arg(long, value_name = "PATH")]
+    built: Option<PathBuf>,
+}
+
+pub fn run(options: &Options) -> Result<()> {
+    let all = checks()?;
+    for check in &options.checks {
+        ensure!(
+            all.contains(check),
+            "there is no check {check}; choose from {}",
+            all.join(", ")
+        );
+    }
+    let chosen = if options.checks.is_empty() {
+        &all
+    } else {
+        &options.checks
+    };
+    let mainstem = options
+        .built
+        .clone()
+        .map_or_else(|| binary(Profile::Release), Ok)?;
+    let mut failed = Vec::new();
+    for which in options.against.systems() {
+        for check in chosen
+            .iter()
+            .filter(|check| *which == Which::Mainstem || !MAINSTEM_ONLY.contains(&check.as_str()))
+        {
+            let (title, began) = (format!("{check} on {which:?}"), Instant::now());
+            println!("{title}");
+            let mut script = script(&format!("check_{check}.py"), &mainstem)?;
+            script
+                .env("KILLS", options.kills.to_string())
+                .env("SEED", options.seed.to_string());
+            if *which == Which::Kafka {
+                script.env("KAFKA_LIBS", crate::codegen::fetch()?);
+                script.env("AGAINST", "kafka");
+            }
+            match must(&mut script) {
+                Ok(()) => println!("{title}: passed in {} s", began.elapsed().as_secs()),
+                Err(_) => failed.push(title),
+            }
+        }
+    }
+    ensure!(
+        failed.is_empty(),
+        "failed with seed {}: {}",
+        options.seed,
+        failed.join(", ")
+    );
+    Ok(())
+}
+
+/// A script with the packages that it needs.
+pub fn script(file: &str, mainstem: &Path) -> Result<Command> {
+    let mut command = Command::new(python_with(FOLDER)?);
+    command.arg(crate::root().join(FOLDER).join(file));
+    command.env("MAINSTEM", std::path::absolute(mainstem)?);
+    Ok(command)
+}
+
+fn checks() -> Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in std::fs::read_dir(crate::root().join(FOLDER))? {
+        let file = entry?.file_name().to_string_lossy().into_owned();
+        names.extend(
+            file.strip_prefix("check_")
+                .and_then(|name| name.strip_suffix(".py"))
+                .map(str::to_owned),
+        );
+    }
+    names.sort();
+    Ok(names)
+}
