@@ -2,6 +2,7 @@
 //!
 //! They take the class names and options of the Java originals, and give the same results. docs/transforms.md lists the exceptions.
 
+pub mod avro;
 mod cache;
 pub mod decimal;
 mod entries;
@@ -25,6 +26,7 @@ pub use transforms::TRANSFORMS;
 /// All converters. Each works for keys, values and headers.
 pub static CONVERTERS: &[Plugin<dyn Converter>] = &[
     json::PLUGIN,
+    avro::PLUGIN,
     json_schema::PLUGIN,
     protobuf::PLUGIN,
     primitive::STRING,

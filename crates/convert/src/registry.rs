@@ -182,9 +182,10 @@ impl<F: Format> Converter for RegistryConverter<F> {
             (None, Value::String(_)) => string,
             (None, Value::Bytes(_)) => bytes,
             (None, _) => {
-                return Err(
-                    BadRecord::new("the data has no schema to register. Use JsonConverter").into(),
-                );
+                return Err(BadRecord::new(
+                    "the data has no schema to register. Use JsonConverter",
+                )
+                .into());
             }
         };
         let Writing {

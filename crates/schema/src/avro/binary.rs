@@ -4,7 +4,7 @@
 //! of values, provided that the caller reports each record and reads collections with `items`.
 
 use crate::Violation;
-use crate::limits::{AVRO_VALUE_DEPTH_MAX, avro_values_max};
+use crate::limits::{AVRO_DECIMAL_DIGITS_MAX, AVRO_VALUE_DEPTH_MAX, avro_values_max};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BinaryError {
@@ -22,6 +22,8 @@ pub enum BinaryError {
     BadIndex { index: i32 },
     #[error("the data continues after the end of the value")]
     TrailingBytes,
+    #[error("the value must have {size} bytes")]
+    WrongSize { size: usize },
     #[error("the value has more than {AVRO_VALUE_DEPTH_MAX} levels")]
     TooDeep,
     #[error("the value expands to too much data for its size")]
@@ -133,10 +135,11 @@ impl<'a> Reader<'a> {
         choice.ok_or(BinaryError::BadIndex { index })
     }
 
-    /// Checks the limits before a record. `depth` counts the records, arrays and maps around it.
+    /// Charges values, such as the fields of a record, to the limits. `depth` counts the records,
+    /// arrays and maps around their parent. It can stay 0 if the schema isn't recursive.
     #[inline]
-    pub fn begin_record(&mut self, fields: usize, depth: usize) -> Result<(), BinaryError> {
-        self.budget.spend(fields, depth + 1)
+    pub fn count_values(&mut self, values: usize, depth: usize) -> Result<(), BinaryError> {
+        self.budget.spend(values, depth + 1)
     }
 
     /// Calls `read` with the index of each item of an array or entry of a map.
@@ -205,6 +208,29 @@ pub fn write_length(length: usize, out: &mut Vec<u8>) {
 pub fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     write_length(bytes.len(), out);
     out.extend_from_slice(bytes);
+}
+
+/// A decimal may be shorter than `size`. It is then padded with its sign.
+pub fn write_fixed(
+    bytes: &[u8],
+    size: usize,
+    is_decimal: bool,
+    out: &mut Vec<u8>,
+) -> Result<(), BinaryError> {
+    match size.checked_sub(bytes.len()) {
+        Some(0) => {}
+        Some(padding) if is_decimal && padding <= AVRO_DECIMAL_DIGITS_MAX as usize => {
+            let sign = if let [0x80..=0xff, ..] = bytes {
+                0xff
+            } else {
+                0
+            };
+            out.resize(out.len() + padding, sign);
+        }
+        _ => return Err(BinaryError::WrongSize { size }),
+    }
+    out.extend_from_slice(bytes);
+    Ok(())
 }
 
 /// Ends an array or map that was written as its count and its items. A count of 0 is already the end.

@@ -37,10 +37,10 @@ impl Checker<'_> {
             }
             (Kind::Union(branches), _) => reasons = self.any_branch(branches, writer),
             (&Kind::Array(reader), &Kind::Array(writer)) => {
-                reasons = at("items", self.compare(reader, writer))
+                reasons = at("items", self.compare(reader, writer));
             }
             (&Kind::Map(reader), &Kind::Map(writer)) => {
-                reasons = at("values", self.compare(reader, writer))
+                reasons = at("values", self.compare(reader, writer));
             }
             (Kind::Record(reader), Kind::Record(writer)) => reasons = self.records(reader, writer),
             (Kind::Enum(reader), Kind::Enum(writer)) => reasons = enums(reader, writer),

@@ -55,7 +55,7 @@ impl<'a> Encoder<'a> {
             (Kind::String, Value::String(text)) => write_bytes(text.as_bytes(), out),
             (Kind::Bytes, Value::String(text)) => write_bytes(&latin1(text)?, out),
             (Kind::Fixed(fixed), Value::String(text)) => {
-                out.extend(latin1(text).filter(|bytes| bytes.len() == fixed.size)?)
+                out.extend(latin1(text).filter(|bytes| bytes.len() == fixed.size)?);
             }
             (Kind::Enum(enumeration), Value::String(text)) => write_length(
                 enumeration

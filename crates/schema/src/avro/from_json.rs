@@ -7,7 +7,9 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
 use uuid::Uuid;
 
-use super::binary::{BinaryError, Budget, write_block_end, write_bytes, write_length, write_long};
+use super::binary::{
+    BinaryError, Budget, write_block_end, write_bytes, write_fixed, write_length, write_long,
+};
 use super::defaults::{self, non_finite};
 use super::logical::parse_decimal;
 use super::{Field, Kind, Logical, Record, Schema, Type, TypeId, split_name};
@@ -29,7 +31,8 @@ pub(super) fn convert(schema: &Schema, json: &[u8], out: &mut Vec<u8>) -> Result
     let json = Json::parse(text, AVRO_VALUE_DEPTH_MAX)
         .map_err(|error| Violation::new(format!("invalid JSON: {error}")))?;
     if schema.is_raw_bytes() {
-        out.extend(bytes(None, &json).ok_or_else(|| mismatch(schema, schema.root, &json))?);
+        let bytes = bytes(schema[schema.root].logical, &json);
+        out.extend(bytes.ok_or_else(|| mismatch(schema, schema.root, &json))?);
         return Ok(());
     }
     let mut converter = Converter {
@@ -214,17 +217,9 @@ fn scalar(this: &Type, json: &Json, out: &mut Vec<u8>) -> Option<()> {
             out,
         ),
         (Kind::Bytes, _) => write_bytes(&bytes(this.logical, json)?, out),
-        (Kind::Fixed(fixed), _) if fixed.size <= AVRO_OUTPUT_BYTES_MAX => {
-            let bytes = bytes(this.logical, json)?;
-            match (fixed.size.checked_sub(bytes.len())?, this.logical) {
-                (0, _) => {}
-                (padding, Some(Logical::Decimal { .. })) => {
-                    let sign = if *bytes.first()? < 0x80 { 0 } else { 0xff };
-                    out.resize(out.len() + padding, sign);
-                }
-                _ => return None,
-            }
-            out.extend(bytes);
+        (Kind::Fixed(fixed), _) => {
+            let is_decimal = matches!(this.logical, Some(Logical::Decimal { .. }));
+            write_fixed(&bytes(this.logical, json)?, fixed.size, is_decimal, out).ok()?;
         }
         _ => return None,
     }

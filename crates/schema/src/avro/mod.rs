@@ -23,6 +23,7 @@ pub use model::{
     Enum, Field, Fixed, Kind, Logical, Named, Properties, Record, TimeUnit, Type, TypeId,
     split_name,
 };
+pub use strict::is_valid_name;
 
 use crate::{Incompatibility, SchemaError, Violation};
 
@@ -111,14 +112,7 @@ impl Schema {
 
     /// True for the schema `"bytes"`. Confluent's serializers write its payload without a length.
     pub fn is_raw_bytes(&self) -> bool {
-        matches!(
-            self[self.root],
-            Type {
-                kind: Kind::Bytes,
-                logical: None,
-                ..
-            }
-        )
+        matches!(self[self.root].kind, Kind::Bytes)
     }
 
     /// A type for error messages, such as `null or string`.

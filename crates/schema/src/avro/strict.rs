@@ -33,10 +33,14 @@ pub(super) fn check(schema: &Schema) -> Result<(), SchemaError> {
     Ok(())
 }
 
-fn check_name(name: &str) -> Result<(), SchemaError> {
-    if name.starts_with(|c: char| !c.is_numeric())
+/// True for a valid field name, symbol, or part of a full name. Java allows all of Unicode's letters.
+pub fn is_valid_name(name: &str) -> bool {
+    name.starts_with(|c: char| !c.is_numeric())
         && name.chars().all(|c| c.is_alphanumeric() || c == '_')
-    {
+}
+
+fn check_name(name: &str) -> Result<(), SchemaError> {
+    if is_valid_name(name) {
         return Ok(());
     }
     Err(SchemaError::invalid(format!(

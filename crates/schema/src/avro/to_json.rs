@@ -23,7 +23,7 @@ pub(super) fn convert(schema: &Schema, payload: &[u8], out: &mut Vec<u8>) -> Res
         out,
     };
     if schema.is_raw_bytes() {
-        return Ok(converter.bytes(payload, None)?);
+        return Ok(converter.bytes(payload, schema[schema.root].logical)?);
     }
     let mut reader = Reader::new(payload);
     converter.value(schema.root, &mut reader, 0)?;
@@ -75,7 +75,7 @@ impl Converter<'_> {
         reader: &mut Reader,
         depth: usize,
     ) -> Result<(), Violation> {
-        reader.begin_record(record.fields.len(), depth)?;
+        reader.count_values(record.fields.len(), depth)?;
         self.out.push(b'{');
         for (index, field) in record.fields.iter().enumerate() {
             self.key(index, &field.name);

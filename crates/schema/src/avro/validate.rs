@@ -27,14 +27,14 @@ fn skip(schema: &Schema, id: TypeId, reader: &mut Reader, depth: usize) -> Resul
         Kind::Enum(enumeration) => _ = reader.choice(&enumeration.symbols)?,
         Kind::Union(branches) => skip(schema, *reader.choice(branches)?, reader, depth)?,
         Kind::Array(items) => {
-            reader.items(depth, |reader, _| skip(schema, *items, reader, depth + 1))?
+            reader.items(depth, |reader, _| skip(schema, *items, reader, depth + 1))?;
         }
         Kind::Map(values) => reader.items(depth, |reader, _| {
             reader.string()?;
             skip(schema, *values, reader, depth + 1)
         })?,
         Kind::Record(record) => {
-            reader.begin_record(record.fields.len(), depth)?;
+            reader.count_values(record.fields.len(), depth)?;
             for field in &record.fields {
                 skip(schema, field.type_id, reader, depth + 1)
                     .map_err(|violation| violation.in_field(&field.name))?;

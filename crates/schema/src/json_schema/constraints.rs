@@ -88,7 +88,7 @@ pub(super) fn values(reader: &Keywords, writer: &Simple) -> Reasons {
             (Value::Number(read), Value::Number(written))
                 if order(read, written) == Some(bound.stricter) =>
             {
-                restrict(bound.keyword, bound.tightened)
+                restrict(bound.keyword, bound.tightened);
             }
             _ => {}
         }

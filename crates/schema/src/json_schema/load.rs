@@ -61,7 +61,7 @@ impl<'a> Documents<'a> {
         let resolver = resolver.in_subresource(self.draft.create_resource_ref(self.root))?;
         let mut pending = Vec::new();
         nodes.graph.root = nodes.id_of(self.root, |id| {
-            pending.push((id, self.root, resolver, self.draft))
+            pending.push((id, self.root, resolver, self.draft));
         });
         while let Some((id, json, resolver, draft)) = pending.pop() {
             let mut targets = Vec::new();
@@ -75,7 +75,7 @@ impl<'a> Documents<'a> {
                     })?;
                     let (json, resolver, draft) = target.into_inner();
                     targets.push(nodes.id_of(json, |id| {
-                        pending.push((id, json, resolver, draft_of(json, draft)))
+                        pending.push((id, json, resolver, draft_of(json, draft)));
                     }));
                 }
             }
