@@ -12,6 +12,7 @@ mod compaction;
 pub mod config;
 mod connection_limits;
 mod context;
+mod contract;
 mod controller;
 mod coordinators;
 mod descriptors;
@@ -40,11 +41,14 @@ mod wakeups;
 mod warnings;
 
 pub use config::{Durability, NodeConfig, Properties, PropertyError};
+pub use contract::{Breach, CatchUp, ContractChecker, RecordCheck};
 pub use format::{FormatError, NewNode, format, random_id};
 pub use handlers::{ApiRange, api_ranges, not_served};
 pub use lifecycle::{RunningNode, StartError, StartReport, start};
 pub use log_dirs::DataDirError;
-pub use mainstem_metadata::config::{ConfigError, PropertyDoc, Served, markdown, property_docs};
+pub use mainstem_metadata::config::{
+    ConfigError, Contract, Demand, PropertyDoc, Served, markdown, property_docs,
+};
 pub use mainstem_metadata::control::METADATA_VERSION;
 pub use mainstem_storage::Repair;
 pub use mainstem_storage::disk;

@@ -99,6 +99,18 @@ pub const SEARCHES_MAX: u32 = 8;
 pub const COLD_READS: usize = 16;
 /// Group shards that load at the same time, on blocking threads.
 pub const SHARD_LOADS: usize = 2;
+/// How long a batch waits for schemas, or for the commit of its dead letters. Then the producer must retry.
+pub const CONTRACT_WAIT: Duration = Duration::from_secs(10);
+/// How long a blocking thread checks one batch against its contract.
+pub const CONTRACT_CHECK_MAX: Duration = Duration::from_secs(10);
+/// A batch with more bad records is rejected even if its contract diverts, because a dead letter is much larger than a tiny record.
+pub const VIOLATIONS_MAX: usize = 50_000;
+/// The reason of a violation is cut to this size.
+pub const REASON_BYTES_MAX: usize = 400;
+/// The size of a batch of dead letters, unless it has only one.
+pub const LETTER_BATCH_BYTES: usize = 512 * 1024;
+/// The stack of a blocking thread. The check of a contract recurses over schemas and values. Untouched pages cost no memory.
+pub const BLOCKING_STACK_BYTES: usize = 32 * 1024 * 1024;
 /// Bad records that one Produce response lists.
 pub const RECORD_ERRORS_MAX: usize = 10_000;
 /// Bytes that one Fetch may return, whatever it asks for.

@@ -2,6 +2,7 @@
 //!
 //! This module starts nothing. [`crate::lifecycle`] creates the node, and handlers reach it through [`crate::context::RequestContext`].
 
+mod dead_letters;
 mod internal_topics;
 
 use std::sync::Arc;
@@ -10,10 +11,12 @@ use arc_swap::ArcSwap;
 use mainstem_metadata::MetadataImage;
 use mainstem_metadata::control::{TopicDefaults, allocate_producer_ids};
 use mainstem_protocol::{ErrorCode, Str};
+use tokio::sync::SetOnce;
 
 use crate::compaction::CompactionState;
 use crate::config::{NodeConfig, Properties, effective};
 use crate::connection_limits::Connections;
+use crate::contract::ContractChecker;
 use crate::controller::Controller;
 use crate::coordinators::{GroupCoordinator, TransactionCoordinator};
 use crate::fetch_sessions::FetchSessions;
@@ -52,6 +55,8 @@ pub(crate) struct Node {
     /// Memory of small frames that are still arriving.
     pub(crate) arriving: Arc<Memory>,
     pub(crate) offloads: Offloads,
+    /// Set after the start, because it reads its schemas from this node.
+    pub(crate) checker: SetOnce<Arc<dyn ContractChecker>>,
     pub(crate) metrics: Arc<Metrics>,
     /// The epoch of this broker's registration.
     pub(crate) broker_epoch: i64,

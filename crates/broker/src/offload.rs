@@ -21,6 +21,8 @@ pub(crate) struct Offloads {
     pub(crate) cold_reads: Offload,
     /// Validation of large batches that need decompression.
     pub(crate) unpacking: Offload,
+    /// Checks of batches against contracts. Topics without one never wait for these threads.
+    pub(crate) contracts: Offload,
     /// Searches for records by time.
     pub(crate) time_searches: Offload,
 }
@@ -30,6 +32,7 @@ impl Default for Offloads {
         Self {
             cold_reads: Offload::new(COLD_READS),
             unpacking: Offload::new(core_count()),
+            contracts: Offload::new(core_count()),
             time_searches: Offload::new(TIME_SEARCHES),
         }
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::Notify;
 
+use crate::limits::BLOCKING_STACK_BYTES;
 use crate::wakeups::{RuntimeId, Wakeups};
 
 pub(crate) fn core_count() -> usize {
@@ -25,7 +26,10 @@ pub(crate) struct Core {
 impl Core {
     /// Starts the thread, and the task that completes its waits (see [`Wakeups`]).
     pub(crate) fn start(name: String, wakeups: &Arc<Wakeups>, id: RuntimeId) -> io::Result<Self> {
-        let runtime: Runtime = Builder::new_current_thread().enable_all().build()?;
+        let runtime: Runtime = Builder::new_current_thread()
+            .enable_all()
+            .thread_stack_size(BLOCKING_STACK_BYTES)
+            .build()?;
         let handle = runtime.handle().clone();
         let wakeups = wakeups.clone();
         handle.spawn(async move { wakeups.serve(id).await });

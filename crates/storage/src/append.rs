@@ -51,19 +51,10 @@ impl Log {
         leader_epoch: i32,
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
-        self.check_online()?;
-        let mut header = batch.header;
-        if header.has_producer()
-            && let SequenceCheck::Duplicate(sent) = self.producers.check(batch)?
-        {
-            return Ok(Appended {
-                first: sent.first_offset(),
-                last: sent.last_offset,
-                // As in Apache Kafka, this is the timestamp of the stored batch, whether the client or the node set it.
-                append_time_ms: Some(sent.timestamp),
-                duplicate: true,
-            });
+        if let Some(stored) = self.find_duplicate(batch)? {
+            return Ok(stored);
         }
+        let mut header = batch.header;
         header.base_offset = self.log_end();
         header.leader_epoch = leader_epoch;
         let mut head = [0u8; HEADER_BYTES];
@@ -84,6 +75,23 @@ impl Log {
             append_time_ms: batch.append_time_ms,
             duplicate: false,
         })
+    }
+
+    /// Checks the producer of a batch without appending it. Returns the result of the first append if the batch is a retry.
+    pub fn find_duplicate(&self, batch: &ValidBatch) -> Result<Option<Appended>, AppendError> {
+        self.check_online()?;
+        if batch.header.has_producer()
+            && let SequenceCheck::Duplicate(sent) = self.producers.check(batch)?
+        {
+            return Ok(Some(Appended {
+                first: sent.first_offset(),
+                last: sent.last_offset,
+                // As in Apache Kafka, this is the timestamp of the stored batch, whether the client or the node set it.
+                append_time_ms: Some(sent.timestamp),
+                duplicate: true,
+            }));
+        }
+        Ok(None)
     }
 
     /// Decides whether the transaction coordinator must be asked before a transactional batch is appended:

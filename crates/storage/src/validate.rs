@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::{
-    BatchError, BatchHeader, BatchRejection, RecordRules, TimestampType, check_produced,
-    check_records, patch_append_time, patch_create_time, recompress, without_tail,
+    BatchError, BatchHeader, BatchRejection, RecordRef, RecordRules, Records, TimestampType,
+    check_produced, check_records, patch_append_time, patch_create_time, recompress, records,
+    retain_records, without_tail,
 };
 use mainstem_protocol::compress::{Codec, CompressError};
 
@@ -92,11 +93,7 @@ pub fn validate_within(
     // after rewriting.
     check_size(bytes.len(), config)?;
     let header = check_produced(&bytes)?;
-    let limit = bytes
-        .len()
-        .saturating_mul(UNPACK_FACTOR)
-        .clamp(UNPACK_BYTES_MIN, UNPACK_BYTES_MAX)
-        .min(unpack_bytes_max);
+    let limit = unpack_limit(&bytes).min(unpack_bytes_max);
     let rules = rules(config, now_ms);
     let mut valid = ValidBatch {
         header,
@@ -139,6 +136,11 @@ pub fn is_validation_costly(bytes: &[u8], config: &LogConfig, now_ms: i64) -> bo
     };
     let is_unpacked = codec != Codec::None && needs_walk(&header, config, &rules(config, now_ms));
     is_unpacked || matches!(config.compression, CompressionPolicy::Codec(other) if other != codec)
+}
+
+fn unpack_limit(batch: &[u8]) -> usize {
+    let limit = batch.len().saturating_mul(UNPACK_FACTOR);
+    limit.clamp(UNPACK_BYTES_MIN, UNPACK_BYTES_MAX)
 }
 
 fn rules(config: &LogConfig, now_ms: i64) -> RecordRules {
@@ -231,6 +233,20 @@ impl ValidBatch {
             verification,
             ..self
         }
+    }
+
+    /// Decompresses the records.
+    pub fn records(&self) -> Result<Records, Invalid> {
+        let records = records(&self.header, &self.bytes, unpack_limit(&self.bytes));
+        Ok(records.map_err(BatchRejection::from)?)
+    }
+
+    /// The batch with only some of its records. As after compaction, it still covers all of its offsets and sequences.
+    pub fn with_only(&self, records: &[RecordRef<'_>]) -> Result<Self, Invalid> {
+        let bytes = retain_records(&self.header, records, None).map_err(BatchRejection::from)?;
+        let mut rest = self.clone();
+        rest.replace(bytes)?;
+        Ok(rest)
     }
 
     pub fn record_count(&self) -> i32 {

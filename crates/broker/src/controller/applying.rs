@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
+use mainstem_metadata::config::Contract;
 use mainstem_metadata::{Changed, ConfigResource, MetadataImage, Topic};
 use mainstem_protocol::Uuid;
 use mainstem_storage::Repair;
@@ -103,6 +104,7 @@ impl Applier {
             .collect();
         let own = image.config(&ConfigResource::topic(&topic.name));
         let config = log_config(&self.effective(image), own.map(|own| &**own));
+        let contract = own.and_then(|own| Contract::of(&topic.name, own).map(Arc::new));
         let mut repairs = Vec::new();
         for (index, state) in (0..).zip(&topic.partitions) {
             if open.contains_key(&index) {
@@ -117,6 +119,7 @@ impl Applier {
             let durability = self.properties.durability();
             let partition =
                 Partition::new(name, state.leader_epoch, log, durability, self.sync.clone());
+            partition.set_contract(contract.clone());
             open.insert(index, Arc::new(partition));
         }
         self.partitions
@@ -162,8 +165,10 @@ impl Applier {
         for topic in topics {
             let own = image.config(&ConfigResource::topic(&topic.name));
             let config = log_config(&properties, own.map(|own| &**own));
+            let contract = own.and_then(|own| Contract::of(&topic.name, own).map(Arc::new));
             for partition in self.partitions.of_topic(topic.id).iter() {
                 partition.set_config(config.clone());
+                partition.set_contract(contract.clone());
             }
         }
     }

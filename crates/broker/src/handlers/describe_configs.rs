@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use mainstem_metadata::config::{
-    BROKER_CONFIGS, BrokerConfig, TOPIC_CONFIGS, TopicConfig, broker_config, broker_doc, topic_doc,
+    BROKER_CONFIGS, BrokerConfig, TOPIC_CONFIGS, TopicConfig, broker_config, broker_doc,
+    listed_topic_configs, topic_doc,
 };
 use mainstem_metadata::control::{TopicNameError, check_topic_name};
 use mainstem_metadata::{ConfigResource, MetadataImage};
@@ -282,7 +283,8 @@ fn topic(sources: &Sources<'_>, asked: &Asked<'_>, synonyms: bool) -> Described 
     let topic = topic.ok_or(DescribeError::UnknownTopic)?;
     let own = sources.image.config(&ConfigResource::topic(&topic.name));
     let own = own.map(|own| &**own);
-    let rows = TOPIC_CONFIGS.iter().filter(|row| asked.wants(row.name));
+    let rows = listed_topic_configs(|name| own.is_some_and(|own| own.contains_key(name)));
+    let rows = rows.filter(|row| asked.wants(row.name));
     Ok(rows
         .map(|row| topic_result(sources, own, row, synonyms))
         .collect())

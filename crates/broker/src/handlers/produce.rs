@@ -4,6 +4,7 @@
 //! With acks = all, stage two waits until the batches are committed. The response reports failures for each partition. With acks = 0 there is no
 //! response, and a failure closes the connection.
 
+mod enforcement;
 mod verification;
 
 use std::collections::HashSet;
@@ -21,10 +22,12 @@ use mainstem_protocol::{ApiKey, ErrorCode, RecordBatches, Str};
 use mainstem_storage::Verification;
 
 use crate::context::{RequestContext, Staged};
+use crate::contract::ContractError;
 use crate::limits::{RECORD_ERRORS_MAX, TURN_ENTRIES};
 use crate::partition::{Lack, Partition, PartitionError};
 use crate::partitions::TopicKey;
 use crate::space::DiskFull;
+use enforcement::append_checked;
 use verification::{Unverified, verify};
 
 /// Memory for one partition of the response.
@@ -54,6 +57,8 @@ enum ProduceError {
     InternalTopic,
     #[error(transparent)]
     DiskFull(#[from] DiskFull),
+    #[error(transparent)]
+    Contract(Box<ContractError>),
     #[error("{cause}")]
     Partition {
         cause: PartitionError,
@@ -72,6 +77,7 @@ impl ProduceError {
             Self::Unverified(error) => error.code(),
             Self::InternalTopic => ErrorCode::InvalidTopicException,
             Self::DiskFull(error) => error.code(),
+            Self::Contract(error) => error.code(),
             Self::Partition { cause, .. } => cause.code(),
         }
     }
@@ -257,8 +263,23 @@ async fn append(
     let bytes = records.len();
     let space = &cx.node.space;
     space.take(bytes)?;
-    let appended = partition.append_produced(records, verification, &cx.node.offloads.unpacking);
-    let appended = appended.await;
+    let appended = match partition.contract() {
+        None => {
+            let unpacking = &cx.node.offloads.unpacking;
+            partition
+                .append_produced(records, verification, unpacking)
+                .await
+        }
+        Some(contract) => {
+            let checked = append_checked(cx, &partition, contract, records, verification);
+            // The box keeps this large future out of every other request.
+            match Box::pin(checked).await {
+                Ok(appended) => Ok(appended),
+                Err(ContractError::Partition(error)) => Err(error),
+                Err(error) => return Err(ProduceError::Contract(Box::new(error))),
+            }
+        }
+    };
     let (appended, log_start_offset) = appended.map_err(|error| {
         if error.lacks() == Some(Lack::Room) {
             space.note_full(bytes);
@@ -281,16 +302,28 @@ fn rejected(index: i32, error: &ProduceError, errors_left: &mut usize) -> Partit
     if let ProduceError::Partition { cause, log_start } = error {
         response.log_start_offset = *log_start;
         if let PartitionError::Records(records) = cause {
-            let reasons = records.reasons().take(*errors_left);
-            let errors = reasons.map(|(batch_index, reason)| BatchIndexAndErrorMessage {
-                batch_index,
-                batch_index_error_message: Some(Str::from(reason)),
-            });
-            response.record_errors = errors.collect();
-            *errors_left -= response.record_errors.len();
+            response.record_errors = record_errors(records.reasons(), errors_left);
         }
     }
+    if let ProduceError::Contract(error) = error
+        && let ContractError::Violated(violations) = &**error
+    {
+        response.record_errors = record_errors(violations.records.iter().cloned(), errors_left);
+    }
     response
+}
+
+fn record_errors(
+    reasons: impl Iterator<Item = (i32, String)>,
+    errors_left: &mut usize,
+) -> Vec<BatchIndexAndErrorMessage> {
+    let errors = reasons.map(|(batch_index, reason)| BatchIndexAndErrorMessage {
+        batch_index,
+        batch_index_error_message: Some(Str::from(reason)),
+    });
+    let errors: Vec<_> = errors.take(*errors_left).collect();
+    *errors_left -= errors.len();
+    errors
 }
 
 fn refused(index: i32, code: ErrorCode, message: Option<Str>) -> PartitionProduceResponse {

@@ -45,6 +45,7 @@ impl MetricsPage {
         disk(&mut text, &self.sync, &self.space);
         process(&mut text);
         topics(&mut text, &self.partitions);
+        contracts(&mut text, &self.partitions);
         logs(&mut text, &self.partitions);
         compaction(&mut text, &self.compaction, &self.partitions);
         groups(&mut text, &self.groups, &self.partitions).await;
@@ -160,6 +161,24 @@ fn disk(text: &mut Text, sync: &SyncQueue, space: &DiskSpace) {
         "1 while producers are rejected because the disk is full, otherwise 0.",
     );
     text.single(full, u8::from(space.is_full()));
+}
+
+/// Violations since the start, for each topic that has a contract.
+fn contracts(text: &mut Text, partitions: &Partitions) {
+    let mut topics: BTreeMap<_, u64> = BTreeMap::new();
+    for partition in partitions.all() {
+        if let Some(count) = partition.violations() {
+            *topics.entry(partition.topic.clone()).or_default() += count;
+        }
+    }
+    if topics.is_empty() {
+        return;
+    }
+    let name = "mainstem_contract_violations_total";
+    text.family(name, "counter", "Records that violated a contract.");
+    for (topic, count) in topics.into_iter().take(METRICS_TOPICS_MAX) {
+        text.sample(name, &[("topic", &topic)], count);
+    }
 }
 
 /// Bytes appended and fetched since the start, by topic.

@@ -23,10 +23,11 @@ use mainstem_protocol::Str;
 use mainstem_storage::Repair;
 use mainstem_storage::disk::{BudgetDisk, Disk};
 use mainstem_storage::log_dir::leave_clean_mark;
-use tokio::sync::watch;
+use tokio::sync::{SetOnce, watch};
 
 use crate::config::NodeConfig;
 use crate::connection_limits::{open_files_max, raise_descriptor_limit};
+use crate::contract::ContractChecker;
 use crate::controller::{self, MetadataLogError};
 use crate::coordinators::{ShardContext, coordinators};
 use crate::housekeeping;
@@ -170,6 +171,7 @@ fn start_on(
         memory: Arc::new(Memory::of(&config.properties)),
         arriving: Arc::new(Memory::arriving()),
         offloads: Offloads::default(),
+        checker: SetOnce::new(),
         metrics: Arc::new(Metrics::new(core_count())),
         broker_epoch,
         config,
@@ -234,6 +236,12 @@ impl RunningNode {
     pub fn topic_check(&self) -> impl Fn(&str) -> bool + Send + Sync + use<> {
         let metadata = self.node.metadata.clone();
         move |topic| metadata.load().topic(topic).is_some()
+    }
+
+    /// Provides the checker for contracts. Until then, batches for topics with a contract wait.
+    pub fn check_contracts_with(&self, checker: Arc<dyn ContractChecker>) {
+        let is_first = self.node.checker.set(checker).is_ok();
+        assert!(is_first, "a node has one checker");
     }
 
     /// Stops cleanly: finishes the requests in flight, closes the logs, and leaves the mark of a clean stop.

@@ -8,6 +8,7 @@
 //! - After a failed sync or a panic under the lock, nothing more is synced or committed. The log keeps this state, see [`Failure`].
 
 mod compaction;
+mod contracts;
 mod error;
 mod produced;
 mod reads;
@@ -25,8 +26,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Instant;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
+use mainstem_metadata::config::Contract;
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 use mainstem_stdx::OffsetWaiters;
 use mainstem_storage::validate_internal;
@@ -81,6 +83,8 @@ pub(crate) struct Partition {
     pub(crate) index: i32,
     pub(crate) leader_epoch: i32,
     config: ArcSwap<LogConfig>,
+    contract: ArcSwapOption<Contract>,
+    violations: AtomicU64,
     durability: Durability,
     queue: Arc<SyncQueue>,
     fetched_bytes: AtomicU64,
@@ -135,6 +139,8 @@ impl Partition {
             index,
             leader_epoch,
             config: ArcSwap::from_pointee(log.config().clone()),
+            contract: ArcSwapOption::empty(),
+            violations: AtomicU64::new(0),
             durability,
             queue,
             fetched_bytes: AtomicU64::new(0),
@@ -227,7 +233,7 @@ impl Partition {
         appended
     }
 
-    fn append(
+    pub(crate) fn append(
         self: &Arc<Self>,
         batch: &mainstem_storage::ValidBatch,
         now_ms: i64,

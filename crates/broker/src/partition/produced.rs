@@ -30,7 +30,7 @@ impl Partition {
     }
 
     /// Validates most batches on the core. Large batches that need decompression or compression would block it, so they go to a blocking thread.
-    async fn validate(
+    pub(crate) async fn validate(
         &self,
         records: Bytes,
         now_ms: i64,

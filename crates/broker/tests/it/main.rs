@@ -18,6 +18,7 @@ mod compaction;
 mod compatibility;
 mod configuration;
 mod configurations;
+mod contracts;
 mod controller;
 mod data_dir;
 mod descriptors;

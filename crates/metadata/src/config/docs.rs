@@ -1,7 +1,8 @@
 //! Descriptions of properties, looked up by name.
 
+use super::contract::CONTRACT_CONFIGS;
 use super::definitions::{BROKER_DOCS, TOPIC_DOCS};
-use super::{BROKER_CONFIGS, Served, TOPIC_CONFIGS};
+use super::{BROKER_CONFIGS, Served, listed_topic_configs};
 
 #[derive(Clone, Copy, Debug)]
 pub struct BrokerDoc {
@@ -23,6 +24,9 @@ pub fn broker_doc(name: &str) -> Option<&'static BrokerDoc> {
 }
 
 pub fn topic_doc(name: &str) -> Option<&'static str> {
+    if let Some((_, text)) = CONTRACT_CONFIGS.iter().find(|(row, _)| row.name == name) {
+        return Some(text);
+    }
     let at = TOPIC_DOCS
         .binary_search_by(|(of, _)| (*of).cmp(name))
         .ok()?;
@@ -72,7 +76,7 @@ pub fn own_properties() -> &'static [PropertyDoc] {
 
 /// All properties: those of topics, those of brokers, and our own.
 pub fn property_docs() -> impl Iterator<Item = PropertyDoc> {
-    let topics = TOPIC_CONFIGS.iter().map(|row| PropertyDoc {
+    let topics = listed_topic_configs(|_| true).map(|row| PropertyDoc {
         of_topics: true,
         name: row.name,
         value_type: row.value_type.kafka_name(),

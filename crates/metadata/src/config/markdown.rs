@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::fmt::Write as _;
 
 use super::{
-    BrokerConfig, BrokerDoc, Served, TOPIC_CONFIGS, broker_areas, broker_config, own_properties,
-    topic_doc,
+    BrokerConfig, BrokerDoc, Served, TOPIC_CONFIGS, broker_areas, broker_config,
+    listed_topic_configs, own_properties, topic_doc,
 };
 
 const HEAD: &str = "# Configuration
@@ -60,8 +60,9 @@ fn own(out: &mut String) {
 
 fn topics(out: &mut String) {
     out.push_str("\n## Topic properties\n\n");
+    out.push_str("Those that start with `mainstem.` set a [contract](contracts.md). Apache Kafka doesn't have them.\n\n");
     out.push_str("| property | type | default | description |\n|---|---|---|---|\n");
-    for row in TOPIC_CONFIGS {
+    for row in listed_topic_configs(|_| true) {
         let Some(text) = description(topic_doc(row.name).unwrap_or(""), row.served) else {
             continue;
         };

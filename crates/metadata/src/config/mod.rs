@@ -3,12 +3,14 @@
 //! `definitions` holds the tables. This file holds their types, the errors and the lookups.
 
 mod check;
+mod contract;
 mod definitions;
 mod docs;
 mod markdown;
 mod rules;
 
 pub use check::{check_broker_value, check_topic_value, check_type};
+pub use contract::{Contract, Demand};
 pub use docs::{
     BrokerDoc, PropertyDoc, broker_areas, broker_doc, own_properties, property_docs, topic_doc,
 };
@@ -216,6 +218,19 @@ pub fn topic_config(name: &str) -> Option<&'static TopicConfig> {
         .binary_search_by(|row| row.name.cmp(name))
         .ok()
         .and_then(|at| TOPIC_CONFIGS.get(at))
+        .or_else(|| contract_configs().find(|row| row.name == name))
+}
+
+/// The properties to list for a topic: all of Apache Kafka's, and those of our own that are set.
+pub fn listed_topic_configs(
+    is_set: impl Fn(&str) -> bool,
+) -> impl Iterator<Item = &'static TopicConfig> {
+    let own = contract_configs().filter(move |row| is_set(row.name));
+    TOPIC_CONFIGS.iter().chain(own)
+}
+
+fn contract_configs() -> impl Iterator<Item = &'static TopicConfig> {
+    contract::CONTRACT_CONFIGS.iter().map(|(row, _)| row)
 }
 
 pub fn broker_config(name: &str) -> Option<&'static BrokerConfig> {

@@ -16,9 +16,9 @@ use super::config_errors::{AlterConfigsError, BrokerConfigError, TopicConfigErro
 use super::create_topics::check_topic_name;
 use super::errors::fields;
 use crate::config::{
-    ValueType, broker_config, check_broker_value, check_topic_value, topic_config,
+    Contract, ValueType, broker_config, check_broker_value, check_topic_value, topic_config,
 };
-use crate::{ConfigResource, MetadataImage};
+use crate::{ConfigResource, METADATA_TOPIC, MetadataImage, is_internal};
 
 /// Checks that a resource is valid, and that its type has configurations. Whether a topic exists is checked after its values, see
 /// [`check_topic`].
@@ -114,7 +114,10 @@ fn default_of(resource: &ConfigResource, name: &str) -> &'static str {
 }
 
 /// Checks the values of a topic against each other.
-pub(super) fn check_together(values: &BTreeMap<Str, Str>) -> Result<(), TopicConfigError> {
+pub(super) fn check_together(
+    topic: &str,
+    values: &BTreeMap<Str, Str>,
+) -> Result<(), TopicConfigError> {
     let number = |name: &str| -> Option<i64> {
         let default = topic_config(name).map(|row| row.default);
         let value = values.get(name).map(Str::as_str).or(default)?;
@@ -125,6 +128,12 @@ pub(super) fn check_together(values: &BTreeMap<Str, Str>) -> Result<(), TopicCon
         && min > max
     {
         return Err(TopicConfigError::CompactionLag { min, max });
+    }
+    if let Some(contract) = Contract::of(topic, values) {
+        contract.check_divert_topic(|name| {
+            let is_taken = name == topic || name == METADATA_TOPIC || is_internal(name);
+            !is_taken && check_topic_name(name).is_ok()
+        })?;
     }
     let is_remote = values
         .get("remote.storage.enable")
@@ -167,7 +176,7 @@ fn check_all(
     }
     match resource.resource_type {
         ConfigResource::TOPIC => {
-            check_together(after)?;
+            check_together(&resource.name, after)?;
             check_topic(image, resource)
         }
         ConfigResource::BROKER => Ok(check_broker(image, resource, after)?),

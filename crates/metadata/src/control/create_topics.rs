@@ -15,7 +15,7 @@ use super::Decision;
 use super::config_errors::TopicConfigError;
 use super::configs::check_together;
 use super::errors::{CreateTopicError, ReplicaError, TopicNameError, fields};
-use crate::config::{TOPIC_CONFIGS, check_topic_value};
+use crate::config::{check_topic_value, listed_topic_configs};
 use crate::image::partition_record;
 use crate::limits::{PARTITIONS_PER_REQUEST_MAX, RECORDS_PER_REQUEST_MAX, TOPIC_NAME_BYTES_MAX};
 use crate::{ConfigResource, METADATA_TOPIC, MetadataImage, PartitionState, Topic};
@@ -188,7 +188,7 @@ fn check_name(names: &Names<'_>, name: &Str) -> Result<(), CreateTopicError> {
     }
 }
 
-fn check_configs(configs: &[CreatableTopicConfig]) -> Result<(), CreateTopicError> {
+fn check_configs(topic: &str, configs: &[CreatableTopicConfig]) -> Result<(), CreateTopicError> {
     let without_value = configs.iter().filter(|config| config.value.is_none());
     let names: Vec<_> = without_value
         .map(|config| config.name.to_string())
@@ -204,7 +204,7 @@ fn check_configs(configs: &[CreatableTopicConfig]) -> Result<(), CreateTopicErro
         let value = config.value.as_ref()?;
         Some((config.name.clone(), value.clone()))
     });
-    Ok(check_together(&given.collect())?)
+    Ok(check_together(topic, &given.collect())?)
 }
 
 fn plan(
@@ -216,7 +216,7 @@ fn plan(
     let image = names.image;
     check_name(names, &topic.name)?;
     // Report invalid properties first, as Apache Kafka does.
-    check_configs(&topic.configs)?;
+    check_configs(&topic.name, &topic.configs)?;
     let partitions = if topic.assignments.is_empty() {
         place(image, topic, defaults)?
     } else {
@@ -377,7 +377,7 @@ fn topic_records(topic: &Topic, request: &CreatableTopic) -> Vec<MetadataRecord>
 
 fn success(request: &CreatableTopic, topic: &Topic) -> CreatableTopicResult {
     let set = |name: &str| request.configs.iter().find(|config| config.name == *name);
-    let configs = TOPIC_CONFIGS.iter().map(|row| {
+    let configs = listed_topic_configs(|name| set(name).is_some()).map(|row| {
         let given = set(row.name);
         let value = given.and_then(|config| config.value.clone());
         CreatableTopicConfigs {

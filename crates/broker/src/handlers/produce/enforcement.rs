@@ -1,0 +1,103 @@
+//! Appends a batch to a topic that has a contract.
+//!
+//! Dead letters are committed before the rest of their batch is appended. In the other order, a crash could lose them: the producer's retry would
+//! be a duplicate, and get its acknowledgement.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use mainstem_metadata::config::Contract;
+use mainstem_protocol::ErrorCode;
+use mainstem_storage::{Appended, ValidBatch, Verification};
+use tokio::time::timeout;
+
+use crate::clock::now_ms;
+use crate::context::RequestContext;
+use crate::contract::{ContractError, Diversion, Inspection, Verdict};
+use crate::limits::CONTRACT_WAIT;
+use crate::partition::{Partition, PartitionError};
+
+/// Like [`Partition::append_produced`], with the check between validation and append.
+pub(super) async fn append_checked(
+    cx: &RequestContext,
+    partition: &Arc<Partition>,
+    contract: Arc<Contract>,
+    records: Bytes,
+    verification: Verification,
+) -> Result<(Appended, i64), ContractError> {
+    let batch = partition.validate(records, now_ms(), &cx.node.offloads.unpacking);
+    let batch = batch.await?.verified(verification);
+    // A retry gets its first response, even if the contract has changed since. A fenced producer writes no letters.
+    if let Some(stored) = partition.find_duplicate(&batch)? {
+        return Ok(stored);
+    }
+    let checker = timeout(CONTRACT_WAIT, cx.node.checker.wait()).await;
+    let checker = checker.map_err(|_| ContractError::NoSchemas)?;
+    let mut inspection = Inspection {
+        checker: checker.clone(),
+        contract,
+        topic: partition.topic.clone(),
+        partition: partition.index,
+        batch,
+        has_caught_up: false,
+    };
+    let batch = loop {
+        let of_thread = inspection.clone();
+        let verdict = cx.node.offloads.contracts.run(move || of_thread.run());
+        match verdict.await.map_err(|_| PartitionError::NotValidated)?? {
+            Verdict::Accept => break inspection.batch,
+            Verdict::Divert(diversion) => break divert(cx, partition, *diversion).await?,
+            Verdict::Reject(violations) => {
+                partition.count_violations(violations.records.len());
+                return Err(ContractError::Violated(violations));
+            }
+            Verdict::LacksSchema => {
+                let read = timeout(CONTRACT_WAIT, checker.catch_up()).await;
+                read.map_err(|_| ContractError::NoSchemas)?;
+                inspection.has_caught_up = true;
+            }
+        }
+    };
+    Ok(partition.append(&batch, now_ms())?)
+}
+
+/// Commits the dead letters. Returns the rest of their batch.
+async fn divert(
+    cx: &RequestContext,
+    from: &Partition,
+    diversion: Diversion,
+) -> Result<ValidBatch, ContractError> {
+    let Diversion {
+        rest,
+        topic,
+        letters,
+        violations,
+    } = diversion;
+    from.count_violations(violations.records.len());
+    let failed = |cause| ContractError::NotDiverted {
+        topic: topic.clone(),
+        cause,
+    };
+    let target = cx
+        .node
+        .dead_letter_partition(&topic)
+        .await
+        .map_err(failed)?;
+    if !target.takes_dead_letters() {
+        return Err(ContractError::UnfitTopic { topic, violations });
+    }
+    cx.node
+        .space
+        .take(letters.iter().map(ValidBatch::len).sum())?;
+    let mut next_offset = 0;
+    for batch in &letters {
+        let appended = target.append(batch, now_ms());
+        next_offset = appended.map_err(|error| failed(error.code()))?.0.last + 1;
+        tokio::task::yield_now().await;
+    }
+    let committed = timeout(CONTRACT_WAIT, target.committed(next_offset, cx.core)).await;
+    committed
+        .unwrap_or(Err(ErrorCode::RequestTimedOut))
+        .map_err(failed)?;
+    Ok(rest)
+}
