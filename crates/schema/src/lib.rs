@@ -7,6 +7,7 @@ pub mod avro;
 pub mod client;
 mod comparison;
 mod error;
+pub mod event;
 pub mod json_schema;
 mod json_text;
 pub mod limits;

@@ -103,7 +103,7 @@ fn decimal(json: &Value, precision_max: u32) -> Option<Logical> {
 }
 
 /// `None` if the number is far longer than any precision allows.
-pub(crate) fn format_decimal(unscaled: &[u8], scale: u32) -> Option<String> {
+pub fn format_decimal(unscaled: &[u8], scale: u32) -> Option<String> {
     if unscaled.len() > AVRO_DECIMAL_DIGITS_MAX as usize {
         return None;
     }

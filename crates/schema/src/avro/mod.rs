@@ -19,6 +19,7 @@ mod validate;
 
 use std::ops::Index;
 
+pub use logical::format_decimal;
 pub use model::{
     Enum, Field, Fixed, Kind, Logical, Named, Properties, Record, TimeUnit, Type, TypeId,
     split_name,
@@ -95,7 +96,7 @@ impl Schema {
     /// Bytes become Base64, and floats that aren't finite become strings such as `"NaN"`.
     pub fn to_json(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
         let start = out.len();
-        to_json::convert(self, payload, out).inspect_err(|_| out.truncate(start))
+        to_json::convert(self, self.root, payload, out).inspect_err(|_| out.truncate(start))
     }
 
     /// Also accepts wrapped unions such as `{"string": "a"}`, and numbers for dates and times.
@@ -108,6 +109,14 @@ impl Schema {
     /// The binary encoding of a default. `None` if the default doesn't fit the type.
     pub fn encode_default(&self, id: TypeId, default: &serde_json::Value) -> Option<Vec<u8>> {
         defaults::Encoder::exact(self, 0).encode(id, default)
+    }
+
+    /// A field's default as [`Self::to_json`] would write it.
+    pub fn default_as_json(&self, field: &Field) -> Option<String> {
+        let encoded = self.encode_default(field.type_id, field.default.as_ref()?)?;
+        let mut json = Vec::new();
+        to_json::convert(self, field.type_id, &encoded, &mut json).ok()?;
+        String::from_utf8(json).ok()
     }
 
     /// True for the schema `"bytes"`. Confluent's serializers write its payload without a length.

@@ -16,7 +16,12 @@ struct Converter<'a> {
     out: &'a mut Vec<u8>,
 }
 
-pub(super) fn convert(schema: &Schema, payload: &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
+pub(super) fn convert(
+    schema: &Schema,
+    id: TypeId,
+    payload: &[u8],
+    out: &mut Vec<u8>,
+) -> Result<(), Violation> {
     let mut converter = Converter {
         schema,
         start: out.len(),
@@ -26,7 +31,7 @@ pub(super) fn convert(schema: &Schema, payload: &[u8], out: &mut Vec<u8>) -> Res
         return Ok(converter.bytes(payload, schema[schema.root].logical)?);
     }
     let mut reader = Reader::new(payload);
-    converter.value(schema.root, &mut reader, 0)?;
+    converter.value(id, &mut reader, 0)?;
     Ok(reader.finish()?)
 }
 
