@@ -181,10 +181,7 @@ fn start_on(
     repairs.extend(open_partitions(&node, &removed_topics)?);
     let disk_threads =
         DiskThreads::start(&node, commands, chores, metadata_log).map_err(thread_error)?;
-    node.groups.start();
-    node.transactions.start();
-    control.handle.spawn(refill_producer_ids(node.clone()));
-    control.handle.spawn(restart_transactions(node.clone()));
+    start_coordinators(&node, &control);
     let (closing, closed) = watch::channel(false);
     let kafka_address = bound.address;
     let is_ready = Arc::new(AtomicBool::new(false));
@@ -205,6 +202,13 @@ fn start_on(
         control,
         disk_threads,
     })
+}
+
+fn start_coordinators(node: &Arc<Node>, control: &Core) {
+    node.groups.start();
+    node.transactions.start();
+    control.handle.spawn(refill_producer_ids(node.clone()));
+    control.handle.spawn(restart_transactions(node.clone()));
 }
 
 /// Requests a new block of producer ids when a coordinator finds none. Its timers can't wait for one themselves.
