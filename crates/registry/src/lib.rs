@@ -5,6 +5,7 @@
 //! share it, and each one accepts writes.
 
 mod api;
+pub mod contract;
 mod decide;
 mod error;
 mod http;
@@ -21,7 +22,7 @@ use mainstem_client::ClusterOptions;
 use tokio::net::TcpListener;
 
 pub use error::{RegistryError, StoreError};
-pub use lookup::{Latest, Lookup};
+pub use lookup::Latest;
 use store::Store;
 
 /// A schema registry. Clones are cheap, and share its state.
@@ -38,7 +39,7 @@ impl Registry {
         }
     }
 
-    /// Serves the REST API, and runs the refreshes that [`Registry::find`] requests. It doesn't return unless the listener fails.
+    /// Serves the REST API, and runs the refreshes that contracts request. It doesn't return unless the listener fails.
     pub async fn serve(&self, listener: Option<TcpListener>) -> std::io::Result<()> {
         let api = async {
             match listener {

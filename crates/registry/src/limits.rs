@@ -12,7 +12,7 @@ pub const SUBJECT_BYTES_MAX: usize = 1_024;
 pub const REASONS_MAX: usize = 100;
 /// The entries in one response of `GET /schemas`, as in Confluent's registry.
 pub const LISTED_SCHEMAS_MAX: usize = 1_000;
-/// How old the state may be before a lookup from memory requests a refresh.
+/// How old the state may be when a contract accepts a record.
 pub const STATE_AGE_MAX: Duration = Duration::from_secs(1);
 /// How long a request for a known schema id waits for the cluster. Then it is served from memory.
 pub const KNOWN_ID_WAIT: Duration = Duration::from_secs(2);

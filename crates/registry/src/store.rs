@@ -35,6 +35,7 @@ pub(crate) struct Store {
     /// A write takes the writer out, and puts it back only on success. The next claim ends any transaction that was left open.
     writer: Mutex<Option<Writer>>,
     refresh_requested: Notify,
+    refreshed: Notify,
 }
 
 impl Store {
@@ -45,6 +46,7 @@ impl Store {
             reader: Mutex::default(),
             writer: Mutex::default(),
             refresh_requested: Notify::new(),
+            refreshed: Notify::new(),
         }
     }
 
@@ -60,6 +62,19 @@ impl Store {
 
     pub(crate) fn request_refresh(&self) {
         self.refresh_requested.notify_one();
+    }
+
+    /// Like [`Self::refresh`], but [`Self::refresh_on_request`] does the work. It asks again until a read succeeds.
+    pub(crate) async fn wait_for_refresh(&self) {
+        let since = Instant::now();
+        loop {
+            let refreshed = self.refreshed.notified();
+            if self.snapshot().is_newer_than(since) {
+                return;
+            }
+            self.request_refresh();
+            let _ = timeout(STATE_AGE_MAX, refreshed).await;
+        }
     }
 
     pub(crate) async fn refresh_on_request(&self) -> ! {
@@ -142,6 +157,7 @@ impl Store {
         };
         let new = Arc::new(old.advance(&cluster, end, self.options.timeout).await?);
         self.snapshot.store(new.clone());
+        self.refreshed.notify_waiters();
         *reader = Some(cluster);
         Ok(new)
     }

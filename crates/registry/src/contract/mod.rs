@@ -1,0 +1,247 @@
+//! Checks records against a data contract. A check reads one snapshot of the registry, and does no I/O.
+
+use std::sync::Arc;
+
+use mainstem_protocol::batch::RecordRef;
+use mainstem_schema::event::{self, Attribute};
+use mainstem_schema::{Schema, SchemaType, Violation, wire};
+
+use crate::limits::STATE_AGE_MAX;
+use crate::store::Snapshot;
+use crate::{Registry, RegistryError};
+
+/// How much of a key or value is checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Depth {
+    Id,
+    Payload,
+}
+
+/// What a topic demands of its records.
+#[derive(Clone, Debug, Default)]
+pub struct Terms {
+    pub key: Option<Depth>,
+    pub value: Option<Depth>,
+    pub event: Vec<Attribute>,
+}
+
+/// Why a record violates a contract.
+#[derive(Debug, thiserror::Error)]
+pub enum Breach {
+    #[error("key: {0}")]
+    Key(Flaw),
+    #[error("value: {0}")]
+    Value(Flaw),
+    #[error("the event has neither the field {} nor the header {}", .0.field(), .0.header())]
+    NoAttribute(Attribute),
+    #[error("{name}: {rule}")]
+    BadAttribute {
+        name: &'static str,
+        rule: &'static str,
+    },
+}
+
+/// What is wrong with a key or value.
+#[derive(Debug, thiserror::Error)]
+pub enum Flaw {
+    #[error("it is missing")]
+    Missing,
+    #[error("it has no schema id; write it with a serializer for subject {subject}")]
+    NoId { subject: String },
+    #[error("subject {subject} has no schema; register one")]
+    NoSchema { subject: String },
+    #[error("schema id {id} isn't a version of subject {subject}")]
+    ForeignId { id: i32, subject: String },
+    #[error("schema id {id} can't be used: {cause}")]
+    Unusable { id: i32, cause: Box<RegistryError> },
+    #[error("{violation} (schema id {id})")]
+    Payload { id: i32, violation: Violation },
+    #[error("{violation} (version {version} of {subject})")]
+    PlainJson {
+        subject: String,
+        version: i32,
+        violation: Violation,
+    },
+}
+
+impl Breach {
+    /// True if a schema that was registered a moment ago could make the record valid.
+    pub fn may_lack_schema(&self) -> bool {
+        match self {
+            Self::Key(flaw) | Self::Value(flaw) => {
+                !matches!(flaw, Flaw::Missing | Flaw::Payload { .. })
+            }
+            Self::NoAttribute(_) | Self::BadAttribute { .. } => false,
+        }
+    }
+}
+
+/// Checks the records of one batch.
+#[derive(Debug)]
+pub struct Check {
+    key: Subject,
+    value: Subject,
+    terms: Terms,
+}
+
+impl Registry {
+    /// Starts a check with the schemas that are in memory.
+    pub fn begin_check(&self, topic: &str, terms: Terms) -> Check {
+        let snapshot = self.store.snapshot();
+        // Refresh early, so that a busy producer never waits for it.
+        if snapshot.age() > STATE_AGE_MAX / 2 {
+            self.store.request_refresh();
+        }
+        Check::new(&snapshot, topic, terms)
+    }
+
+    /// True if the schemas in memory are too old for a check.
+    pub fn is_stale(&self) -> bool {
+        self.store.snapshot().age() > STATE_AGE_MAX
+    }
+
+    /// Waits until [`Registry::serve`] has read everything that is committed now. The caller's thread does none of the work.
+    pub async fn catch_up(&self) {
+        self.store.wait_for_refresh().await;
+    }
+}
+
+impl Check {
+    fn new(snapshot: &Arc<Snapshot>, topic: &str, terms: Terms) -> Self {
+        let subject = |part| Subject {
+            name: snapshot.state.follow_alias(&format!("{topic}-{part}")),
+            snapshot: snapshot.clone(),
+            member: None,
+            parsed: None,
+        };
+        Self {
+            key: subject("key"),
+            value: subject("value"),
+            terms,
+        }
+    }
+
+    pub fn record(&mut self, record: &RecordRef<'_>) -> Result<(), Breach> {
+        if let Some(depth) = self.terms.key {
+            let key = record.key.ok_or(Breach::Key(Flaw::Missing))?;
+            self.key.check(key, depth).map_err(Breach::Key)?;
+        }
+        // A tombstone deletes its key. It has no payload, and it isn't an event.
+        let Some(value) = record.value else {
+            return Ok(());
+        };
+        if let Some(depth) = self.terms.value {
+            self.value.check(value, depth).map_err(Breach::Value)?;
+        }
+        if self.terms.event.is_empty() {
+            return Ok(());
+        }
+        let fields = self.value.event_fields(value);
+        for &attribute in &self.terms.event {
+            let field = fields
+                .as_ref()
+                .ok()
+                .and_then(|fields| fields.get(attribute));
+            let headers = record.headers.iter();
+            let header = headers
+                .filter(|header| header.key == attribute.header().as_bytes())
+                .last();
+            let (name, checked) = match (field, header.and_then(|header| header.value)) {
+                (Some(field), _) => (attribute.field(), attribute.check_json(field)),
+                (None, Some(text)) => (attribute.header(), attribute.check_text(text)),
+                (None, None) => {
+                    return Err(fields
+                        .err()
+                        .map_or(Breach::NoAttribute(attribute), Breach::Value));
+                }
+            };
+            checked.map_err(|rule| Breach::BadAttribute { name, rule })?;
+        }
+        Ok(())
+    }
+}
+
+/// The schemas of a topic's keys or values. The records of a batch usually share one, so the last lookups are kept.
+#[derive(Debug)]
+struct Subject {
+    name: String,
+    snapshot: Arc<Snapshot>,
+    member: Option<i32>,
+    parsed: Option<(i32, Arc<Schema>)>,
+}
+
+impl Subject {
+    fn check(&mut self, bytes: &[u8], depth: Depth) -> Result<(), Flaw> {
+        match (wire::split(bytes), depth) {
+            (Ok((id, _)), Depth::Id) => self.check_id(id),
+            (Ok((id, payload)), Depth::Payload) => {
+                self.check_id(id)?;
+                self.schema(id)?
+                    .validate(payload)
+                    .map_err(|violation| Flaw::Payload { id, violation })
+            }
+            (Err(_), Depth::Id) => Err(Flaw::NoId {
+                subject: self.name.clone(),
+            }),
+            (Err(_), Depth::Payload) => self.check_plain_json(bytes),
+        }
+    }
+
+    fn check_id(&mut self, id: i32) -> Result<(), Flaw> {
+        if self.member != Some(id) {
+            let mut versions = self.snapshot.state.with_id(id);
+            if !versions.any(|version| version.subject == self.name && version.is_live()) {
+                return Err(Flaw::ForeignId {
+                    id,
+                    subject: self.name.clone(),
+                });
+            }
+            self.member = Some(id);
+        }
+        Ok(())
+    }
+
+    fn check_plain_json(&mut self, json: &[u8]) -> Result<(), Flaw> {
+        let latest = self.snapshot.state.latest(&self.name, false);
+        let latest = latest.map_err(|_| Flaw::NoSchema {
+            subject: self.name.clone(),
+        })?;
+        if latest.definition.schema_type != SchemaType::Json {
+            return Err(Flaw::NoId {
+                subject: self.name.clone(),
+            });
+        }
+        let (id, version) = (latest.id, latest.number);
+        let valid = self.schema(id)?.validate(json);
+        valid.map_err(|violation| Flaw::PlainJson {
+            subject: self.name.clone(),
+            version,
+            violation,
+        })
+    }
+
+    fn event_fields(&mut self, bytes: &[u8]) -> Result<event::Fields, Flaw> {
+        let Ok((id, payload)) = wire::split(bytes) else {
+            return Ok(event::Fields::of_json(bytes));
+        };
+        let mut json = Vec::new();
+        self.schema(id)?
+            .to_json(payload, &mut json)
+            .map_err(|violation| Flaw::Payload { id, violation })?;
+        Ok(event::Fields::of_json(&json))
+    }
+
+    fn schema(&mut self, id: i32) -> Result<&Schema, Flaw> {
+        let schema = match self.parsed.take() {
+            Some((last, schema)) if last == id => schema,
+            _ => self.snapshot.schema(id).map_err(|cause| Flaw::Unusable {
+                id,
+                cause: Box::new(cause),
+            })?,
+        };
+        Ok(&self.parsed.insert((id, schema)).1)
+    }
+}
+
+#[cfg(test)]
+mod tests;
