@@ -2,15 +2,21 @@
 
 use mainstem_client::Record;
 
+use crate::job::JobError;
 use crate::{Output, State};
 
 /// The computation of a job.
 ///
-/// It is pure: no I/O, no randomness, and the clock is an argument. The same steps over the same records always give the same state and output,
+/// A step is pure: no I/O, no randomness, and the clock is an argument. The same steps over the same records always give the same state and output,
 /// because after a crash the runtime repeats a step that wasn't committed.
 pub trait Body: Send {
     /// Why a job can't go on. One bad record is no reason: reject it with [`Output::reject`].
     type Error: std::error::Error + Send + Sync + 'static;
+
+    /// Fetches what [`Self::step`] needs for these records, such as their schemas. It must find the same every time.
+    fn prepare(&mut self, _: &[Record]) -> impl Future<Output = Result<(), JobError>> {
+        async { Ok(()) }
+    }
 
     /// Processes the records of one transaction. Records of a partition are in the order of their offsets. `now` is the time in milliseconds.
     fn step(

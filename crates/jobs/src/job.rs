@@ -47,6 +47,9 @@ pub enum JobError {
     /// The body can't process its records.
     #[error(transparent)]
     Body(Box<dyn std::error::Error + Send + Sync>),
+    /// Something that the job needs can't be reached now.
+    #[error(transparent)]
+    Unavailable(Box<dyn std::error::Error + Send + Sync>),
     #[error("{cause}")]
     Sink {
         cause: Box<dyn std::error::Error + Send + Sync>,
@@ -89,6 +92,7 @@ impl JobError {
         match self {
             Self::Log(error) => error.is_retriable(),
             Self::Sink { is_retriable, .. } => *is_retriable,
+            Self::Unavailable(_) => true,
             _ => false,
         }
     }

@@ -95,6 +95,7 @@ impl<B: Body> Work for Query<B> {
         records: &[Record],
         _: bool,
     ) -> Result<usize, JobError> {
+        self.body.prepare(records).await?;
         let (mut left, mut count) = (records, records.len());
         // Some results exist without input: count(*) is 0.
         if std::mem::take(&mut self.is_new) && records.is_empty() && session.inputs.lag() == 0 {

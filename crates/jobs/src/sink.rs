@@ -36,6 +36,11 @@ pub trait Sink {
         topics: &BTreeMap<Str, Topic>,
     ) -> impl Future<Output = Result<Vec<Position>, Self::Error>>;
 
+    /// Fetches what [`Self::add`] needs for these records, such as their schemas. It must find the same every time.
+    fn prepare(&mut self, _: &[Record]) -> impl Future<Output = Result<(), JobError>> {
+        async { Ok(()) }
+    }
+
     /// Takes records for the next commit. Returns the indexes of those that it can't store, each with the cause.
     ///
     /// This must be pure: after a crash, the same records are rejected.
@@ -186,6 +191,7 @@ impl<S: Sink> Work for Copying<S> {
         records: &[Record],
         must_commit: bool,
     ) -> Result<usize, JobError> {
+        self.sink.prepare(records).await?;
         let added = self.sink.add(records);
         let rejected = added.map_err(|error| self.failed(error))?;
         self.added += records.len();

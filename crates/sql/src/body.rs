@@ -9,8 +9,9 @@ use datafusion::arrow::error::ArrowError;
 use datafusion::common::HashSet;
 use datafusion::sql::sqlparser::ast;
 use mainstem_client::Record;
-use mainstem_jobs::{Body, Output, OutputRecord, State};
+use mainstem_jobs::{Body, JobError, Output, OutputRecord, State};
 use mainstem_protocol::Str;
+use mainstem_registry::{Registry, RegistryError};
 
 use crate::codec;
 use crate::decode::Decoder;
@@ -18,6 +19,7 @@ use crate::encode::Cells;
 use crate::error::SqlError;
 use crate::now::run_now;
 use crate::plan::{Explained, Pipeline, Plan};
+use crate::registry::{AvroIds, avro_record, job_error};
 use crate::schema::{Column, Format, TimestampUnit, TopicSchema};
 use crate::stage::{Changes, Failed, Place, StepError, Time};
 
@@ -60,6 +62,12 @@ pub struct ViewBody {
     explained: Vec<Explained>,
     /// For each source, the index of the record that each row comes from.
     origins: Vec<Vec<usize>>,
+    /// `None` if the view runs without a cluster.
+    registry: Option<Registry>,
+    /// The format of the result: JSON or Avro.
+    format: Format,
+    /// Set before the first step, if the result is Avro.
+    avro: Option<AvroIds>,
 }
 
 impl ViewBody {
@@ -79,6 +87,7 @@ impl ViewBody {
         let schema = TopicSchema {
             topic: topic.to_owned(),
             format: Format::Json,
+            fallbacks: BTreeMap::new(),
             time_unit: TimestampUnit::Milliseconds,
             columns,
             primary_key: if is_source {
@@ -99,6 +108,9 @@ impl ViewBody {
             columns: arrow(&schema.columns),
             key: primary_key,
             explained,
+            registry: None,
+            format: Format::Json,
+            avro: None,
         };
         Ok((body, schema))
     }
@@ -106,6 +118,33 @@ impl ViewBody {
     /// Sets the columns that become the record key, in place of those that identify a row.
     pub(crate) fn set_key(&mut self, columns: Vec<usize>) {
         self.key = columns;
+    }
+
+    /// Lets the view read topics with schemas, and write its result in `format`.
+    pub(crate) fn with_registry(self, registry: Registry, format: Format) -> Self {
+        Self {
+            registry: Some(registry),
+            format,
+            ..self
+        }
+    }
+
+    /// Registers the schemas of the result, and loads those of the records.
+    pub(crate) async fn resolve_schemas(
+        &mut self,
+        records: &[Record],
+    ) -> Result<(), RegistryError> {
+        let Some(registry) = &self.registry else {
+            return Ok(());
+        };
+        if self.format == Format::AVRO && self.avro.is_none() {
+            let ids = AvroIds::register(registry, &self.topic, &self.columns, &self.key);
+            self.avro = Some(ids.await?);
+        }
+        for (_, decoder) in &mut self.decoders {
+            decoder.prepare(registry, records).await?;
+        }
+        Ok(())
     }
 
     /// The names of the sources, tables and views that the view reads.
@@ -182,7 +221,7 @@ impl ViewBody {
         };
         let (added, removed) = (named(&changes.added)?, named(&changes.removed)?);
         let room = output.room();
-        let write = |output: &mut Output, key: Option<String>, value: Option<String>| {
+        let write = |output: &mut Output, key: Option<Vec<u8>>, value: Option<Vec<u8>>| {
             output.write(OutputRecord {
                 topic: self.topic.clone(),
                 partition: None,
@@ -196,15 +235,15 @@ impl ViewBody {
             }
         };
         let (old_keys, new_keys) = (removed.project(&self.key)?, added.project(&self.key)?);
-        let (old_keys, new_keys) = (Cells::new(&old_keys)?, Cells::new(&new_keys)?);
+        let key_id = self.avro.and_then(|ids| ids.key);
+        let (old_key, new_key) = (encoder(&old_keys, key_id)?, encoder(&new_keys, key_id)?);
         // A key that can't be encoded was never written.
-        let old_keys = (0..removed.num_rows()).flat_map(|row| old_keys.json(row));
-        let old_keys: Vec<String> = old_keys.collect();
-        let mut deleted: HashSet<&str> = old_keys.iter().map(String::as_str).collect();
-        let values = Cells::new(&added)?;
+        let old_keys: Vec<_> = (0..removed.num_rows()).flat_map(old_key).collect();
+        let mut deleted: HashSet<&[u8]> = old_keys.iter().map(Vec::as_slice).collect();
+        let value = encoder(&added, self.avro.map(|ids| ids.value))?;
         for row in 0..added.num_rows() {
-            let key = (!self.key.is_empty()).then(|| new_keys.json(row).unwrap_or_default());
-            match values.json(row) {
+            let key = (!self.key.is_empty()).then(|| new_key(row).unwrap_or_default());
+            match value(row) {
                 Ok(value) => {
                     if !deleted.is_empty() {
                         deleted.remove(key.as_deref().unwrap_or_default());
@@ -215,7 +254,9 @@ impl ViewBody {
                 Err(cause) => output.reject_row(key.unwrap_or_default().into(), cause),
             }
         }
-        let mut deleted = old_keys.iter().filter(|key| deleted.contains(key.as_str()));
+        let mut deleted = old_keys
+            .iter()
+            .filter(|key| deleted.contains(key.as_slice()));
         deleted.try_for_each(|key| write(output, Some(key.clone()), None))
     }
 
@@ -248,6 +289,18 @@ impl ViewBody {
     }
 }
 
+/// Encodes a row by its index: as Avro if there is a schema id, otherwise as JSON.
+fn encoder(
+    rows: &RecordBatch,
+    id: Option<i32>,
+) -> Result<impl Fn(usize) -> Result<Vec<u8>, ArrowError>, ArrowError> {
+    let cells = Cells::new(rows)?;
+    Ok(move |row| match id {
+        Some(id) => Ok(avro_record(id, rows, row)),
+        None => cells.json(row).map(String::into_bytes),
+    })
+}
+
 fn arrow(columns: &[Column]) -> SchemaRef {
     let fields = columns
         .iter()
@@ -257,6 +310,10 @@ fn arrow(columns: &[Column]) -> SchemaRef {
 
 impl Body for ViewBody {
     type Error = BodyError;
+
+    async fn prepare(&mut self, records: &[Record]) -> Result<(), JobError> {
+        self.resolve_schemas(records).await.map_err(job_error)
+    }
 
     fn step(
         &mut self,

@@ -9,7 +9,8 @@ use datafusion::error::DataFusionError;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
 use datafusion::physical_plan::streaming::PartitionStream;
-use mainstem_client::{ClientError, Cluster, ClusterOptions, Record};
+use mainstem_client::{Cluster, ClusterOptions, Record};
+use mainstem_registry::Registry;
 use tokio::sync::mpsc::Sender;
 
 use crate::broken::{Broken, RecordPlace};
@@ -42,6 +43,7 @@ impl PartitionStream for History {
             schema: self.schema.clone(),
             visible: self.visible.clone(),
             broken: self.broken.clone(),
+            registry: Registry::new(self.cluster.clone()),
             batches: stream.tx(),
         };
         let cluster = self.cluster.clone();
@@ -55,10 +57,11 @@ struct Rows {
     schema: TopicSchema,
     visible: SchemaRef,
     broken: Arc<Broken>,
+    registry: Registry,
     batches: Batches,
 }
 
-fn failed(error: ClientError) -> DataFusionError {
+fn failed(error: impl std::error::Error + Send + Sync + 'static) -> DataFusionError {
     DataFusionError::External(Box::new(error))
 }
 
@@ -78,6 +81,10 @@ impl Rows {
         let mut decoder = Decoder::new(self.schema.clone());
         while !reader.has_caught_up() {
             let records = reader.poll().await.map_err(failed)?;
+            decoder
+                .prepare(&self.registry, &records)
+                .await
+                .map_err(failed)?;
             for record in records.iter().filter(|record| reader.is_old(record)) {
                 if let Err(cause) = decoder.push(record) {
                     self.note(record, cause);
@@ -94,6 +101,8 @@ impl Rows {
         let mut latest = Latest::new(self.schema.clone())?;
         while !reader.has_caught_up() {
             let records = reader.poll().await.map_err(failed)?;
+            let prepared = latest.decoder().prepare(&self.registry, &records);
+            prepared.await.map_err(failed)?;
             for record in records.iter().filter(|record| reader.is_old(record)) {
                 if let Err(cause) = latest.push(record)? {
                     self.note(record, cause);

@@ -46,6 +46,10 @@ impl Latest {
         })
     }
 
+    pub(crate) fn decoder(&mut self) -> &mut Decoder {
+        &mut self.decoder
+    }
+
     /// Applies a record. The inner error is the cause if the record is broken.
     pub(crate) fn push(&mut self, record: &Record) -> Result<Result<(), Cause>> {
         let pushed = self.decoder.push(record);

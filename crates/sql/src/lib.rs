@@ -22,6 +22,7 @@ mod plan;
 mod planner_error;
 mod query;
 mod reader;
+mod registry;
 mod report;
 mod schema;
 mod secret;

@@ -26,3 +26,7 @@ pub const BATCH_BYTES: usize = 64 * 1024 * 1024;
 pub const OPERATORS_MAX: usize = 500;
 /// Tables and subqueries in all FROM clauses of a query.
 pub const TABLES_MAX: usize = 100;
+/// Schemas that the decoder of a topic keeps between batches.
+pub const WRITER_SCHEMAS_MAX: usize = 256;
+/// Schemas inside Debezium's events that a decoder keeps: those of keys and values, before and after a change.
+pub const INLINE_SCHEMAS_MAX: usize = 4;

@@ -1,8 +1,10 @@
 //! The columns of a topic's rows: the declared ones, then the system columns that every source has.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
+use mainstem_schema::SchemaType;
 use serde::{Deserialize, Serialize};
 
 /// The type of a declared column.
@@ -94,6 +96,36 @@ pub enum Format {
     Csv { delimiter: u8 },
     /// The whole value is the only column.
     Text,
+    /// A schema id and a payload, in Confluent's wire format. Fields match columns by name.
+    Registry(SchemaType),
+    /// A change event of Debezium, as Avro in that format. Only for a TABLE.
+    DebeziumAvro,
+}
+
+impl Format {
+    pub(crate) const AVRO: Self = Self::Registry(SchemaType::Avro);
+
+    pub(crate) fn is_debezium(self) -> bool {
+        matches!(self, Self::Debezium | Self::DebeziumAvro)
+    }
+
+    /// `None` if the format doesn't use the schema registry.
+    pub(crate) fn schema_type(self) -> Option<SchemaType> {
+        match self {
+            Self::Registry(schema_type) => Some(schema_type),
+            Self::DebeziumAvro => Some(SchemaType::Avro),
+            Self::Json | Self::Debezium | Self::Csv { .. } | Self::Text => None,
+        }
+    }
+}
+
+/// How to fill a column if a record's Avro schema has no field of its name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fallback {
+    /// Earlier names of the field.
+    pub aliases: Vec<String>,
+    /// As JSON.
+    pub default: Option<String>,
 }
 
 /// The unit of numbers in `TIMESTAMP` columns. They count from 1970.
@@ -125,6 +157,9 @@ pub struct TopicSchema {
     pub columns: Vec<Column>,
     /// Indexes of the primary key's columns. Empty for a SOURCE.
     pub primary_key: Vec<usize>,
+    /// By column name. Only columns that come from an Avro schema have one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub fallbacks: BTreeMap<String, Fallback>,
 }
 
 /// System columns. `SELECT *` leaves them out.

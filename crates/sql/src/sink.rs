@@ -12,6 +12,7 @@ use datafusion::arrow::error::ArrowError;
 use mainstem_client::{ClusterOptions, Record};
 use mainstem_jobs::{ClusterLog, JobError, Position, Refused, Status, Topic};
 use mainstem_protocol::Str;
+use mainstem_registry::Registry;
 use mainstem_sinks::{
     Changes, IcebergOptions, IcebergSink, Job, Layout, PostgresOptions, PostgresSink, RefusedRow,
     Sink, SinkError, SqliteOptions, SqliteSink,
@@ -21,6 +22,7 @@ use crate::decode::Decoder;
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
 use crate::limits::{BATCH_BYTES, SINK_ROWS_MAX};
+use crate::registry::job_error;
 use crate::schema::TopicSchema;
 use crate::secret::{Reference, SecretUrl};
 use crate::statement::{self, Name, Options, Statement};
@@ -209,7 +211,9 @@ impl SinkJob {
             dead_letters: Str::from(&self.dead_letters),
             ..mainstem_jobs::Job::new(&self.name, &[&self.from.topic])
         };
+        let registry = Registry::new(cluster.clone());
         let copy = || Copy {
+            registry: &registry,
             decoder: Decoder::new(self.rows()),
             records: Vec::new(),
             changes: None,
@@ -244,6 +248,7 @@ impl SinkJob {
 /// One start of the job.
 struct Copy<'a> {
     job: &'a SinkJob,
+    registry: &'a Registry,
     decoder: Decoder,
     /// The records of the rows that aren't stored yet. Empty for a lake, which accepts every row.
     records: Vec<Record>,
@@ -296,6 +301,13 @@ impl mainstem_jobs::Sink for Copy<'_> {
             }));
         }
         Ok(positions)
+    }
+
+    async fn prepare(&mut self, records: &[Record]) -> Result<(), JobError> {
+        self.decoder
+            .prepare(self.registry, records)
+            .await
+            .map_err(job_error)
     }
 
     fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, SinkError> {

@@ -7,6 +7,7 @@ use datafusion::sql::sqlparser::ast;
 use mainstem_client::ClusterOptions;
 use mainstem_jobs::{ClusterLog, Job, JobError, Status};
 use mainstem_protocol::Str;
+use mainstem_registry::Registry;
 
 use crate::body::{Input, ViewBody};
 use crate::error::SqlError;
@@ -19,6 +20,7 @@ pub(crate) struct View {
     pub(crate) name: String,
     /// The topic that holds the result.
     pub(crate) topic: String,
+    format: Format,
     /// The topic for records and rows that can't be processed.
     pub(crate) dead_letters: String,
     pub(crate) query: Box<ast::Query>,
@@ -38,11 +40,13 @@ impl View {
     ) -> Result<Self, SqlError> {
         let topic = options.take("topic").map(|(topic, _)| topic);
         let topic = topic.unwrap_or_else(|| name.text.clone());
+        let format = options.choose("format", &[("json", Format::Json), ("avro", Format::AVRO)])?;
         let dead_letters = options.dead_letters(&name.text);
         options.finish()?;
         Ok(Self {
             name: name.text.clone(),
             topic,
+            format: format.unwrap_or(Format::Json),
             dead_letters,
             query,
             topics,
@@ -66,6 +70,7 @@ impl View {
         Ok(Self {
             name: name.to_owned(),
             topic: target.topic.clone(),
+            format: target.format,
             dead_letters,
             query,
             topics,
@@ -75,12 +80,23 @@ impl View {
 
     /// Plans the query. Also returns the schema of its result. Fails if a view can't run it.
     pub(crate) fn plan(&self) -> Result<(ViewBody, TopicSchema), SqlError> {
-        let (mut body, result) = ViewBody::new(&self.query, &self.topics, &self.topic)?;
+        let (mut body, mut result) = ViewBody::new(&self.query, &self.topics, &self.topic)?;
         if let Some((name, target)) = &self.into {
             let key = fit(&result, target).map_err(|error| error.at(name.place))?;
             body.set_key(key);
         }
+        result.format = self.format;
         Ok((body, result))
+    }
+
+    /// Registers the schemas of the result, so that a refusal stops the statement before anything is created.
+    pub(crate) async fn register(
+        &self,
+        body: ViewBody,
+        cluster: &ClusterOptions,
+    ) -> Result<(), SqlError> {
+        let mut body = body.with_registry(Registry::new(cluster.clone()), self.format);
+        Ok(body.resolve_schemas(&[]).await?)
     }
 
     /// The view's job. `body` is any plan of its query.
@@ -107,9 +123,11 @@ impl View {
         let planned = self.plan();
         let (first, _) = planned.map_err(|error| JobError::Body(Box::new(error)))?;
         let job = self.job(&first);
+        let registry = Registry::new(cluster.clone());
         let body = || {
             let planned = self.plan(); // depends on nothing but the query
-            planned.expect("the same query was planned before").0
+            let (body, _) = planned.expect("the same query was planned before");
+            body.with_registry(registry.clone(), self.format)
         };
         mainstem_jobs::run(&mut ClusterLog::new(cluster), &job, body, &status).await
     }
@@ -117,9 +135,9 @@ impl View {
 
 /// Checks whether the rows of a query fit into a source or table. Returns the columns of the result that become the record key.
 fn fit(result: &TopicSchema, target: &TopicSchema) -> Result<Vec<usize>, SqlError> {
-    if target.format != Format::Json {
+    if !matches!(target.format, Format::Json | Format::AVRO) {
         return Err(SqlError::new(
-            "INSERT writes JSON, and this topic has another format",
+            "INSERT writes JSON or Avro, and this topic has another format",
         ));
     }
     for column in &result.columns {

@@ -109,7 +109,7 @@ pub(super) fn text(key: &[u8]) -> Result<Scalar<'_>, Cause> {
     })
 }
 
-fn scalar(raw: &str) -> Result<Scalar<'_>, Cause> {
+pub(super) fn scalar(raw: &str) -> Result<Scalar<'_>, Cause> {
     Ok(match raw.as_bytes().first() {
         Some(b'"') => {
             let Text(text) = serde_json::from_str(raw).map_err(|_| Cause::NotText)?;

@@ -3,8 +3,11 @@
 mod column;
 mod debezium;
 mod json;
+mod mapping;
+mod meaning;
 mod number;
 mod value;
+mod writers;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -14,13 +17,19 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::arrow::error::ArrowError;
 use mainstem_client::Record;
+use mainstem_registry::{Registry, RegistryError};
+use mainstem_schema::SchemaType;
 use mainstem_sinks::Changes;
 
 use crate::schema::{Column, ColumnType, Format, SYSTEM_COLUMNS, TopicSchema};
 use column::ColumnBuilder;
-use debezium::Change;
+use debezium::{Change, InlineSchemas};
+use mapping::{Mapping, Origin};
+pub(crate) use mapping::{avro_row, named, without_null};
+pub(crate) use meaning::Meaning;
 use number::Number;
 use value::{Scalar, Value, convert};
+use writers::Writers;
 
 /// Why a record isn't a row.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
@@ -33,6 +42,12 @@ pub enum Cause {
     NotObject,
     #[error("the value isn't Debezium's event of a changed row")]
     NotChange,
+    #[error("the value doesn't start with a schema id")]
+    NoSchemaId,
+    #[error("the registry has no usable schema with id {id}")]
+    UnknownSchema { id: i32 },
+    #[error("the value doesn't fit schema id {id}: {violation}")]
+    Payload { id: i32, violation: String },
     /// Debezium leaves out large values that an update didn't change.
     #[error("Debezium didn't send \"{column}\"; set REPLICA IDENTITY FULL on its table")]
     Unsent { column: String },
@@ -69,6 +84,12 @@ pub struct Decoder {
     builders: Vec<ColumnBuilder>,
     deleted: Vec<bool>,
     bytes: usize,
+    /// The mapping for records without a schema.
+    by_name: Mapping,
+    writers: Writers,
+    inline: InlineSchemas,
+    /// Room for a key and a value as JSON.
+    buffers: [Vec<u8>; 2],
 }
 
 impl Decoder {
@@ -86,6 +107,10 @@ impl Decoder {
             .collect::<Vec<_>>();
         Self {
             arrow: Arc::new(Schema::new(fields)),
+            by_name: mapping::by_name(&schema),
+            writers: Writers::default(),
+            inline: InlineSchemas::default(),
+            buffers: Default::default(),
             schema,
             builders,
             deleted: Vec::new(),
@@ -113,16 +138,36 @@ impl Decoder {
         self.bytes
     }
 
+    /// Loads the schemas of records. Call it before they are pushed.
+    pub(crate) async fn prepare(
+        &mut self,
+        registry: &Registry,
+        records: &[Record],
+    ) -> Result<(), RegistryError> {
+        self.writers.load(&self.schema, registry, records).await
+    }
+
     /// Adds a record. A broken one adds nothing. A record of a TABLE without a value deletes the row of its key.
     pub fn push(&mut self, record: &Record) -> Result<(), Cause> {
-        let change = self.change(record)?;
+        let mut buffers = std::mem::take(&mut self.buffers);
+        let pushed = self.push_with(record, &mut buffers);
+        self.buffers = buffers;
+        pushed
+    }
+
+    fn push_with(
+        &mut self,
+        record: &Record,
+        [key_json, json]: &mut [Vec<u8>; 2],
+    ) -> Result<(), Cause> {
+        let (change, mapping) = self.change(record, json)?;
         let mut values = match change {
-            Change::Row(row) => self.row(row)?,
-            Change::Deleted(key) => self.key(key)?,
+            Change::Row(row) => self.row(row, record, &mapping)?,
+            Change::Deleted(key) => self.key(key, &mapping)?,
         };
         if values.len() < self.builders.len() {
             let key = record.key.as_deref();
-            values.push(key.map_or(Value::Null, |key| Value::Text(readable(key))));
+            values.push(key.map_or(Value::Null, |key| Value::Text(self.key_text(key, key_json))));
             values.push(Value::Int(record.partition));
             values.push(Value::BigInt(record.offset));
             values.push(Value::Timestamp(record.timestamp.saturating_mul(1000)));
@@ -135,34 +180,77 @@ impl Decoder {
         Ok(())
     }
 
-    fn change<'a>(&self, record: &'a Record) -> Result<Change<'a>, Cause> {
+    fn change<'a>(
+        &mut self,
+        record: &'a Record,
+        json: &'a mut Vec<u8>,
+    ) -> Result<(Change<'a>, Mapping), Cause> {
+        let format = self.schema.format;
         let key = record.key.as_deref().filter(|_| self.schema.is_table());
-        match (self.schema.format, record.value.as_deref()) {
-            (Format::Debezium, Some(event)) => debezium::change(event),
-            (_, Some(row)) => Ok(Change::Row(row)),
-            (Format::Debezium, None) => {
-                Ok(Change::Deleted(debezium::key(key.ok_or(Cause::NoValue)?)))
-            }
-            (_, None) => Ok(Change::Deleted(key.ok_or(Cause::NoValue)?)),
+        let bytes = record.value.as_deref().or(key).ok_or(Cause::NoValue)?;
+        let is_deletion = record.value.is_none();
+        // Keys are often plain text, and a contract accepts plain JSON for a JSON Schema.
+        let may_be_plain = is_deletion || format == Format::Registry(SchemaType::Json);
+        let (bytes, mapping) = match format.schema_type().map(|_| self.writers.read(bytes, json)) {
+            Some(Err(Cause::NoSchemaId)) if may_be_plain => (bytes, self.by_name.clone()),
+            Some(read) => read?,
+            None => (bytes, self.by_name.clone()),
+        };
+        let (change, inline) = match is_deletion {
+            true if format == Format::Debezium => debezium::deletion(bytes),
+            true => (Change::Deleted(bytes), None),
+            false if format.is_debezium() => debezium::change(bytes)?,
+            false => (Change::Row(bytes), None),
+        };
+        match inline {
+            Some(schema) => Ok((change, self.inline.mapping(&self.schema, schema)?)),
+            None => Ok((change, mapping)),
         }
     }
 
-    fn row<'a>(&self, value: &'a [u8]) -> Result<Vec<Value<'a>>, Cause> {
-        let scalars = scalars(&self.schema, value)?;
-        let columns = self.schema.columns.iter().zip(scalars);
+    /// The column `_key`. A key with a schema id is decoded.
+    fn key_text<'a>(&self, key: &'a [u8], json: &'a mut Vec<u8>) -> Cow<'a, str> {
+        match self
+            .writers
+            .read(key, json)
+            .and_then(|(json, _)| json::text(json))
+        {
+            Ok(Scalar::Text(text)) => text,
+            _ => readable(key),
+        }
+    }
+
+    fn row<'a>(
+        &self,
+        value: &'a [u8],
+        record: &'a Record,
+        mapping: &'a [Origin],
+    ) -> Result<Vec<Value<'a>>, Cause> {
+        let scalars = scalars(&self.schema, value, mapping)?;
+        let columns = self.schema.columns.iter().zip(mapping).zip(scalars);
         columns
-            .map(|(column, scalar)| self.value(column, scalar))
+            .map(|((column, origin), scalar)| match scalar {
+                Scalar::Null => self.value(column, origin, stand_in(origin, record)?),
+                scalar => self.value(column, origin, scalar),
+            })
             .collect()
     }
 
-    fn value<'a>(&self, column: &Column, scalar: Scalar<'a>) -> Result<Value<'a>, Cause> {
-        let value = match (self.schema.format, column.column_type, scalar) {
-            (Format::Debezium, _, Scalar::Text(text)) if text == debezium::UNSENT => {
-                let column = column.name.clone();
-                return Err(Cause::Unsent { column });
-            }
-            (Format::Debezium, ColumnType::Date, Scalar::Number(days)) => value::day(&days),
-            (_, column_type, scalar) => convert(scalar, column_type, self.schema.time_unit),
+    fn value<'a>(
+        &self,
+        column: &Column,
+        origin: &Origin,
+        scalar: Scalar<'a>,
+    ) -> Result<Value<'a>, Cause> {
+        let (is_debezium, time_unit) = (self.schema.format.is_debezium(), self.schema.time_unit);
+        if is_debezium && debezium::is_unsent(&scalar) {
+            let column = column.name.clone();
+            return Err(Cause::Unsent { column });
+        }
+        let value = match (origin.meaning, column.column_type, scalar) {
+            (Some(meaning), column_type, scalar) => meaning.convert(scalar, column_type, time_unit),
+            (None, ColumnType::Date, Scalar::Number(days)) if is_debezium => value::day(&days),
+            (None, column_type, scalar) => convert(scalar, column_type, time_unit),
         };
         match value {
             Some(Value::Null) if !column.nullable => Err(Cause::Missing {
@@ -177,12 +265,13 @@ impl Decoder {
     }
 
     /// A row with only its primary key, which the record key holds: as a JSON object, or as text if it is one column.
-    fn key<'a>(&self, key: &'a [u8]) -> Result<Vec<Value<'a>>, Cause> {
+    fn key<'a>(&self, key: &'a [u8], mapping: &[Origin]) -> Result<Vec<Value<'a>>, Cause> {
         let at = self.schema.primary_key.iter();
         let columns = at.filter_map(|at| Some((*at, self.schema.columns.get(*at)?)));
         let columns: Vec<(usize, &Column)> = columns.collect();
         let names = columns.iter().map(|(_, column)| column.name.as_str());
-        let scalars = match (json::fields(key, names.clone()), &columns[..]) {
+        let fields = columns.iter().map(|(at, _)| mapping[*at].field.as_str());
+        let scalars = match (json::fields(key, fields), &columns[..]) {
             (Err(_), [_]) => json::text(key).map(|text| vec![text]),
             (fields, _) => fields,
         };
@@ -192,7 +281,9 @@ impl Decoder {
         };
         for ((at, column), scalar) in columns.iter().zip(scalars.map_err(|_| other())?) {
             if let Some(value) = values.get_mut(*at) {
-                *value = self.value(column, scalar).map_err(|_| other())?;
+                *value = self
+                    .value(column, &mapping[*at], scalar)
+                    .map_err(|_| other())?;
             }
         }
         Ok(values)
@@ -209,6 +300,19 @@ impl Decoder {
     }
 }
 
+/// The value of a column whose field is null or missing.
+fn stand_in<'a>(origin: &'a Origin, record: &'a Record) -> Result<Scalar<'a>, Cause> {
+    let header = origin.header.as_ref().and_then(|wanted| {
+        let mut headers = record.headers.iter();
+        headers.rfind(|(name, _)| name == wanted)?.1.as_deref()
+    });
+    match (header, &origin.default) {
+        (Some(text), _) => Ok(Scalar::Text(readable(text))),
+        (None, Some(default)) => json::scalar(default),
+        (None, None) => Ok(Scalar::Null),
+    }
+}
+
 fn with_article(column_type: ColumnType) -> String {
     let article = if column_type == ColumnType::Int {
         "an"
@@ -218,7 +322,7 @@ fn with_article(column_type: ColumnType) -> String {
     format!("{article} {column_type}")
 }
 
-/// A key as text. Bytes that aren't UTF-8 are shown in hexadecimal, as in PostgreSQL.
+/// A key or header as text. Bytes that aren't UTF-8 are shown in hexadecimal, as in PostgreSQL.
 fn readable(key: &[u8]) -> Cow<'_, str> {
     use std::fmt::Write as _;
     match std::str::from_utf8(key) {
@@ -231,12 +335,15 @@ fn readable(key: &[u8]) -> Cow<'_, str> {
     }
 }
 
-fn scalars<'a>(schema: &TopicSchema, value: &'a [u8]) -> Result<Vec<Scalar<'a>>, Cause> {
+fn scalars<'a>(
+    schema: &TopicSchema,
+    value: &'a [u8],
+    mapping: &[Origin],
+) -> Result<Vec<Scalar<'a>>, Cause> {
     match schema.format {
-        Format::Json | Format::Debezium => json::fields(
-            value,
-            schema.columns.iter().map(|column| column.name.as_str()),
-        ),
+        Format::Json | Format::Debezium | Format::Registry(_) | Format::DebeziumAvro => {
+            json::fields(value, mapping.iter().map(|origin| origin.field.as_str()))
+        }
         Format::Text => {
             let text = std::str::from_utf8(value).map_err(|_| Cause::NotText)?;
             Ok(vec![Scalar::Text(text.into())])

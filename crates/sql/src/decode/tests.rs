@@ -1,11 +1,16 @@
 //! Checks which rows or causes records give.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use datafusion::arrow::util::pretty::pretty_format_batches;
-use mainstem_client::Record;
+use mainstem_client::{ClusterOptions, Record};
+use mainstem_registry::Registry;
+use mainstem_schema::{Schema, SchemaType};
 
 use super::{Cause, Decoder};
-use crate::schema::{Column, ColumnType, Format, TimestampUnit, TopicSchema};
+use crate::registry::job_error;
+use crate::schema::{Column, ColumnType, Fallback, Format, TimestampUnit, TopicSchema};
 
 fn schema(format: Format, columns: &[(&str, ColumnType, bool)]) -> TopicSchema {
     let column = |(name, column_type, nullable): &(&str, ColumnType, bool)| Column {
@@ -16,6 +21,7 @@ fn schema(format: Format, columns: &[(&str, ColumnType, bool)]) -> TopicSchema {
     TopicSchema {
         topic: "t".to_owned(),
         format,
+        fallbacks: Default::default(),
         time_unit: TimestampUnit::Milliseconds,
         columns: columns.iter().map(column).collect(),
         primary_key: Vec::new(),
@@ -208,4 +214,146 @@ fn debezium_sends_days_and_placeholders() {
     let rows = decoder.finish().expect("a batch").rows;
     let row = crate::encode::Cells::new(&rows).and_then(|cells| cells.row(0));
     assert_eq!(row.expect("printable"), ["2024-10-04", ""]);
+}
+
+/// The row of a record, or why it has none.
+fn shown(decoder: &mut Decoder, record: &Record) -> String {
+    if let Err(cause) = decoder.push(record) {
+        return cause.to_string();
+    }
+    let rows = decoder.finish().expect("a batch").rows;
+    let row = crate::encode::Cells::new(&rows).and_then(|cells| cells.row(0));
+    row.expect("printable").join("|")
+}
+
+#[test]
+fn the_schema_in_a_debezium_event_explains_its_values() {
+    use ColumnType::{BigInt, Date, Decimal, Text, Timestamp};
+    let (decimal, variable) = (
+        "org.apache.kafka.connect.data.Decimal",
+        "io.debezium.data.VariableScaleDecimal",
+    );
+    let time = |name| format!("io.debezium.time.{name}");
+    let (second, wrong) = ("1970-01-01T00:00:01Z", "\"x\" isn't a TIMESTAMP");
+    for (name, value, column_type, wanted) in [
+        (decimal, r#""BOI=""#, Decimal(9, 2), "12.50"),
+        (decimal, r#""1234""#, Text, "-26588.24"),
+        (decimal, "12.5", Decimal(9, 2), "12.50"),
+        (variable, r#"{"scale":3,"value":"/w=="}"#, Text, "-0.001"),
+        (variable, r#"{"scale":-2,"value":"AQ=="}"#, BigInt, "100"),
+        (&time("Date"), "1", Date, "1970-01-02"),
+        (&time("Date"), "1", Timestamp, wrong),
+        (&time("Timestamp"), "1000", Timestamp, second),
+        (&time("MicroTimestamp"), "1000000", Timestamp, second),
+        (&time("NanoTimestamp"), "1000000000", Timestamp, second),
+        (&time("Timestamp"), "9223372036825200000", Timestamp, wrong),
+        (&time("MicroTime"), "86400000000", Text, "24:00:00"),
+        (&time("Time"), "1500", Text, "00:00:01.5"),
+    ] {
+        let mut table = schema(Format::Debezium, &[("x", column_type, false)]);
+        table.primary_key = vec![0];
+        let mut decoder = Decoder::declared(table);
+        let row = format!(
+            r#"{{"field":"after","type":"struct","fields":[{{"field":"X","name":"{name}","parameters":{{"scale":"2"}}}}]}}"#
+        );
+        let event = format!(
+            r#"{{"schema":{{"fields":[{row}]}},"payload":{{"op":"c","after":{{"X":{value}}}}}}}"#
+        );
+        assert_eq!(shown(&mut decoder, &record(0, &event)), wanted);
+        if wanted != wrong {
+            let key = Some(format!(r#"{{"schema":{row},"payload":{{"X":{value}}}}}"#).into());
+            assert_eq!(
+                shown(
+                    &mut decoder,
+                    &Record {
+                        key,
+                        value: None,
+                        ..record(0, "")
+                    }
+                ),
+                wanted
+            );
+        }
+    }
+}
+
+#[test]
+fn cloudevents_headers_fill_missing_fields() {
+    let columns = [
+        ("event_id", ColumnType::Text, false),
+        ("event_time", ColumnType::Timestamp, true),
+        ("ce_type", ColumnType::Text, true),
+    ];
+    let mut decoder = Decoder::declared(schema(Format::Json, &columns));
+    let headers = [
+        ("ce_id", "a"),
+        ("ce_time", "2026-01-31T13:00:00+01:00"),
+        ("ce_type", "paid"),
+    ];
+    for (value, id) in [("{}", "a"), (r#"{"event_id":"b"}"#, "b")] {
+        let headers = headers
+            .map(|(name, value)| (name.into(), Some(value.into())))
+            .into();
+        let found = shown(
+            &mut decoder,
+            &Record {
+                headers,
+                ..record(0, value)
+            },
+        );
+        assert_eq!(found, format!("{id}|2026-01-31T12:00:00Z|paid"));
+    }
+}
+
+#[test]
+fn each_avro_record_is_read_with_its_own_schema() {
+    let mut topic = schema(Format::AVRO, &[("n", ColumnType::BigInt, true)]);
+    let fallback = Fallback {
+        aliases: vec!["old".to_owned()],
+        default: Some("7".to_owned()),
+    };
+    topic.fallbacks.insert("n".to_owned(), fallback);
+    let mut decoder = Decoder::declared(topic.clone());
+    for (id, field) in (1..).zip([
+        r#""name":"N","type":["null","long"]"#,
+        r#""name":"old","type":"int""#,
+        r#""name":"new","aliases":["n"],"type":"long""#,
+        r#""name":"other","type":"long""#,
+    ]) {
+        let text = format!(r#"{{"type":"record","name":"R","fields":[{{{field}}}]}}"#);
+        let writer = Schema::parse(SchemaType::Avro, &text, &[]).expect("a schema");
+        decoder.writers.insert(&topic, id, writer.into());
+    }
+    for (value, wanted) in [
+        ("\0\0\0\0\x01\x02\x02", "1"),
+        ("\0\0\0\0\x01\0", ""),
+        ("\0\0\0\0\x02\x04", "2"),
+        ("\0\0\0\0\x03\x06", "3"),
+        ("\0\0\0\0\x04\x08", "7"),
+        ("\0\0\0\0\x01\x02", "the value doesn't fit schema id 1"),
+        (
+            "\0\0\0\0\x05",
+            "the registry has no usable schema with id 5",
+        ),
+        ("{}", "the value doesn't start with a schema id"),
+    ] {
+        assert_eq!(
+            shown(&mut decoder, &record(0, value)).split(':').next(),
+            Some(wanted)
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_unreachable_registry_is_a_reason_to_retry() {
+    let registry = Registry::new(ClusterOptions {
+        bootstrap: "127.0.0.1:0".to_owned(),
+        timeout: Duration::from_millis(10),
+        ..ClusterOptions::default()
+    });
+    let mut decoder = Decoder::new(schema(Format::AVRO, &[]));
+    let prepared = decoder
+        .prepare(&registry, &[record(0, "\0\0\0\0\x01")])
+        .await;
+    assert!(job_error(prepared.expect_err("nothing listens")).is_retriable());
 }

@@ -77,9 +77,7 @@ pub(crate) fn convert<'a>(
         ColumnType::Timestamp => match &scalar {
             Scalar::Number(text) => {
                 let micros = Number::parse(text)?.at_scale(time_unit.scale())?;
-                let micros = i64::try_from(micros).ok();
-                let micros = micros.filter(|micros| TIMES.contains(micros));
-                micros.map(Value::Timestamp)
+                instant(i64::try_from(micros).ok()?)
             }
             Scalar::Text(text) => timestamp(text).map(Value::Timestamp),
             _ => None,
@@ -89,6 +87,11 @@ pub(crate) fn convert<'a>(
             _ => None,
         },
     }
+}
+
+/// Converts microseconds since 1970.
+pub(super) fn instant(micros: i64) -> Option<Value<'static>> {
+    TIMES.contains(&micros).then_some(Value::Timestamp(micros))
 }
 
 /// Converts a number of days since 1970.

@@ -8,12 +8,14 @@ use datafusion::sql::sqlparser::ast;
 use mainstem_client::{ClientError, Cluster, OffsetSpec};
 use mainstem_jobs::Job;
 use mainstem_jobs::workers::WORKERS;
+use mainstem_registry::Registry;
 
 use super::{GLANCE, Outcome, Session, places, unknown};
 use crate::abilities::is_lacking;
 use crate::body::ViewBody;
 use crate::definitions::{Catalog, Change, Definition, Definitions};
 use crate::error::SqlError;
+use crate::registry::derive;
 use crate::report::{JobState, Report};
 use crate::schema::TopicSchema;
 use crate::secret::hide_passwords;
@@ -61,6 +63,27 @@ impl Session {
         }))
     }
 
+    /// Takes the columns from the registry. They stay as they are if the statement runs again after the schema has changed.
+    pub(super) async fn create_from_registry(
+        &mut self,
+        name: &Name,
+        (schema, key): (TopicSchema, Option<Vec<String>>),
+        statement: String,
+    ) -> Result<Outcome, SqlError> {
+        let catalog = self.catalog().await?;
+        let old = catalog
+            .get(&name.text)
+            .filter(|old| same_text(&old.statement, &statement));
+        let schema = match old.and_then(|old| old.schema.clone()) {
+            Some(schema) => schema,
+            None => {
+                let derived = derive(&Registry::new(self.options.clone()), schema, key).await;
+                derived.map_err(|error| error.at(name.place))?
+            }
+        };
+        self.create_topic_schema(name, schema, statement).await
+    }
+
     /// A definition without rows and inputs. Its number is set when it is stored.
     pub(super) fn definition(&self, kind: Kind, statement: String) -> Definition {
         Definition {
@@ -96,11 +119,13 @@ impl Session {
                 topics::find(&cluster, input).await?;
             }
             check_own(&cluster, &job, &result.topic).await?;
+            let reads = body.reads();
+            view.register(body, &self.options).await?;
             create_output(&cluster, &result).await?;
             Ok(Definition {
                 schema: Some(result),
                 dead_letters: view.dead_letters.clone(),
-                reads: body.reads(),
+                reads,
                 ..self.definition(Kind::View, statement.clone())
             })
         };
@@ -141,6 +166,7 @@ impl Session {
             for input in job.tables.iter().chain(&job.streams) {
                 topics::find(&cluster, input).await?;
             }
+            view.register(body, &self.options).await?;
             create_output(&cluster, &target).await?;
             Ok(Definition {
                 dead_letters: view.dead_letters.clone(),

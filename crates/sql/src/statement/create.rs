@@ -1,6 +1,9 @@
 //! `CREATE SOURCE`, `TABLE`, `MATERIALIZED VIEW` and `SINK`.
 
+use std::collections::BTreeMap;
+
 use datafusion::sql::sqlparser::ast::{DataType, ExactNumberInfo, TimezoneInfo};
+use mainstem_schema::SchemaType;
 
 use super::input::Input;
 use super::options::Options;
@@ -72,30 +75,23 @@ fn sink(input: &mut Input<'_>) -> Result<Statement, SqlError> {
 
 fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
     let name = new_name(input)?;
-    let (mut columns, primary_key) = columns(input)?;
-    if is_table && primary_key.is_empty() {
-        let hint = "for example: CREATE TABLE t (id BIGINT PRIMARY KEY, ...); a topic without a key is a SOURCE";
-        return Err(SqlError::new("a TABLE needs a PRIMARY KEY")
-            .hint(hint)
-            .at(name.place));
-    }
-    if !is_table && !primary_key.is_empty() {
+    let has_list = !input.is_next("WITH");
+    let (columns, key) = match has_list {
+        true => columns(input)?,
+        false => Default::default(),
+    };
+    if !is_table && !key.is_empty() {
         let hint = "use CREATE TABLE if a later record replaces an earlier one with the same key";
         return Err(SqlError::new("a SOURCE has no PRIMARY KEY")
             .hint(hint)
             .at(name.place));
-    }
-    for at in &primary_key {
-        if let Some(column) = columns.get_mut(*at) {
-            column.nullable = false;
-        }
     }
     let mut options = Options::parse(input, name.place)?;
     let topic = options
         .take("topic")
         .map_or_else(|| name.text.clone(), |(topic, _)| topic);
     let format = format(&mut options, &columns, &name)?;
-    if format == Format::Debezium && !is_table {
+    if format.is_debezium() && !is_table {
         let message = "format 'debezium' has changes of rows, so it needs a TABLE";
         let hint = format!("CREATE TABLE {} (... PRIMARY KEY, ...)", name.text);
         return Err(SqlError::new(message).hint(hint).at(name.place));
@@ -109,14 +105,45 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
         .choose("timestamp.unit", &units)?
         .unwrap_or(TimestampUnit::Milliseconds);
     options.finish()?;
-    let schema = TopicSchema {
+    let mut schema = TopicSchema {
         topic,
         format,
         time_unit,
         columns,
-        primary_key,
+        primary_key: Vec::new(),
+        fallbacks: BTreeMap::new(),
     };
+    if schema.columns.is_empty() && format.schema_type().is_some() {
+        let key = is_table.then(|| key.into_iter().map(|name| name.text).collect());
+        return Ok(Statement::CreateFromRegistry { name, schema, key });
+    }
+    if !has_list {
+        let hint = "declare them, or use a format with a schema: avro, protobuf, json-schema";
+        return Err(SqlError::new("the columns are missing")
+            .hint(hint)
+            .at(name.place));
+    }
+    if is_table && key.is_empty() {
+        let hint = "for example: CREATE TABLE t (id BIGINT PRIMARY KEY, ...); a topic without a key is a SOURCE";
+        return Err(SqlError::new("a TABLE needs a PRIMARY KEY")
+            .hint(hint)
+            .at(name.place));
+    }
+    set_primary_key(&mut schema, key)?;
     Ok(Statement::CreateTopic { name, schema })
+}
+
+fn set_primary_key(schema: &mut TopicSchema, key: Vec<Name>) -> Result<(), SqlError> {
+    for name in key {
+        let mut columns = schema.columns.iter_mut().enumerate();
+        let found = columns.find(|(_, column)| column.name == name.text);
+        let unknown =
+            || SqlError::new(format!("there is no column \"{}\"", name.text)).at(name.place);
+        let (at, column) = found.ok_or_else(unknown)?;
+        column.nullable = false;
+        schema.primary_key.push(at);
+    }
+    Ok(())
 }
 
 fn format(options: &mut Options, columns: &[Column], name: &Name) -> Result<Format, SqlError> {
@@ -127,6 +154,10 @@ fn format(options: &mut Options, columns: &[Column], name: &Name) -> Result<Form
         ("csv", csv),
         ("text", Format::Text),
         ("debezium", Format::Debezium),
+        ("debezium-avro", Format::DebeziumAvro),
+        ("avro", Format::AVRO),
+        ("protobuf", Format::Registry(SchemaType::Protobuf)),
+        ("json-schema", Format::Registry(SchemaType::Json)),
     ];
     let format = options.choose("format", &formats)?.unwrap_or(Format::Json);
     match (format, delimiter) {
@@ -160,8 +191,8 @@ fn format(options: &mut Options, columns: &[Column], name: &Name) -> Result<Form
     }
 }
 
-/// `(name TYPE [NOT NULL] [PRIMARY KEY], ..., [PRIMARY KEY (name, ...)])`, with the indexes of the key's columns.
-fn columns(input: &mut Input<'_>) -> Result<(Vec<Column>, Vec<usize>), SqlError> {
+/// `(name TYPE [NOT NULL] [PRIMARY KEY], ..., [PRIMARY KEY (name, ...)])`, with the names of the key's columns.
+fn columns(input: &mut Input<'_>) -> Result<(Vec<Column>, Vec<Name>), SqlError> {
     let (mut columns, mut primary_key) = (Vec::<Column>::new(), Vec::new());
     input.expect("(")?;
     while !input.take(")") {
@@ -169,18 +200,16 @@ fn columns(input: &mut Input<'_>) -> Result<(Vec<Column>, Vec<usize>), SqlError>
             input.expect("KEY")?;
             input.expect("(")?;
             while !input.take(")") {
-                let name = input.name()?;
-                let at = columns.iter().position(|column| column.name == name.text);
-                let unknown = || {
-                    SqlError::new(format!("there is no column \"{}\"", name.text)).at(name.place)
-                };
-                primary_key.push(at.ok_or_else(unknown)?);
+                primary_key.push(input.name()?);
                 input.take(",");
             }
         } else {
             let (column, is_key) = column(input, &columns)?;
             if is_key {
-                primary_key.push(columns.len());
+                primary_key.push(Name {
+                    text: column.name.clone(),
+                    place: None,
+                });
             }
             columns.push(column);
         }

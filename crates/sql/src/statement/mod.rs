@@ -22,6 +22,13 @@ pub enum Statement {
         name: Name,
         schema: TopicSchema,
     },
+    /// The same without columns. They come from the schema registry.
+    CreateFromRegistry {
+        name: Name,
+        schema: TopicSchema,
+        /// `None` for a SOURCE. Empty if the schema of the topic's keys has the primary key.
+        key: Option<Vec<String>>,
+    },
     /// `CREATE MATERIALIZED VIEW`: a query that stays up to date and writes its changes to a topic.
     CreateView {
         name: Name,

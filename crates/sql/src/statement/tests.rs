@@ -51,7 +51,7 @@ fn errors_point_at_their_place() {
         ),
         (
             "CREATE SOURCE o (a INT) WITH (format = 'xml')",
-            "1:31+6 format = 'xml' isn't supported | use json, csv, text, debezium",
+            "1:31+6 format = 'xml' isn't supported | use json, csv, text, debezium, debezium-avro, avro, protobuf, json-schema",
         ),
         (
             "UPDATE o SET n = 1",

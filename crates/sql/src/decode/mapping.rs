@@ -1,0 +1,111 @@
+//! Which field fills each column. It depends on the schema that a record was written with, and is computed once for each such schema.
+
+use std::sync::Arc;
+
+use mainstem_schema::{avro, event};
+use serde_json::Value;
+
+use super::meaning::Meaning;
+use crate::schema::{Column, TopicSchema};
+
+/// One entry for each declared column.
+pub(super) type Mapping = Arc<[Origin]>;
+
+#[derive(Debug)]
+pub(super) struct Origin {
+    pub(super) field: String,
+    pub(super) meaning: Option<Meaning>,
+    /// The header that stands in for a null or missing field.
+    pub(super) header: Option<String>,
+    /// JSON. Set only if the writer's schema doesn't have the field.
+    pub(super) default: Option<String>,
+}
+
+impl Origin {
+    fn by_name(column: &Column) -> Self {
+        Self {
+            field: column.name.clone(),
+            meaning: None,
+            header: event::header_for(&column.name).map(str::to_owned),
+            default: None,
+        }
+    }
+}
+
+pub(super) fn by_name(topic: &TopicSchema) -> Mapping {
+    topic.columns.iter().map(Origin::by_name).collect()
+}
+
+/// For the `schema` that Connect's JSON converter writes into a change event or its key.
+pub(super) fn of_connect(topic: &TopicSchema, schema: &Value) -> Mapping {
+    fn field<'a>(of: &'a Value, name: &str) -> Option<&'a Value> {
+        named(of["fields"].as_array()?, name, |field| {
+            field["field"].as_str().unwrap_or("")
+        })
+    }
+    let row = field(schema, "after").filter(|after| after["type"] == "struct");
+    let meaning = |column: &Column| {
+        let field = field(row.unwrap_or(schema), &column.name)?;
+        Meaning::of_name(
+            field["name"].as_str()?,
+            field["parameters"]["scale"].as_str(),
+        )
+    };
+    let origin = |column| Origin {
+        meaning: meaning(column),
+        ..Origin::by_name(column)
+    };
+    topic.columns.iter().map(origin).collect()
+}
+
+pub(super) fn of_avro(topic: &TopicSchema, writer: &avro::Schema) -> Mapping {
+    let fields = avro_row(writer, topic.format.is_debezium()).unwrap_or_default();
+    let find = |name: &String| named(fields, name, |field| &field.name);
+    let origin = |column: &Column| {
+        let fallback = topic.fallbacks.get(&column.name);
+        let old_name = || fallback?.aliases.iter().find_map(find);
+        let new_name = || {
+            fields
+                .iter()
+                .find(|field| named(&field.aliases, &column.name, String::as_str).is_some())
+        };
+        let mut origin = Origin::by_name(column);
+        match find(&column.name).or_else(old_name).or_else(new_name) {
+            Some(field) => {
+                if !field.name.eq_ignore_ascii_case(&column.name) {
+                    origin.field.clone_from(&field.name);
+                }
+                origin.meaning = Meaning::of_avro(without_null(writer, field.type_id));
+            }
+            None => origin.default = fallback.and_then(|fallback| fallback.default.clone()),
+        }
+        origin
+    };
+    topic.columns.iter().map(origin).collect()
+}
+
+/// The fields of a row or key. `None` if the schema isn't a record.
+pub(crate) fn avro_row(schema: &avro::Schema, is_debezium: bool) -> Option<&[avro::Field]> {
+    let fields = |id| match &without_null(schema, id).kind {
+        avro::Kind::Record(record) => Some(&record.fields[..]),
+        _ => None,
+    };
+    let all = fields(schema.root())?;
+    let after = all
+        .iter()
+        .find(|field| is_debezium && field.name == "after");
+    after.and_then(|after| fields(after.type_id)).or(Some(all))
+}
+
+pub(crate) fn without_null(schema: &avro::Schema, id: avro::TypeId) -> &avro::Type {
+    &schema[schema.nullable(id).unwrap_or(id)]
+}
+
+/// Finds a name exactly, or else in another case.
+pub(crate) fn named<'a, T>(all: &'a [T], name: &str, name_of: fn(&T) -> &str) -> Option<&'a T> {
+    let exact = all.iter().find(|item| name_of(item) == name);
+    exact.or_else(|| {
+        all.iter()
+            .find(|item| name_of(item).eq_ignore_ascii_case(name))
+    })
+}

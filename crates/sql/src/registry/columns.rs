@@ -1,0 +1,221 @@
+//! Derives the columns of a source or table from the latest schemas of its topic.
+//!
+//! All columns outside the primary key may be null, because a later version may drop any field. TEXT holds what no other type holds exactly.
+
+use std::collections::BTreeMap;
+
+use mainstem_registry::Registry;
+use mainstem_schema::protobuf::model::{self as proto, Label, Role};
+use mainstem_schema::{Schema, avro, protobuf};
+use serde_json::Value;
+
+use crate::decode::{Meaning, avro_row, named, without_null};
+use crate::error::SqlError;
+use crate::schema::{Column, ColumnType, Fallback, SYSTEM_COLUMNS, TopicSchema};
+
+/// A top-level field of a schema.
+struct Field {
+    name: String,
+    column_type: ColumnType,
+    fallback: Fallback,
+}
+
+/// Fills in the columns. `key` is `None` for a SOURCE. If it is empty, the key's schema has the primary key.
+pub(crate) async fn derive(
+    registry: &Registry,
+    mut topic: TopicSchema,
+    key: Option<Vec<String>>,
+) -> Result<TopicSchema, SqlError> {
+    let hint = "register a schema of this format, or declare the columns";
+    let fields = latest(registry, &topic, "value", hint).await?;
+    let mut spellings: BTreeMap<String, usize> = BTreeMap::new();
+    for field in &fields {
+        *spellings
+            .entry(field.name.to_ascii_lowercase())
+            .or_default() += 1;
+    }
+    for field in fields {
+        // Names without quotes are lower case, so `SELECT orderId` needs the column `orderid`.
+        let lower = field.name.to_ascii_lowercase();
+        let name = if spellings.get(&lower) == Some(&1) {
+            lower
+        } else {
+            field.name
+        };
+        if SYSTEM_COLUMNS.iter().any(|(system, _)| *system == name) {
+            let message = format!("every source has the column \"{name}\" already");
+            return Err(SqlError::new(message).hint("declare the columns without this field"));
+        }
+        if field.fallback != Fallback::default() {
+            topic.fallbacks.insert(name.clone(), field.fallback);
+        }
+        topic.columns.push(Column {
+            name,
+            column_type: field.column_type,
+            nullable: true,
+        });
+    }
+    let key = match key {
+        Some(names) if names.is_empty() => {
+            let hint = "name the key: CREATE TABLE t (PRIMARY KEY (id)) WITH (...)";
+            let fields = latest(registry, &topic, "key", hint).await?;
+            fields.into_iter().map(|field| field.name).collect()
+        }
+        names => names.unwrap_or_default(),
+    };
+    for name in key {
+        let found = named(&topic.columns, &name, |column| &column.name);
+        let at = topic
+            .columns
+            .iter()
+            .position(|column| Some(column) == found);
+        let at = at.ok_or_else(|| {
+            SqlError::new(format!(
+                "the schema has no field \"{name}\" for the primary key"
+            ))
+        })?;
+        topic.columns[at].nullable = false;
+        topic.primary_key.push(at);
+    }
+    Ok(topic)
+}
+
+/// The fields of the subject `TOPIC-part`.
+async fn latest(
+    registry: &Registry,
+    topic: &TopicSchema,
+    part: &str,
+    hint: &str,
+) -> Result<Vec<Field>, SqlError> {
+    let subject = format!("{}-{part}", topic.topic);
+    let unfit = |what: &str| SqlError::new(format!("subject {subject} has {what}")).hint(hint);
+    let schema = match registry.latest(&subject).await {
+        Err(error) if error.is_not_found() => return Err(unfit("no schema")),
+        latest => latest?.schema,
+    };
+    if Some(schema.schema_type()) != topic.format.schema_type() {
+        return Err(unfit(&format!("a schema of type {}", schema.schema_type())));
+    }
+    let fields = match &*schema {
+        Schema::Avro(schema) => of_avro(schema, topic.format.is_debezium()),
+        Schema::Json(schema) => of_json(schema.document()),
+        Schema::Protobuf(schema) => of_protobuf(schema),
+    };
+    fields
+        .filter(|fields| !fields.is_empty())
+        .ok_or_else(|| unfit("a schema without fields"))
+}
+
+fn of_avro(schema: &avro::Schema, is_debezium: bool) -> Option<Vec<Field>> {
+    let fields = avro_row(schema, is_debezium)?.iter().map(|field| {
+        let avro = without_null(schema, field.type_id);
+        // Debezium's defaults of times are placeholders: 0 stands for `now()`.
+        let is_plain = avro.logical.is_some() || Meaning::of_avro(avro).is_none();
+        let default = schema
+            .default_as_json(field)
+            .filter(|json| is_plain && json != "null");
+        Field {
+            name: field.name.clone(),
+            column_type: avro_type(avro),
+            fallback: Fallback {
+                aliases: field.aliases.clone(),
+                default,
+            },
+        }
+    });
+    Some(fields.collect())
+}
+
+fn avro_type(avro: &avro::Type) -> ColumnType {
+    if let Some(avro::Logical::Decimal { precision, scale }) = avro.logical {
+        return decimal(precision, scale);
+    }
+    match (Meaning::of_avro(avro), &avro.kind) {
+        (Some(Meaning::Date), _) => ColumnType::Date,
+        (Some(Meaning::Timestamp(_) | Meaning::ZonedTimestamp), _) => ColumnType::Timestamp,
+        (None, avro::Kind::Boolean) => ColumnType::Boolean,
+        (None, avro::Kind::Int) => ColumnType::Int,
+        (None, avro::Kind::Long) => ColumnType::BigInt,
+        (None, avro::Kind::Float | avro::Kind::Double) => ColumnType::Double,
+        _ => ColumnType::Text,
+    }
+}
+
+fn decimal(precision: u32, scale: u32) -> ColumnType {
+    match (u8::try_from(precision), i8::try_from(scale)) {
+        (Ok(digits @ 1..=38), Ok(places)) if scale <= precision => {
+            ColumnType::Decimal(digits, places)
+        }
+        _ => ColumnType::Text,
+    }
+}
+
+fn of_json(document: &Value) -> Option<Vec<Field>> {
+    let properties = follow(document, document)["properties"].as_object()?;
+    let fields = properties.iter().map(|(name, property)| Field {
+        name: name.clone(),
+        column_type: json_type(document, follow(document, property)),
+        fallback: Fallback::default(),
+    });
+    Some(fields.collect())
+}
+
+/// Follows one `$ref` within the document.
+fn follow<'a>(document: &'a Value, schema: &'a Value) -> &'a Value {
+    let target = || document.pointer(schema["$ref"].as_str()?.strip_prefix('#')?);
+    target().unwrap_or(schema)
+}
+
+fn json_type(document: &Value, property: &Value) -> ColumnType {
+    /// The only choice besides null.
+    fn only(choices: &Value) -> Option<&Value> {
+        let choices = choices.as_array()?.iter();
+        let mut others = choices.filter(|choice| *choice != "null" && choice["type"] != "null");
+        others.next().filter(|_| others.next().is_none())
+    }
+    let choice = only(&property["oneOf"]).or(only(&property["anyOf"]));
+    let property = choice.map_or(property, |choice| follow(document, choice));
+    let name = only(&property["type"]).unwrap_or(&property["type"]);
+    match (name.as_str(), property["format"].as_str()) {
+        (Some("boolean"), _) => ColumnType::Boolean,
+        (Some("integer"), _) => ColumnType::BigInt,
+        (Some("number"), _) => ColumnType::Double,
+        (Some("string"), Some("date-time")) => ColumnType::Timestamp,
+        (Some("string"), Some("date")) => ColumnType::Date,
+        _ => ColumnType::Text,
+    }
+}
+
+fn of_protobuf(schema: &protobuf::Schema) -> Option<Vec<Field>> {
+    let message = &schema[schema.first_message().ok()?];
+    let fields = message.fields.iter().map(|field| Field {
+        name: field.name.clone(),
+        column_type: protobuf_type(schema, field).unwrap_or(ColumnType::Text),
+        fallback: Fallback::default(),
+    });
+    Some(fields.collect())
+}
+
+fn protobuf_type(schema: &protobuf::Schema, field: &proto::Field) -> Option<ColumnType> {
+    use proto::Type;
+    let param = |name| field.params.get(name)?.parse().ok();
+    Some(match field.kind {
+        _ if field.label == Label::Repeated => return None,
+        Type::Bool => ColumnType::Boolean,
+        Type::Int32 | Type::Sint32 | Type::Sfixed32 => ColumnType::Int,
+        Type::Int64 | Type::Sint64 | Type::Sfixed64 | Type::Uint32 | Type::Fixed32 => {
+            ColumnType::BigInt
+        }
+        Type::Uint64 | Type::Fixed64 => ColumnType::Decimal(20, 0),
+        Type::Float | Type::Double => ColumnType::Double,
+        Type::Message(id) => match schema[id].role {
+            // A wrapper holds a scalar, so this recurses once.
+            Role::Wrapper => protobuf_type(schema, schema[id].fields.first()?)?,
+            Role::Decimal => decimal(param("precision")?, param("scale")?),
+            Role::Date => ColumnType::Date,
+            Role::Timestamp => ColumnType::Timestamp,
+            Role::Plain | Role::MapEntry | Role::Time => return None,
+        },
+        Type::String | Type::Bytes | Type::Enum(_) => return None,
+    })
+}
