@@ -52,6 +52,9 @@ impl<'a> Asked<'a> {
                 "each replica needs a node of its own   ·   count the nodes: mainstem cluster"
                     .to_owned()
             }
+            ErrorCode::InvalidRecord if message.contains("violates the contract") => {
+                format!("see the contract: mainstem topic describe {topic}")
+            }
             ErrorCode::PolicyViolation => return of_policy(message),
             ErrorCode::InvalidConfig => return self.of_property(message),
             // Brokers use this code for their own properties, but not for those of topics.

@@ -2,6 +2,8 @@
 
 mod banner;
 #[cfg(feature = "products")]
+mod contracts;
+#[cfg(feature = "products")]
 mod http_sql;
 #[cfg(feature = "products")]
 mod products;

@@ -8,6 +8,7 @@ use mainstem_connect::{Connect, TaskMetrics};
 use mainstem_sql::{DEFINITIONS, Files, JobState, Report, Reports, Worker, WorkerOptions};
 
 use super::banner::Apis;
+use super::contracts::RegistryChecker;
 use super::http_sql;
 use crate::cli::ServerOptions;
 use crate::commands::services::{Services, Sockets};
@@ -111,6 +112,7 @@ impl Products {
             warnings,
         };
         let services = self.sockets.start(&worker, node.topic_check())?;
+        node.check_contracts_with(Arc::new(RegistryChecker(services.registry.clone())));
         self.connect.get_or_init(|| services.connect.clone());
         Ok((
             Running {
