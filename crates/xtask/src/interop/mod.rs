@@ -23,8 +23,8 @@ mod transcript;
 mod verify;
 
 use std::io::{BufRead, BufReader, Write};
-use std::process::Stdio;
-use std::time::Duration;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
@@ -115,20 +115,7 @@ pub fn run(options: &Options) -> Result<()> {
     if options.update {
         return update(options);
     }
-    let mut judged = Vec::new();
-    if options.against != Against::Kafka {
-        judged.push((
-            Which::Mainstem,
-            judge(Which::Mainstem, &programs, options.profile)?,
-        ));
-    }
-    if options.against != Against::Mainstem {
-        judged.push((
-            Which::Kafka,
-            judge(Which::Kafka, &programs, options.profile)?,
-        ));
-    }
-    if let [(_, ours), (_, theirs)] = judged.as_slice() {
+    if let [ours, theirs] = judge_all(options, &programs)?.as_slice() {
         compare(ours, theirs)?;
         println!(
             "Mainstem and Apache Kafka give the same results in {} programs",
@@ -153,7 +140,8 @@ fn update(options: &Options) -> Result<()> {
         let dir = TempDir::new("interop")?;
         let settings = Settings::of(options.profile);
         let mut system = System::start(which, dir.path().to_owned(), settings)?;
-        printed.push(converse(Program::Tools, &mut system, &[])?);
+        let mut command = Program::Tools.command(&system.bootstrap())?;
+        printed.push(converse(Program::Tools, &mut command, &mut system)?);
         system.stop()?;
     }
     Transcript::read()?.update(&printed[0], &printed[1])
@@ -181,18 +169,40 @@ fn compare(ours: &Answers, theirs: &Answers) -> Result<()> {
     Ok(())
 }
 
-fn judge(which: Which, programs: &[Program], profile: Profile) -> Result<Answers> {
-    let dir = TempDir::new("interop")?;
-    let mut system = System::start(which, dir.path().to_owned(), Settings::of(profile))?;
-    let mut answers = Vec::new();
-    for program in programs {
-        println!("{} on {which:?}", program.name());
-        let lines = attempts(*program, which, &mut system)
-            .with_context(|| format!("{} on {which:?}", program.name()))?;
-        if *program == Program::Tools {
+/// Runs the programs on all systems at the same time, because they mostly wait.
+fn judge_all(options: &Options, programs: &[Program]) -> Result<Vec<Answers>> {
+    // Everything is built first, so that no build replaces a program that runs.
+    let mut prepared = Vec::new();
+    for which in options.against.systems() {
+        let dir = TempDir::new(&format!("interop-{which:?}"))?;
+        let system = System::start(*which, dir.path().to_owned(), Settings::of(options.profile))?;
+        let commands = programs
+            .iter()
+            .map(|program| Ok((*program, program.command(&system.bootstrap())?)));
+        prepared.push((commands.collect::<Result<Vec<_>>>()?, system, dir));
+    }
+    std::thread::scope(|scope| {
+        let threads = prepared
+            .into_iter()
+            .map(|(commands, system, dir)| scope.spawn(move || judge(commands, system, &dir)));
+        let threads: Vec<_> = threads.collect();
+        threads
+            .into_iter()
+            .map(|thread| thread.join().ok().context("a test panicked")?)
+            .collect()
+    })
+}
+
+fn judge(commands: Vec<(Program, Command)>, mut system: System, dir: &TempDir) -> Result<Answers> {
+    let (which, mut answers) = (system.which(), Vec::new());
+    for (program, mut command) in commands {
+        let (title, began) = (format!("{} on {which:?}", program.name()), Instant::now());
+        let lines = attempts(program, &mut command, &mut system).context(title.clone())?;
+        if program == Program::Tools {
             Transcript::read()?.check(which, &lines)?;
         }
-        answers.push((*program, lines));
+        println!("{title}: {} s", began.elapsed().as_secs());
+        answers.push((program, lines));
     }
     system.stop()?;
     let files = dump::read_everything(&dir.path().join("data"), which == Which::Mainstem)?;
@@ -201,21 +211,19 @@ fn judge(which: Which, programs: &[Program], profile: Profile) -> Result<Answers
 }
 
 /// Runs a program. A flaky client (see `interop/README.md`) gets a second attempt on Apache Kafka, but not on Mainstem.
-fn attempts(program: Program, which: Which, system: &mut System) -> Result<Vec<String>> {
-    match converse(program, system, &[]) {
-        Err(error) if program == Program::Platformatic && which == Which::Kafka => {
+fn attempts(program: Program, command: &mut Command, system: &mut System) -> Result<Vec<String>> {
+    match converse(program, command, system) {
+        Err(error) if program == Program::Platformatic && system.which() == Which::Kafka => {
             println!("  FAILED, trying once more: {error:#}");
-            converse(program, system, &["-again"])
+            converse(program, command.arg("-again"), system)
         }
         done => done,
     }
 }
 
 /// Runs a program, and restarts the node when the program asks for it. Returns its `CHECK` lines.
-fn converse(program: Program, system: &mut System, more: &[&str]) -> Result<Vec<String>> {
-    let mut child = program
-        .command(&system.bootstrap())?
-        .args(more)
+fn converse(program: Program, command: &mut Command, system: &mut System) -> Result<Vec<String>> {
+    let mut child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
@@ -238,7 +246,7 @@ fn converse(program: Program, system: &mut System, more: &[&str]) -> Result<Vec<
             restarted = true;
             input.write_all(b"\n")?;
         } else if line.starts_with("CHECK ") {
-            println!("  {line}");
+            println!("  {:?}: {line}", system.which());
             lines.push(line);
         }
     }
