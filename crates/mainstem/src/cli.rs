@@ -9,6 +9,8 @@ mod help;
 mod origins;
 mod records;
 #[cfg(feature = "products")]
+mod schema;
+#[cfg(feature = "products")]
 mod sql;
 mod topic;
 mod txn;
@@ -32,6 +34,10 @@ pub(crate) use group::{GroupCommand, ResetOptions, ResetTarget};
 pub(crate) use help::{program, proposed};
 pub(crate) use origins::{Origin, parsed};
 pub(crate) use records::{CodecName, ConsumeOptions, InputFormat, ProduceOptions};
+#[cfg(feature = "products")]
+pub(crate) use schema::{
+    RegistryOptions, SchemaCommand, SchemaFile, SchemaOptions, SchemaTypeName,
+};
 #[cfg(feature = "products")]
 pub(crate) use sql::{SqlOptions, WorkerOptions};
 pub(crate) use topic::TopicCommand;
@@ -122,6 +128,9 @@ pub(crate) enum Command {
     Produce(ProduceOptions),
     /// Print records.
     Consume(ConsumeOptions),
+    #[cfg(feature = "products")]
+    /// Register, check, compare and delete schemas.
+    Schema(SchemaOptions),
     #[cfg(feature = "products")]
     /// Watch a pipeline at work: two topics, a join, a database and a lake. At the end, it checks that nothing was lost.
     Demo(DemoOptions),

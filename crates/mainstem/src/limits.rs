@@ -17,3 +17,9 @@ pub(crate) const SAMPLE_WAIT: Duration = Duration::from_secs(1);
 pub(crate) const PARTITIONS_ASKED: usize = 1_000;
 /// The maximum number of records that `consume --last` sorts in memory.
 pub(crate) const LAST_RECORDS_MAX: u64 = 100_000;
+/// The size of a file with a schema.
+#[cfg(feature = "products")]
+pub(crate) const SCHEMA_BYTES_MAX: u64 = 16 * 1024 * 1024;
+/// The pairs of lines that `schema diff` compares. Above this, it shows the whole changed part as removed and added.
+#[cfg(feature = "products")]
+pub(crate) const DIFF_CELLS_MAX: usize = 16 * 1024 * 1024;

@@ -10,6 +10,8 @@ fn used(path: &str) -> &'static [&'static str] {
         "server" | "completions" => &[],
         "man" => &["quiet"],
         "demo" => &["bootstrap"],
+        "schema" | "schema delete" => &["timeout", "json", "quiet", "yes"],
+        _ if path.starts_with("schema ") => &["timeout", "json", "quiet"],
         "verify" => &["bootstrap", "json", "quiet"],
         "config docs" | "log" | "log dump" | "storage random-uuid" => &["json"],
         "storage" | "storage info" | "storage format" => &["json", "quiet"],

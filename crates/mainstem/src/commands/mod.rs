@@ -12,6 +12,8 @@ mod log;
 mod man;
 mod own_process;
 mod produce;
+#[cfg(feature = "products")]
+mod schema;
 pub(crate) mod server;
 #[cfg(feature = "products")]
 mod services;
@@ -40,6 +42,8 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Failure
         Command::Topic(command) => topic::run(global, command).await,
         Command::Produce(options) => produce::run(global, &options).await,
         Command::Consume(options) => consume::run(global, &options).await,
+        #[cfg(feature = "products")]
+        Command::Schema(options) => schema::run(global, options).await,
         #[cfg(feature = "products")]
         Command::Demo(options) => demo::run(global, &options).await,
         #[cfg(feature = "products")]

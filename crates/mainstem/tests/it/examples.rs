@@ -271,6 +271,11 @@ fn the_tutorial_works() {
 }
 
 #[test]
+fn the_page_about_schemas_works() {
+    check("docs/schemas.md", 0);
+}
+
+#[test]
 fn the_page_about_groups_works() {
     check("docs/groups.md", 0);
 }

@@ -71,6 +71,8 @@ fn help_starts_with_examples() {
         "topic",
         "produce",
         "consume",
+        #[cfg(feature = "products")]
+        "schema",
         "group",
         "group reset",
         "txn",

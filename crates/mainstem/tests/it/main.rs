@@ -26,6 +26,8 @@ mod node;
 mod outputs;
 mod prompts;
 mod records;
+#[cfg(feature = "products")]
+mod schemas;
 mod serving;
 #[cfg(feature = "products")]
 mod sql;

@@ -39,6 +39,9 @@ pub(super) struct VersionJson<'a> {
 
 impl Call<'_> {
     pub(super) fn schemas(&self) -> Decided<Body> {
+        if self.flag("aliases") {
+            return Err(RegistryError::Unsupported("aliases=true"));
+        }
         let (deleted, latest_only) = (self.flag("deleted"), self.flag("latestOnly"));
         let prefix = self.request.subject_prefix();
         let rule_type = self.request.query.get("ruleType").unwrap_or_default();

@@ -1,0 +1,214 @@
+//! `mainstem schema …`
+
+mod diff;
+mod register;
+
+use std::io::IsTerminal;
+
+use mainstem_schema::client::{Client, ClientError, Registered, Source};
+use mainstem_stdx::nearest;
+use serde_json::{Value, json};
+
+use crate::cli::{Global, RegistryOptions, SchemaCommand, SchemaOptions};
+use crate::confirm::confirm;
+use crate::failure::Failure;
+use crate::output::{Column, print, rows, say};
+
+/// Confluent's error codes.
+const SUBJECT_NOT_FOUND: i32 = 40401;
+const SUBJECT_SOFT_DELETED: i32 = 40404;
+const VERSION_SOFT_DELETED: i32 = 40406;
+
+pub(crate) async fn run(global: &Global, options: SchemaOptions) -> Result<(), Failure> {
+    let client = client(global, &options.registry)?;
+    match options.command {
+        SchemaCommand::List { subject } => list(global, &client, subject.as_deref()).await,
+        SchemaCommand::Get { id: Some(id), .. } => {
+            show(global, json!({ "id": id }), &client.source(id).await?)
+        }
+        SchemaCommand::Get {
+            subject, number, ..
+        } => {
+            let found = version(&client, &subject.unwrap_or_default(), number).await?;
+            show(global, identity(&found), &found.source)
+        }
+        SchemaCommand::Register {
+            schema,
+            compatibility,
+        } => register::register(global, client, &schema, compatibility).await,
+        SchemaCommand::Check(schema) => register::check(global, client, &schema).await,
+        SchemaCommand::Diff { subject, old, new } => {
+            diff::run(global, &client, &subject, [old, new]).await
+        }
+        SchemaCommand::Delete {
+            subject,
+            number,
+            permanent,
+        } => delete(global, &client, &subject, number, permanent).await,
+    }
+}
+
+pub(super) fn client(global: &Global, options: &RegistryOptions) -> Result<Client, Failure> {
+    Ok(Client::new(&options.registry_url)?.with_timeout(global.timeout))
+}
+
+impl From<ClientError> for Failure {
+    fn from(error: ClientError) -> Self {
+        let message = error.to_string();
+        match error {
+            ClientError::Url => {
+                Self::usage(message, "check --registry-url and MAINSTEM_REGISTRY_URL")
+            }
+            ClientError::Unreachable { .. } => Self::Unreachable {
+                message,
+                hint:
+                    "start a node: mainstem server   ·   use another registry: --registry-url URL"
+                        .to_owned(),
+            },
+            _ if error.is_not_found() => {
+                Self::with_hint(message, "see what is registered: mainstem schema list")
+            }
+            _ => Self::no(message),
+        }
+    }
+}
+
+/// One version, or the latest. If the subject doesn't exist, the error suggests a similar name.
+pub(super) async fn version(
+    client: &Client,
+    subject: &str,
+    number: Option<i32>,
+) -> Result<Registered, Failure> {
+    let found = match number {
+        Some(number) => client.version(subject, number).await,
+        None => client.latest(subject).await,
+    };
+    let Err(ClientError::Refused {
+        error_code: SUBJECT_NOT_FOUND,
+        ..
+    }) = found
+    else {
+        return Ok(found?);
+    };
+    let subjects = client.subjects().await?;
+    let names = || subjects.iter().map(String::as_str);
+    let of_topic = names().find(|name| name.strip_suffix("-value") == Some(subject));
+    let create = format!("create it: mainstem schema register {subject} FILE");
+    let hint = match of_topic.or_else(|| nearest(subject, names())) {
+        Some(near) => format!("did you mean \"{near}\"?   {create}"),
+        None => create,
+    };
+    Err(Failure::with_hint(
+        format!("subject \"{subject}\" does not exist"),
+        hint,
+    ))
+}
+
+async fn list(global: &Global, client: &Client, subject: Option<&str>) -> Result<(), Failure> {
+    let row = |found: Registered, level: &str| {
+        let schema_type = found.source.schema_type;
+        vec![
+            json!(found.subject),
+            json!(found.version),
+            json!(found.id),
+            json!(schema_type),
+            json!(level),
+        ]
+    };
+    let mut listed = Vec::new();
+    if let Some(subject) = subject {
+        version(client, subject, None).await?;
+        let level = client.compatibility(subject).await?;
+        for number in client.versions(subject).await? {
+            listed.push(row(client.version(subject, number).await?, &level));
+        }
+    } else {
+        for subject in client.subjects().await? {
+            match client.latest(&subject).await {
+                Err(error) if error.is_not_found() => {} // deleted since it was listed
+                latest => listed.push(row(latest?, &client.compatibility(&subject).await?)),
+            }
+        }
+    }
+    if listed.is_empty() {
+        say(
+            global,
+            "no schemas   ·   add one: mainstem schema register SUBJECT FILE",
+        );
+    }
+    let columns = [
+        Column("SUBJECT", "subject", false),
+        Column("VERSION", "version", true),
+        Column("ID", "id", true),
+        Column("TYPE", "type", false),
+        Column("COMPATIBILITY", "compatibility", false),
+    ];
+    Ok(rows(global, &columns, &listed)?)
+}
+
+fn identity(found: &Registered) -> Value {
+    json!({ "subject": found.subject, "version": found.version, "id": found.id })
+}
+
+/// A pipe gets the text as it is stored.
+fn show(global: &Global, mut identity: Value, source: &Source) -> Result<(), Failure> {
+    let text = if global.json {
+        identity["type"] = json!(source.schema_type);
+        identity["references"] = json!(source.references);
+        identity["schema"] = json!(source.text);
+        identity.to_string()
+    } else if std::io::stdout().is_terminal() {
+        indented(&source.text)
+    } else {
+        source.text.clone()
+    };
+    print(&format!("{}\n", text.trim_end()))
+}
+
+/// Registries store Avro and JSON Schema in one line. Protobuf is indented already.
+fn indented(text: &str) -> String {
+    serde_json::from_str(text).map_or_else(|_| text.to_owned(), |json: Value| format!("{json:#}"))
+}
+
+async fn delete(
+    global: &Global,
+    client: &Client,
+    subject: &str,
+    number: Option<i32>,
+    permanent: bool,
+) -> Result<(), Failure> {
+    let what = match number {
+        Some(number) => format!("version {number} of {subject}"),
+        None => format!("subject {subject}"),
+    };
+    if permanent {
+        confirm(
+            global,
+            &format!("delete {what} permanently (records that use it may become unreadable)"),
+        )
+        .await?;
+        match client.delete(subject, number, false).await {
+            Ok(_)
+            | Err(ClientError::Refused {
+                error_code: SUBJECT_SOFT_DELETED | VERSION_SOFT_DELETED,
+                ..
+            }) => {}
+            Err(error) => return Err(error.into()),
+        }
+    } else {
+        version(client, subject, number).await?;
+        confirm(global, &format!("delete {what}")).await?;
+    }
+    let versions = client.delete(subject, number, permanent).await?;
+    let outcome = json!({ "subject": subject, "versions": versions, "permanent": permanent });
+    let how = if permanent { " permanently" } else { "" };
+    report(global, &outcome, &format!("{what} deleted{how}"))
+}
+
+fn report(global: &Global, outcome: &Value, message: &str) -> Result<(), Failure> {
+    if global.json {
+        return print(&format!("{outcome}\n"));
+    }
+    say(global, message);
+    Ok(())
+}

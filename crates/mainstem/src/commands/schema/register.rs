@@ -1,0 +1,139 @@
+//! `mainstem schema register` and `check`.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use mainstem_schema::SchemaType;
+use mainstem_schema::client::{Client, ClientError, Verdict};
+use serde_json::json;
+
+use super::{identity, report};
+use crate::cli::{Global, SchemaFile, SchemaTypeName};
+use crate::failure::Failure;
+use crate::limits::SCHEMA_BYTES_MAX;
+use crate::output::{print, say};
+
+pub(super) async fn register(
+    global: &Global,
+    client: Client,
+    file: &SchemaFile,
+    level: Option<String>,
+) -> Result<(), Failure> {
+    let client = client.with_normalize(file.normalize);
+    let (subject, references) = (&file.subject, &file.references);
+    let (schema_type, text) = (schema_type(file), read(&file.file)?);
+    if let Some(level) = level {
+        client.set_compatibility(subject, &level).await?;
+    }
+    let registered = client
+        .register(subject, schema_type, &text, references)
+        .await;
+    if let Err(ClientError::Refused { status: 409, .. }) = registered {
+        // The refusal has all reasons in one line. A check returns them as a list.
+        require_compatible(
+            subject,
+            &client
+                .check(subject, schema_type, &text, references)
+                .await?,
+        )?;
+    }
+    let id = registered?;
+    let found = client
+        .lookup(subject, schema_type, &text, references)
+        .await?;
+    report(
+        global,
+        &identity(&found),
+        &format!("version {} of {subject} has the id {id}", found.version),
+    )
+}
+
+pub(super) async fn check(
+    global: &Global,
+    client: Client,
+    file: &SchemaFile,
+) -> Result<(), Failure> {
+    let client = client.with_normalize(file.normalize);
+    let (subject, text) = (&file.subject, read(&file.file)?);
+    let verdict = client
+        .check(subject, schema_type(file), &text, &file.references)
+        .await?;
+    if global.json {
+        let outcome = json!({ "subject": subject, "compatible": verdict.is_compatible, "messages": verdict.messages });
+        print(&format!("{outcome}\n"))?;
+    }
+    require_compatible(subject, &verdict)?;
+    // A misspelled subject accepts every schema, so the message says when it is new.
+    let message = match client.versions(subject).await {
+        Err(error) if error.is_not_found() => {
+            format!("the schema is valid, and {subject} has no versions yet")
+        }
+        _ => format!("the schema is compatible with {subject}"),
+    };
+    say(global, &message);
+    Ok(())
+}
+
+fn require_compatible(subject: &str, verdict: &Verdict) -> Result<(), Failure> {
+    if verdict.is_compatible {
+        return Ok(());
+    }
+    let reasons: Vec<_> = verdict
+        .messages
+        .iter()
+        .filter_map(|message| readable(message))
+        .collect();
+    Err(Failure::with_hint(
+        format!("{subject} doesn't accept the schema"),
+        reasons.join("\n  "),
+    ))
+}
+
+/// Turns a message such as `{errorType:'X', description:'Y'}` into `Y [X]`, and drops the copy of the old schema.
+fn readable(message: &str) -> Option<String> {
+    let Some(inner) = message
+        .strip_prefix('{')
+        .and_then(|rest| rest.strip_suffix('}'))
+    else {
+        return Some(message.to_owned());
+    };
+    let reason = || {
+        let (code, rest) = inner
+            .strip_prefix("errorType:'")?
+            .split_once("', description:'")?;
+        let (description, path) = rest.strip_suffix('\'')?.rsplit_once("', path:'")?;
+        Some(format!("{path}: {description} [{code}]"))
+    };
+    match inner.split_once(": ") {
+        Some(("oldSchema" | "validateFields", _)) => None,
+        Some(("oldSchemaVersion", version)) => Some(format!("the old schema is version {version}")),
+        _ => reason().or_else(|| Some(inner.replace('\'', ""))),
+    }
+}
+
+fn schema_type(file: &SchemaFile) -> SchemaType {
+    let extension = file
+        .file
+        .extension()
+        .and_then(|extension| extension.to_str());
+    match (file.schema_type, extension) {
+        (Some(SchemaTypeName::Json), _) | (None, Some("json")) => SchemaType::Json,
+        (Some(SchemaTypeName::Protobuf), _) | (None, Some("proto")) => SchemaType::Protobuf,
+        _ => SchemaType::Avro,
+    }
+}
+
+fn read(path: &Path) -> Result<String, Failure> {
+    let unreadable = |error| Failure::no(format!("cannot read {}: {error}", path.display()));
+    let input: Box<dyn Read> = match path == "-" {
+        true => Box::new(io::stdin()),
+        false => Box::new(File::open(path).map_err(unreadable)?),
+    };
+    let mut input = input.take(SCHEMA_BYTES_MAX);
+    let text = io::read_to_string(&mut input).map_err(unreadable)?;
+    if input.limit() == 0 {
+        return Err(unreadable(io::ErrorKind::FileTooLarge.into()));
+    }
+    Ok(text)
+}
