@@ -1,37 +1,80 @@
 //! Tables in SQL databases. Rows with a primary key replace each other, and can be deleted. Rows without one are only added.
 //!
-//! SQLite and PostgreSQL behave in the same way. What they share is pure: [`value`] reads the cells, [`net`] finds the last row of each key, and
-//! [`table`] writes the statements. The drivers only run them.
+//! SQLite and PostgreSQL behave in the same way. [`plan`] orders the changes, [`table`] writes the statements, [`commit`] runs them in a
+//! transaction, and a [`Driver`] talks to the database. On top, [`topic`] copies one topic for SQL, and [`tables`] copies many for a connector.
 //!
-//! The positions of a job are in the same database, and change in the same transaction as the rows. Each claim raises the epoch of the job. The
-//! last statement of a commit checks the epoch. So an old worker can't commit after a claim, even if its transaction began before.
+//! Positions are in the same database, and change in the same transaction as the rows. Each claim raises an epoch. The last statement of a commit
+//! checks the epoch. So an old worker can't commit after a claim, even if its transaction began before.
 
-mod net;
+pub(crate) mod cell;
+pub(crate) mod claims;
+pub(crate) mod commit;
+pub(crate) mod dialect;
+pub(crate) mod plan;
 pub(crate) mod postgres;
 pub(crate) mod sqlite;
-mod table;
-mod value;
+pub(crate) mod table;
+pub(crate) mod tables;
+mod topic;
 
-/// The tables of all jobs, next to the user's.
-const JOB_TABLES: &str = "
-CREATE TABLE IF NOT EXISTS mainstem_jobs (
-    job TEXT PRIMARY KEY, topic TEXT NOT NULL, topic_id TEXT NOT NULL, epoch BIGINT NOT NULL
-);
-CREATE TABLE IF NOT EXISTS mainstem_positions (
-    job TEXT NOT NULL, partition INTEGER NOT NULL, next_offset BIGINT NOT NULL, PRIMARY KEY (job, partition)
-);";
+use async_trait::async_trait;
 
-// Both databases understand these statements. SQLite numbers the parameters in the order in which they appear.
+use crate::SinkError;
+use dialect::Dialect;
+use plan::{Row, Statement};
+use table::{Column, Table};
 
-/// Parameters: job, topic, topic id. The epoch never falls, or an old worker could have the same one.
-const RAISE_EPOCH: &str = "INSERT INTO mainstem_jobs VALUES ($1, $2, $3, 1)
-    ON CONFLICT (job) DO UPDATE SET epoch = mainstem_jobs.epoch + 1 RETURNING epoch, topic_id";
-/// Parameters: topic, topic id, job.
-const SET_TOPIC: &str = "UPDATE mainstem_jobs SET topic = $1, topic_id = $2 WHERE job = $3";
-const FORGET_POSITIONS: &str = "DELETE FROM mainstem_positions WHERE job = $1";
-const READ_POSITIONS: &str = "SELECT partition, next_offset FROM mainstem_positions WHERE job = $1";
-/// Parameters: job, epoch. Changes nothing if another worker has claimed the job. Otherwise a claim waits until this transaction ends.
-const CHECK_EPOCH: &str = "UPDATE mainstem_jobs SET epoch = epoch WHERE job = $1 AND epoch = $2";
+/// A connection to a database.
+#[async_trait]
+pub(crate) trait Driver: Send {
+    fn dialect(&self) -> Dialect;
+
+    /// Runs statements without parameters.
+    async fn script(&mut self, sql: &str) -> Result<(), SinkError>;
+
+    /// Runs a statement whose results are BIGINT. SQLite numbers the parameters in the order in which they appear.
+    async fn query(
+        &mut self,
+        sql: &str,
+        parameters: &[&str],
+    ) -> Result<Vec<Vec<Option<i64>>>, SinkError>;
+
+    /// Runs a statement for all rows. Returns how many rows of the table it changed.
+    async fn run(
+        &mut self,
+        statement: &Statement<'_>,
+        rows: &[Row<'_>],
+    ) -> Result<usize, SinkError>;
+
+    /// Empty if the table doesn't exist.
+    async fn columns(&mut self, table: &Table) -> Result<Vec<Column>, SinkError>;
+}
+
+/// Commits the open transaction if its work succeeded, and rolls it back otherwise.
+pub(crate) async fn end<T>(
+    driver: &mut dyn Driver,
+    work: Result<T, SinkError>,
+) -> Result<T, SinkError> {
+    let ended = match work {
+        Ok(done) => driver.script("COMMIT").await.map(|()| done),
+        failed => failed,
+    };
+    if !matches!(ended, Ok(_) | Err(SinkError::NoResponse { .. })) {
+        // This fails only if the transaction or the connection has ended already.
+        let _ = driver.script("ROLLBACK").await;
+    }
+    ended
+}
+
+/// Runs a script that creates the sink's own tables, unless `table` exists. `CREATE TABLE IF NOT EXISTS` always needs the right to create tables.
+async fn create_own(driver: &mut dyn Driver, table: &Table, script: &str) -> Result<(), SinkError> {
+    if !driver.columns(table).await?.is_empty() {
+        return Ok(());
+    }
+    driver.script(driver.dialect().begin_definition()).await?;
+    let created = driver.script(script).await;
+    end(driver, created).await
+}
 
 #[cfg(test)]
 mod tests;

@@ -4,23 +4,18 @@
 
 mod catalog;
 mod durable;
+mod lake;
+mod partition;
 mod read;
+mod write;
 
-use std::collections::HashMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ::iceberg::arrow::{arrow_schema_to_schema_auto_assign_ids, schema_to_arrow_schema};
-use ::iceberg::spec::{DataFile, DataFileFormat, NestedFieldRef};
+use ::iceberg::spec::DataFile;
 use ::iceberg::table::Table;
-use ::iceberg::transaction::{AddColumn, ApplyTransactionAction, Transaction};
-use ::iceberg::writer::base_writer::data_file_writer::DataFileWriterBuilder;
-use ::iceberg::writer::file_writer::ParquetWriterBuilder;
-use ::iceberg::writer::file_writer::location_generator::{
-    DefaultFileNameGenerator, DefaultLocationGenerator,
-};
-use ::iceberg::writer::file_writer::rolling_writer::RollingFileWriterBuilder;
-use ::iceberg::writer::{IcebergWriter, IcebergWriterBuilder};
+use ::iceberg::transaction::{ApplyTransactionAction, Transaction};
 use ::iceberg::{Catalog, ErrorKind, NamespaceIdent, TableCreation, TableIdent};
 use arrow_array::{RecordBatch, new_null_array};
 use arrow_schema::{DataType, Field, Schema, SchemaRef};
@@ -28,6 +23,8 @@ use futures::future::BoxFuture;
 
 use crate::{Changes, Job, Layout, Positions, Sink, SinkError};
 use catalog::SqliteCatalog;
+pub use lake::{Append, Lake, NewTable, Target};
+pub use partition::PartitionField;
 pub use read::{LakeTable, read_lake};
 
 /// The column that marks deleted rows.
@@ -51,6 +48,28 @@ pub struct IcebergOptions {
     pub table: String,
 }
 
+/// Where a catalogue and its tables are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LakeOptions {
+    /// The name that readers must use for the catalogue.
+    pub name: String,
+    /// The SQLite file.
+    pub catalog: PathBuf,
+    /// The folder of new tables.
+    pub warehouse: PathBuf,
+}
+
+impl LakeOptions {
+    /// A warehouse that contains its catalogue.
+    pub fn at(warehouse: &Path) -> Self {
+        Self {
+            name: CATALOG_NAME.to_owned(),
+            catalog: warehouse.join(CATALOG_FILE),
+            warehouse: warehouse.to_owned(),
+        }
+    }
+}
+
 /// Appends to one table.
 pub struct IcebergSink {
     catalog: SqliteCatalog,
@@ -64,12 +83,6 @@ pub struct IcebergSink {
 impl IcebergSink {
     /// Opens the warehouse. The table is created by the first claim.
     pub fn open(options: &IcebergOptions, job: Job, layout: &Layout) -> Result<Self, SinkError> {
-        let failed = |cause| SinkError::File {
-            path: options.warehouse.display().to_string(),
-            cause,
-        };
-        std::fs::create_dir_all(&options.warehouse).map_err(failed)?;
-        let warehouse = options.warehouse.canonicalize().map_err(failed)?;
         // A deleted row has only its key, so every column may be null.
         let fields = layout
             .schema
@@ -78,7 +91,7 @@ impl IcebergSink {
             .map(|field| field.as_ref().clone().with_nullable(true));
         let deleted = Field::new(DELETED, DataType::Boolean, false);
         Ok(Self {
-            catalog: SqliteCatalog::open(&warehouse)?,
+            catalog: SqliteCatalog::open(&LakeOptions::at(&options.warehouse))?,
             table: TableIdent::new(
                 NamespaceIdent::new(options.namespace.clone()),
                 options.table.clone(),
@@ -98,12 +111,7 @@ impl IcebergSink {
         self.catalog
             .claim(&format!("{}/{}", self.table, self.job.name))?;
         let namespace = self.table.namespace();
-        if !self.catalog.namespace_exists(namespace).await? {
-            self.catalog
-                .create_namespace(namespace, HashMap::new())
-                .await?;
-        }
-        let mut table = match self.catalog.table_exists(&self.table).await? {
+        let table = match self.catalog.table_exists(&self.table).await? {
             true => self.catalog.load_table(&self.table).await?,
             false => {
                 let creation = TableCreation::builder()
@@ -114,16 +122,10 @@ impl IcebergSink {
                 self.catalog.create_table(namespace, creation).await?
             }
         };
-        let missing = self.missing_columns(&table)?;
-        if !missing.is_empty() {
-            let transaction = Transaction::new(&table);
-            let widen = missing
-                .into_iter()
-                .fold(transaction.update_schema(), |widen, column| {
-                    widen.add_column(column)
-                });
-            table = self.commit_transaction(widen.apply(transaction)?).await?;
-        }
+        self.check_columns(&table)?;
+        let table = self
+            .commit_transaction(write::widen(&table, &self.schema)?)
+            .await?;
         let Some(stored) = table.metadata().properties().get(&self.property()) else {
             return Ok(Positions::new());
         };
@@ -134,10 +136,9 @@ impl IcebergSink {
         Ok(positions)
     }
 
-    /// The columns that the table doesn't have yet. It may have more than ours if they can be null.
-    fn missing_columns(&self, table: &Table) -> Result<Vec<AddColumn>, SinkError> {
+    /// The table may lack some of our columns, and may have others if they can be null.
+    fn check_columns(&self, table: &Table) -> Result<(), SinkError> {
         let found = schema_to_arrow_schema(table.metadata().current_schema())?;
-        let wanted = arrow_schema_to_schema_auto_assign_ids(&self.schema)?;
         let is_other = |ours: &Field| {
             let theirs = found.field_with_name(ours.name());
             theirs.is_ok_and(|theirs| theirs.data_type() != ours.data_type())
@@ -156,11 +157,7 @@ impl IcebergSink {
                 wanted: columns(&self.schema),
             });
         }
-        let is_missing = |field: &&NestedFieldRef| found.field_with_name(&field.name).is_err();
-        let missing = wanted.as_struct().fields().iter().filter(is_missing);
-        Ok(missing
-            .map(|field| AddColumn::optional(&field.name, field.field_type.as_ref().clone()))
-            .collect())
+        Ok(())
     }
 
     async fn append(
@@ -170,40 +167,21 @@ impl IcebergSink {
     ) -> Result<(), SinkError> {
         let table = self.catalog.load_table(&self.table).await?;
         let files = self.write(&table, changes).await?;
-        let synced = durable::sync(files.iter().map(DataFile::file_path));
-        synced.map_err(|cause| SinkError::File {
-            path: self.table.to_string(),
-            cause,
-        })?;
-        let transaction = Transaction::new(&table);
-        let append = transaction.fast_append().add_data_files(files);
-        let transaction = append.apply(transaction)?;
+        let transaction = write::append(&table, files)?;
         let positions = format(&self.job.topic_id, positions);
         let store = transaction
             .update_table_properties()
             .set(self.property(), positions);
         let transaction = store.apply(transaction)?;
         let table = self.commit_transaction(transaction).await?;
-        if table.metadata().snapshots().len() > 2 * self.snapshots_kept {
-            self.expire_snapshots(&table).await?;
-        }
-        Ok(())
-    }
-
-    async fn expire_snapshots(&self, table: &Table) -> Result<(), SinkError> {
-        let transaction = Transaction::new(table);
-        let expire = transaction
-            .expire_snapshots()
-            .expire_older_than_ms(i64::MAX)
-            .retain_last(self.snapshots_kept);
-        let transaction = expire.apply(transaction)?;
+        let transaction = write::expire(&table, self.snapshots_kept)?;
         self.commit_transaction(transaction).await.map(|_| ())
     }
 
     async fn commit_transaction(&self, transaction: Transaction) -> Result<Table, SinkError> {
         let committed = transaction.commit(&self.catalog).await;
         committed.map_err(|error| match error.kind() {
-            ErrorKind::PreconditionFailed => SinkError::fenced(&self.job),
+            ErrorKind::PreconditionFailed => SinkError::fenced(&self.job.name),
             _ => error.into(),
         })
     }
@@ -211,21 +189,7 @@ impl IcebergSink {
     async fn write(&self, table: &Table, changes: &[Changes]) -> Result<Vec<DataFile>, SinkError> {
         let schema = table.metadata().current_schema().clone();
         let arrow = Arc::new(schema_to_arrow_schema(&schema)?);
-        let names = DefaultFileNameGenerator::new(
-            uuid::Uuid::new_v4().to_string(),
-            None,
-            DataFileFormat::Parquet,
-        );
-        let files = RollingFileWriterBuilder::new_with_default_file_size(
-            ParquetWriterBuilder::new(
-                parquet::file::properties::WriterProperties::default(),
-                schema,
-            ),
-            table.file_io().clone(),
-            DefaultLocationGenerator::new(table.metadata())?,
-            names,
-        );
-        let mut writer = DataFileWriterBuilder::new(files).build(None).await?;
+        let mut batches = Vec::new();
         for changes in changes {
             let mut columns = changes.rows.columns().to_vec();
             columns.push(Arc::new(changes.deleted.clone()));
@@ -235,10 +199,9 @@ impl IcebergSink {
                 let ours = ours.and_then(|at| columns.get(at).cloned());
                 ours.unwrap_or_else(|| new_null_array(field.data_type(), changes.deleted.len()))
             });
-            let rows = RecordBatch::try_new(arrow.clone(), columns.collect())?;
-            writer.write(rows).await?;
+            batches.push(RecordBatch::try_new(arrow.clone(), columns.collect())?);
         }
-        Ok(writer.close().await?)
+        write::files(table, batches).await
     }
 }
 

@@ -13,8 +13,15 @@ use arrow_array::{BooleanArray, RecordBatch};
 use arrow_schema::SchemaRef;
 use futures::future::BoxFuture;
 
-pub use database::postgres::{PostgresOptions, PostgresSink, query_postgres};
+pub use database::cell::{Cell, Double};
+pub use database::claims::{Input, InputPositions};
+pub use database::dialect::Dialect;
+pub use database::plan::{Action, Change};
+pub use database::postgres::{PostgresOptions, PostgresServer, PostgresSink, query_postgres};
 pub use database::sqlite::{SqliteOptions, SqliteSink};
+pub use database::table::{RowColumn, Table};
+pub use database::tables::{Database, Permits};
+pub use iceberg::{Append, Lake, LakeOptions, NewTable, PartitionField, Target};
 pub use iceberg::{IcebergOptions, IcebergSink, LakeTable, read_lake};
 
 /// The next offset to read, by partition.
@@ -56,6 +63,16 @@ pub struct RefusedRow {
     /// Its index there.
     pub row: usize,
     pub cause: String,
+}
+
+impl RefusedRow {
+    fn new(row: usize, cause: &SinkError) -> Self {
+        Self {
+            changes: 0,
+            row,
+            cause: cause.to_string(),
+        }
+    }
 }
 
 /// Why a sink failed.
@@ -103,6 +120,21 @@ pub enum SinkError {
     /// The database cuts off names of this length.
     #[error("the name {name} has more than {bytes_max} bytes")]
     LongName { name: String, bytes_max: usize },
+    #[error("the name {name:?} can't be used: {why}")]
+    Name { name: String, why: &'static str },
+    #[error("table {table} doesn't exist")]
+    NoTable { table: String },
+    #[error("table {table} was dropped")]
+    Dropped { table: String },
+    /// A new connection reads the columns again.
+    #[error("the columns of table {table} have changed")]
+    Altered { table: String },
+    #[error("table {table} has no column \"{column}\"; add it, or set auto.evolve=true")]
+    NoColumn { table: String, column: String },
+    #[error(
+        "the change omits unchanged values, but table {table} has no row with its key; set REPLICA IDENTITY FULL on the source table"
+    )]
+    NoRow { table: String },
     /// A deleted row needs a key.
     #[error("rows without a primary key can't be deleted")]
     NoKey,
@@ -140,6 +172,7 @@ impl SinkError {
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::Unclaimed | Self::NoResponse { .. } | Self::Deleted { .. } => true,
+            Self::Altered { .. } => true,
             Self::Postgres(error) => database::postgres::may_pass(error),
             Self::Sqlite(error) => is_busy(error) || database::sqlite::is_missing_row(error),
             Self::Iceberg(error) => error.retryable() || is_disk_full(error.as_ref()),
@@ -148,9 +181,17 @@ impl SinkError {
         }
     }
 
-    fn fenced(job: &Job) -> Self {
+    fn fenced(job: &str) -> Self {
         Self::Fenced {
-            job: job.name.clone(),
+            job: job.to_owned(),
+        }
+    }
+
+    /// Fails if there are any rows.
+    fn refuse(rows: Vec<RefusedRow>) -> Result<(), Self> {
+        match rows.is_empty() {
+            true => Ok(()),
+            false => Err(Self::Refused { rows }),
         }
     }
 

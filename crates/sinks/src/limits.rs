@@ -10,3 +10,15 @@ pub const POSTGRES_PATIENCE: Duration = Duration::from_secs(60);
 pub const REFUSED_MAX: usize = 1000;
 /// How often a transaction is tried that other transactions get in the way of.
 pub const COMMIT_ATTEMPTS: usize = 10;
+/// How long a commit searches for more refused rows after it has found one.
+pub const SEARCH_PATIENCE: Duration = Duration::from_secs(60);
+/// Tables whose columns a connection caches.
+pub const TABLES_MAX: usize = 10_000;
+/// Columns of a table. This is PostgreSQL's limit.
+pub const COLUMNS_MAX: usize = 1600;
+/// PostgreSQL cuts longer names off.
+pub const POSTGRES_NAME_BYTES: usize = 63;
+/// How far from 1970 the date of a partition may be: about 10,000 years.
+pub const PARTITION_DAYS_MAX: i64 = 3_650_000;
+/// The percent-encoded text in the name of a partition's folder. File systems allow 255 bytes for the whole name.
+pub const PARTITION_TEXT_BYTES: usize = 190;

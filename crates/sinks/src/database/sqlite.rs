@@ -4,18 +4,18 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use futures::future::BoxFuture;
 use rusqlite::types::{Assign, ToSql, ValueRef};
-use rusqlite::{Connection, Transaction, TransactionBehavior, params, params_from_iter};
+use rusqlite::{Connection, params_from_iter};
 
-use super::net::{Net, Row};
-use super::table::{Column, Dialect, Table};
-use super::value::{Double, Value};
-use super::{CHECK_EPOCH, FORGET_POSITIONS, JOB_TABLES, RAISE_EPOCH, READ_POSITIONS, SET_TOPIC};
-use crate::{Changes, Job, Layout, Positions, RefusedRow, Sink, SinkError};
-
-const STORE_POSITION: &str = "INSERT INTO mainstem_positions VALUES ($1, $2, $3)
-    ON CONFLICT (job, partition) DO UPDATE SET next_offset = excluded.next_offset";
+use super::Driver;
+use super::cell::{Cell, Double};
+use super::dialect::Dialect;
+use super::plan::{Row, Statement};
+use super::table::{Column, Table};
+use super::topic::TopicCopy;
+use crate::{Changes, Job, Layout, Positions, Sink, SinkError};
 
 /// Where the table is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +26,36 @@ pub struct SqliteOptions {
     pub table: String,
 }
 
+/// Writes to one table.
+pub struct SqliteSink {
+    copy: TopicCopy,
+    driver: Sqlite,
+}
+
+impl SqliteSink {
+    /// Opens the database. The table is created by the first claim.
+    pub fn open(options: &SqliteOptions, job: Job, layout: Layout) -> Result<Self, SinkError> {
+        Ok(Self {
+            copy: TopicCopy::new(Dialect::Sqlite, &options.table, job, layout)?,
+            driver: Sqlite::open(&options.path)?.with_wal()?,
+        })
+    }
+}
+
+impl Sink for SqliteSink {
+    fn claim(&mut self) -> BoxFuture<'_, Result<Positions, SinkError>> {
+        Box::pin(self.copy.claim(&mut self.driver))
+    }
+
+    fn commit<'a>(
+        &'a mut self,
+        changes: &'a [Changes],
+        positions: &'a Positions,
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(self.copy.commit(&mut self.driver, changes, positions))
+    }
+}
+
 /// The device and the number of a file.
 type FileId = (u64, u64);
 
@@ -34,151 +64,103 @@ fn file_at(path: &Path) -> Option<FileId> {
     Some((found.dev(), found.ino()))
 }
 
-/// Writes to one table.
-pub struct SqliteSink {
-    connection: Connection,
+/// Every call blocks its thread.
+#[derive(Debug)]
+pub(crate) struct Sqlite {
+    pub(crate) connection: Connection,
     path: PathBuf,
     /// What was at the path when it was opened.
     file: Option<FileId>,
-    job: Job,
-    /// The job and its table. So a job with a new table starts from the beginning.
-    id: String,
-    name: String,
-    table: Table,
-    /// Raised by every claim. A worker with an older epoch can't commit.
-    epoch: i64,
 }
 
-impl SqliteSink {
-    /// Opens the database. The table is created by the first claim.
-    pub fn open(options: &SqliteOptions, job: Job, layout: Layout) -> Result<Self, SinkError> {
-        let table = Table::new(Dialect::Sqlite, &options.table, layout)?;
-        let connection = Connection::open(&options.path)?;
+impl Sqlite {
+    pub(crate) fn open(path: &Path) -> Result<Self, SinkError> {
+        let connection = Connection::open(path)?;
         connection.busy_timeout(Duration::from_secs(10))?;
-        connection.pragma_update(None, "journal_mode", "WAL")?;
-        connection.pragma_update(None, "synchronous", "FULL")?;
-        connection.execute_batch(JOB_TABLES)?;
         Ok(Self {
             connection,
-            path: options.path.clone(),
-            file: file_at(&options.path),
-            id: format!("{}/{}", options.table, job.name),
-            name: options.table.clone(),
-            job,
-            table,
-            epoch: 0,
+            path: path.to_owned(),
+            file: file_at(path),
         })
     }
 
-    fn take_over(&mut self) -> Result<Positions, SinkError> {
-        let transaction = self
-            .connection
-            .transaction_with_behavior(TransactionBehavior::Immediate)?;
-        let (job, id) = (&self.job, &self.id);
-        let (epoch, topic_id): (i64, String) =
-            transaction.query_row(RAISE_EPOCH, params![id, job.topic, job.topic_id], |row| {
-                Ok((row.get(0)?, row.get(1)?))
-            })?;
-        if columns(&transaction, &self.name)?.is_empty() {
-            transaction.execute_batch(&self.table.create())?;
-            transaction.execute(SET_TOPIC, params![job.topic, job.topic_id, id])?;
-            transaction.execute(FORGET_POSITIONS, [id])?;
-        } else if topic_id != job.topic_id {
-            return Err(SinkError::topic_replaced(job));
-        }
-        for widen in self.table.widen(&columns(&transaction, &self.name)?)? {
-            transaction.execute_batch(&widen)?;
-        }
-        // Fails if the table has no unique index for the primary key.
-        transaction.prepare(&self.table.write(&[]))?;
-        let positions = {
-            let mut read = transaction.prepare(READ_POSITIONS)?;
-            let rows = read.query_map([id], |row| Ok((row.get(0)?, row.get(1)?)))?;
-            rows.collect::<Result<Positions, _>>()?
-        };
-        transaction.commit()?;
-        self.epoch = epoch;
-        Ok(positions)
-    }
-
-    fn write(&mut self, changes: &[Changes], positions: &Positions) -> Result<(), SinkError> {
-        // SQLite would write to a deleted file without an error.
-        if file_at(&self.path) != self.file {
-            return Err(SinkError::Deleted {
-                path: self.path.display().to_string(),
-            });
-        }
-        let net = Net::of(changes, &self.table.layout)?;
-        match self.attempt(&[net], positions) {
-            Err(SinkError::Refused { .. }) => {
-                self.attempt(&Net::history(changes, &self.table.layout), positions)
-            }
-            done => done,
-        }
-    }
-
-    fn attempt(&mut self, parts: &[Net<'_>], positions: &Positions) -> Result<(), SinkError> {
-        let transaction = self
-            .connection
-            .transaction_with_behavior(TransactionBehavior::Immediate)?;
-        // This transaction has the only lock for writing, so the order doesn't matter.
-        if transaction.execute(CHECK_EPOCH, params![self.id, self.epoch])? == 0 {
-            return Err(SinkError::fenced(&self.job));
-        }
-        let mut refused = Vec::new();
-        let (delete, write) = (self.table.delete(&[]), self.table.write(&[]));
-        let all: Vec<usize> = (0..self.table.layout.schema.fields().len()).collect();
-        for part in parts {
-            if let Some(delete) = &delete {
-                let key = &self.table.layout.primary_key;
-                refused.extend(run(&transaction, delete, &part.deleted, key)?);
-            }
-            refused.extend(run(&transaction, &write, &part.written, &all)?);
-        }
-        if transaction.is_autocommit() {
-            // The rest was stored row by row, so nobody knows what is there.
-            return Err(SinkError::RolledBack {
-                table: self.name.clone(),
-            });
-        }
-        if !refused.is_empty() {
-            return Err(SinkError::Refused { rows: refused });
-        }
-        let mut store = transaction.prepare_cached(STORE_POSITION)?;
-        for (partition, next_offset) in positions {
-            store.execute(params![self.id, partition, next_offset])?;
-        }
-        drop(store);
-        Ok(transaction.commit()?)
+    /// Lets others read during a commit.
+    pub(super) fn with_wal(self) -> Result<Self, SinkError> {
+        self.connection.pragma_update(None, "journal_mode", "WAL")?;
+        self.connection.pragma_update(None, "synchronous", "FULL")?;
+        Ok(self)
     }
 }
 
-/// Runs a statement once per row. Returns the rows that the database refuses.
-fn run(
-    transaction: &Transaction<'_>,
-    statement: &str,
-    rows: &[Row<'_>],
-    columns: &[usize],
-) -> Result<Vec<RefusedRow>, SinkError> {
-    let mut statement = transaction.prepare_cached(statement)?;
-    let mut refused = Vec::new();
-    for row in rows {
-        match statement.execute(params_from_iter(row.values(columns))) {
-            Err(error) if is_refusal(&error) => refused.push(row.refused(&error.into())),
-            done => drop(done?),
-        }
+#[async_trait]
+impl Driver for Sqlite {
+    fn dialect(&self) -> Dialect {
+        Dialect::Sqlite
     }
-    Ok(refused)
+
+    async fn script(&mut self, sql: &str) -> Result<(), SinkError> {
+        // SQLite would write to a deleted file without an error. So each transaction checks this as it begins.
+        if self.connection.is_autocommit() && file_at(&self.path) != self.file {
+            let path = self.path.display().to_string();
+            return Err(SinkError::Deleted { path });
+        }
+        Ok(self.connection.execute_batch(sql)?)
+    }
+
+    async fn query(
+        &mut self,
+        sql: &str,
+        parameters: &[&str],
+    ) -> Result<Vec<Vec<Option<i64>>>, SinkError> {
+        let mut query = self.connection.prepare_cached(sql)?;
+        let width = query.column_count();
+        let rows = query.query_map(params_from_iter(parameters), |row| {
+            (0..width).map(|at| row.get(at)).collect()
+        })?;
+        Ok(rows.collect::<Result<_, _>>()?)
+    }
+
+    async fn run(
+        &mut self,
+        statement: &Statement<'_>,
+        rows: &[Row<'_>],
+    ) -> Result<usize, SinkError> {
+        let mut prepared = self.connection.prepare_cached(&statement.sql())?;
+        let mut changed = 0;
+        for row in rows {
+            let cells = statement.columns.iter().map(|at| &row.cells[*at]);
+            changed += match prepared.execute(params_from_iter(cells)) {
+                Err(error) if is_refusal(&error) && self.connection.is_autocommit() => {
+                    let table = statement.table.name.clone();
+                    return Err(SinkError::RolledBack { table });
+                }
+                done => done?,
+            };
+        }
+        Ok(changed)
+    }
+
+    async fn columns(&mut self, table: &Table) -> Result<Vec<Column>, SinkError> {
+        let mut read = self.connection.prepare(
+        "SELECT name, \"notnull\" AND dflt_value IS NULL AND pk = 0, type FROM pragma_table_info(?1)",
+    )?;
+        let found = read.query_map([&table.name], |row| {
+            Ok(Column {
+                name: row.get(0)?,
+                data_type: row.get(2)?,
+                cast: String::new(),
+                is_required: row.get(1)?,
+            })
+        })?;
+        Ok(found.collect::<Result<_, _>>()?)
+    }
 }
 
-/// True if the values of the row are the problem. Rows that refer to a missing row of another table can be stored later.
-fn is_refusal(error: &rusqlite::Error) -> bool {
+/// True if the values of the row are the problem.
+pub(super) fn is_refusal(error: &rusqlite::Error) -> bool {
     use rusqlite::ErrorCode::{ConstraintViolation, TooBig, TypeMismatch};
-    let is_value = matches!(error, rusqlite::Error::ToSqlConversionFailure(_));
     let code = error.sqlite_error_code();
-    is_value
-        || (matches!(code, Some(ConstraintViolation | TooBig | TypeMismatch))
-            && !is_missing_row(error))
+    matches!(code, Some(ConstraintViolation | TooBig | TypeMismatch))
 }
 
 /// True if the row refers to a row of another table that isn't there yet.
@@ -189,54 +171,19 @@ pub(crate) fn is_missing_row(error: &rusqlite::Error) -> bool {
     })
 }
 
-/// Empty if the table doesn't exist.
-fn columns(transaction: &Transaction<'_>, table: &str) -> Result<Vec<Column>, SinkError> {
-    let mut read = transaction.prepare(
-        "SELECT name, \"notnull\" AND dflt_value IS NULL AND pk = 0, type FROM pragma_table_info(?1)",
-    )?;
-    let found = read.query_map([table], |row| {
-        Ok(Column {
-            name: row.get(0)?,
-            data_type: row.get(2)?,
-            cast: String::new(),
-            is_required: row.get(1)?,
-        })
-    })?;
-    Ok(found.collect::<Result<_, _>>()?)
-}
-
 /// Numbers stay numbers. Decimals, dates and times are text, because SQLite has no type for them.
-impl ToSql for Value<'_> {
+impl ToSql for Cell<'_> {
     fn to_sql(&self, place: Assign) -> rusqlite::Result<()> {
-        match *self {
-            Value::Null => ValueRef::Null.to_sql(place),
-            Value::Boolean(value) => value.to_sql(place),
-            Value::Int(value) => value.to_sql(place),
+        match self {
+            Cell::Null => ValueRef::Null.to_sql(place),
+            Cell::Boolean(value) => value.to_sql(place),
+            Cell::Int(value) => value.to_sql(place),
             // SQLite would store NULL for NaN.
-            Value::Double(Double(value)) if !value.is_nan() => value.to_sql(place),
-            Value::Text(text) => text.to_sql(place),
-            Value::Bytes(bytes) => bytes.to_sql(place),
-            other => match other.text() {
-                Ok(text) => text.to_sql(place),
-                Err(error) => Err(rusqlite::Error::ToSqlConversionFailure(Box::new(error))),
-            },
+            Cell::Double(Double(value)) if !value.is_nan() => value.to_sql(place),
+            Cell::Text(text) => (**text).to_sql(place),
+            Cell::Bytes(bytes) => (**bytes).to_sql(place),
+            other => other.to_string().to_sql(place),
         }
-    }
-}
-
-impl Sink for SqliteSink {
-    fn claim(&mut self) -> BoxFuture<'_, Result<Positions, SinkError>> {
-        let claimed = self.take_over();
-        Box::pin(std::future::ready(claimed))
-    }
-
-    fn commit<'a>(
-        &'a mut self,
-        changes: &'a [Changes],
-        positions: &'a Positions,
-    ) -> BoxFuture<'a, Result<(), SinkError>> {
-        let written = self.write(changes, positions);
-        Box::pin(std::future::ready(written))
     }
 }
 
@@ -278,15 +225,18 @@ mod tests {
         let changes = Changes {
             deleted: vec![false; ids.len()].into(),
             rows: arrow_array::RecordBatch::try_new(
-                sink.table.layout.schema.clone(),
+                sink.copy.layout.schema.clone(),
                 vec![Arc::new(ids)],
             )
             .expect("a column"),
         };
         let set = |sink: &SqliteSink, pages: i64| {
-            let set =
-                sink.connection
-                    .pragma_update_and_check(None, "max_page_count", pages, |_| Ok(()));
+            let set = sink.driver.connection.pragma_update_and_check(
+                None,
+                "max_page_count",
+                pages,
+                |_| Ok(()),
+            );
             set.expect("a setting");
         };
         set(&sink, 20);
@@ -323,7 +273,8 @@ mod tests {
     fn a_busy_database_is_retried() {
         let dir = tempfile::tempdir().expect("a directory");
         let (options, mut sink) = open(&dir);
-        sink.connection
+        sink.driver
+            .connection
             .busy_timeout(Duration::ZERO)
             .expect("a setting");
         let other = Connection::open(&options.path).expect("opens");

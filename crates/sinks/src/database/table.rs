@@ -1,32 +1,16 @@
-//! The statements for one table. The table may have more columns than the rows, and other types, if they keep every value.
+//! The statements for one table. The table may have more columns than the rows, and other types.
 
-use arrow_schema::DataType;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use super::value::is_supported;
+use super::dialect::Dialect;
+use super::plan::Action;
+use crate::limits::{COLUMNS_MAX, POSTGRES_NAME_BYTES};
 use crate::{Layout, SinkError};
-
-/// PostgreSQL cuts longer names off.
-const POSTGRES_NAME_BYTES: usize = 63;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Dialect {
-    Postgres,
-    Sqlite,
-}
-
-impl Dialect {
-    /// True if a column of the type `found` would round or cut off values without an error.
-    fn loses(self, data_type: &DataType, found: &str) -> bool {
-        match self {
-            Self::Postgres => postgres_loses(data_type, found),
-            Self::Sqlite => sqlite_loses(data_type, &found.to_uppercase()),
-        }
-    }
-}
 
 /// A column that the table has.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Column {
+pub(crate) struct Column {
     pub(super) name: String,
     /// In full, such as `numeric(10,2)`.
     pub(super) data_type: String,
@@ -36,190 +20,295 @@ pub(super) struct Column {
     pub(super) is_required: bool,
 }
 
-/// A table, as the user calls it, and the rows that it gets.
+/// A column that rows have.
+#[derive(Clone, Debug)]
+pub struct RowColumn {
+    pub name: String,
+    /// The type that it gets if the table lacks it. `None` if all its cells are null; then it isn't added.
+    pub data_type: Option<String>,
+}
+
+/// A table, as the user calls it, and the columns of the rows that it gets. Rows with other columns need another `Table` of the same name.
 #[derive(Debug)]
-pub(super) struct Table {
+pub struct Table {
     dialect: Dialect,
-    name: String,
+    pub(super) name: String,
     /// The name in a statement.
     pub(super) quoted: String,
-    pub(super) layout: Layout,
-    /// The names of all columns, as the database has them.
-    columns: Vec<String>,
-    /// The types that new columns get.
-    types: Vec<String>,
+    columns: Vec<RowColumn>,
+    /// Indexes of the key's columns.
+    pub(super) key: Vec<usize>,
+    /// The columns that the database has. Empty if the table doesn't exist.
+    pub(super) found: Arc<[Column]>,
 }
 
 impl Table {
-    pub(super) fn new(dialect: Dialect, name: &str, layout: Layout) -> Result<Self, SinkError> {
-        let fields = layout.schema.fields();
-        let types = fields.iter().map(|field| {
-            let data_type = column_type(dialect, field.data_type());
-            data_type.ok_or_else(|| SinkError::Type {
-                column: field.name().clone(),
-                data_type: field.data_type().to_string(),
-            })
-        });
-        let types = types.collect::<Result<_, _>>()?;
-        let columns: Vec<String> = fields.iter().map(|field| field.name().clone()).collect();
+    pub fn new(
+        dialect: Dialect,
+        name: &str,
+        columns: Vec<RowColumn>,
+        key: Vec<usize>,
+    ) -> Result<Self, SinkError> {
+        assert!(
+            key.iter().all(|at| *at < columns.len()),
+            "the key is among the columns"
+        );
         let parts: Vec<&str> = match dialect {
             Dialect::Postgres => name.split('.').collect(),
             Dialect::Sqlite => vec![name],
         };
-        let mut names = columns.iter().map(String::as_str).chain(parts.clone());
-        let too_long = |name: &&str| name.len() > POSTGRES_NAME_BYTES;
-        if dialect == Dialect::Postgres
-            && let Some(name) = names.find(too_long)
-        {
-            return Err(SinkError::LongName {
-                name: name.to_owned(),
-                bytes_max: POSTGRES_NAME_BYTES,
-            });
+        let mut names = columns.iter().map(|column| column.name.as_str());
+        for name in names.clone().chain(parts.clone()) {
+            check_name(dialect, name)?;
+        }
+        let mut seen = BTreeSet::new();
+        if let Some(name) = names.find(|name| !seen.insert(dialect.fold(name))) {
+            let (name, why) = (name.to_owned(), "two columns have it");
+            return Err(SinkError::Name { name, why });
         }
         Ok(Self {
             dialect,
             name: name.to_owned(),
-            quoted: parts.into_iter().map(quote).collect::<Vec<_>>().join("."),
-            layout,
+            quoted: list(parts.into_iter().map(quote), "."),
             columns,
-            types,
+            key,
+            found: Arc::default(),
         })
     }
 
+    pub(super) fn of_layout(
+        dialect: Dialect,
+        name: &str,
+        layout: &Layout,
+    ) -> Result<Self, SinkError> {
+        let columns = layout.schema.fields().iter().map(|field| {
+            let name = field.name().clone();
+            match dialect.column_type(field.data_type()) {
+                None => Err(SinkError::Type {
+                    column: name,
+                    data_type: field.data_type().to_string(),
+                }),
+                data_type => Ok(RowColumn { name, data_type }),
+            }
+        });
+        let columns = columns.collect::<Result<_, _>>()?;
+        Self::new(dialect, name, columns, layout.primary_key.clone())
+    }
+
+    /// One of the sink's own tables, by the names and types of columns.
+    pub(super) fn own(
+        dialect: Dialect,
+        name: &str,
+        key: &[(&str, &str)],
+        values: &[(&str, &str)],
+    ) -> Self {
+        let found = key.iter().chain(values).map(|&(name, cast)| Column {
+            name: name.to_owned(),
+            data_type: cast.to_owned(),
+            cast: cast.to_owned(),
+            is_required: false,
+        });
+        let columns = found.clone().map(|Column { name, .. }| RowColumn {
+            name,
+            data_type: None,
+        });
+        Self {
+            dialect,
+            name: name.to_owned(),
+            quoted: quote(name),
+            columns: columns.collect(),
+            key: (0..key.len()).collect(),
+            found: found.collect(),
+        }
+    }
+
     pub(super) fn create(&self) -> String {
-        let columns = self.columns.iter().zip(&self.types);
-        let mut lines: Vec<String> = columns
-            .map(|(name, data_type)| format!("{} {data_type}", quote(name)))
-            .collect();
-        if !self.layout.primary_key.is_empty() {
-            lines.push(format!("PRIMARY KEY ({})", self.key().join(", ")));
+        let mut lines: Vec<String> = self.columns.iter().filter_map(definition).collect();
+        if !self.key.is_empty() {
+            lines.push(format!("PRIMARY KEY ({})", self.names(&self.key)));
         }
         format!("CREATE TABLE {} ({})", self.quoted, lines.join(", "))
     }
 
-    /// The statements that add missing columns to a table with the columns `found`.
-    pub(super) fn widen(&self, found: &[Column]) -> Result<Vec<String>, SinkError> {
-        let is_there = |name: &String| found.iter().any(|column| column.name == *name);
-        let has_key = self.key_names().all(is_there);
-        if !has_key || !self.columns.iter().any(is_there) {
-            let names = found.iter().map(|column| column.name.clone());
-            return Err(SinkError::OtherColumns {
-                table: self.name.clone(),
-                found: names.collect::<Vec<_>>().join(", "),
-                wanted: self.columns.join(", "),
-            });
-        }
-        let is_ours = |column: &&Column| self.columns.contains(&column.name);
-        let mut others = found.iter().filter(|column| !is_ours(column));
-        if let Some(column) = others.find(|column| column.is_required) {
-            return Err(SinkError::Required {
+    pub(super) fn can_widen(&self) -> bool {
+        self.has_key() && self.found.len() + self.missing().count() <= COLUMNS_MAX
+    }
+
+    /// The statements that add the missing columns.
+    pub(super) fn widen(&self) -> String {
+        let add = |column| format!("ALTER TABLE {} ADD COLUMN {column}", self.quoted);
+        list(self.missing().filter_map(definition).map(add), "; ")
+    }
+
+    /// Checks that a table that exists has all columns of the rows.
+    pub(super) fn check_columns(&self) -> Result<(), SinkError> {
+        match self.missing().next() {
+            Some(_) if self.found.is_empty() => Ok(()),
+            Some(_) if !self.can_widen() => Err(self.other_columns()),
+            Some(column) => Err(SinkError::NoColumn {
                 table: self.name.clone(),
                 column: column.name.clone(),
-            });
+            }),
+            None => Ok(()),
         }
-        let mut missing = Vec::new();
-        for ((name, data_type), field) in self
-            .columns
+    }
+
+    /// Checks that the table, once it is widened, keeps every possible row of the layout.
+    pub(super) fn check_layout(&self, layout: &Layout) -> Result<(), SinkError> {
+        if !self.has_key() || self.stored_columns().is_empty() {
+            return Err(self.other_columns());
+        }
+        let table = self.name.clone();
+        let is_ours = |found| {
+            self.columns
+                .iter()
+                .any(|ours| self.find(ours) == Some(found))
+        };
+        if let Some(found) = self
+            .found
             .iter()
-            .zip(&self.types)
-            .zip(self.layout.schema.fields())
+            .find(|found| found.is_required && !is_ours(*found))
         {
-            match found.iter().find(|column| column.name == *name) {
-                None => missing.push(format!(
-                    "ALTER TABLE {} ADD COLUMN {} {data_type}",
-                    self.quoted,
-                    quote(name)
-                )),
-                Some(column) if self.dialect.loses(field.data_type(), &column.data_type) => {
-                    return Err(SinkError::Narrow {
-                        table: self.name.clone(),
-                        column: name.clone(),
-                        found: column.data_type.clone(),
-                        wanted: data_type.clone(),
-                    });
-                }
-                Some(_) => {}
+            let column = found.name.clone();
+            return Err(SinkError::Required { table, column });
+        }
+        for (column, field) in self.columns.iter().zip(layout.schema.fields()) {
+            if let Some(found) = self.find(column)
+                && self.dialect.loses(field.data_type(), &found.data_type)
+            {
+                return Err(SinkError::Narrow {
+                    table,
+                    column: column.name.clone(),
+                    found: found.data_type.clone(),
+                    wanted: column.data_type.clone().unwrap_or_default(),
+                });
             }
         }
-        Ok(missing)
+        Ok(())
     }
 
-    /// Writes rows. In PostgreSQL, each parameter is an array with the texts of a column. In SQLite, it's a value of one row.
-    pub(super) fn write(&self, found: &[Column]) -> String {
-        let all: Vec<usize> = (0..self.columns.len()).collect();
-        let columns: Vec<String> = self.columns.iter().map(|name| quote(name)).collect();
-        let rows = match self.dialect {
-            Dialect::Sqlite => format!("VALUES ({})", vec!["?"; columns.len()].join(", ")),
-            Dialect::Postgres => {
-                let cells = self.cells(&all, found).join(", ");
-                format!("SELECT {cells} FROM {}", unnest(all.len()))
-            }
-        };
-        let insert = format!(
-            "INSERT INTO {} ({}) {rows}",
-            self.quoted,
-            columns.join(", ")
-        );
-        let key = self.key();
-        if key.is_empty() {
-            return insert;
-        }
-        let others = columns.iter().filter(|name| !key.contains(name));
-        let set: Vec<String> = others
-            .map(|name| format!("{name} = excluded.{name}"))
-            .collect();
-        let action = match set.is_empty() {
-            true => "NOTHING".to_owned(),
-            false => format!("UPDATE SET {}", set.join(", ")),
-        };
-        format!("{insert} ON CONFLICT ({}) DO {action}", key.join(", "))
-    }
-
-    /// Deletes rows by key. The parameters are like those of [`Self::write`]. `None` if the rows have no key.
-    pub(super) fn delete(&self, found: &[Column]) -> Option<String> {
-        let key = self.key();
-        if key.is_empty() {
-            return None;
-        }
-        let (source, cells) = match self.dialect {
-            Dialect::Sqlite => (String::new(), vec!["?".to_owned(); key.len()]),
-            Dialect::Postgres => {
-                let cells = self.cells(&self.layout.primary_key, found);
-                (format!("USING {} ", unnest(key.len())), cells)
-            }
-        };
-        let conditions = key.iter().zip(cells);
-        let conditions: Vec<String> = conditions
-            .map(|(name, cell)| format!("old.{name} = {cell}"))
-            .collect();
-        Some(format!(
-            "DELETE FROM {} AS old {source}WHERE {}",
-            self.quoted,
-            conditions.join(" AND ")
-        ))
-    }
-
-    fn key_names(&self) -> impl Iterator<Item = &String> {
-        let key = self.layout.primary_key.iter();
-        key.filter_map(|at| self.columns.get(*at))
-    }
-
-    fn key(&self) -> Vec<String> {
-        self.key_names().map(|name| quote(name)).collect()
-    }
-
-    /// The cells of unnested arrays, cast to the types of the table.
-    fn cells(&self, columns: &[usize], found: &[Column]) -> Vec<String> {
-        let names = columns.iter().filter_map(|at| self.columns.get(*at));
-        let cast = |name: &String| {
-            let column = found.iter().find(|column| column.name == *name);
-            column.map_or("text", |column| column.cast.as_str())
-        };
-        let cells = names.enumerate();
-        cells
-            .map(|(at, name)| format!("new.c{at}::{}", cast(name)))
+    /// Indexes of the rows' columns that the table has.
+    pub(super) fn stored_columns(&self) -> Vec<usize> {
+        let all = 0..self.columns.len();
+        all.filter(|at| self.find(&self.columns[*at]).is_some())
             .collect()
     }
+
+    /// The statement that changes rows. In PostgreSQL, each parameter is an array with the texts of a column. In SQLite, it's a cell of one row.
+    pub(super) fn change(&self, action: Action, columns: &[usize]) -> String {
+        let table = &self.quoted;
+        let source = |keyword| match self.dialect {
+            Dialect::Postgres => format!(" {keyword} {}", unnest(columns.len())),
+            Dialect::Sqlite => String::new(),
+        };
+        let (mut cells, mut key, mut others) = (Vec::new(), Vec::new(), Vec::new());
+        for (parameter, at) in columns.iter().enumerate() {
+            let column = &self.columns[*at];
+            let cell = self.parameter(parameter, column);
+            let group = if self.key.contains(at) {
+                &mut key
+            } else {
+                &mut others
+            };
+            group.push(format!("{} = {cell}", quote(&column.name)));
+            cells.push(cell);
+        }
+        let is_row = list(key.iter().map(|pair| format!("old.{pair}")), " AND ");
+        let rows = match self.dialect {
+            Dialect::Postgres => format!("SELECT {}{}", cells.join(", "), source("FROM")),
+            Dialect::Sqlite => format!("VALUES ({})", cells.join(", ")),
+        };
+        let insert = format!("INSERT INTO {table} ({}) {rows}", self.names(columns));
+        match action {
+            Action::Insert => insert,
+            Action::Upsert | Action::Replace => insert + &self.on_conflict(columns),
+            Action::Update | Action::Patch => {
+                // An update without values still finds and locks its row.
+                let set = if others.is_empty() { key } else { others }.join(", ");
+                format!(
+                    "UPDATE {table} AS old SET {set}{} WHERE {is_row}",
+                    source("FROM")
+                )
+            }
+            Action::Delete => format!(
+                "DELETE FROM {table} AS old{} WHERE {is_row}",
+                source("USING")
+            ),
+        }
+    }
+
+    fn on_conflict(&self, columns: &[usize]) -> String {
+        let others = columns.iter().filter(|at| !self.key.contains(at));
+        let names = others.map(|at| quote(&self.columns[*at].name));
+        let key = self.names(&self.key);
+        match &*list(names.map(|name| format!("{name} = excluded.{name}")), ", ") {
+            "" => format!(" ON CONFLICT ({key}) DO NOTHING"),
+            set => format!(" ON CONFLICT ({key}) DO UPDATE SET {set}"),
+        }
+    }
+
+    fn parameter(&self, index: usize, column: &RowColumn) -> String {
+        let cast = self.find(column).map_or("text", |found| &found.cast);
+        match self.dialect {
+            Dialect::Postgres => format!("new.c{index}::{cast}"),
+            Dialect::Sqlite => format!("?{}", index + 1),
+        }
+    }
+
+    fn names(&self, columns: &[usize]) -> String {
+        list(
+            columns.iter().map(|at| quote(&self.columns[*at].name)),
+            ", ",
+        )
+    }
+
+    fn find(&self, column: &RowColumn) -> Option<&Column> {
+        self.found.iter().find(|found| match self.dialect {
+            Dialect::Postgres => found.name == column.name,
+            Dialect::Sqlite => found.name.eq_ignore_ascii_case(&column.name),
+        })
+    }
+
+    fn missing(&self) -> impl Iterator<Item = &RowColumn> {
+        let columns = self.columns.iter();
+        columns.filter(|column| column.data_type.is_some() && self.find(column).is_none())
+    }
+
+    fn has_key(&self) -> bool {
+        self.key
+            .iter()
+            .all(|at| self.find(&self.columns[*at]).is_some())
+    }
+
+    fn other_columns(&self) -> SinkError {
+        SinkError::OtherColumns {
+            table: self.name.clone(),
+            found: list(self.found.iter().map(|column| column.name.clone()), ", "),
+            wanted: list(self.columns.iter().map(|column| column.name.clone()), ", "),
+        }
+    }
+}
+
+fn check_name(dialect: Dialect, name: &str) -> Result<(), SinkError> {
+    let name = name.to_owned();
+    if name.is_empty() || name.contains('\0') {
+        let why = "it is empty or has a NUL character";
+        return Err(SinkError::Name { name, why });
+    }
+    if dialect == Dialect::Postgres && name.len() > POSTGRES_NAME_BYTES {
+        let bytes_max = POSTGRES_NAME_BYTES;
+        return Err(SinkError::LongName { name, bytes_max });
+    }
+    Ok(())
+}
+
+fn definition(column: &RowColumn) -> Option<String> {
+    let data_type = column.data_type.as_ref()?;
+    Some(format!("{} {data_type}", quote(&column.name)))
+}
+
+fn list(items: impl Iterator<Item = String>, separator: &str) -> String {
+    items.collect::<Vec<_>>().join(separator)
 }
 
 fn unnest(columns: usize) -> String {
@@ -234,83 +323,4 @@ fn unnest(columns: usize) -> String {
 
 fn quote(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
-}
-
-fn column_type(dialect: Dialect, data_type: &DataType) -> Option<String> {
-    if !is_supported(data_type) {
-        return None;
-    }
-    let (postgres, sqlite) = match data_type {
-        DataType::Boolean => ("BOOLEAN", "INTEGER"),
-        DataType::Int8 | DataType::Int16 => ("SMALLINT", "SMALLINT"),
-        DataType::Int32 => ("INT", "INT"),
-        DataType::Int64 => ("BIGINT", "INTEGER"),
-        DataType::Float32 => ("REAL", "REAL"),
-        DataType::Float64 => ("DOUBLE PRECISION", "REAL"),
-        DataType::Utf8 => ("TEXT", "TEXT"),
-        DataType::Binary => ("BYTEA", "BLOB"),
-        DataType::Date32 => ("DATE", "DATE"),
-        DataType::Time64(_) => ("TIME", "TIME"),
-        DataType::Timestamp(_, None) => ("TIMESTAMP", "TIMESTAMP"),
-        DataType::Timestamp(..) => ("TIMESTAMPTZ", "TIMESTAMP"),
-        DataType::Decimal128(precision, scale) => {
-            return Some(match dialect {
-                Dialect::Postgres => format!("NUMERIC({precision},{scale})"),
-                // SQLite turns decimals into floating-point numbers, which keep 15 digits. Longer ones are stored as text.
-                Dialect::Sqlite if *precision <= 15 => "NUMERIC".to_owned(),
-                Dialect::Sqlite => "TEXT".to_owned(),
-            });
-        }
-        _ => return None,
-    };
-    Some(match dialect {
-        Dialect::Postgres => postgres.to_owned(),
-        Dialect::Sqlite => sqlite.to_owned(),
-    })
-}
-
-/// SQLite converts values by the "affinity" of a column, which it derives from parts of the type's name.
-fn sqlite_loses(data_type: &DataType, found: &str) -> bool {
-    let has =
-        |parts: &[&str]| !found.contains("INT") && parts.iter().any(|part| found.contains(part));
-    let keeps_text = found.is_empty() || has(&["CHAR", "CLOB", "TEXT", "BLOB"]);
-    match data_type {
-        DataType::Decimal128(precision, _) => *precision > 15 && !keeps_text,
-        DataType::Int64 => has(&["REAL", "FLOA", "DOUB"]),
-        _ => false,
-    }
-}
-
-/// Example: `12.55` in a column of type `numeric(10,1)`.
-fn postgres_loses(data_type: &DataType, found: &str) -> bool {
-    let (name, limits) = found.split_once('(').unwrap_or((found, ""));
-    let limits = limits.split_once(')').map_or("", |(limits, _)| limits);
-    let last_limit: Option<i32> = limits
-        .rsplit(',')
-        .next()
-        .and_then(|limit| limit.trim().parse().ok());
-    let is_approximate = matches!(name, "real" | "double precision");
-    match data_type {
-        DataType::Decimal128(_, scale) => {
-            is_approximate
-                || (name == "numeric"
-                    && last_limit.is_some_and(|found| {
-                        // `numeric(10)` has no decimals.
-                        let found = if limits.contains(',') { found } else { 0 };
-                        found < i32::from(*scale)
-                    }))
-        }
-        DataType::Int32 => name == "real",
-        DataType::Int64 => is_approximate,
-        DataType::Float64 => name == "real" || (name == "numeric" && last_limit.is_some()),
-        DataType::Float32 => name == "numeric" && last_limit.is_some(),
-        DataType::Timestamp(..) => {
-            matches!(
-                name,
-                "date" | "time without time zone" | "time with time zone"
-            ) || last_limit.is_some_and(|digits| digits < 6)
-        }
-        DataType::Time64(_) => last_limit.is_some_and(|digits| digits < 6),
-        _ => false,
-    }
 }

@@ -1,10 +1,13 @@
-//! The statements for each database.
+//! The statements for each database, and their order.
 
 use std::sync::Arc;
 
 use arrow_schema::{DataType, Field, Schema, TimeUnit};
 
-use super::table::{Column, Dialect, Table};
+use super::cell::Cell;
+use super::dialect::Dialect;
+use super::plan::{self, Action, Change, Statement};
+use super::table::{Column, Table};
 use crate::{Layout, SinkError};
 
 fn layout(columns: &[(&str, DataType)], primary_key: &[usize]) -> Layout {
@@ -27,41 +30,48 @@ fn columns(columns: &[(&str, &str, &str)]) -> Vec<Column> {
     columns.collect()
 }
 
-fn table(dialect: Dialect, name: &str, primary_key: &[usize]) -> Table {
+fn orders(primary_key: &[usize]) -> Layout {
     let columns = [
         ("id", DataType::Int64),
         ("a \"b\"", DataType::Decimal128(10, 2)),
         ("at", DataType::Timestamp(TimeUnit::Microsecond, None)),
     ];
-    Table::new(dialect, name, layout(&columns, primary_key)).expect("supported types")
+    layout(&columns, primary_key)
 }
 
-#[test]
-fn statements_for_postgres() {
+fn table(dialect: Dialect, name: &str, primary_key: &[usize]) -> Table {
+    let mut table = Table::of_layout(dialect, name, &orders(primary_key)).expect("supported types");
     let found = columns(&[
         ("id", "bigint", "bigint"),
         ("a \"b\"", "numeric(10,2)", "numeric"),
         ("at", "timestamp with time zone", "timestamp with time zone"),
     ]);
+    table.found = found.into();
+    table
+}
+
+fn sql(table: &Table, action: Action) -> String {
+    Statement::new(table, action).sql()
+}
+
+#[test]
+fn statements_for_postgres() {
     let keyed = table(Dialect::Postgres, "shop.orders", &[0]);
     assert_eq!(
         keyed.create(),
         r#"CREATE TABLE "shop"."orders" ("id" BIGINT, "a ""b""" NUMERIC(10,2), "at" TIMESTAMP, PRIMARY KEY ("id"))"#
     );
     assert_eq!(
-        keyed.write(&found),
+        sql(&keyed, Action::Upsert),
         r#"INSERT INTO "shop"."orders" ("id", "a ""b""", "at") SELECT new.c0::bigint, new.c1::numeric, new.c2::timestamp with time zone FROM unnest($1::text[], $2::text[], $3::text[]) AS new (c0, c1, c2) ON CONFLICT ("id") DO UPDATE SET "a ""b""" = excluded."a ""b""", "at" = excluded."at""#
     );
     assert_eq!(
-        keyed.delete(&found).as_deref(),
-        Some(
-            r#"DELETE FROM "shop"."orders" AS old USING unnest($1::text[]) AS new (c0) WHERE old."id" = new.c0::bigint"#
-        )
+        sql(&keyed, Action::Delete),
+        r#"DELETE FROM "shop"."orders" AS old USING unnest($1::text[]) AS new (c0) WHERE old."id" = new.c0::bigint"#
     );
     let added = table(Dialect::Postgres, "orders", &[]);
     assert!(!added.create().contains("PRIMARY KEY"));
-    assert!(!added.write(&found).contains("ON CONFLICT"));
-    assert_eq!(added.delete(&found), None);
+    assert!(!sql(&added, Action::Insert).contains("ON CONFLICT"));
 }
 
 #[test]
@@ -72,32 +82,33 @@ fn statements_for_sqlite() {
         r#"CREATE TABLE "shop.orders" ("id" INTEGER, "a ""b""" NUMERIC, "at" TIMESTAMP, PRIMARY KEY ("id", "at"))"#
     );
     assert_eq!(
-        keyed.write(&[]),
-        r#"INSERT INTO "shop.orders" ("id", "a ""b""", "at") VALUES (?, ?, ?) ON CONFLICT ("id", "at") DO UPDATE SET "a ""b""" = excluded."a ""b""""#
+        sql(&keyed, Action::Upsert),
+        r#"INSERT INTO "shop.orders" ("id", "a ""b""", "at") VALUES (?1, ?2, ?3) ON CONFLICT ("id", "at") DO UPDATE SET "a ""b""" = excluded."a ""b""""#
     );
     assert_eq!(
-        keyed.delete(&[]).as_deref(),
-        Some(r#"DELETE FROM "shop.orders" AS old WHERE old."id" = ? AND old."at" = ?"#)
+        sql(&keyed, Action::Delete),
+        r#"DELETE FROM "shop.orders" AS old WHERE old."id" = ?1 AND old."at" = ?2"#
     );
     let only_keys = table(Dialect::Sqlite, "orders", &[0, 1, 2]);
-    assert!(only_keys.write(&[]).ends_with("DO NOTHING"));
+    assert!(sql(&only_keys, Action::Upsert).ends_with("DO NOTHING"));
 }
 
 #[test]
 fn tables_are_widened_or_refused() {
-    let table = table(Dialect::Postgres, "orders", &[0]);
     let widen = |found: &[(&str, &str)]| {
         let found: Vec<_> = found
             .iter()
             .map(|(name, full)| (*name, *full, ""))
             .collect();
-        table.widen(&columns(&found))
+        let mut table = table(Dialect::Postgres, "orders", &[0]);
+        table.found = columns(&found).into();
+        table.check_layout(&orders(&[0])).map(|()| table.widen())
     };
     let (amount, at) = ("a \"b\"", "timestamp without time zone");
     let added = widen(&[("id", "integer"), ("at", at), ("more", "text")]);
     assert_eq!(
         added.expect("widens"),
-        [r#"ALTER TABLE "orders" ADD COLUMN "a ""b""" NUMERIC(10,2)"#]
+        r#"ALTER TABLE "orders" ADD COLUMN "a ""b""" NUMERIC(10,2)"#
     );
     for fits in ["numeric", "numeric(12,2)", "text", "character varying(20)"] {
         let found = widen(&[("id", "bigint"), (amount, fits), ("at", at)]);
@@ -126,7 +137,7 @@ fn tables_are_widened_or_refused() {
 fn what_a_database_cannot_store_is_refused() {
     let check = |name: &str, data_type: DataType| {
         let layout = layout(&[(name, data_type)], &[]);
-        Table::new(Dialect::Postgres, "orders", layout).err()
+        Table::of_layout(Dialect::Postgres, "orders", &layout).err()
     };
     let nanos = DataType::Timestamp(TimeUnit::Nanosecond, None);
     assert!(matches!(check("at", nanos), Some(SinkError::Type { .. })));
@@ -135,4 +146,52 @@ fn what_a_database_cannot_store_is_refused() {
         check(&long, DataType::Int64),
         Some(SinkError::LongName { .. })
     ));
+}
+
+/// `+1ab` upserts the key 1 with two cells, `*1ab` does so with other columns, and `-1..` deletes it. `_` is unchanged.
+#[test]
+fn the_net_effect_has_few_statements() {
+    let cases = [
+        ("+2ab +1cd +2ef", "Upsert 1cd 2ef"),
+        ("+1ab +1_c +1d_", "Upsert 1dc"),
+        ("+1_a +1_b +2cd", "Upsert 2cd; Patch 1b"),
+        ("+1_a +1bc", "Upsert 1bc"),
+        ("+9ab -1..", "Delete 1; Upsert 9ab"),
+        ("+1ab -1.. +1_c", "Delete 1; Patch 1c"),
+        ("*1ab +1_c *2de", "Upsert 1ab 2de; Patch 1c"),
+    ];
+    let tables = [(); 2].map(|()| table(Dialect::Sqlite, "orders", &[0]));
+    let cell = |text: &'static str| {
+        if text == "_" {
+            Cell::Unchanged
+        } else {
+            text.into()
+        }
+    };
+    for (history, expected) in cases {
+        let changes = history.split(' ').map(|text| Change {
+            table: text.starts_with('*').into(),
+            action: if text.starts_with('-') {
+                Action::Delete
+            } else {
+                Action::Upsert
+            },
+            cells: (1..4).map(|at| cell(&text[at..=at])).collect(),
+        });
+        let changes: Vec<_> = changes.collect();
+        let steps = plan::net(&tables, &changes).into_iter().map(|step| {
+            let mut text = format!("{:?}", step.statement.action);
+            for row in step.rows {
+                text.push(' ');
+                text.extend(
+                    step.statement
+                        .columns
+                        .iter()
+                        .map(|at| row.cells[*at].to_string()),
+                );
+            }
+            text
+        });
+        assert_eq!(steps.collect::<Vec<_>>().join("; "), expected, "{history}");
+    }
 }

@@ -1,7 +1,6 @@
 //! A catalogue in a SQLite file, with the tables that PyIceberg's and Java's SQL catalogues use.
 
 use std::collections::{BTreeSet, HashMap};
-use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
@@ -12,10 +11,11 @@ use iceberg::{
     Catalog, Error, ErrorKind, MetadataLocation, Namespace, NamespaceIdent, Result, Runtime,
     TableCommit, TableCreation, TableIdent,
 };
-use rusqlite::{Connection, OptionalExtension, TransactionBehavior, params};
+use rusqlite::{OptionalExtension, params};
 
+use super::LakeOptions;
 use super::durable::{self, sync};
-use super::{CATALOG_FILE, CATALOG_NAME};
+use crate::database::sqlite::Sqlite;
 use crate::{SinkError, is_busy};
 
 const TABLES: &str = "
@@ -27,8 +27,9 @@ CREATE TABLE IF NOT EXISTS iceberg_tables (
 CREATE TABLE IF NOT EXISTS iceberg_namespace_properties (
     catalog_name VARCHAR(255) NOT NULL, namespace VARCHAR(255) NOT NULL, property_key VARCHAR(255) NOT NULL,
     property_value VARCHAR(1000) NOT NULL, PRIMARY KEY (catalog_name, namespace, property_key)
-);
-CREATE TABLE IF NOT EXISTS mainstem_jobs (job TEXT PRIMARY KEY, epoch INTEGER NOT NULL);";
+);";
+const JOBS: &str =
+    "CREATE TABLE IF NOT EXISTS mainstem_jobs (job TEXT PRIMARY KEY, epoch INTEGER NOT NULL)";
 
 /// The right to commit for a job. It ends when another worker claims the job.
 #[derive(Clone, Debug)]
@@ -39,10 +40,15 @@ struct Claim {
 
 #[derive(Debug)]
 pub(super) struct SqliteCatalog {
-    connection: Mutex<Connection>,
+    name: String,
+    database: Mutex<Sqlite>,
     files: FileIO,
     warehouse: String,
     claim: Mutex<Option<Claim>>,
+    /// True if the caller encloses all changes of tables in its own transactions.
+    is_enclosed: bool,
+    /// Files to delete once the open transaction is committed.
+    unused: Mutex<Vec<String>>,
 }
 
 fn failed(error: rusqlite::Error) -> Error {
@@ -64,12 +70,20 @@ fn unsupported<T>(what: &str) -> Result<T> {
 }
 
 impl SqliteCatalog {
-    pub(super) fn open(warehouse: &Path) -> std::result::Result<Self, SinkError> {
-        let connection = Connection::open(warehouse.join(CATALOG_FILE))?;
-        connection.busy_timeout(std::time::Duration::from_secs(10))?;
-        connection.execute_batch(TABLES)?;
+    pub(super) fn open(options: &LakeOptions) -> std::result::Result<Self, SinkError> {
+        let failed = |cause| SinkError::File {
+            path: options.warehouse.display().to_string(),
+            cause,
+        };
+        std::fs::create_dir_all(&options.warehouse).map_err(failed)?;
+        let warehouse = options.warehouse.canonicalize().map_err(failed)?;
+        let database = Sqlite::open(&options.catalog)?;
+        database.connection.execute_batch(TABLES)?;
         Ok(Self {
-            connection: Mutex::new(connection),
+            name: options.name.clone(),
+            database: Mutex::new(database),
+            is_enclosed: false,
+            unused: Mutex::default(),
             files: FileIO::new_with_fs(),
             warehouse: format!("file://{}", warehouse.display()),
             claim: Mutex::default(),
@@ -78,26 +92,40 @@ impl SqliteCatalog {
 
     /// Takes a job over from any other worker.
     pub(super) fn claim(&self, job: &str) -> std::result::Result<(), SinkError> {
+        self.database().connection.execute_batch(JOBS)?;
         let raise = "INSERT INTO mainstem_jobs VALUES (?1, 1)
             ON CONFLICT (job) DO UPDATE SET epoch = epoch + 1 RETURNING epoch";
         let epoch = self
-            .connection()
+            .database()
+            .connection
             .query_row(raise, [job], |row| row.get(0))?;
         let job = job.to_owned();
-        *self.claim.lock().unwrap_or_else(PoisonError::into_inner) = Some(Claim { job, epoch });
+        *lock(&self.claim) = Some(Claim { job, epoch });
         Ok(())
     }
 
-    fn connection(&self) -> MutexGuard<'_, Connection> {
-        self.connection
-            .lock()
+    pub(super) fn enclosed(self) -> Self {
+        Self {
+            is_enclosed: true,
+            ..self
+        }
+    }
+
+    /// A transaction that begins here includes all changes of tables until it ends.
+    pub(super) fn driver(&mut self) -> &mut Sqlite {
+        self.database
+            .get_mut()
             .unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn database(&self) -> MutexGuard<'_, Sqlite> {
+        lock(&self.database)
+    }
+
     fn location(&self, table: &TableIdent) -> Result<Option<String>> {
-        let found = self.connection().query_row(
+        let found = self.database().connection.query_row(
             "SELECT metadata_location FROM iceberg_tables WHERE catalog_name = ?1 AND table_namespace = ?2 AND table_name = ?3",
-            params![CATALOG_NAME, name(table.namespace()), table.name()],
+            params![self.name, name(table.namespace()), table.name()],
             |row| row.get(0),
         );
         found.optional().map_err(failed)
@@ -121,11 +149,24 @@ impl SqliteCatalog {
 
     /// Replaces a table's metadata, if it hasn't changed since it was loaded and this worker still has its job.
     fn swap(&self, table: &TableIdent, old: &str, new: &str) -> Result<()> {
-        let claim = self.claim.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut connection = self.connection();
-        let transaction = connection
-            .transaction_with_behavior(TransactionBehavior::Immediate)
-            .map_err(failed)?;
+        let claim = lock(&self.claim);
+        let mut database = self.database();
+        // A full disk can roll back the caller's transaction. A retry would then commit rows without their positions.
+        if self.is_enclosed && database.connection.is_autocommit() {
+            let ended = Error::new(
+                ErrorKind::Unexpected,
+                "the catalogue's disk is full or has failed",
+            );
+            return Err(ended.with_retryable(true));
+        }
+        let transaction = database.connection.savepoint().map_err(failed)?;
+        let changed = transaction.execute(
+            "UPDATE iceberg_tables SET metadata_location = ?1, previous_metadata_location = ?2
+             WHERE catalog_name = ?3 AND table_namespace = ?4 AND table_name = ?5 AND metadata_location = ?2",
+            params![new, old, self.name, name(table.namespace()), table.name()],
+        );
+        let changed = changed.map_err(failed)?;
+        // The update has taken the lock, so no claim can come between this check and the commit.
         if let Some(Claim { job, epoch }) = &*claim {
             let is_ours = "SELECT epoch = ?2 FROM mainstem_jobs WHERE job = ?1";
             let is_ours = transaction.query_row(is_ours, params![job, epoch], |row| row.get(0));
@@ -134,12 +175,7 @@ impl SqliteCatalog {
                 return Err(Error::new(ErrorKind::PreconditionFailed, message));
             }
         }
-        let changed = transaction.execute(
-            "UPDATE iceberg_tables SET metadata_location = ?1, previous_metadata_location = ?2
-             WHERE catalog_name = ?3 AND table_namespace = ?4 AND table_name = ?5 AND metadata_location = ?2",
-            params![new, old, CATALOG_NAME, name(table.namespace()), table.name()],
-        );
-        if changed.map_err(failed)? == 0 {
+        if changed == 0 {
             let conflict = Error::new(ErrorKind::CatalogCommitConflicts, "the table has changed");
             return Err(conflict.with_retryable(true));
         }
@@ -162,20 +198,29 @@ impl SqliteCatalog {
     }
 
     /// Deletes files that only older versions of the metadata need. If this fails, the files only waste space.
-    async fn delete_unused(&self, old: &TableMetadata, new: &TableMetadata) {
-        let logged = |metadata: &TableMetadata| -> BTreeSet<String> {
-            let log = metadata.metadata_log().iter();
-            let lists = metadata
-                .snapshots()
-                .map(|snapshot| snapshot.manifest_list());
-            log.map(|entry| entry.metadata_file.clone())
-                .chain(lists.map(str::to_owned))
-                .collect()
-        };
-        for file in logged(old).difference(&logged(new)) {
+    pub(super) async fn delete_unused(&self) {
+        let unused = std::mem::take(&mut *lock(&self.unused));
+        for file in unused {
             let _ = self.files.delete(file).await;
         }
     }
+}
+
+fn unused_files(old: &TableMetadata, new: &TableMetadata) -> Vec<String> {
+    let logged = |metadata: &TableMetadata| -> BTreeSet<String> {
+        let log = metadata.metadata_log().iter();
+        let lists = metadata
+            .snapshots()
+            .map(|snapshot| snapshot.manifest_list());
+        log.map(|entry| entry.metadata_file.clone())
+            .chain(lists.map(str::to_owned))
+            .collect()
+    };
+    logged(old).difference(&logged(new)).cloned().collect()
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn name(namespace: &NamespaceIdent) -> String {
@@ -196,8 +241,11 @@ impl Catalog for SqliteCatalog {
         let insert = "INSERT OR IGNORE INTO iceberg_namespace_properties VALUES (?1, ?2, ?3, ?4)";
         let exists = ("exists".to_owned(), "true".to_owned());
         for (key, value) in properties.clone().into_iter().chain([exists]) {
-            let row = params![CATALOG_NAME, name(namespace), key, value];
-            self.connection().execute(insert, row).map_err(failed)?;
+            let row = params![self.name, name(namespace), key, value];
+            self.database()
+                .connection
+                .execute(insert, row)
+                .map_err(failed)?;
         }
         Ok(Namespace::with_properties(namespace.clone(), properties))
     }
@@ -207,9 +255,9 @@ impl Catalog for SqliteCatalog {
     }
 
     async fn namespace_exists(&self, namespace: &NamespaceIdent) -> Result<bool> {
-        let count: i64 = self.connection().query_row(
+        let count: i64 = self.database().connection.query_row(
             "SELECT count(*) FROM iceberg_namespace_properties WHERE catalog_name = ?1 AND namespace = ?2",
-            params![CATALOG_NAME, name(namespace)],
+            params![self.name, name(namespace)],
             |row| row.get(0),
         ).map_err(failed)?;
         Ok(count > 0)
@@ -232,6 +280,7 @@ impl Catalog for SqliteCatalog {
         namespace: &NamespaceIdent,
         creation: TableCreation,
     ) -> Result<Table> {
+        self.create_namespace(namespace, HashMap::new()).await?;
         let ident = TableIdent::new(namespace.clone(), creation.name.clone());
         let location = format!(
             "{}/{}/{}",
@@ -250,11 +299,21 @@ impl Catalog for SqliteCatalog {
         metadata.write_to(&self.files, &location).await?;
         let location = location.to_string();
         sync([location.as_str()]).map_err(not_synced)?;
+        // Java's catalogue has no column for the type unless it stores views.
+        let has_type =
+            self.database()
+                .connection
+                .column_exists(None, "iceberg_tables", "iceberg_type");
+        let insert = match has_type.map_err(failed)? {
+            true => "INSERT OR IGNORE INTO iceberg_tables VALUES (?1, ?2, ?3, ?4, NULL, 'TABLE')",
+            false => "INSERT OR IGNORE INTO iceberg_tables VALUES (?1, ?2, ?3, ?4, NULL)",
+        };
         // If another worker created the table first, use that one.
-        self.connection()
+        self.database()
+            .connection
             .execute(
-                "INSERT OR IGNORE INTO iceberg_tables VALUES (?1, ?2, ?3, ?4, NULL, 'TABLE')",
-                params![CATALOG_NAME, name(namespace), ident.name(), location],
+                insert,
+                params![self.name, name(namespace), ident.name(), location],
             )
             .map_err(failed)?;
         self.load_table(&ident).await
@@ -305,7 +364,10 @@ impl Catalog for SqliteCatalog {
         sync(files.iter().map(String::as_str)).map_err(not_synced)?;
         let swapped = self.swap(&ident, &old, location);
         self.resolve(&ident, location, swapped)?;
-        self.delete_unused(&old_metadata, new.metadata()).await;
+        lock(&self.unused).extend(unused_files(&old_metadata, new.metadata()));
+        if !self.is_enclosed {
+            self.delete_unused().await;
+        }
         Ok(new)
     }
 }
@@ -319,17 +381,24 @@ mod tests {
     #[test]
     fn a_commit_that_failed_after_it_was_done_counts_as_done() {
         let dir = tempfile::tempdir().expect("a directory");
-        let catalog = SqliteCatalog::open(dir.path()).expect("opens");
+        let catalog = SqliteCatalog::open(&LakeOptions::at(dir.path())).expect("opens");
         let table = TableIdent::from_strs(["shop", "orders"]).expect("a name");
         let insert = "INSERT INTO iceberg_tables VALUES (?1, 'shop', 'orders', 'new.json', 'old.json', 'TABLE')";
-        let inserted = catalog.connection().execute(insert, [CATALOG_NAME]);
+        let inserted = catalog
+            .database()
+            .connection
+            .execute(insert, [&catalog.name]);
         inserted.expect("inserts");
         let failed = || Err(Error::new(ErrorKind::Unexpected, "lost").with_retryable(true));
         assert!(catalog.resolve(&table, "new.json", failed()).is_ok());
         let other = catalog.resolve(&table, "other.json", failed());
         assert!(other.is_err_and(|error| error.retryable()));
         let drop_table = "DROP TABLE iceberg_tables";
-        catalog.connection().execute(drop_table, []).expect("drops");
+        catalog
+            .database()
+            .connection
+            .execute(drop_table, [])
+            .expect("drops");
         let unknown = catalog.resolve(&table, "new.json", failed());
         assert!(unknown.is_err_and(|error| !error.retryable()));
     }

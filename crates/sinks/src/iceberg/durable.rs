@@ -11,9 +11,14 @@ use iceberg::table::Table;
 pub(super) fn sync<'a>(locations: impl IntoIterator<Item = &'a str>) -> std::io::Result<()> {
     let mut folders = BTreeSet::new();
     for location in locations {
-        let path = Path::new(location.strip_prefix("file://").unwrap_or(location));
+        let path = Path::new(location.strip_prefix("file:").unwrap_or(location));
         File::open(path)?.sync_all()?;
-        folders.extend(path.ancestors().skip(1).take(2));
+        // Each field of a partition adds a folder, such as `day=2026-01-31`.
+        let partitions = location
+            .rsplit('/')
+            .skip(1)
+            .take_while(|name| name.contains('='));
+        folders.extend(path.ancestors().skip(1).take(2 + partitions.count()));
     }
     folders
         .into_iter()

@@ -11,7 +11,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 
 use super::catalog::SqliteCatalog;
-use super::{CATALOG_FILE, IcebergOptions};
+use super::{CATALOG_FILE, IcebergOptions, LakeOptions};
 use crate::SinkError;
 
 /// A table as it was when it was opened.
@@ -33,7 +33,7 @@ impl LakeTable {
             NamespaceIdent::new(options.namespace.clone()),
             options.table.clone(),
         );
-        let catalog = SqliteCatalog::open(&options.warehouse)?;
+        let catalog = SqliteCatalog::open(&LakeOptions::at(&options.warehouse))?;
         let table = catalog.load_table(&name).await?;
         let schema = schema_to_arrow_schema(table.metadata().current_schema())?;
         // Without the ids of the columns, which only Iceberg needs.

@@ -1,0 +1,205 @@
+//! One cell of a row.
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+use std::fmt;
+
+use arrow_array::Array;
+use arrow_array::cast::AsArray;
+use arrow_array::types::{
+    Date32Type, Decimal128Type, DecimalType, Float32Type, Float64Type, Int8Type, Int16Type,
+    Int32Type, Int64Type, Time64MicrosecondType, TimestampMicrosecondType,
+};
+use arrow_schema::{DataType, TimeUnit};
+use jiff::SignedDuration;
+use jiff::civil::Date;
+
+const EPOCH: Date = Date::constant(1970, 1, 1);
+const DAY_MICROS: i64 = 86_400_000_000;
+/// The calendar repeats after 400 years.
+const CYCLE_DAYS: i64 = 146_097;
+
+/// The values of a column have a total order, so that rows can be sorted by their key.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cell<'a> {
+    Null,
+    /// The source didn't send the value, because the row keeps it. It is never written.
+    Unchanged,
+    Boolean(bool),
+    Int(i64),
+    Double(Double),
+    Decimal {
+        unscaled: i128,
+        scale: i8,
+    },
+    Text(Cow<'a, str>),
+    Bytes(Cow<'a, [u8]>),
+    /// Days since 1970.
+    Date(i32),
+    /// Microseconds since midnight.
+    Time(i64),
+    /// Microseconds since 1970, in UTC.
+    Timestamp(i64),
+    /// A date or timestamp after or before all others.
+    Infinity {
+        is_negative: bool,
+    },
+}
+
+/// A floating-point number, with a total order.
+#[derive(Clone, Copy, Debug)]
+pub struct Double(pub f64);
+
+impl Ord for Double {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.0.total_cmp(&other.0)
+    }
+}
+
+impl PartialOrd for Double {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Double {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Double {}
+
+/// True if [`Cell::at`] can read columns of this type.
+pub(crate) fn is_supported(data_type: &DataType) -> bool {
+    use DataType::{
+        Binary, Boolean, Date32, Decimal128, Float32, Float64, Int8, Int16, Int32, Int64, Time64,
+        Timestamp, Utf8,
+    };
+    match data_type {
+        Boolean | Int8 | Int16 | Int32 | Int64 | Float32 | Float64 | Utf8 | Binary | Date32 => true,
+        Decimal128(_, scale) => *scale >= 0,
+        Time64(unit) | Timestamp(unit, _) => *unit == TimeUnit::Microsecond,
+        _ => false,
+    }
+}
+
+impl<'a> Cell<'a> {
+    /// Reads a cell. The column must have a supported type.
+    pub(crate) fn at(column: &'a dyn Array, row: usize) -> Self {
+        if column.is_null(row) {
+            return Self::Null;
+        }
+        match column.data_type() {
+            DataType::Boolean => Self::Boolean(column.as_boolean().value(row)),
+            DataType::Int8 => Self::Int(column.as_primitive::<Int8Type>().value(row).into()),
+            DataType::Int16 => Self::Int(column.as_primitive::<Int16Type>().value(row).into()),
+            DataType::Int32 => Self::Int(column.as_primitive::<Int32Type>().value(row).into()),
+            DataType::Int64 => Self::Int(column.as_primitive::<Int64Type>().value(row)),
+            DataType::Float32 => {
+                let value = column.as_primitive::<Float32Type>().value(row);
+                Self::Double(Double(value.into()))
+            }
+            DataType::Float64 => {
+                Self::Double(Double(column.as_primitive::<Float64Type>().value(row)))
+            }
+            DataType::Decimal128(_, scale) => Self::Decimal {
+                unscaled: column.as_primitive::<Decimal128Type>().value(row),
+                scale: *scale,
+            },
+            DataType::Utf8 => Self::Text(column.as_string::<i32>().value(row).into()),
+            DataType::Binary => Self::Bytes(column.as_binary::<i32>().value(row).into()),
+            DataType::Date32 => Self::Date(column.as_primitive::<Date32Type>().value(row)),
+            DataType::Time64(_) => {
+                Self::Time(column.as_primitive::<Time64MicrosecondType>().value(row))
+            }
+            DataType::Timestamp(..) => {
+                Self::Timestamp(column.as_primitive::<TimestampMicrosecondType>().value(row))
+            }
+            other => unreachable!("a sink with a column of type {other} can't be opened"),
+        }
+    }
+
+    pub fn into_owned(self) -> Cell<'static> {
+        match self {
+            Self::Null => Cell::Null,
+            Self::Unchanged => Cell::Unchanged,
+            Self::Boolean(value) => Cell::Boolean(value),
+            Self::Int(value) => Cell::Int(value),
+            Self::Double(value) => Cell::Double(value),
+            Self::Decimal { unscaled, scale } => Cell::Decimal { unscaled, scale },
+            Self::Text(text) => Cell::Text(text.into_owned().into()),
+            Self::Bytes(bytes) => Cell::Bytes(bytes.into_owned().into()),
+            Self::Date(days) => Cell::Date(days),
+            Self::Time(micros) => Cell::Time(micros),
+            Self::Timestamp(micros) => Cell::Timestamp(micros),
+            Self::Infinity { is_negative } => Cell::Infinity { is_negative },
+        }
+    }
+}
+
+impl<'a> From<&'a str> for Cell<'a> {
+    fn from(text: &'a str) -> Self {
+        Self::Text(text.into())
+    }
+}
+
+/// The value as PostgreSQL reads it, without loss. Null is empty.
+///
+/// Example: `2026-01-31T12:00:00.250Z`. Years before 1 end with ` BC`.
+impl fmt::Display for Cell<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Null | Self::Unchanged => Ok(()),
+            Self::Text(text) => out.write_str(text),
+            Self::Boolean(value) => value.fmt(out),
+            Self::Int(value) => value.fmt(out),
+            // The shortest text that gives the same number again.
+            Self::Double(Double(value)) => write!(out, "{value:?}"),
+            Self::Decimal { unscaled, scale } => {
+                out.write_str(&Decimal128Type::format_decimal(*unscaled, 38, *scale))
+            }
+            Self::Bytes(bytes) => {
+                out.write_str("\\x")?;
+                bytes.iter().try_for_each(|byte| write!(out, "{byte:02x}"))
+            }
+            Self::Date(days) => {
+                let era = write_date(i64::from(*days), out)?;
+                out.write_str(era)
+            }
+            Self::Time(micros) => write_time(*micros, out),
+            Self::Timestamp(micros) => {
+                let era = write_date(micros.div_euclid(DAY_MICROS), out)?;
+                out.write_str("T")?;
+                write_time(micros.rem_euclid(DAY_MICROS), out)?;
+                write!(out, "Z{era}")
+            }
+            Self::Infinity { is_negative: true } => out.write_str("-infinity"),
+            Self::Infinity { is_negative: false } => out.write_str("infinity"),
+        }
+    }
+}
+
+/// Writes a date of the calendar without a year 0, and returns its era.
+fn write_date(days: i64, out: &mut fmt::Formatter<'_>) -> Result<&'static str, fmt::Error> {
+    // jiff ends with the year 9999, and PostgreSQL doesn't.
+    let date = EPOCH.saturating_add(SignedDuration::from_hours(24 * (days % CYCLE_DAYS)));
+    let (year, era) = match i64::from(date.year()) + days / CYCLE_DAYS * 400 {
+        year @ 1.. => (year, ""),
+        year => (1 - year, " BC"),
+    };
+    write!(out, "{year:04}-{:02}-{:02}", date.month(), date.day())?;
+    Ok(era)
+}
+
+/// With no digits after the second, or 3, or 6.
+fn write_time(micros: i64, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+    let seconds = micros / 1_000_000;
+    let (hours, minutes) = (seconds / 3600, seconds / 60 % 60);
+    write!(out, "{hours:02}:{minutes:02}:{:02}", seconds % 60)?;
+    match micros % 1_000_000 {
+        0 => Ok(()),
+        micros if micros % 1000 == 0 => write!(out, ".{:03}", micros / 1000),
+        micros => write!(out, ".{micros:06}"),
+    }
+}

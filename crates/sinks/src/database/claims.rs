@@ -1,0 +1,112 @@
+//! The positions of a connector. Each partition has its own epoch, because it can move between tasks.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::cell::Cell;
+use super::commit::Seal;
+use super::plan::{Action, Step};
+use super::table::Table;
+use super::{Driver, create_own, end};
+use crate::SinkError;
+
+/// `next_offset` is null until the first commit.
+const CREATE: &str = "CREATE TABLE IF NOT EXISTS mainstem_connector_positions (
+    connector TEXT NOT NULL, topic TEXT NOT NULL, topic_id TEXT NOT NULL, partition INTEGER NOT NULL,
+    epoch BIGINT NOT NULL, next_offset BIGINT, PRIMARY KEY (connector, topic_id, partition)
+)";
+
+/// Claims and reads in one statement. If it read first, an old worker could still commit afterwards.
+const CLAIM: &str = "INSERT INTO mainstem_connector_positions AS claimed VALUES ($1, $2, $3, CAST($4 AS INTEGER), 1, NULL)
+    ON CONFLICT (connector, topic_id, partition) DO UPDATE SET epoch = claimed.epoch + 1 RETURNING epoch, next_offset";
+
+/// A partition that a connector reads.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Input {
+    pub topic: Arc<str>,
+    /// A topic that is deleted and created again has a new id, so the old positions don't apply.
+    pub topic_id: Arc<str>,
+    pub partition: i32,
+}
+
+/// The next offset to read, by partition.
+pub type InputPositions = BTreeMap<Input, i64>;
+
+/// The right to commit for some partitions.
+pub(crate) struct Claims {
+    connector: String,
+    table: Table,
+    epochs: BTreeMap<Input, i64>,
+}
+
+impl Claims {
+    pub(crate) async fn open(driver: &mut dyn Driver, connector: &str) -> Result<Self, SinkError> {
+        let key = [
+            ("connector", "text"),
+            ("topic_id", "text"),
+            ("partition", "int"),
+            ("epoch", "bigint"),
+        ];
+        let values = [("next_offset", "bigint")];
+        let table = Table::own(
+            driver.dialect(),
+            "mainstem_connector_positions",
+            &key,
+            &values,
+        );
+        create_own(driver, &table, CREATE).await?;
+        Ok(Self {
+            connector: connector.to_owned(),
+            table,
+            epochs: BTreeMap::new(),
+        })
+    }
+
+    /// Takes partitions over from any other task, and returns the positions that are stored for them.
+    pub(crate) async fn claim(
+        &mut self,
+        driver: &mut dyn Driver,
+        mut inputs: Vec<Input>,
+    ) -> Result<InputPositions, SinkError> {
+        // Two claims in different orders would deadlock.
+        inputs.sort();
+        let (mut epochs, mut positions) = (BTreeMap::new(), InputPositions::new());
+        driver.script(driver.dialect().begin()).await?;
+        let claim = async {
+            for input in inputs {
+                let partition = input.partition.to_string();
+                let parameters = [&*self.connector, &input.topic, &input.topic_id, &partition];
+                let [Some(epoch), next] = driver.query(CLAIM, &parameters).await?.concat()[..]
+                else {
+                    return Err(SinkError::Unclaimed);
+                };
+                positions.extend(next.map(|next| (input.clone(), next)));
+                epochs.insert(input, epoch);
+            }
+            Ok(())
+        };
+        let claimed = claim.await;
+        end(driver, claimed).await?;
+        self.epochs = epochs;
+        Ok(positions)
+    }
+
+    pub(crate) fn seal<'a>(&'a self, positions: &'a InputPositions) -> Result<Seal<'a>, SinkError> {
+        let rows = positions.iter().map(|(input, next)| {
+            Some(vec![
+                Cell::from(&*self.connector),
+                Cell::from(&*input.topic_id),
+                Cell::Int(input.partition.into()),
+                Cell::Int(*self.epochs.get(input)?),
+                Cell::Int(*next),
+            ])
+        });
+        let rows = rows
+            .collect::<Option<Vec<_>>>()
+            .ok_or(SinkError::Unclaimed)?;
+        Ok(Seal {
+            job: &self.connector,
+            steps: vec![Step::own(&self.table, Action::Patch, rows)],
+        })
+    }
+}

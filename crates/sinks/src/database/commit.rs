@@ -1,0 +1,139 @@
+//! One transaction: the changes, then the positions. If the database refuses rows, this finds them, and stores nothing.
+
+use std::time::Instant;
+
+use super::dialect::Dialect;
+use super::plan::{self, Action, Change, Row, Statement, Step};
+use super::table::Table;
+use super::{Driver, end, postgres, sqlite};
+use crate::limits::{COMMIT_ATTEMPTS, REFUSED_MAX, SEARCH_PATIENCE};
+use crate::{RefusedRow, SinkError};
+
+pub(super) struct Commit<'a> {
+    pub(super) tables: &'a [Table],
+    pub(super) changes: &'a [Change<'a>],
+    pub(super) seal: Seal<'a>,
+    /// True if a row that breaks a foreign key waits for the other row. Otherwise it is refused.
+    pub(super) awaits_references: bool,
+}
+
+/// The steps that store the positions. They come last, so that a claim never waits for the rows of an old worker.
+pub(crate) struct Seal<'a> {
+    pub(super) job: &'a str,
+    /// One is an [`Action::Patch`] with the epoch in its key. It finds no row after another worker's claim.
+    pub(super) steps: Vec<Step<'a>>,
+}
+
+impl Commit<'_> {
+    /// In [`SinkError::Refused`], `row` is the index of a change.
+    pub(super) async fn store(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        for _ in 1..COMMIT_ATTEMPTS {
+            match self.attempt(driver).await {
+                Err(SinkError::Postgres(error)) if postgres::is_conflict(&error) => {}
+                done => return done,
+            }
+        }
+        self.attempt(driver).await
+    }
+
+    async fn attempt(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        let begin = driver.dialect().begin();
+        driver.script(begin).await?;
+        let written = self.write_net(driver).await;
+        match end(driver, written).await {
+            Err(error) if self.is_refusal(&error) => {
+                driver.script(begin).await?;
+                let written = self.write_history(driver).await;
+                end(driver, written).await
+            }
+            done => done,
+        }
+    }
+
+    async fn write_net(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        for step in plan::net(self.tables, self.changes) {
+            run(driver, &step.statement, &step.rows).await?;
+        }
+        self.seal.write(driver).await
+    }
+
+    /// One refused row fails a whole statement, so a failed part is halved until the row is alone.
+    async fn write_history(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        if driver.dialect() == Dialect::Postgres {
+            driver.script("SET CONSTRAINTS ALL IMMEDIATE").await?;
+        }
+        let (began, mut refused) = (Instant::now(), Vec::new());
+        let steps = plan::history(self.tables, self.changes);
+        // A stack: the next part is at the end.
+        let mut parts: Vec<_> = steps
+            .iter()
+            .rev()
+            .map(|step| (&step.statement, &step.rows[..]))
+            .collect();
+        driver.script("SAVEPOINT part").await?;
+        while let Some((statement, rows)) = parts.pop() {
+            let is_late = began.elapsed() > SEARCH_PATIENCE && !refused.is_empty();
+            if is_late || refused.len() >= REFUSED_MAX {
+                break; // the next commit finds the others
+            }
+            let cause = match run(driver, statement, rows).await {
+                Err(error) if self.is_refusal(&error) => error,
+                done => {
+                    done?;
+                    driver.script("RELEASE part; SAVEPOINT part").await?;
+                    continue;
+                }
+            };
+            driver.script("ROLLBACK TO part").await?;
+            if let [row] = rows {
+                refused.push(RefusedRow::new(row.change, &cause));
+                continue;
+            }
+            let (first, second) = rows.split_at(rows.len() / 2);
+            parts.extend([(statement, second), (statement, first)]);
+        }
+        // An old worker must not report rows as duplicates because its successor has stored them.
+        self.seal.write(driver).await?;
+        SinkError::refuse(refused)
+    }
+
+    /// True if the values of some row are the problem.
+    fn is_refusal(&self, error: &SinkError) -> bool {
+        let is_about_row = match error {
+            SinkError::Value { .. } | SinkError::NoRow { .. } => true,
+            SinkError::Postgres(error) => postgres::is_refusal(error),
+            SinkError::Sqlite(error) => sqlite::is_refusal(error),
+            _ => false,
+        };
+        is_about_row && !(self.awaits_references && error.is_retriable())
+    }
+}
+
+impl Seal<'_> {
+    pub(crate) async fn write(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        for step in &self.steps {
+            match run(driver, &step.statement, &step.rows).await {
+                Err(SinkError::NoRow { .. }) => return Err(SinkError::fenced(self.job)),
+                done => done?,
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn run(
+    driver: &mut dyn Driver,
+    statement: &Statement<'_>,
+    rows: &[Row<'_>],
+) -> Result<(), SinkError> {
+    // Deletes don't show the columns, so they can't create a table.
+    if statement.action == Action::Delete && statement.table.found.is_empty() {
+        return Ok(());
+    }
+    let changed = driver.run(statement, rows).await?;
+    if statement.action == Action::Patch && changed < rows.len() {
+        let table = statement.table.name.clone();
+        return Err(SinkError::NoRow { table });
+    }
+    Ok(())
+}

@@ -1,0 +1,124 @@
+//! Where the SQL of PostgreSQL and SQLite differs: transactions, names and types.
+
+use arrow_schema::DataType;
+
+use super::cell::is_supported;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dialect {
+    Postgres,
+    Sqlite,
+}
+
+impl Dialect {
+    pub(crate) fn begin(self) -> &'static str {
+        match self {
+            Self::Postgres => "BEGIN",
+            Self::Sqlite => "BEGIN IMMEDIATE",
+        }
+    }
+
+    /// Only one sink at a time may create or widen tables. Two would fail, even with `IF NOT EXISTS`.
+    pub(super) fn begin_definition(self) -> &'static str {
+        match self {
+            Self::Postgres => "BEGIN; SELECT pg_advisory_xact_lock(hashtext('mainstem'))",
+            Self::Sqlite => self.begin(),
+        }
+    }
+
+    /// A name in the form in which the database compares it.
+    pub(super) fn fold(self, name: &str) -> String {
+        match self {
+            Self::Postgres => name.to_owned(),
+            Self::Sqlite => name.to_ascii_lowercase(),
+        }
+    }
+
+    /// The type of a new column. `None` if the database has none.
+    pub fn column_type(self, data_type: &DataType) -> Option<String> {
+        if !is_supported(data_type) {
+            return None;
+        }
+        let (postgres, sqlite) = match data_type {
+            DataType::Boolean => ("BOOLEAN", "INTEGER"),
+            DataType::Int8 | DataType::Int16 => ("SMALLINT", "SMALLINT"),
+            DataType::Int32 => ("INT", "INT"),
+            DataType::Int64 => ("BIGINT", "INTEGER"),
+            DataType::Float32 => ("REAL", "REAL"),
+            DataType::Float64 => ("DOUBLE PRECISION", "REAL"),
+            DataType::Utf8 => ("TEXT", "TEXT"),
+            DataType::Binary => ("BYTEA", "BLOB"),
+            DataType::Date32 => ("DATE", "DATE"),
+            DataType::Time64(_) => ("TIME", "TIME"),
+            DataType::Timestamp(_, None) => ("TIMESTAMP", "TIMESTAMP"),
+            DataType::Timestamp(..) => ("TIMESTAMPTZ", "TIMESTAMP"),
+            DataType::Decimal128(precision, scale) => {
+                return Some(match self {
+                    Self::Postgres => format!("NUMERIC({precision},{scale})"),
+                    // SQLite turns decimals into floating-point numbers, which keep 15 digits. Longer ones are stored as text.
+                    Self::Sqlite if *precision <= 15 => "NUMERIC".to_owned(),
+                    Self::Sqlite => "TEXT".to_owned(),
+                });
+            }
+            _ => return None,
+        };
+        Some(match self {
+            Self::Postgres => postgres.to_owned(),
+            Self::Sqlite => sqlite.to_owned(),
+        })
+    }
+
+    /// True if a column of the type `found` would round or cut off values without an error.
+    pub(super) fn loses(self, data_type: &DataType, found: &str) -> bool {
+        match self {
+            Self::Postgres => postgres_loses(data_type, found),
+            Self::Sqlite => sqlite_loses(data_type, &found.to_uppercase()),
+        }
+    }
+}
+
+/// SQLite converts values by the "affinity" of a column, which it derives from parts of the type's name.
+fn sqlite_loses(data_type: &DataType, found: &str) -> bool {
+    let has =
+        |parts: &[&str]| !found.contains("INT") && parts.iter().any(|part| found.contains(part));
+    let keeps_text = found.is_empty() || has(&["CHAR", "CLOB", "TEXT", "BLOB"]);
+    match data_type {
+        DataType::Decimal128(precision, _) => *precision > 15 && !keeps_text,
+        DataType::Int64 => has(&["REAL", "FLOA", "DOUB"]),
+        _ => false,
+    }
+}
+
+/// Example: `12.55` in a column of type `numeric(10,1)`.
+fn postgres_loses(data_type: &DataType, found: &str) -> bool {
+    let (name, limits) = found.split_once('(').unwrap_or((found, ""));
+    let limits = limits.split_once(')').map_or("", |(limits, _)| limits);
+    let last_limit: Option<i32> = limits
+        .rsplit(',')
+        .next()
+        .and_then(|limit| limit.trim().parse().ok());
+    let is_approximate = matches!(name, "real" | "double precision");
+    match data_type {
+        DataType::Decimal128(_, scale) => {
+            is_approximate
+                || (name == "numeric"
+                    && last_limit.is_some_and(|found| {
+                        // `numeric(10)` has no decimals.
+                        let found = if limits.contains(',') { found } else { 0 };
+                        found < i32::from(*scale)
+                    }))
+        }
+        DataType::Int32 => name == "real",
+        DataType::Int64 => is_approximate,
+        DataType::Float64 => name == "real" || (name == "numeric" && last_limit.is_some()),
+        DataType::Float32 => name == "numeric" && last_limit.is_some(),
+        DataType::Timestamp(..) => {
+            matches!(
+                name,
+                "date" | "time without time zone" | "time with time zone"
+            ) || last_limit.is_some_and(|digits| digits < 6)
+        }
+        DataType::Time64(_) => last_limit.is_some_and(|digits| digits < 6),
+        _ => false,
+    }
+}

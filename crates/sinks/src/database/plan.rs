@@ -1,0 +1,224 @@
+//! Orders the changes of a commit, and groups them into few statements.
+//!
+//! A database rejects a statement that writes a key twice. And if two sinks write the same keys in different orders, they block each other. So
+//! [`net`] keeps the last row of each key, and sorts tables and keys.
+//!
+//! If the primary key of a row changes, the source deletes one key and adds another. Deleted rows go first, so that the new row can have the same
+//! values in other unique columns.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::cell::Cell;
+use super::table::Table;
+
+/// What a change does to its row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Action {
+    Delete,
+    Insert,
+    Upsert,
+    /// An upsert by a source whose rows always have the same columns. It makes an earlier delete needless.
+    Replace,
+    /// Does nothing if the row is missing.
+    Update,
+    /// An update whose row must exist. An upsert becomes this if some cells are [`Cell::Unchanged`].
+    Patch,
+}
+
+/// A change of one row.
+#[derive(Clone, Debug)]
+pub struct Change<'a> {
+    /// The index of its [`Table`].
+    pub table: usize,
+    pub action: Action,
+    /// One for each column of the [`Table`].
+    pub cells: Vec<Cell<'a>>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Row<'a> {
+    /// The index of its change.
+    pub(super) change: usize,
+    pub(super) cells: Cow<'a, [Cell<'a>]>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Statement<'a> {
+    pub(super) table: &'a Table,
+    pub(super) action: Action,
+    /// The columns whose cells are the parameters.
+    pub(super) columns: Vec<usize>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Step<'a> {
+    pub(super) statement: Statement<'a>,
+    pub(super) rows: Vec<Row<'a>>,
+}
+
+/// Rows of the same form share a statement.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Form {
+    table: usize,
+    action: Action,
+    unchanged: Vec<usize>,
+}
+
+/// The net effect of the changes.
+pub(super) fn net<'a>(tables: &'a [Table], changes: &'a [Change<'a>]) -> Vec<Step<'a>> {
+    let mut by_table: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    for (at, change) in changes.iter().enumerate() {
+        by_table
+            .entry(&tables[change.table].name)
+            .or_default()
+            .push(at);
+    }
+    let compare = |a: &usize, b: &usize| key(tables, &changes[*a]).cmp(key(tables, &changes[*b]));
+    let mut steps = Vec::new();
+    for mut order in by_table.into_values() {
+        // Changes of the same key stay in the order of their offsets.
+        order.sort_by(compare);
+        let mut rounds: BTreeMap<(usize, Form), Vec<Row<'a>>> = BTreeMap::new();
+        for of_key in order.chunk_by(|a, b| compare(a, b).is_eq()) {
+            reduce(changes, of_key, |round, row| {
+                rounds
+                    .entry((round, Form::of(changes, &row)))
+                    .or_default()
+                    .push(row);
+            });
+        }
+        steps.extend(
+            rounds
+                .into_iter()
+                .map(|((_, form), rows)| form.step(tables, rows)),
+        );
+    }
+    steps
+}
+
+/// All changes in the order of their offsets, in steps that have each key at most once.
+///
+/// The net effect can violate a unique index although the history doesn't. Example: row 2 gives up an email address, then row 1 takes it.
+pub(super) fn history<'a>(tables: &'a [Table], changes: &'a [Change<'a>]) -> Vec<Step<'a>> {
+    let mut runs: Vec<(Form, Vec<Row<'a>>)> = Vec::new();
+    let mut keys = BTreeSet::new();
+    for (at, change) in changes.iter().enumerate() {
+        let row = Row::of(changes, at);
+        let (form, key) = (Form::of(changes, &row), Vec::from_iter(key(tables, change)));
+        let is_repeated = change.action != Action::Insert && keys.contains(&key);
+        match runs.last_mut() {
+            Some((last, rows)) if *last == form && !is_repeated => rows.push(row),
+            _ => {
+                runs.push((form, vec![row]));
+                keys.clear();
+            }
+        }
+        keys.insert(key);
+    }
+    runs.into_iter()
+        .map(|(form, rows)| form.step(tables, rows))
+        .collect()
+}
+
+/// Emits what remains of the changes of one key. Round 0 deletes. Writes that have different columns can't be merged, so each gets its own round.
+fn reduce<'a>(
+    changes: &'a [Change<'a>],
+    mut of_key: &[usize],
+    mut emit: impl FnMut(usize, Row<'a>),
+) {
+    let is = |action| move |at: &usize| changes[*at].action == action;
+    if let Some(last) = of_key.iter().rposition(is(Action::Delete)) {
+        if !of_key.last().is_some_and(is(Action::Replace)) {
+            emit(0, Row::of(changes, of_key[last]));
+        }
+        of_key = &of_key[last + 1..];
+    }
+    if of_key.iter().all(is(Action::Insert)) {
+        return of_key.iter().for_each(|at| emit(1, Row::of(changes, *at)));
+    }
+    let runs = of_key.chunk_by(|a, b| changes[*a].table == changes[*b].table);
+    for (round, run) in runs.enumerate() {
+        let rows = run.iter().map(|at| Row::of(changes, *at));
+        if let Some(row) = rows.reduce(Row::followed_by) {
+            emit(1 + round, row);
+        }
+    }
+}
+
+fn key<'a>(tables: &'a [Table], change: &'a Change<'a>) -> impl Iterator<Item = &'a Cell<'a>> {
+    tables[change.table].key.iter().map(|at| &change.cells[*at])
+}
+
+impl<'a> Row<'a> {
+    fn of(changes: &'a [Change<'a>], change: usize) -> Self {
+        let cells = Cow::Borrowed(&changes[change].cells[..]);
+        Self { change, cells }
+    }
+
+    fn followed_by(self, mut later: Self) -> Self {
+        for (at, cell) in self.cells.iter().enumerate() {
+            if matches!(later.cells[at], Cell::Unchanged) {
+                later.cells.to_mut()[at] = cell.clone();
+            }
+        }
+        later
+    }
+}
+
+impl Form {
+    fn of(changes: &[Change<'_>], row: &Row<'_>) -> Self {
+        let Change { table, action, .. } = changes[row.change];
+        let is_unchanged = |at: &usize| matches!(row.cells[*at], Cell::Unchanged);
+        let unchanged: Vec<usize> = (0..row.cells.len()).filter(is_unchanged).collect();
+        let action = match action {
+            // An INSERT that omits a NOT NULL column fails even if the row exists.
+            Action::Upsert if !unchanged.is_empty() => Action::Patch,
+            other => other,
+        };
+        Self {
+            table,
+            action,
+            unchanged,
+        }
+    }
+
+    fn step<'a>(self, tables: &'a [Table], rows: Vec<Row<'a>>) -> Step<'a> {
+        let mut statement = Statement::new(&tables[self.table], self.action);
+        statement.columns.retain(|at| !self.unchanged.contains(at));
+        Step { statement, rows }
+    }
+}
+
+impl<'a> Statement<'a> {
+    pub(super) fn new(table: &'a Table, action: Action) -> Self {
+        let columns = match action {
+            Action::Delete => table.key.clone(),
+            _ => table.stored_columns(),
+        };
+        Self {
+            table,
+            action,
+            columns,
+        }
+    }
+
+    pub(super) fn sql(&self) -> String {
+        self.table.change(self.action, &self.columns)
+    }
+}
+
+impl<'a> Step<'a> {
+    /// A step for rows of the sink's own tables.
+    pub(super) fn own(
+        table: &'a Table,
+        action: Action,
+        rows: impl IntoIterator<Item = Vec<Cell<'a>>>,
+    ) -> Self {
+        let rows = rows.into_iter().map(Cow::Owned).enumerate();
+        Self {
+            statement: Statement::new(table, action),
+            rows: rows.map(|(change, cells)| Row { change, cells }).collect(),
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! Writes the data files of a table, and prepares changes of its metadata. The commit of an empty transaction does nothing.
+
+use arrow_array::RecordBatch;
+use arrow_schema::Schema;
+use iceberg::arrow::{RecordBatchPartitionSplitter, arrow_schema_to_schema_auto_assign_ids};
+use iceberg::spec::{DataFile, DataFileFormat, StructType, Type};
+use iceberg::table::Table;
+use iceberg::transaction::{AddColumn, ApplyTransactionAction, Transaction};
+use iceberg::writer::base_writer::data_file_writer::DataFileWriterBuilder;
+use iceberg::writer::file_writer::ParquetWriterBuilder;
+use iceberg::writer::file_writer::location_generator::{
+    DefaultFileNameGenerator, DefaultLocationGenerator,
+};
+use iceberg::writer::file_writer::rolling_writer::RollingFileWriterBuilder;
+use iceberg::writer::{IcebergWriter, IcebergWriterBuilder};
+use parquet::basic::Compression;
+use parquet::file::properties::WriterProperties;
+
+use super::durable;
+use crate::SinkError;
+
+pub(super) const CODEC: &str = "write.parquet.compression-codec";
+
+/// Writes and syncs files. The batches have the columns of the table.
+pub(super) async fn files(
+    table: &Table,
+    batches: Vec<RecordBatch>,
+) -> Result<Vec<DataFile>, SinkError> {
+    let metadata = table.metadata();
+    let (schema, spec) = (metadata.current_schema(), metadata.default_partition_spec());
+    let properties = WriterProperties::builder().set_compression(compression(table));
+    let prefix = uuid::Uuid::new_v4().to_string();
+    let writers = DataFileWriterBuilder::new(RollingFileWriterBuilder::new_with_default_file_size(
+        ParquetWriterBuilder::new(properties.build(), schema.clone()),
+        table.file_io().clone(),
+        DefaultLocationGenerator::new(metadata)?,
+        DefaultFileNameGenerator::new(prefix, None, DataFileFormat::Parquet),
+    ));
+    let mut parts = Vec::new();
+    if spec.is_unpartitioned() {
+        parts.push((None, batches));
+    } else {
+        let splitter = RecordBatchPartitionSplitter::try_new_with_computed_values(
+            schema.clone(),
+            spec.clone(),
+        )?;
+        for batch in batches {
+            let split = splitter.split(&batch)?.into_iter();
+            parts.extend(split.map(|(key, rows)| (Some(key), vec![rows])));
+        }
+    }
+    // One partition at a time, so that only one file is open.
+    let mut files = Vec::new();
+    for (key, batches) in parts {
+        let mut writer = writers.build(key).await?;
+        for batch in batches {
+            writer.write(batch).await?;
+        }
+        files.extend(writer.close().await?);
+    }
+    let path = table.identifier().to_string();
+    let synced = durable::sync(files.iter().map(DataFile::file_path));
+    synced.map_err(|cause| SinkError::File { path, cause })?;
+    Ok(files)
+}
+
+pub(super) fn append(table: &Table, files: Vec<DataFile>) -> iceberg::Result<Transaction> {
+    let transaction = Transaction::new(table);
+    // The names are random, and the check would read every manifest.
+    let append = transaction.fast_append().with_check_duplicate(false);
+    append.add_data_files(files).apply(transaction)
+}
+
+/// Drops old snapshots once there are twice as many as `kept`.
+pub(super) fn expire(table: &Table, kept: usize) -> iceberg::Result<Transaction> {
+    let transaction = Transaction::new(table);
+    if table.metadata().snapshots().len() <= kept.saturating_mul(2) {
+        return Ok(transaction);
+    }
+    let expire = transaction
+        .expire_snapshots()
+        .expire_older_than_ms(i64::MAX);
+    expire.retain_last(kept).apply(transaction)
+}
+
+/// Adds the columns of `wanted` that the table lacks, also inside structs.
+pub(super) fn widen(table: &Table, wanted: &Schema) -> iceberg::Result<Transaction> {
+    let wanted = arrow_schema_to_schema_auto_assign_ids(wanted)?;
+    let mut missing = Vec::new();
+    let found = table.metadata().current_schema().as_struct();
+    find_missing(found, wanted.as_struct(), None, &mut missing);
+    let transaction = Transaction::new(table);
+    if missing.is_empty() {
+        return Ok(transaction);
+    }
+    let update = transaction.update_schema();
+    let update = missing
+        .into_iter()
+        .fold(update, |update, column| update.add_column(column));
+    update.apply(transaction)
+}
+
+fn find_missing(
+    found: &StructType,
+    wanted: &StructType,
+    parent: Option<&str>,
+    missing: &mut Vec<AddColumn>,
+) {
+    for field in wanted.fields() {
+        let name = &field.name;
+        let Some(theirs) = found.field_by_name(name) else {
+            let column = AddColumn::builder()
+                .name(name)
+                .field_type((*field.field_type).clone());
+            missing.push(match parent {
+                Some(parent) => column.parent(parent).build(),
+                None => column.build(),
+            });
+            continue;
+        };
+        let mut path = parent.map_or(name.clone(), |parent| format!("{parent}.{name}"));
+        let (mut theirs, mut ours) = (theirs, field);
+        loop {
+            (theirs, ours) = match (&*theirs.field_type, &*ours.field_type) {
+                (Type::List(theirs), Type::List(ours)) => {
+                    (&theirs.element_field, &ours.element_field)
+                }
+                (Type::Map(theirs), Type::Map(ours)) => (&theirs.value_field, &ours.value_field),
+                (Type::Struct(theirs), Type::Struct(ours)) => {
+                    break find_missing(theirs, ours, Some(&path), missing);
+                }
+                _ => break,
+            };
+            path = format!("{path}.{}", theirs.name);
+        }
+    }
+}
+
+fn compression(table: &Table) -> Compression {
+    match table.metadata().properties().get(CODEC).map(String::as_str) {
+        None | Some("uncompressed") => Compression::UNCOMPRESSED,
+        Some("snappy") => Compression::SNAPPY,
+        Some("gzip") => Compression::GZIP(Default::default()),
+        Some(_) => Compression::ZSTD(Default::default()),
+    }
+}
