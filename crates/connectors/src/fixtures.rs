@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    Config, Connector, Context, Datum, Direction, Origin, Partition, Record, Sink, Source,
-    SourceOffset, Value,
+    Commit, Config, Connector, Context, Datum, Direction, Error, Origin, Partition, Position,
+    Record, Sink, Source, SourceOffset, Value,
 };
 use serde_json::Value as Json;
 
@@ -58,6 +58,46 @@ pub fn record(key: &str, value: &str) -> Record {
         value: datum(value),
         ..Record::default()
     }
+}
+
+/// Claims the partition of [`origin`], and returns its stored position.
+pub async fn claim(sink: &mut dyn Sink) -> Option<i64> {
+    let positions = sink.claim(&[origin(0).partition]).await.unwrap();
+    positions.first().map(|position| position.next)
+}
+
+/// Puts records from offset 0, and commits until the sink refuses no more. Returns a line for each refused record.
+pub async fn store(
+    sink: &mut dyn Sink,
+    records: impl IntoIterator<Item = Record>,
+) -> Result<String, Error> {
+    let (mut refused, mut next) = (Vec::new(), 0);
+    for record in records {
+        refused.extend(
+            sink.put(origin(next), record)
+                .err()
+                .map(|cause| (origin(next), cause)),
+        );
+        next += 1;
+    }
+    let positions = [Position {
+        partition: origin(0).partition,
+        next,
+    }];
+    while let Commit::Refused(more) = sink.commit(&positions).await? {
+        refused.extend(more);
+    }
+    Ok(refused
+        .iter()
+        .map(|(origin, cause)| format!("{}: {cause}\n", origin.offset))
+        .collect())
+}
+
+/// Rows as text, such as `{a: 1, b: [2]}`.
+pub fn show(rows: &arrow_array::RecordBatch) -> Vec<String> {
+    let all = arrow_array::StructArray::from(rows.clone());
+    let show = |row| arrow_cast::display::array_value_to_string(&all, row).unwrap();
+    (0..rows.num_rows()).map(show).collect()
 }
 
 fn from_json(json: &Json) -> Value {

@@ -2,12 +2,16 @@
 //!
 //! Invariant: a connector talks only to its own system. The runtime reads and writes the log.
 
+mod bridge;
+mod columns;
 mod datagen;
 mod elasticsearch;
 mod file;
 #[cfg(test)]
 mod fixtures;
 mod http;
+mod iceberg;
+mod jdbc;
 mod postgres;
 mod redis;
 mod text;
@@ -18,6 +22,8 @@ use mainstem_plugin::Connector;
 /// All connectors, in the order of the docs.
 pub static CONNECTORS: &[&Connector] = &[
     &postgres::CONNECTOR,
+    &jdbc::CONNECTOR,
+    &iceberg::CONNECTOR,
     &elasticsearch::CONNECTOR,
     &redis::CONNECTOR,
     &file::SOURCE,

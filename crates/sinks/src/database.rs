@@ -12,6 +12,7 @@ pub(crate) mod commit;
 pub(crate) mod dialect;
 pub(crate) mod plan;
 pub(crate) mod postgres;
+pub(crate) mod server;
 pub(crate) mod sqlite;
 pub(crate) mod table;
 pub(crate) mod tables;

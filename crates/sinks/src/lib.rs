@@ -17,7 +17,8 @@ pub use database::cell::{Cell, Double};
 pub use database::claims::{Input, InputPositions};
 pub use database::dialect::Dialect;
 pub use database::plan::{Action, Change};
-pub use database::postgres::{PostgresOptions, PostgresServer, PostgresSink, query_postgres};
+pub use database::postgres::{PostgresOptions, PostgresSink, query_postgres};
+pub use database::server::PostgresServer;
 pub use database::sqlite::{SqliteOptions, SqliteSink};
 pub use database::table::{RowColumn, Table};
 pub use database::tables::{Database, Permits};
@@ -156,6 +157,13 @@ pub enum SinkError {
     NoResponse { after: std::time::Duration },
     #[error("PostgreSQL: {}", database::postgres::describe(.0))]
     Postgres(#[from] tokio_postgres::Error),
+    #[error("PostgreSQL at {address} can't be reached: {cause}")]
+    Unreachable {
+        address: String,
+        cause: std::io::Error,
+    },
+    #[error("PostgreSQL: {0}")]
+    Tls(#[from] pgwire_replication::PgWireError),
     #[error("SQLite: {0}")]
     Sqlite(#[from] rusqlite::Error),
     #[error("Iceberg: {0}")]
@@ -172,7 +180,9 @@ impl SinkError {
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::Unclaimed | Self::NoResponse { .. } | Self::Deleted { .. } => true,
-            Self::Altered { .. } => true,
+            Self::Altered { .. } | Self::Unreachable { .. } => true,
+            // A handshake also fails if the server stops during it.
+            Self::Tls(_) => true,
             Self::Postgres(error) => database::postgres::may_pass(error),
             Self::Sqlite(error) => is_busy(error) || database::sqlite::is_missing_row(error),
             Self::Iceberg(error) => error.retryable() || is_disk_full(error.as_ref()),

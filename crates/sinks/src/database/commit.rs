@@ -127,7 +127,8 @@ async fn run(
     rows: &[Row<'_>],
 ) -> Result<(), SinkError> {
     // Deletes don't show the columns, so they can't create a table.
-    if statement.action == Action::Delete && statement.table.found.is_empty() {
+    if matches!(statement.action, Action::Delete | Action::Move) && statement.table.found.is_empty()
+    {
         return Ok(());
     }
     let changed = driver.run(statement, rows).await?;

@@ -8,6 +8,7 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use super::cell::Cell;
 use super::table::Table;
@@ -24,6 +25,8 @@ pub enum Action {
     Update,
     /// An update whose row must exist. An upsert becomes this if some cells are [`Cell::Unchanged`].
     Patch,
+    /// Gives a row a new key, unless that one is taken. The [`Table`] has only the key's columns; the cells are the old key, then the new one.
+    Move,
 }
 
 /// A change of one row.
@@ -67,10 +70,20 @@ struct Form {
 
 /// The net effect of the changes.
 pub(super) fn net<'a>(tables: &'a [Table], changes: &'a [Change<'a>]) -> Vec<Step<'a>> {
+    let (mut steps, mut start) = (Vec::new(), 0);
+    // A move joins the histories of two keys, so no change may pass it.
+    for part in changes.chunk_by(|a, b| a.action != Action::Move && b.action != Action::Move) {
+        steps.extend(net_of(tables, changes, start..start + part.len()));
+        start += part.len();
+    }
+    steps
+}
+
+fn net_of<'a>(tables: &'a [Table], changes: &'a [Change<'a>], part: Range<usize>) -> Vec<Step<'a>> {
     let mut by_table: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
-    for (at, change) in changes.iter().enumerate() {
+    for at in part {
         by_table
-            .entry(&tables[change.table].name)
+            .entry(&tables[changes[at].table].name)
             .or_default()
             .push(at);
     }
@@ -194,6 +207,7 @@ impl<'a> Statement<'a> {
     pub(super) fn new(table: &'a Table, action: Action) -> Self {
         let columns = match action {
             Action::Delete => table.key.clone(),
+            Action::Move => (0..2 * table.key.len()).collect(),
             _ => table.stored_columns(),
         };
         Self {

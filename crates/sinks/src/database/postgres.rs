@@ -3,20 +3,20 @@
 //! Each column goes to the server as one array of texts. PostgreSQL reads them exactly, whatever type the column has. So a commit takes a few
 //! round trips, however many rows it has.
 
-use std::fmt::{self, Write};
+use std::fmt::Write;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
-use tokio_postgres_rustls::MakeRustlsConnect;
+use tokio_postgres::{Client, SimpleQueryMessage};
 
 use super::Driver;
 use super::cell::Cell;
 use super::dialect::Dialect;
 use super::plan::{Row, Statement};
+use super::server::PostgresServer;
 use super::table::{Column, Table};
 use super::topic::TopicCopy;
 use crate::limits::{CONNECT_PATIENCE, POSTGRES_PATIENCE};
@@ -25,44 +25,6 @@ use crate::{Changes, Job, Layout, Positions, Sink, SinkError};
 const COLUMNS: &str = "SELECT attname::text, format_type(atttypid, atttypmod), format_type(atttypid, -1),
         attnotnull AND NOT atthasdef AND attidentity = ''
     FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped ORDER BY attnum";
-
-/// How to reach a server.
-#[derive(Clone)]
-pub struct PostgresServer {
-    config: Config,
-    tls: Option<MakeRustlsConnect>,
-}
-
-impl PostgresServer {
-    pub fn new(mut config: Config, tls: Option<MakeRustlsConnect>) -> Self {
-        // Otherwise it takes hours to notice that a server has gone.
-        config.keepalives_idle(Duration::from_secs(30));
-        if config.get_application_name().is_none() {
-            config.application_name("mainstem");
-        }
-        Self { config, tls }
-    }
-
-    async fn connect(&self) -> Result<Client, tokio_postgres::Error> {
-        // The connection ends with the client, which also reports its errors.
-        fn spawn(
-            (client, connection): (Client, impl Future<Output: Send> + Send + 'static),
-        ) -> Client {
-            tokio::spawn(connection);
-            client
-        }
-        match self.tls.clone() {
-            Some(tls) => self.config.connect(tls).await.map(spawn),
-            None => self.config.connect(NoTls).await.map(spawn),
-        }
-    }
-}
-
-impl fmt::Debug for PostgresServer {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.config.fmt(out)
-    }
-}
 
 /// Where the table is.
 #[derive(Clone, Debug)]
@@ -231,10 +193,11 @@ impl Driver for Postgres {
 
 async fn within<T>(
     limit: Duration,
-    work: impl Future<Output = Result<T, tokio_postgres::Error>>,
+    work: impl Future<Output = Result<T, impl Into<SinkError>>>,
 ) -> Result<T, SinkError> {
     let done = tokio::time::timeout(limit, work).await;
-    Ok(done.map_err(|_| SinkError::NoResponse { after: limit })??)
+    done.map_err(|_| SinkError::NoResponse { after: limit })?
+        .map_err(Into::into)
 }
 
 /// With the types of its parameters, a statement needs no round trip to prepare it.

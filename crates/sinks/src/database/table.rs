@@ -122,6 +122,10 @@ impl Table {
         }
     }
 
+    pub fn key(&self) -> &[usize] {
+        &self.key
+    }
+
     pub(super) fn create(&self) -> String {
         let mut lines: Vec<String> = self.columns.iter().filter_map(definition).collect();
         if !self.key.is_empty() {
@@ -203,7 +207,8 @@ impl Table {
         };
         let (mut cells, mut key, mut others) = (Vec::new(), Vec::new(), Vec::new());
         for (parameter, at) in columns.iter().enumerate() {
-            let column = &self.columns[*at];
+            // The new key of a move follows the old one, and counts as other columns.
+            let column = &self.columns[at % self.columns.len()];
             let cell = self.parameter(parameter, column);
             let group = if self.key.contains(at) {
                 &mut key
@@ -218,16 +223,23 @@ impl Table {
             Dialect::Postgres => format!("SELECT {}{}", cells.join(", "), source("FROM")),
             Dialect::Sqlite => format!("VALUES ({})", cells.join(", ")),
         };
-        let insert = format!("INSERT INTO {table} ({}) {rows}", self.names(columns));
+        let insert = || format!("INSERT INTO {table} ({}) {rows}", self.names(columns));
         match action {
-            Action::Insert => insert,
-            Action::Upsert | Action::Replace => insert + &self.on_conflict(columns),
+            Action::Insert => insert(),
+            Action::Upsert | Action::Replace => insert() + &self.on_conflict(columns),
             Action::Update | Action::Patch => {
                 // An update without values still finds and locks its row.
                 let set = if others.is_empty() { key } else { others }.join(", ");
                 format!(
                     "UPDATE {table} AS old SET {set}{} WHERE {is_row}",
                     source("FROM")
+                )
+            }
+            Action::Move => {
+                let (set, from) = (others.join(", "), source("FROM"));
+                let taken = format!("SELECT 1 FROM {table} WHERE {}", others.join(" AND "));
+                format!(
+                    "UPDATE {table} AS old SET {set}{from} WHERE {is_row} AND NOT EXISTS ({taken})"
                 )
             }
             Action::Delete => format!(

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use super::claims::{Claims, Input, InputPositions};
 use super::commit::Commit;
 use super::plan::{Action, Change};
-use super::postgres::{Postgres, PostgresServer};
+use super::postgres::Postgres;
+use super::server::PostgresServer;
 use super::sqlite::Sqlite;
 use super::table::{Column, Table};
 use super::{Driver, end};
@@ -64,7 +65,8 @@ impl Database {
         }
         let mut is_written = vec![None; tables.len()];
         for change in changes {
-            *is_written[change.table].get_or_insert(false) |= change.action != Action::Delete;
+            *is_written[change.table].get_or_insert(false) |=
+                !matches!(change.action, Action::Delete | Action::Move);
         }
         for (table, is_written) in tables.iter_mut().zip(is_written) {
             if let Some(is_written) = is_written {
@@ -131,7 +133,7 @@ impl Database {
                 true if !permits.may_create => return Err(SinkError::NoTable { table: name }),
                 true if is_written => driver.script(&table.create()).await?,
                 false if permits.may_add_columns && table.can_widen() => {
-                    driver.script(&table.widen()).await?
+                    driver.script(&table.widen()).await?;
                 }
                 _ => {}
             }

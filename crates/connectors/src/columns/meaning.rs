@@ -1,0 +1,167 @@
+//! The logical types of Kafka Connect and Debezium.
+
+use mainstem_convert::{decimal, json};
+use mainstem_plugin::{BadRecord, Kind, Schema, Value, logical};
+use mainstem_sinks::{Cell, Double};
+
+use super::Typed;
+use super::limits::DIGITS_MAX;
+
+/// Debezium writes PostgreSQL's `infinity` and `-infinity` as numbers beyond these, whatever the unit is.
+const INFINITE_TIMESTAMP: u64 = 9_223_372_036_825_200_000;
+const INFINITE_DATE: u32 = 2_146_033_979;
+
+/// What a physical value stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Meaning {
+    Plain,
+    Float32,
+    Decimal {
+        scale: i32,
+    },
+    /// A struct of scale and bytes: PostgreSQL's `numeric` without a precision.
+    VariableDecimal,
+    Date,
+    Time(Unit),
+    /// Without a time zone.
+    Timestamp(Unit),
+    ZonedTime,
+    ZonedTimestamp,
+    Uuid,
+    Json,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Unit {
+    Millis,
+    Micros,
+    Nanos,
+}
+
+impl Meaning {
+    pub(crate) fn of(schema: Option<&Schema>) -> Self {
+        let Some(schema) = schema else {
+            return Self::Plain;
+        };
+        match schema.name.as_deref().unwrap_or_default() {
+            logical::DECIMAL => {
+                let scale = schema.parameter("scale").and_then(|text| text.parse().ok());
+                scale.map_or(Self::Plain, |scale| Self::Decimal { scale })
+            }
+            logical::DATE | "io.debezium.time.Date" => Self::Date,
+            logical::TIME | "io.debezium.time.Time" => Self::Time(Unit::Millis),
+            "io.debezium.time.MicroTime" => Self::Time(Unit::Micros),
+            "io.debezium.time.NanoTime" => Self::Time(Unit::Nanos),
+            logical::TIMESTAMP | "io.debezium.time.Timestamp" => Self::Timestamp(Unit::Millis),
+            "io.debezium.time.MicroTimestamp" => Self::Timestamp(Unit::Micros),
+            "io.debezium.time.NanoTimestamp" => Self::Timestamp(Unit::Nanos),
+            "io.debezium.time.ZonedTime" => Self::ZonedTime,
+            "io.debezium.time.ZonedTimestamp" => Self::ZonedTimestamp,
+            "io.debezium.data.VariableScaleDecimal" => Self::VariableDecimal,
+            "io.debezium.data.Uuid" => Self::Uuid,
+            "io.debezium.data.Json" => Self::Json,
+            _ if matches!(schema.kind, Kind::Float32) => Self::Float32,
+            _ => Self::Plain,
+        }
+    }
+
+    /// Reads a value as one cell. A nested value becomes JSON text.
+    pub(crate) fn cell(self, typed: Typed<'_>) -> Result<Cell<'_>, BadRecord> {
+        Ok(match (self, typed.value) {
+            (_, Value::Null) => Cell::Null,
+            (Self::Decimal { scale }, Value::Bytes(bytes)) => number(bytes, scale),
+            (Self::VariableDecimal, Value::Struct(parts)) => match parts.as_slice() {
+                [Value::Int(scale), Value::Bytes(bytes)] => number(bytes, narrow(*scale)?),
+                _ => return Err(BadRecord::new("a decimal needs a scale and a value")),
+            },
+            (Self::Date, Value::Int(days)) => date(narrow(*days)?),
+            (Self::Time(unit), Value::Int(time)) => Cell::Time(unit.micros(*time)?),
+            (Self::Timestamp(unit), Value::Int(time)) => match time.unsigned_abs() {
+                INFINITE_TIMESTAMP.. => infinity(*time < 0),
+                _ => Cell::Timestamp(unit.micros(*time)?),
+            },
+            (Self::ZonedTimestamp, Value::String(text)) => zoned(text),
+            // Widening 0.1 would give 0.10000000149011612.
+            (Self::Float32, Value::Float(value)) => {
+                let shortest = (*value as f32).to_string();
+                Cell::Double(Double(shortest.parse().unwrap_or(*value)))
+            }
+            (_, Value::Boolean(value)) => Cell::Boolean(*value),
+            (_, Value::Int(value)) => Cell::Int(*value),
+            (_, Value::Float(value)) => Cell::Double(Double(*value)),
+            (_, Value::String(text)) => Cell::Text(text.into()),
+            (_, Value::Bytes(bytes)) => Cell::Bytes(bytes.into()),
+            (_, Value::Array(_) | Value::Map(_) | Value::Struct(_)) => {
+                let mut text = Vec::new();
+                json::write_plain(
+                    typed.schema,
+                    typed.value,
+                    json::DecimalFormat::Numeric,
+                    &mut text,
+                )?;
+                Cell::Text(String::from_utf8(text).map_err(BadRecord::new)?.into())
+            }
+        })
+    }
+}
+
+impl Unit {
+    fn micros(self, time: i64) -> Result<i64, BadRecord> {
+        match self {
+            Self::Millis => time.checked_mul(1000).ok_or_else(|| out_of_range(time)),
+            Self::Micros => Ok(time),
+            Self::Nanos => Ok(time.div_euclid(1000)),
+        }
+    }
+}
+
+fn number(bytes: &[u8], scale: i32) -> Cell<'static> {
+    const END: u128 = 10_u128.pow(DIGITS_MAX as u32);
+    match (decimal::to_i128(bytes), u8::try_from(scale)) {
+        (Some(unscaled), Ok(scale @ 0..=DIGITS_MAX)) if unscaled.unsigned_abs() < END => {
+            Cell::Decimal {
+                unscaled,
+                scale: scale.cast_signed(),
+            }
+        }
+        _ => Cell::Text(decimal::to_text(bytes, scale).into()),
+    }
+}
+
+fn date(days: i32) -> Cell<'static> {
+    match days.unsigned_abs() {
+        INFINITE_DATE.. => infinity(days < 0),
+        _ => Cell::Date(days),
+    }
+}
+
+fn zoned(text: &str) -> Cell<'_> {
+    match text.parse::<jiff::Timestamp>() {
+        Ok(time) => Cell::Timestamp(time.as_microsecond()),
+        Err(_) if matches!(text, "infinity" | "-infinity") => infinity(text.starts_with('-')),
+        Err(_) => distant(text).map_or(text.into(), Cell::Timestamp),
+    }
+}
+
+/// Reads a timestamp with a year such as `-0043` or `+20000`, which jiff rejects. The calendar repeats after 400 years.
+fn distant(text: &str) -> Option<i64> {
+    const CYCLE_MICROS: i64 = 146_097 * 86_400_000_000;
+    let (year, rest) = text.split_at(1 + text.get(1..)?.find('-')?);
+    let years = i64::from(year.parse::<i32>().ok()?) - 2000;
+    let near: jiff::Timestamp = format!("{}{rest}", 2000 + years % 400).parse().ok()?;
+    CYCLE_MICROS
+        .checked_mul(years / 400)?
+        .checked_add(near.as_microsecond())
+}
+
+fn infinity(is_negative: bool) -> Cell<'static> {
+    Cell::Infinity { is_negative }
+}
+
+fn narrow(number: i64) -> Result<i32, BadRecord> {
+    number.try_into().map_err(|_| out_of_range(number))
+}
+
+fn out_of_range(number: i64) -> BadRecord {
+    BadRecord(format!("{number} is out of range for its type"))
+}

@@ -1,0 +1,8 @@
+//! The limits of the Iceberg sink.
+
+/// Buffered rows that start a commit before its time. Small records take far more memory than their bytes in the log.
+pub(super) const ROWS_MAX: usize = 200_000;
+/// Tables whose names a task stores.
+pub(super) const TABLES_MAX: usize = 10_000;
+/// The name of a table with its namespace. It becomes a path.
+pub(super) const NAME_BYTES_MAX: usize = 255;

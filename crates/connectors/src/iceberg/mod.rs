@@ -1,0 +1,213 @@
+//! Apache Iceberg's sink, for a catalogue in SQLite and a warehouse on local disk. It routes and converts records; `mainstem-sinks` stores them.
+
+mod catalog;
+mod config;
+mod limits;
+mod routes;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow_schema::{DataType, Field, Schema, TimeUnit};
+use mainstem_plugin::{
+    BadRecord, Commit, Connector, Context, Datum, Direction, Error, Files, Guarantee, Origin,
+    Partition, Pending, Position, Record, Sink,
+};
+use mainstem_sinks::{Lake, NewTable, PartitionField, SinkError, Target};
+
+use crate::bridge::{self, WithRemedy, failure};
+use crate::columns;
+use config::Settings;
+use limits::{ROWS_MAX, TABLES_MAX};
+
+pub(crate) static CONNECTOR: Connector = Connector {
+    class: "org.apache.iceberg.connect.IcebergSinkConnector",
+    alias: "iceberg-sink",
+    readme: include_str!("README.md"),
+    options: config::OPTIONS,
+    check: |config| Settings::read(config).map(drop),
+    tasks_max: |_| usize::MAX,
+    guarantee: |_| Guarantee::ExactlyOnce,
+    direction: Direction::Sink(|context| Box::pin(start(context))),
+};
+
+struct IcebergSink {
+    lake: Lake,
+    settings: Settings,
+    files: Files,
+    rows: Vec<Datum>,
+    /// One for each row.
+    origins: Vec<Origin>,
+    /// The tables that this task has used. If one is dropped, it isn't silently created again.
+    seen: BTreeSet<String>,
+}
+
+async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
+    let settings = Settings::read(&context.config)?;
+    let options = settings.catalog.permit(&context.files)?;
+    Ok(Box::new(IcebergSink {
+        lake: Lake::open(&options, &context.connector)
+            .await
+            .map_err(failure)?,
+        settings,
+        files: context.files,
+        rows: Vec::new(),
+        origins: Vec::new(),
+        seen: BTreeSet::new(),
+    }))
+}
+
+impl IcebergSink {
+    /// Stores all rows, or returns the indexes of those that are refused.
+    async fn store(
+        &mut self,
+        all: &[Datum],
+        positions: &[Position],
+    ) -> Result<Vec<(usize, BadRecord)>, Error> {
+        let (mut batches, mut refused) = (Vec::new(), Vec::new());
+        let routed: BTreeMap<String, Vec<usize>> = self.settings.routes.split(all, &mut refused);
+        for (name, indexes) in routed {
+            let rows: Vec<&Datum> = indexes.iter().map(|at| &all[*at]).collect();
+            let target = match self.target(&name, &rows).await? {
+                Ok(target) => target,
+                Err(cause) => {
+                    refused.extend(indexes.iter().map(|at| (*at, cause.clone())));
+                    continue;
+                }
+            };
+            let misfits = match columns::batch(&target.schema().map_err(failure)?, &rows) {
+                Err(misfits) => misfits,
+                Ok(batch) => {
+                    let misfits = bridge::refusals(target.check(&batch)).map_err(failure)?;
+                    batches.push((target, batch));
+                    misfits
+                }
+            };
+            let located = |(at, cause): (usize, _)| {
+                (indexes[at], BadRecord(format!("table {name}: {cause}")))
+            };
+            refused.extend(misfits.into_iter().map(located));
+        }
+        if refused.is_empty() {
+            let mut appends = Vec::new();
+            for (target, batch) in batches {
+                appends.push(target.write(batch).await.map_err(failure)?);
+            }
+            let positions = bridge::to_stored(positions);
+            self.lake
+                .commit(appends, &positions)
+                .await
+                .map_err(failure)?;
+        }
+        Ok(refused)
+    }
+
+    /// Loads, creates or widens the table for some rows. The inner error applies to each of them.
+    async fn target(
+        &mut self,
+        name: &str,
+        rows: &[&Datum],
+    ) -> Result<Result<Target, BadRecord>, Error> {
+        let (settings, table) = (&self.settings, name.to_owned());
+        let mut target = match self.lake.load(name).await.map_err(failure)? {
+            Some(target) => target,
+            None if self.seen.contains(name) => return Err(failure(SinkError::Dropped { table })),
+            None if settings.may_create => {
+                let partition_by = settings.partition_by(name);
+                let schema = &with_times(&columns::schema(rows), partition_by);
+                if schema.fields().is_empty() {
+                    return Ok(Err(BadRecord::new(columns::NO_TYPES)));
+                }
+                let table = NewTable {
+                    schema,
+                    partition_by,
+                    properties: &settings.properties,
+                };
+                self.lake.create(name, table).await.map_err(failure)?
+            }
+            None => {
+                let remedy = "create it, or set iceberg.tables.auto-create-enabled=true";
+                let missing = WithRemedy(SinkError::NoTable { table }, remedy);
+                return match settings.routes.is_dynamic() {
+                    true => Ok(Err(BadRecord::new(missing))),
+                    false => Err(Error::fatal(missing)),
+                };
+            }
+        };
+        for location in target.locations() {
+            let option = "iceberg.tables";
+            self.files
+                .permit(option, catalog::local_path(option, location)?)?;
+        }
+        if settings.may_evolve {
+            target = self
+                .lake
+                .widen(target, &columns::schema(rows))
+                .await
+                .map_err(failure)?;
+        }
+        if self.seen.len() < TABLES_MAX {
+            self.seen.insert(table);
+        }
+        Ok(Ok(target))
+    }
+}
+
+impl Sink for IcebergSink {
+    fn claim<'a>(&'a mut self, partitions: &'a [Arc<Partition>]) -> Pending<'a, Vec<Position>> {
+        Box::pin(async {
+            let inputs = partitions.iter().map(bridge::input).collect();
+            let stored = self.lake.claim(inputs).await.map_err(failure)?;
+            Ok(bridge::from_stored(partitions, &stored))
+        })
+    }
+
+    fn put(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord> {
+        if !record.value.value.is_null() {
+            columns::check_row(&record.value)?;
+            self.rows.push(record.value);
+            self.origins.push(origin);
+        }
+        Ok(())
+    }
+
+    fn is_due(&self, since: Duration) -> bool {
+        since >= self.settings.interval || self.rows.len() >= ROWS_MAX
+    }
+
+    fn commit<'a>(&'a mut self, positions: &'a [Position]) -> Pending<'a, Commit> {
+        Box::pin(async {
+            let rows = std::mem::take(&mut self.rows);
+            let refused = self.store(&rows, positions).await?;
+            if refused.is_empty() {
+                self.origins.clear();
+                return Ok(Commit::Stored);
+            }
+            self.rows = rows;
+            Ok(Commit::Refused(bridge::remove(
+                &mut self.origins,
+                &mut self.rows,
+                refused,
+            )))
+        })
+    }
+}
+
+/// JSON has no timestamps. But `day(at)` shows that the text or number in `at` is one.
+fn with_times(schema: &Schema, partition_by: &[PartitionField]) -> Schema {
+    let fields = schema.fields().iter().map(|field| {
+        let mut times = partition_by.iter().filter_map(PartitionField::time_column);
+        let data_type = match field.data_type() {
+            DataType::Utf8 | DataType::Int64 if times.any(|name| name == field.name()) => {
+                DataType::Timestamp(TimeUnit::Microsecond, Some("+00:00".into()))
+            }
+            other => other.clone(),
+        };
+        Field::new(field.name(), data_type, true)
+    });
+    Schema::new(fields.collect::<Vec<_>>())
+}
+
+#[cfg(test)]
+mod tests;

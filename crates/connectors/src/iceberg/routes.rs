@@ -1,0 +1,121 @@
+//! Decides which tables get a record.
+
+use std::collections::BTreeMap;
+
+use mainstem_convert::java;
+use mainstem_plugin::{BadRecord, Config, Datum, Problem};
+use regex::Regex;
+
+use super::limits::NAME_BYTES_MAX;
+use crate::columns::Typed;
+
+pub(super) const TABLES: &str = "iceberg.tables";
+pub(super) const FIELD: &str = "iceberg.tables.route-field";
+
+pub(super) enum Routes {
+    /// Each table gets every record.
+    All(Vec<String>),
+    /// Each table gets the records whose field matches its pattern.
+    Matching {
+        field: String,
+        tables: Vec<(String, Regex)>,
+    },
+    /// The field has the name of the table.
+    Dynamic { field: String },
+}
+
+impl Routes {
+    pub(super) fn read(config: &Config) -> Result<Self, Problem> {
+        let (tables, field) = (config.list(TABLES), config.text(FIELD).to_owned());
+        for table in &tables {
+            check_name(table).map_err(|BadRecord(cause)| Problem::new(TABLES, cause))?;
+        }
+        let is_dynamic = config.boolean("iceberg.tables.dynamic-enabled");
+        if is_dynamic != tables.is_empty() {
+            return Err(Problem::new(
+                TABLES,
+                "set either this or iceberg.tables.dynamic-enabled=true",
+            ));
+        }
+        let tables = tables.into_iter().map(str::to_owned);
+        let with_pattern = |table: String| {
+            let option = format!("iceberg.table.{table}.route-regex");
+            let missing =
+                || Problem::new(&option, format!("with {FIELD}, each table needs a pattern"));
+            Ok((
+                table,
+                java::whole_match(&option, config.get(&option).ok_or_else(missing)?)?,
+            ))
+        };
+        match (is_dynamic, field.is_empty()) {
+            (true, true) => Err(Problem::new(
+                FIELD,
+                "set it to the field that names the table",
+            )),
+            (true, false) => Ok(Self::Dynamic { field }),
+            (false, true) => Ok(Self::All(tables.collect())),
+            (false, false) => {
+                let tables = tables.map(with_pattern).collect::<Result<_, Problem>>()?;
+                Ok(Self::Matching { field, tables })
+            }
+        }
+    }
+
+    pub(super) fn is_dynamic(&self) -> bool {
+        matches!(self, Self::Dynamic { .. })
+    }
+
+    /// The indexes of the rows of each table that gets any. A row without a route is skipped, as in Apache's connector.
+    pub(super) fn split(
+        &self,
+        rows: &[Datum],
+        refused: &mut Vec<(usize, BadRecord)>,
+    ) -> BTreeMap<String, Vec<usize>> {
+        let mut routed: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+        match self {
+            Self::All(tables) => {
+                for table in tables {
+                    routed.insert(table.clone(), (0..rows.len()).collect());
+                }
+            }
+            Self::Matching { field, tables } => {
+                let routes = routes(rows, field);
+                for (table, pattern) in tables {
+                    let matching = routes.iter().filter(|(_, route)| pattern.is_match(route));
+                    routed.insert(table.clone(), matching.map(|(at, _)| *at).collect());
+                }
+            }
+            Self::Dynamic { field } => {
+                for (at, table) in routes(rows, field) {
+                    match check_name(&table) {
+                        Ok(()) => routed.entry(table.to_lowercase()).or_default().push(at),
+                        Err(cause) => refused.push((at, cause)),
+                    }
+                }
+            }
+        }
+        routed.retain(|_, rows| !rows.is_empty());
+        routed
+    }
+}
+
+/// The text at a path such as `source.table`, for each row that has it.
+fn routes(rows: &[Datum], path: &str) -> Vec<(usize, String)> {
+    let routes = rows.iter().enumerate().filter_map(|(at, row)| {
+        let Typed { schema, value } = path.split('.').try_fold(Typed::of(row), Typed::field)?;
+        (!value.is_null()).then(|| (at, java::to_string(schema, value)))
+    });
+    routes.collect()
+}
+
+/// A name becomes a path in the warehouse, and must not lead out of it.
+fn check_name(name: &str) -> Result<(), BadRecord> {
+    let is_letter = |letter: char| letter.is_alphanumeric() || "_-".contains(letter);
+    let is_word = |word: &str| !word.is_empty() && word.chars().all(is_letter);
+    if name.len() <= NAME_BYTES_MAX && name.contains('.') && name.split('.').all(is_word) {
+        return Ok(());
+    }
+    Err(BadRecord(format!(
+        "\"{name:.80}\" isn't a table; expected NAMESPACE.TABLE with letters, digits, _ and -"
+    )))
+}

@@ -1,0 +1,115 @@
+//! Records, and the rows that they leave in a lake. `interop/connect` reads such tables with other programs.
+
+use mainstem_plugin::{Error, Sink};
+use mainstem_sinks::{IcebergOptions, read_lake};
+use tempfile::TempDir;
+
+use super::CONNECTOR;
+use crate::fixtures::{self, claim, record, show};
+
+/// Options with `~` for `iceberg.table`, values with `|` for a commit, the rows of the table `n.a`, and the start of the refusals.
+#[rustfmt::skip]
+const CASES: &[(&str, &str, &str, &str)] = &[
+    ("~s=n.a", "{'x':1} null | null | {'x':2,'y':3}", "{x: 1} {x: 2}", ""),
+    ("~s=n.a", "{'x':null} | {'x':1}", "{x: 1}", "0: all fields are null"),
+    ("~s=n.a,n.b", "{'x':1} {'x':'one'} {'x':3}", "{x: 1} {x: 3}", "1: table n.a: field \"x\""),
+    ("~s=n.a ~s.evolve-schema-enabled=true", "{'x':1} | {'y':true}", "{x: , y: true} {x: 1, y: }", ""),
+    ("~s=n.a,n.b ~s.route-field=x.y ~.n.a.route-regex=1 ~.n.b.route-regex=.*", "{'x':{'y':1}} {'x':{'y':11}} {}", "{x: {y: 1}}", ""),
+    ("~s.dynamic-enabled=true ~s.route-field=x", "{'x':'N.A'} {'x':'n.b'} {'x':'n./etc'}", "{x: N.A}", "2: \"n./etc\" isn't a table"),
+    ("~s=n.a ~.n.a.partition-by=day(x),bucket(y,4)", "{'x':0,'y':1} {'x':9000000000000000}", "{x: 1970-01-01T00:00:00Z, y: 1}", "1: table n.a: the value"),
+];
+
+#[tokio::test]
+async fn records_become_rows() {
+    for (options, values, expected, refusal) in CASES {
+        let dir = TempDir::new().unwrap();
+        let (mut sink, _) = open(&dir, options).await;
+        let mut refused = String::new();
+        for commit in values.split('|') {
+            refused += &store(&mut *sink, commit).await.unwrap();
+        }
+        assert_eq!(
+            refused.lines().count(),
+            refusal.lines().count(),
+            "{refused}"
+        );
+        assert!(refused.starts_with(refusal), "{refused}");
+        assert_eq!(rows(&dir).await, *expected, "{values}");
+    }
+}
+
+#[tokio::test]
+async fn the_second_committer_from_one_base_is_refused() {
+    let dir = TempDir::new().unwrap();
+    let (mut old, _) = open(&dir, "~s=n.a").await;
+    let (mut new, _) = open(&dir, "~s=n.a").await;
+    store(&mut *new, "{'x':1}").await.unwrap();
+    let late = store(&mut *old, "{'x':1}").await;
+    assert!(matches!(late, Err(Error::Fenced)), "{late:?}");
+    assert_eq!(rows(&dir).await, "{x: 1}");
+}
+
+#[tokio::test]
+async fn a_failure_after_the_first_table_commits_nothing() {
+    let dir = TempDir::new().unwrap();
+    let (mut sink, _) = open(&dir, "~s=n.a,n.b").await;
+    store(&mut *sink, "{'x':1}").await.unwrap();
+    let catalog = rusqlite::Connection::open(dir.path().join("catalog.db")).unwrap();
+    let fail = "CREATE TRIGGER fail AFTER UPDATE ON iceberg_tables WHEN new.table_name = 'b' BEGIN SELECT raise(ABORT, 'failed'); END";
+    catalog.execute_batch(fail).unwrap();
+    store(&mut *sink, "{'x':2} {'x':3}").await.unwrap_err();
+    assert_eq!(open(&dir, "~s=n.a,n.b").await.1, Some(1));
+    assert_eq!(rows(&dir).await, "{x: 1}");
+}
+
+#[test]
+fn unsupported_options_are_refused_by_name() {
+    for (option, expected) in [
+        ("catalog.type=rest", "rest isn't supported"),
+        ("catalog.uri=jdbc:postgresql://h", "postgresql isn't"),
+        ("catalog.warehouse=s3://lake", "s3 isn't"),
+        ("tables.upsert-mode-enabled=true", "this isn't"),
+        ("tables.default-partition-by=bucket(a,0)", "expected"),
+        ("tables=orders", "\"orders\" isn't a table"),
+    ] {
+        let options = format!("iceberg.tables=n.a iceberg.catalog.warehouse=w iceberg.{option}");
+        let problem = (CONNECTOR.check)(&fixtures::config(&CONNECTOR, &options)).unwrap_err();
+        assert!(problem.message.starts_with(expected), "{problem}");
+    }
+}
+
+async fn open(dir: &TempDir, options: &str) -> (Box<dyn Sink>, Option<i64>) {
+    let options = format!("~s.auto-create-enabled=true {options}").replace('~', "iceberg.table");
+    let options = format!(
+        "{options} iceberg.catalog.warehouse={}",
+        dir.path().display()
+    );
+    let mut sink = fixtures::sink(&CONNECTOR, &options).await;
+    let position = claim(&mut *sink).await;
+    (sink, position)
+}
+
+async fn store(sink: &mut dyn Sink, values: &str) -> Result<String, Error> {
+    let values = values.replace('\'', "\"");
+    fixtures::store(
+        sink,
+        values.split_whitespace().map(|value| record("null", value)),
+    )
+    .await
+}
+
+async fn rows(dir: &TempDir) -> String {
+    let table = IcebergOptions {
+        warehouse: dir.path().to_owned(),
+        namespace: "n".to_owned(),
+        table: "a".to_owned(),
+    };
+    let mut rows: Vec<String> = read_lake(&table)
+        .await
+        .unwrap()
+        .iter()
+        .flat_map(show)
+        .collect();
+    rows.sort();
+    rows.join(" ")
+}

@@ -1,0 +1,75 @@
+//! The changes since the last commit.
+//!
+//! If an update changes a primary key, Debezium deletes the old row and creates a new one. The new row may lack large values that only the old one
+//! has. So if the two events follow each other, the buffer puts a move before the delete.
+
+use mainstem_convert::java;
+use mainstem_plugin::{BadRecord, Origin, Record};
+use mainstem_sinks::{Action, Cell, Change, Table};
+
+use crate::bridge;
+use crate::columns::Typed;
+
+const OLD_KEY: &str = "__debezium.oldkey";
+
+#[derive(Default)]
+pub(super) struct Buffer {
+    pub(super) changes: Vec<Change<'static>>,
+    /// One for each change.
+    origins: Vec<Origin>,
+    /// If the last changes delete a row: the index and the record of the first. A tombstone usually follows it.
+    deleted: Option<(usize, Record)>,
+}
+
+impl Buffer {
+    pub(super) fn push(
+        &mut self,
+        origin: Origin,
+        record: Record,
+        change: Change<'static>,
+        table: &Table,
+    ) {
+        let previous = self
+            .deleted
+            .take()
+            .filter(|(_, old)| old.topic == record.topic);
+        if change.action == Action::Delete {
+            let same = previous.filter(|(_, old)| old.key.value == record.key.value);
+            self.deleted = same.or(Some((self.changes.len(), record)));
+        } else if let Some((at, old)) = previous
+            && change.cells.contains(&Cell::Unchanged)
+            && self.changes[at].cells.len() == table.key().len()
+            && has_moved(&old, &record)
+        {
+            let mut moved = Change {
+                action: Action::Move,
+                ..self.changes[at].clone()
+            };
+            moved
+                .cells
+                .extend(table.key().iter().map(|at| change.cells[*at].clone()));
+            self.changes.insert(at, moved);
+            self.origins.insert(at, origin.clone());
+        }
+        self.changes.push(change);
+        self.origins.push(origin);
+    }
+
+    pub(super) fn remove(&mut self, refused: Vec<(usize, BadRecord)>) -> Vec<(Origin, BadRecord)> {
+        self.deleted = None;
+        bridge::remove(&mut self.origins, &mut self.changes, refused)
+    }
+}
+
+fn has_moved(old: &Record, new: &Record) -> bool {
+    let Some(header) = new.headers.iter().find(|header| header.name == OLD_KEY) else {
+        return false;
+    };
+    // A header loses its schema in the log, so the fields are compared as text.
+    let text = |field: Typed<'_>| java::to_string(None, field.value);
+    let (key, named) = (Typed::of(&old.key), Typed::of(&header.value));
+    key.has_fields()
+        && key
+            .fields()
+            .all(|(name, field)| named.field(name).map(text) == Some(text(field)))
+}

@@ -1,0 +1,114 @@
+//! The SQL types of fields, and the values that need a form of their own: PostgreSQL's arrays and Debezium's placeholder.
+
+use arrow_schema::{DataType, TimeUnit};
+use mainstem_plugin::{BadRecord, Kind, Schema, Value};
+use mainstem_sinks::{Cell, Dialect};
+use md5::{Digest, Md5};
+
+use crate::columns::{self, Meaning, Typed};
+
+/// The type of a new column. `None` for a null without a schema.
+pub(super) fn column_type(dialect: Dialect, typed: Typed<'_>) -> Option<String> {
+    if let Some(item) = array_item(dialect, typed) {
+        let item = Typed {
+            schema: Some(item),
+            ..Typed::NULL
+        };
+        return Some(column_type(dialect, item)? + "[]");
+    }
+    let usual = || dialect.column_type(&columns::data_type(typed)?);
+    let has_precision = |schema: &Schema| schema.parameter(columns::PRECISION).is_some();
+    let postgres = match (
+        Meaning::of(typed.schema),
+        typed.schema.map(|schema| &schema.kind),
+    ) {
+        (Meaning::Decimal { .. }, _)
+            if typed.schema.is_some_and(has_precision)
+                && columns::data_type(typed) != Some(DataType::Utf8) =>
+        {
+            return usual();
+        }
+        (Meaning::Decimal { .. } | Meaning::VariableDecimal, _) => "NUMERIC",
+        (Meaning::Uuid, _) => "UUID",
+        (Meaning::ZonedTime, _) => "TIMETZ",
+        (Meaning::Timestamp(_), _) => {
+            return dialect.column_type(&DataType::Timestamp(TimeUnit::Microsecond, None));
+        }
+        (Meaning::Json, _) | (_, Some(Kind::Array(_) | Kind::Map(..) | Kind::Struct(_))) => "JSONB",
+        (_, None) if matches!(typed.value, Value::Array(_) | Value::Map(_)) => "JSONB",
+        (_, Some(Kind::Int8 | Kind::Int16)) => return dialect.column_type(&DataType::Int16),
+        _ => return usual(),
+    };
+    Some(match dialect {
+        Dialect::Postgres => postgres.to_owned(),
+        Dialect::Sqlite => "TEXT".to_owned(),
+    })
+}
+
+/// The schema of the items, if the field becomes an array of PostgreSQL. Other arrays become JSON.
+pub(super) fn array_item(dialect: Dialect, typed: Typed<'_>) -> Option<&Schema> {
+    let (Dialect::Postgres, Kind::Array(item)) = (dialect, &typed.schema?.kind) else {
+        return None;
+    };
+    let is_nested = matches!(item.kind, Kind::Array(_) | Kind::Map(..) | Kind::Struct(_));
+    (!is_nested || Meaning::of(Some(item)) == Meaning::VariableDecimal).then_some(item)
+}
+
+/// Example: `{"a",NULL,"say \"b\""}`.
+pub(super) fn array(meaning: Meaning, typed: Typed<'_>) -> Result<Cell<'static>, BadRecord> {
+    let items = typed.items().map(|item| {
+        Ok(match meaning.cell(item)? {
+            Cell::Null => "NULL".to_owned(),
+            cell => format!(
+                "\"{}\"",
+                cell.to_string().replace('\\', "\\\\").replace('"', "\\\"")
+            ),
+        })
+    });
+    let items = items.collect::<Result<Vec<_>, BadRecord>>()?;
+    Ok(Cell::Text(format!("{{{}}}", items.join(",")).into()))
+}
+
+/// What Debezium sends instead of a large value that an update didn't change. Its form depends on the type of the column.
+pub(super) struct Placeholder {
+    texts: [String; 5],
+    bytes: Vec<u8>,
+}
+
+impl Placeholder {
+    pub(super) fn new(text: &str) -> Self {
+        use base64::prelude::{BASE64_STANDARD, Engine};
+        let uuid = uuid::Builder::from_md5_bytes(Md5::digest(text).into());
+        Self {
+            texts: [
+                text.to_owned(),
+                // Bytes as text.
+                BASE64_STANDARD.encode(text),
+                text.bytes().map(|byte| format!("{byte:02x}")).collect(),
+                // An item of `uuid[]`, and an `hstore` as JSON.
+                uuid.into_uuid().to_string(),
+                serde_json::json!({ text: text }).to_string(),
+            ],
+            bytes: text.into(),
+        }
+    }
+
+    pub(super) fn matches(&self, value: &Value) -> bool {
+        let is_scalar = |value: &Value| match value {
+            Value::String(text) => self.texts.contains(text),
+            Value::Bytes(bytes) => *bytes == self.bytes,
+            _ => false,
+        };
+        match value {
+            Value::Array(items) if items.len() == 1 => is_scalar(&items[0]),
+            Value::Array(items) => {
+                let is_code = |(item, &code): (&Value, &u8)| {
+                    [Value::Int(code.into()), Value::Float(code.into())].contains(item)
+                };
+                items.len() == self.bytes.len() && items.iter().zip(&self.bytes).all(is_code)
+            }
+            Value::Map(entries) => matches!(&entries[..], [(key, _)] if is_scalar(key)),
+            _ => is_scalar(value),
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! The shape of a record: its columns, and where the cell of each one comes from. It is derived once for all records that share it.
+
+use mainstem_plugin::{BadRecord, Origin};
+use mainstem_sinks::{Cell, RowColumn, Table};
+
+use super::cells;
+use super::config::{KeyMode, Settings};
+use crate::columns::{Meaning, Typed};
+
+/// The parts of a record that become a row. The value of a deleted row is null.
+#[derive(Clone, Copy)]
+pub(super) struct Parts<'a> {
+    pub(super) topic: &'a str,
+    pub(super) key: Typed<'a>,
+    pub(super) value: Typed<'a>,
+}
+
+pub(super) struct Shape(Vec<Column>);
+
+struct Column {
+    name: String,
+    source: Source,
+    /// For an array, that of its items.
+    meaning: Meaning,
+    is_array: bool,
+    is_key: bool,
+}
+
+#[derive(Clone, Copy)]
+enum Source {
+    Topic,
+    Partition,
+    Offset,
+    Key,
+    KeyField(usize),
+    ValueField(usize),
+}
+
+type Named<'a> = (&'a str, Source);
+
+impl Shape {
+    /// Columns are in the order of the value's fields. Columns of the key that the value lacks come first.
+    pub(super) fn derive(
+        settings: &Settings,
+        parts: Parts<'_>,
+    ) -> Result<(Self, Table), BadRecord> {
+        let key = key_columns(settings, parts)?;
+        let in_key = |name: &str| key.iter().copied().find(|(other, _)| *other == name);
+        let is_listed = |name: &str| {
+            settings.whitelist.is_empty() || settings.whitelist.iter().any(|other| other == name)
+        };
+        let mut all = key.clone();
+        all.retain(|(name, _)| parts.value.field(name).is_none());
+        for (at, (name, _)) in parts.value.fields().enumerate() {
+            all.extend(in_key(name).or(is_listed(name).then_some((name, Source::ValueField(at)))));
+        }
+        let spell = |name: &str| match settings.has_lowercase_names {
+            true => name.to_ascii_lowercase(),
+            false => name.to_owned(),
+        };
+        let (mut columns, mut definitions) = (Vec::new(), Vec::new());
+        for &(name, source) in &all {
+            let typed = parts.get(source);
+            let item = cells::array_item(settings.dialect, typed);
+            columns.push(Column {
+                name: name.to_owned(),
+                source,
+                meaning: Meaning::of(item.or(typed.schema)),
+                is_array: item.is_some(),
+                is_key: in_key(name).is_some(),
+            });
+            let data_type = match source {
+                Source::Topic => Some("TEXT".to_owned()),
+                Source::Partition => Some("INT".to_owned()),
+                Source::Offset => Some("BIGINT".to_owned()),
+                _ => cells::column_type(settings.dialect, typed),
+            };
+            definitions.push(RowColumn {
+                name: spell(name),
+                data_type,
+            });
+        }
+        if definitions.iter().all(|column| column.data_type.is_none()) {
+            return Err(BadRecord::new(
+                "the record has no value to store; check fields.whitelist",
+            ));
+        }
+        let key = key
+            .iter()
+            .filter_map(|(name, _)| all.iter().position(|(other, _)| other == name));
+        let name = spell(&settings.table.replace("${topic}", parts.topic));
+        let table = Table::new(settings.dialect, &name, definitions, key.collect());
+        Ok((Self(columns), table.map_err(BadRecord::new)?))
+    }
+
+    pub(super) fn cells(
+        &self,
+        settings: &Settings,
+        origin: &Origin,
+        parts: Parts<'_>,
+    ) -> Result<Vec<Cell<'static>>, BadRecord> {
+        let placeholder = settings.placeholder.as_ref();
+        let mut cells = Vec::with_capacity(self.0.len());
+        for column in &self.0 {
+            let typed = parts.get(column.source);
+            let cell = match column.source {
+                Source::Topic => Ok(Cell::from(&*origin.partition.topic)),
+                Source::Partition => Ok(Cell::Int(origin.partition.index.into())),
+                Source::Offset => Ok(Cell::Int(origin.offset)),
+                _ if typed.value.is_null() && column.is_key => {
+                    Err(BadRecord::new("a primary key can't be null"))
+                }
+                _ if typed.value.is_null() => Ok(Cell::Null),
+                _ if !column.is_key && placeholder.is_some_and(|it| it.matches(typed.value)) => {
+                    Ok(Cell::Unchanged)
+                }
+                _ if column.is_array => cells::array(column.meaning, typed),
+                _ => column.meaning.cell(typed),
+            };
+            let named = |cause| BadRecord(format!("field \"{}\": {cause}", column.name));
+            cells.push(cell.map_err(named)?.into_owned());
+        }
+        Ok(cells)
+    }
+}
+
+impl<'a> Parts<'a> {
+    fn get(self, source: Source) -> Typed<'a> {
+        let field = match source {
+            Source::Key => return self.key,
+            Source::KeyField(at) => self.key.at(at),
+            Source::ValueField(at) => self.value.at(at),
+            Source::Topic | Source::Partition | Source::Offset => None,
+        };
+        field.map_or(Typed::NULL, |(_, value)| value)
+    }
+}
+
+fn key_columns<'a>(settings: &'a Settings, parts: Parts<'a>) -> Result<Vec<Named<'a>>, BadRecord> {
+    let names: Vec<&str> = settings.key_fields.iter().map(String::as_str).collect();
+    let kafka = |[topic, partition, offset]: [&'a str; 3]| {
+        Ok(vec![
+            (topic, Source::Topic),
+            (partition, Source::Partition),
+            (offset, Source::Offset),
+        ])
+    };
+    match (settings.key_mode, &names[..]) {
+        (KeyMode::None, _) => Ok(Vec::new()),
+        (KeyMode::Kafka, &[topic, partition, offset]) => kafka([topic, partition, offset]),
+        (KeyMode::Kafka, _) => {
+            kafka(["__connect_topic", "__connect_partition", "__connect_offset"])
+        }
+        (KeyMode::RecordValue, _) => pick(parts.value, names, Source::ValueField),
+        (KeyMode::RecordKey, _) if parts.key.value.is_null() => Err(BadRecord::new(
+            "the record has no key, but pk.mode is record_key",
+        )),
+        (KeyMode::RecordKey, _) if parts.key.at(0).is_some() => {
+            pick(parts.key, names, Source::KeyField)
+        }
+        (KeyMode::RecordKey, &[name]) => Ok(vec![(name, Source::Key)]),
+        (KeyMode::RecordKey, _) => Err(BadRecord::new(
+            "the key has no fields; set pk.fields to the name of its column, or check key.converter",
+        )),
+    }
+}
+
+/// The named fields, or all.
+fn pick<'a>(
+    from: Typed<'a>,
+    mut names: Vec<&'a str>,
+    source: fn(usize) -> Source,
+) -> Result<Vec<Named<'a>>, BadRecord> {
+    if names.is_empty() {
+        names.extend(from.fields().map(|(name, _)| name));
+        if from.schema.is_none() {
+            // `{"a":1,"b":2}` and `{"b":2,"a":1}` are the same key.
+            names.sort_unstable();
+        }
+    }
+    let found =
+        names.into_iter().map(
+            |name| match from.fields().position(|(other, _)| other == name) {
+                Some(at) => Ok((name, source(at))),
+                None => Err(BadRecord(format!(
+                    "the record has no field \"{name}\"; check pk.fields and pk.mode"
+                ))),
+            },
+        );
+    found.collect()
+}

@@ -1,0 +1,127 @@
+//! Records, and the rows that they leave in SQLite. `interop/connect/check_jdbc.py` covers PostgreSQL.
+
+use mainstem_plugin::{Error, Header, Record, Sink};
+use rusqlite::Connection;
+use tempfile::TempDir;
+
+use super::CONNECTOR;
+use crate::fixtures::{self, claim, store};
+
+const MIRROR: &str =
+    "insert.mode=upsert pk.mode=record_key delete.enabled=true unavailable.value.placeholder=_";
+const STRICT: &str = "CREATE TABLE t (id INTEGER PRIMARY KEY, a NOT NULL UNIQUE, b)";
+
+/// Options, the existing table, records, the resulting rows, and the start of the refusals.
+///
+/// A record is `KEY=VALUE`. `9<1` is the key 9 that was 1 before. `|` is a commit.
+#[rustfmt::skip]
+const CASES: &[(&str, &str, &str, &str, &str)] = &[
+    ("", "", "1={'a':1} 1={'a':1}", "1 1", ""),
+    ("", "", "1=null", "", "0: the record deletes a row; set delete.enabled"),
+    ("", "", "1='text'", "", "0: the value has no fields"),
+    ("", "", "1={'a':1,'A':2}", "", "0: the name \"A\" can't be used"),
+    ("", "", "1={'a':1} 2={'b':2} 3={'a':3,'c':null}", "1 3", "1: table t has no column \"b\""),
+    ("auto.evolve=true", "", "1={'a':1,'b':null} | 2={'a':2,'b':[0.5]}", "1,NULL 2,'[0.5]'", ""),
+    ("pk.mode=kafka fields.whitelist=b", "", "1={'a':1,'b':2}", "'t',0,0,2", ""),
+    ("pk.mode=record_value pk.fields=a", "", "1={'a':1} 2={'a':1}", "1", "1: SQLite: UNIQUE"),
+    ("pk.mode=record_key insert.mode=update", STRICT, "1={'a':1}", "", ""),
+    (MIRROR, "", "1=null | 2=null 3={'a':1} 3={'a':2}", "3,2", ""),
+    (MIRROR, STRICT, "null={'a':1}", "", "0: field \"id\": a primary key can't be null"),
+    (MIRROR, STRICT, "1={'a':1,'b':1} 1={'a':'_','b':2} | 1={'a':['_'],'b':'Xw=='}", "1,1,2", ""),
+    (MIRROR, STRICT, "1={'a':'_','b':2}", "", "0: the change omits unchanged values"),
+    (MIRROR, STRICT, "1={'a':1,'b':1} | 1=null 1={'a':2}", "1,2,NULL", ""),
+    (MIRROR, STRICT, "1={'a':1} | 1={'a':2} 1=null 1=null 9<1={'a':'_','b':3}", "9,2,3", ""),
+    (MIRROR, STRICT, "1={'a':1} 1=null 9<2={'a':'_'}", "", "2: the change omits"),
+    (MIRROR, STRICT, "2={'a':1} | 2={'a':2} 1={'a':1}", "1,1,NULL 2,2,NULL", ""),
+    (MIRROR, STRICT, "1={'a':1} 1={'a':null}", "1,1,NULL", "1: SQLite: NOT NULL"),
+    (MIRROR, "", "1={'op':'c','after':{'a':1},'source':{'connector':'x'}} 2={'a':2} 2={'op':'d','source':{'connector':'x'}}", "1,1", ""),
+];
+
+#[tokio::test]
+async fn records_become_rows() {
+    for (options, table, records, expected, refusal) in CASES {
+        let dir = TempDir::new().unwrap();
+        connect(&dir).execute_batch(table).unwrap();
+        let (mut sink, _) = open(&dir, options).await;
+        let mut refused = String::new();
+        for commit in records.split('|') {
+            refused += &store(&mut *sink, commit.split_whitespace().map(record))
+                .await
+                .unwrap();
+        }
+        assert_eq!(
+            refused.lines().count(),
+            refusal.lines().count(),
+            "{refused}"
+        );
+        assert!(refused.starts_with(refusal), "{refused}");
+        assert_eq!(rows(&dir), *expected, "{records}");
+    }
+}
+
+#[tokio::test]
+async fn a_replaced_task_writes_nothing() {
+    let dir = TempDir::new().unwrap();
+    let (mut old, position) = open(&dir, "").await;
+    assert_eq!(position, None);
+    store(&mut *old, [record("1={'a':1}")]).await.unwrap();
+    assert_eq!(open(&dir, "").await.1, Some(1));
+    let late = store(&mut *old, [record("2={'a':2}")]).await;
+    assert!(matches!(late, Err(Error::Fenced)), "{late:?}");
+    assert_eq!(rows(&dir), "1");
+}
+
+#[test]
+fn wrong_options_are_named_without_their_secrets() {
+    for (options, expected) in [
+        ("jdbc:mysql://h/d?password=secret", "connection.url: only"),
+        ("jdbc:sqlite::memory:", "connection.url: expected"),
+        ("jdbc:postgresql://a,b/d", "connection.url: the URL must"),
+        ("jdbc:postgresql:d?sslmode=on", "connection.url: sslmode"),
+        ("jdbc:postgresql:d?password=a&secret", "connection.url: a "),
+        ("jdbc:postgresql:d insert.mode=upsert", "pk.mode: upserts"),
+        ("jdbc:sqlite:f delete.enabled=true", "pk.mode: delete"),
+    ] {
+        let config = fixtures::config(&CONNECTOR, &format!("connection.url={options}"));
+        let problem = (CONNECTOR.check)(&config).unwrap_err().to_string();
+        assert!(problem.starts_with(expected), "{problem}");
+        assert!(!problem.contains("secret"));
+    }
+}
+
+async fn open(dir: &TempDir, options: &str) -> (Box<dyn Sink>, Option<i64>) {
+    let dir = dir.path().display();
+    let options = format!("connection.url=jdbc:sqlite:{dir}/db auto.create=true {options}");
+    let mut sink = fixtures::sink(&CONNECTOR, &options).await;
+    let position = claim(&mut *sink).await;
+    (sink, position)
+}
+
+fn record(text: &str) -> Record {
+    let (ids, value) = text.split_once('=').unwrap();
+    let with_id = |id| fixtures::record(&format!(r#"{{"id":{id}}}"#), &value.replace('\'', "\""));
+    let mut records = ids.split('<').map(with_id);
+    let mut record = records.next().unwrap();
+    record.headers.extend(records.map(|old| Header {
+        name: "__debezium.oldkey".to_owned(),
+        value: old.key,
+    }));
+    record
+}
+
+fn connect(dir: &TempDir) -> Connection {
+    Connection::open(dir.path().join("db")).unwrap()
+}
+
+fn rows(dir: &TempDir) -> String {
+    let ask = |sql: &str| -> Option<String> {
+        connect(dir).query_row(sql, [], |row| row.get(0)).unwrap()
+    };
+    let cells = ask("SELECT group_concat('quote(' || name || ')') FROM pragma_table_info('t')");
+    let rows = |cells| {
+        ask(&format!(
+            "SELECT group_concat(concat_ws(',', {cells}), ' ') FROM t"
+        ))
+    };
+    cells.and_then(rows).unwrap_or_default()
+}

@@ -1,0 +1,139 @@
+//! Reads JDBC URLs. They may contain passwords, so no message repeats a value.
+
+use mainstem_plugin::{Config, Files, Problem};
+use mainstem_sinks::PostgresServer;
+use percent_encoding::percent_decode_str;
+use pgwire_replication::{SslMode, TlsConfig};
+use tokio_postgres::config::Host;
+
+pub(super) const OPTION: &str = "connection.url";
+
+/// Parameters and `connection.*` options that only tune the Java code.
+const IGNORED: &[&str] = &[
+    "attempts",
+    "backoff.ms",
+    "connectTimeout",
+    "loginTimeout",
+    "prepareThreshold",
+    "reWriteBatchedInserts",
+    "socketTimeout",
+    "stringtype",
+    "tcpKeepAlive",
+];
+
+pub(super) enum Url {
+    Postgres(Box<PostgresUrl>),
+    Sqlite(String),
+}
+
+pub(super) struct PostgresUrl {
+    server: tokio_postgres::Config,
+    host: String,
+    mode: SslMode,
+    /// The root certificates, and the client's certificate and key.
+    files: [Option<String>; 3],
+}
+
+impl Url {
+    pub(super) fn read(config: &Config) -> Result<Self, Problem> {
+        let url = config.text(OPTION).strip_prefix("jdbc:");
+        match url.and_then(|url| url.split_once(':')) {
+            Some(("postgresql", rest)) => {
+                Ok(Self::Postgres(Box::new(PostgresUrl::read(rest, config)?)))
+            }
+            Some(("sqlite", file)) => Ok(Self::Sqlite(crate::bridge::sqlite_file(OPTION, file)?)),
+            _ => Err(problem(
+                "only jdbc:postgresql://HOST:PORT/DATABASE and jdbc:sqlite:FILE are supported",
+            )),
+        }
+    }
+}
+
+impl PostgresUrl {
+    fn read(url: &str, config: &Config) -> Result<Self, Problem> {
+        let (address, query) = url.split_once('?').unwrap_or((url, ""));
+        let host = if address.starts_with("//") {
+            ""
+        } else {
+            "//localhost/"
+        };
+        let mut server: tokio_postgres::Config = format!("postgresql:{host}{address}")
+            .parse()
+            .map_err(|_| problem("expected jdbc:postgresql://HOST:PORT/DATABASE"))?;
+        let host = match server.get_hosts() {
+            [Host::Tcp(host)] => host.clone(),
+            _ => return Err(problem("the URL must name one host")),
+        };
+        let mut parameters = config.with_prefix("connection.");
+        for pair in query.split('&').filter(|pair| !pair.is_empty()) {
+            let (name, value) = pair.split_once('=').unwrap_or((pair, "true"));
+            let value = value.replace('+', " ");
+            parameters.insert(
+                name.to_owned(),
+                percent_decode_str(&value).decode_utf8_lossy().into_owned(),
+            );
+        }
+        let mode = ssl_mode(parameters.remove("sslmode"), parameters.remove("ssl"))?;
+        let files = ["sslrootcert", "sslcert", "sslkey"].map(|name| parameters.remove(name));
+        for (name, value) in parameters {
+            let options = server.get_options().unwrap_or_default().to_owned();
+            match &*name {
+                "user" => server.user(value),
+                "password" => server.password(value),
+                "ApplicationName" => server.application_name(value),
+                "options" => server.options(format!("{options} {value}")),
+                "currentSchema" => server.options(format!(
+                    "{options} -c search_path={}",
+                    value.replace(' ', "\\ ")
+                )),
+                name if name == "url" || IGNORED.contains(&name) => continue,
+                // The name could be the rest of a password that contains `&`.
+                _ => {
+                    return Err(problem(
+                        "a parameter or connection.* option isn't supported; use only user, password, ssl, sslmode, sslrootcert, sslcert, sslkey, currentSchema, options and ApplicationName",
+                    ));
+                }
+            };
+        }
+        Ok(Self {
+            server,
+            host,
+            mode,
+            files,
+        })
+    }
+
+    pub(super) fn permit(self, files: &Files) -> Result<PostgresServer, Problem> {
+        let permit = |path: Option<String>| path.map(|path| files.permit(OPTION, &path));
+        let [roots, certificate, key] = self.files.map(permit);
+        let tls = TlsConfig {
+            mode: self.mode,
+            // Without this, `verify-full` refuses IP addresses.
+            sni_hostname: Some(self.host),
+            ca_pem_path: roots.transpose()?,
+            client_cert_pem_path: certificate.transpose()?,
+            client_key_pem_path: key.transpose()?,
+        };
+        Ok(PostgresServer::new(self.server, Some(tls)))
+    }
+}
+
+fn ssl_mode(mode: Option<String>, ssl: Option<String>) -> Result<SslMode, Problem> {
+    Ok(match mode.as_deref() {
+        None if ssl.is_some_and(|ssl| !ssl.eq_ignore_ascii_case("false")) => SslMode::VerifyFull,
+        None | Some("allow" | "prefer") => SslMode::Prefer,
+        Some("disable") => SslMode::Disable,
+        Some("require") => SslMode::Require,
+        Some("verify-ca") => SslMode::VerifyCa,
+        Some("verify-full") => SslMode::VerifyFull,
+        _ => {
+            return Err(problem(
+                "sslmode must be disable, allow, prefer, require, verify-ca or verify-full",
+            ));
+        }
+    })
+}
+
+fn problem(message: &str) -> Problem {
+    Problem::new(OPTION, message)
+}
