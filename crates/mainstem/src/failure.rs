@@ -23,6 +23,12 @@ pub(crate) enum Failure {
     },
     /// The cluster cannot be reached.
     Unreachable { message: String, hint: String },
+    /// A comparison found differences. They are its output, so this has no message.
+    #[cfg_attr(
+        not(feature = "products"),
+        expect(dead_code, reason = "only schemas are compared")
+    )]
+    Different,
     /// Ctrl-C.
     Interrupted,
     /// The reader of the output has closed the pipe. This isn't reported.
@@ -86,7 +92,7 @@ impl Failure {
                     None => history.to_owned(),
                 });
             }
-            Self::Use { .. } | Self::Interrupted | Self::PipeClosed => {}
+            Self::Use { .. } | Self::Different | Self::Interrupted | Self::PipeClosed => {}
         }
         self
     }
@@ -105,7 +111,7 @@ impl Failure {
         let hint = match &mut self {
             Self::No { hint, .. } | Self::Use { hint, .. } => hint.as_mut(),
             Self::Unreachable { hint, .. } => Some(hint),
-            Self::Interrupted | Self::PipeClosed => None,
+            Self::Different | Self::Interrupted | Self::PipeClosed => None,
         };
         if let Some(hint) = hint {
             *hint = crate::paste::for_user(global, hint);
@@ -119,6 +125,7 @@ impl Failure {
             Self::No { message, hint } => (Some(message), hint, ExitCode::from(1)),
             Self::Use { message, hint } => (Some(message), hint, ExitCode::from(2)),
             Self::Unreachable { message, hint } => (Some(message), Some(hint), ExitCode::from(3)),
+            Self::Different => (None, None, ExitCode::from(1)),
             Self::Interrupted => (None, None, ExitCode::from(130)),
             Self::PipeClosed => (None, None, ExitCode::SUCCESS),
         }

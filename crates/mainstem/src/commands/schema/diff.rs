@@ -43,11 +43,10 @@ pub(super) async fn run(
     } else {
         print(&changes)?;
     }
-    let versions = format!("versions {} and {} of {subject}", old.version, new.version);
     if !changes.is_empty() {
-        return Err(Failure::no(format!("{versions} differ")));
+        return Err(Failure::Different);
     }
-    say(global, &format!("{versions} have the same text"));
+    say(global, "both versions have the same text");
     Ok(())
 }
 
