@@ -20,6 +20,8 @@ pub struct TableEntry {
     /// False if the table, or one of its partitions, can't be updated while it is published.
     pub has_identity: bool,
     pub published: Option<Published>,
+    /// The publication's `publish_via_partition_root`, if it exists.
+    via_root: Option<bool>,
 }
 
 /// The part of a table that is published. Before PostgreSQL 15, it is always the whole.
@@ -93,7 +95,8 @@ impl TableEntry {
 
     /// True if the options ask for this table, whether it is published or not.
     pub fn is_wanted(&self, settings: &Settings) -> bool {
-        let has_own_topic = match settings.config.boolean("publish.via.partition.root") {
+        let configured = settings.config.boolean("publish.via.partition.root");
+        let has_own_topic = match self.via_root.unwrap_or(configured) {
             true => !self.is_partition,
             false => !self.is_partitioned,
         };
@@ -138,6 +141,7 @@ pub async fn tables(session: &mut Session, publication: &str) -> Result<Vec<Tabl
         "WITH published AS MATERIALIZED (SELECT * FROM pg_publication_tables WHERE pubname = {publication})
          SELECT c.oid::int8, nspname AS schema, relname AS name, relkind = 'p' AS is_partitioned, relispartition AS is_partition,
              relreplident AS identity, to_json(published) AS published,
+             (SELECT pubviaroot FROM pg_publication WHERE pubname = {publication}) AS via_root,
              NOT EXISTS (
                  SELECT FROM pg_class t
                  WHERE t.oid = ANY (ARRAY(

@@ -8,6 +8,9 @@ use super::limits::{LISTED_MAX, MESSAGE_BYTES_MAX};
 
 pub type Result<T, E = CaptureError> = std::result::Result<T, E>;
 
+/// The SQLSTATE after `lock_timeout`.
+pub const LOCK_TIMEOUT: &str = "55P03";
+
 const START_OVER: &str =
     "To take a new snapshot, stop the connector, delete its offsets and resume it";
 
@@ -116,8 +119,8 @@ impl CaptureError {
     }
 
     fn is_retriable(&self) -> bool {
-        // Connections, deadlocks, resources, shutdowns, I/O, an object in use, a lock timeout.
-        const PASSING: [&str; 7] = ["08", "40", "53", "57", "58", "55006", "55P03"];
+        // Connections, deadlocks, resources, shutdowns, I/O, an object in use.
+        const PASSING: [&str; 7] = ["08", "40", "53", "57", "58", "55006", LOCK_TIMEOUT];
         match self {
             Self::Server { code, .. } => PASSING.iter().any(|prefix| code.starts_with(prefix)),
             // A server that dies during the TLS handshake looks like a bad certificate.

@@ -3,7 +3,7 @@
 use tokio::time::Instant;
 
 use super::catalog::{self, SlotEntry, TableEntry};
-use super::error::{Result, list};
+use super::error::{CaptureError, LOCK_TIMEOUT, Result, list};
 use super::limits::MONITOR_INTERVAL;
 use super::session::Session;
 use super::settings::Settings;
@@ -26,8 +26,9 @@ impl Monitor {
         }
         let slot = catalog::slot(session, &settings.slot).await?;
         let mut warnings = Vec::from_iter(slot.and_then(|slot| slot_warning(settings, &slot)));
-        let tables = catalog::tables(session, &settings.publication).await?;
-        warnings.extend(self.table_warnings(settings, &tables));
+        if let Some(tables) = tables_unless_locked(session, settings).await? {
+            warnings.extend(self.table_warnings(settings, &tables));
+        }
         for warning in warnings
             .iter()
             .filter(|warning| !self.warnings.contains(warning))
@@ -89,6 +90,25 @@ impl Monitor {
             .map(|(names, finding)| format!("{}: {finding}", list(names)))
             .collect()
     }
+}
+
+/// Listing a publication can wait behind an `ALTER TABLE` that waits for our snapshot. PostgreSQL can't detect that deadlock.
+async fn tables_unless_locked(
+    session: &mut Session,
+    settings: &Settings,
+) -> Result<Option<Vec<TableEntry>>> {
+    session
+        .execute("BEGIN; SET LOCAL lock_timeout = '50ms'")
+        .await?;
+    let tables = match catalog::tables(session, &settings.publication).await {
+        Err(CaptureError::Server { code, .. }) if code == LOCK_TIMEOUT => {
+            session.finish().await?;
+            None
+        }
+        listed => Some(listed?),
+    };
+    session.execute("ROLLBACK").await?;
+    Ok(tables)
 }
 
 fn slot_warning(settings: &Settings, slot: &SlotEntry) -> Option<String> {

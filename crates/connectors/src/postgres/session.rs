@@ -104,7 +104,7 @@ impl Session {
                 buffer: BytesMut::new(),
             };
             session.authenticate(login).await?;
-            while session.next().await?.tag != READY {}
+            session.finish().await?;
             Ok(session)
         };
         timeout(CONNECT_TIMEOUT, opening)
@@ -162,6 +162,11 @@ impl Session {
     /// Runs statements, and drops their rows.
     pub async fn execute(&mut self, sql: &str) -> Result<()> {
         self.send(sql).await?;
+        self.finish().await
+    }
+
+    /// Skips the rest of a response. After an error of the server, this makes the session usable again.
+    pub async fn finish(&mut self) -> Result<()> {
         while self.next().await?.tag != READY {}
         Ok(())
     }

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use mainstem_plugin::{Datum, Field, Kind, Schema, Value};
+use mainstem_plugin::{Config, Datum, Field, Kind, Schema, Value};
 
 use super::catalog::{ColumnEntry, TypeEntry};
 use super::envelope;
@@ -39,6 +39,8 @@ struct Column {
     field: Field,
     /// What stands for [`Cell::Unchanged`]. Null if the type has no room for a placeholder.
     unchanged: Value,
+    /// What stands for [`Cell::NotSent`].
+    not_sent: Value,
 }
 
 impl Table {
@@ -51,25 +53,7 @@ impl Table {
         let config = &settings.config;
         let entries = match_entries(&relation, catalog);
         let mapping = |index: usize| Mapping::new(config, types, &relation.columns[index]);
-        let column = |index: usize, mapping: Mapping| {
-            let (entry, mut schema) = (&entries[index], mapping.schema.clone());
-            schema.is_optional = !entry.is_required;
-            schema.default = entry
-                .default
-                .as_ref()
-                .and_then(|sql| mapping.default_value(sql));
-            let name = adjust(
-                config.text("field.name.adjustment.mode"),
-                &relation.columns[index].name,
-            );
-            let unchanged = mapping.placeholder(config.text("unavailable.value.placeholder"));
-            Column {
-                index,
-                field: Field::new(name, schema),
-                unchanged,
-                mapping,
-            }
-        };
+        let column = |index: usize, mapping| Column::new(config, index, &entries[index], mapping);
         // A key without one of its columns wouldn't be unique, so unknown types stay.
         let key = key_columns(settings, &relation, &entries)?.into_iter();
         let key = key.map(|index| {
@@ -145,13 +129,35 @@ impl Table {
             .collect()
     }
 
-    /// The columns whose values the events need.
+    /// True if the key or the value has this column.
     pub fn is_needed(&self, index: usize) -> bool {
         self.key
             .columns
             .iter()
             .chain(&self.value.columns)
             .any(|column| column.index == index)
+    }
+}
+
+impl Column {
+    fn new(config: &Config, index: usize, entry: &ColumnEntry, mapping: Mapping) -> Self {
+        let mut schema = mapping.schema.clone();
+        schema.is_optional |= !entry.is_required;
+        schema.default = entry
+            .default
+            .as_ref()
+            .and_then(|sql| mapping.default_value(sql));
+        let name = adjust(config.text("field.name.adjustment.mode"), &entry.name);
+        Self {
+            index,
+            unchanged: mapping.placeholder(config.text("unavailable.value.placeholder")),
+            not_sent: match entry.is_required {
+                true => schema.default.as_ref().unwrap_or(&mapping.zero).clone(),
+                false => Value::Null,
+            },
+            field: Field::new(name, schema),
+            mapping,
+        }
     }
 }
 
@@ -175,6 +181,7 @@ impl Projection {
             mapping,
             field,
             unchanged,
+            not_sent,
         } in &self.columns
         {
             values.push(match row.get(*index) {
@@ -182,8 +189,7 @@ impl Projection {
                     table: relation.full_name(),
                     column: relation.columns[*index].name.clone(),
                 })?,
-                Some(Cell::NotSent) if !field.schema.is_optional => field.schema.default.as_ref().unwrap_or(&mapping.zero).clone(),
-                Some(Cell::NotSent | Cell::Null) => Value::Null,
+                Some(Cell::NotSent) => not_sent.clone(), Some(Cell::Null) => Value::Null,
                 Some(Cell::Unchanged) => {
                     if unchanged.is_null() {
                         let (table, name) = (relation.full_name(), &field.name);
@@ -311,10 +317,14 @@ fn match_entries(relation: &Relation, catalog: &[ColumnEntry]) -> Vec<ColumnEntr
             .iter()
             .find(|entry| entry.name == column.name)
             .or_else(renamed);
-        found.cloned().unwrap_or_else(|| ColumnEntry {
+        let entry = found.cloned().unwrap_or_else(|| ColumnEntry {
             is_required: column.is_identity && !relation.has_full_identity,
             ..ColumnEntry::default()
-        })
+        });
+        ColumnEntry {
+            name: column.name.clone(),
+            ..entry
+        }
     };
     relation.columns.iter().enumerate().map(find).collect()
 }

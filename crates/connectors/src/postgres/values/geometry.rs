@@ -1,4 +1,4 @@
-//! PostgreSQL's built-in geometric types. Shapes become well-known binary (WKB).
+//! PostgreSQL's built-in geometric types. Shapes become well-known binary (WKB). In Debezium, all but `point` are always optional.
 
 use mainstem_plugin::{Field, Kind, Schema, Value};
 
@@ -16,13 +16,13 @@ pub fn mapping(name: &str) -> Option<Mapping> {
         }),
         "circle" => {
             let fields = vec![Field::new("center", point_schema()), float("radius")];
-            Mapping::of(schema("Circle", fields), "0,0,0", |text| {
+            Mapping::of(schema("Circle", fields).optional(), "0,0,0", |text| {
                 let [x, y, radius] = numbers(text)?.try_into().ok()?;
                 Some(Value::Struct(vec![point([x, y]), Value::Float(radius)]))
             })
         }
         "line" => Mapping::of(
-            schema("Line", ["a", "b", "c"].map(float).into()),
+            schema("Line", ["a", "b", "c"].map(float).into()).optional(),
             "0,1,0",
             |text| {
                 let factors: [f64; 3] = numbers(text)?.try_into().ok()?;
@@ -50,7 +50,7 @@ fn shape(name: &'static str, zero: &str, encode: fn(Vec<f64>) -> Option<Value>) 
         version: Some(2),
         ..documented(schema("Geometry", fields), "Geometry")
     };
-    Mapping::of(schema, zero, move |text| {
+    Mapping::of(schema.optional(), zero, move |text| {
         let mut extensions = vec![("type".into(), name.into())];
         match (name, text.chars().next()?) {
             ("path", '(') => extensions.push(("closed".into(), "true".into())),
