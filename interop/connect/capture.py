@@ -1,0 +1,33 @@
+"""What the checks of change data capture share."""
+
+import json
+
+from apache import JSON
+
+
+def source(postgres, name, options):
+    """The config of a connector whose topic prefix, slot and publication are all called `name`."""
+    return {
+        "connector.class": "io.debezium.connector.postgresql.PostgresConnector",
+        "plugin.name": "pgoutput",
+        "database.hostname": "127.0.0.1",
+        "database.port": postgres.port,
+        "database.user": "postgres",
+        "database.password": postgres.PASSWORD,
+        "database.dbname": "postgres",
+        "topic.prefix": name,
+        "slot.name": name,
+        "publication.name": name,
+        "key.converter": JSON,
+        "value.converter": JSON,
+        "value.converter.replace.null.with.default": False,
+        **options,
+    }
+
+
+def is_streaming(postgres, slot):
+    return postgres.sql(f"SELECT 1 FROM pg_replication_slots JOIN pg_stat_replication ON pid = active_pid WHERE slot_name = '{slot}' AND state = 'streaming'")
+
+
+def parse(data):
+    return data and json.loads(data)
