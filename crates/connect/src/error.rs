@@ -9,6 +9,12 @@ use mainstem_plugin::Problem;
 pub(crate) enum RequestError {
     #[error("Connector {0} not found")]
     NoConnector(String),
+    #[error("Unknown connector {0}")]
+    NoConnectorToChange(String),
+    #[error("Unknown connector: {0}")]
+    NoConnectorToRestart(String),
+    #[error("Unknown task: {0}")]
+    NoTaskToRestart(String),
     #[error("No status found for connector {0}")]
     NoStatus(String),
     #[error("No status found for task {0}")]
@@ -68,6 +74,9 @@ impl RequestError {
     pub(crate) fn status(&self) -> StatusCode {
         match self {
             Self::NoConnector(_)
+            | Self::NoConnectorToChange(_)
+            | Self::NoConnectorToRestart(_)
+            | Self::NoTaskToRestart(_)
             | Self::NoStatus(_)
             | Self::NoTask(_)
             | Self::NoPlugin(_)

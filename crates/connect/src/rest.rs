@@ -98,6 +98,18 @@ async fn find(service: &Service, name: &str) -> Reply<(Arc<Topics>, Definition)>
     Ok((topics, definition))
 }
 
+/// Like [`find`], for the routes where Kafka Connect has another text for a missing connector.
+async fn find_or(
+    service: &Service,
+    name: &str,
+    missing: fn(String) -> RequestError,
+) -> Reply<(Arc<Topics>, Definition)> {
+    find(service, name).await.map_err(|error| match error {
+        RequestError::NoConnector(name) => missing(name),
+        other => other,
+    })
+}
+
 fn existing<'a>(configs: &'a Configs, name: &str) -> Reply<&'a Definition> {
     configs
         .get(name)

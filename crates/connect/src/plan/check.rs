@@ -199,6 +199,10 @@ impl Checker<'_> {
 
     fn add_below(&mut self, prefix: &str, problems: impl IntoIterator<Item = Problem>) {
         for mut problem in problems {
+            // The message gets the full name, too.
+            for lead in ["for configuration ", "required configuration \""] {
+                problem.message = problem.message.replacen(lead, &[lead, prefix].concat(), 1);
+            }
             problem.option.insert_str(0, prefix);
             self.problems.push(problem);
         }
@@ -217,11 +221,14 @@ impl Checker<'_> {
 
     /// Checks which topics a sink reads. Returns its pattern, if it has one.
     fn pattern(&mut self, sink: &Config) -> Option<Regex> {
+        let mut refuse_both = |message| {
+            self.problems.push(Problem::new("topics", message));
+            self.refuse("topics.regex", message)
+        };
         match (sink.list("topics").is_empty(), sink.text("topics.regex")) {
-            (true, "") => self.refuse("topics", "Must configure one of topics or topics.regex"),
+            (true, "") => refuse_both("Must configure one of topics or topics.regex"),
             (false, "") => None,
-            (false, _) => self.refuse(
-                "topics",
+            (false, _) => refuse_both(
                 "topics and topics.regex are mutually exclusive options, but both are set.",
             ),
             (true, pattern) => match Regex::new(&format!("^(?:{pattern})$")) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_plugin::Properties;
+use mainstem_plugin::{Problem, Properties};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -13,6 +13,21 @@ use crate::error::RequestError;
 pub(super) struct Given(BTreeMap<String, Box<RawValue>>);
 
 impl Given {
+    /// A complete configuration. Only a patch may contain null.
+    pub(super) fn whole(&self) -> Reply<Properties> {
+        let problems = self.nulls();
+        if !problems.is_empty() {
+            return Err(RequestError::Invalid(problems));
+        }
+        self.over(Properties::new())
+    }
+
+    pub(super) fn nulls(&self) -> Vec<Problem> {
+        let nulls = self.0.iter().filter(|(_, value)| value.get() == "null");
+        let message = "Null value can not be supplied as the configuration value.";
+        nulls.map(|(name, _)| Problem::new(name, message)).collect()
+    }
+
     /// Sets the values in a configuration. Null removes one.
     pub(super) fn over(&self, mut properties: Properties) -> Reply<Properties> {
         let invalid =

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::body::Given;
-use super::{Reply, Shared, existing, find, kind, plan, status};
+use super::{Reply, Shared, existing, find, find_or, kind, plan, status};
 use crate::error::RequestError;
 use crate::service::Service;
 use crate::topics::Entry;
@@ -86,7 +86,7 @@ pub(super) async fn create(
             ));
         }
     };
-    let properties = new.config.over(Properties::new())?;
+    let properties = new.config.whole()?;
     let name = new
         .name
         .or_else(|| properties.get("name").cloned())
@@ -119,7 +119,7 @@ pub(super) async fn put(
     headers: HeaderMap,
     Json(given): Json<Given>,
 ) -> Reply<Response> {
-    let entries = update(&service, &name, given.over(Properties::new())?)?;
+    let entries = update(&service, &name, given.whole()?)?;
     let mut is_new = false;
     let topics = service.create_topics().await?;
     topics
@@ -181,7 +181,7 @@ pub(super) async fn stop(State(service): Shared, Path(name): Path<String>) -> Re
 }
 
 async fn set_target(service: &Service, name: &str, target: Target) -> Reply<()> {
-    let (topics, _) = find(service, name).await?;
+    let (topics, _) = find_or(service, name, RequestError::NoConnectorToChange).await?;
     topics
         .change(|configs| {
             let old = existing(configs, name)?;

@@ -63,6 +63,7 @@ pub(super) async fn validate(
     query: Query,
     Json(given): Json<Given>,
 ) -> Reply {
+    let mut problems = given.nulls();
     let given = given.over(Properties::new())?;
     let own = given.get("connector.class").ok_or(RequestError::Body(
         "Connector config contains no connector type",
@@ -77,7 +78,7 @@ pub(super) async fn validate(
         });
     }
     let checked = check(&service.environment, &given);
-    let problems = checked.plan.err().unwrap_or_default();
+    problems.extend(checked.plan.err().unwrap_or_default());
     if in_body.is_none() {
         return Err(RequestError::Invalid(problems));
     }
@@ -152,6 +153,6 @@ fn definition(name: &str, option: &OptionDef, group: Option<&str>, order: usize)
         "width": width,
         "display_name": name,
         "dependents": [],
-        "order": order,
+        "order_in_group": order,
     })
 }

@@ -8,7 +8,7 @@ use mainstem_plugin::Direction;
 use mainstem_web::{Json, Path, Query};
 use serde_json::{Value, json};
 
-use super::{Reply, Shared, VERSION, existing, find, kind};
+use super::{Reply, Shared, VERSION, existing, find, find_or, kind};
 use crate::error::RequestError;
 use crate::plan::{Plan, check};
 use crate::service::Service;
@@ -17,11 +17,8 @@ use crate::topics::statuses::{self, Report};
 use crate::topics::{TaskId, Topics};
 
 pub(super) async fn connector(State(service): Shared, Path(name): Path<String>) -> Reply {
-    match find(&service, &name).await {
-        Ok((topics, definition)) => Ok(Json(describe(&service, &topics, &name, &definition))),
-        Err(RequestError::NoConnector(name)) => Err(RequestError::NoStatus(name)),
-        Err(error) => Err(error),
-    }
+    let (topics, definition) = find_or(&service, &name, RequestError::NoStatus).await?;
+    Ok(Json(describe(&service, &topics, &name, &definition)))
 }
 
 pub(super) async fn task(
@@ -43,7 +40,7 @@ pub(super) async fn restart(
     Path(name): Path<String>,
     query: Query,
 ) -> Reply<Response> {
-    let (topics, definition) = find(&service, &name).await?;
+    let (topics, definition) = find_or(&service, &name, RequestError::NoConnectorToRestart).await?;
     let (includes_tasks, only_failed) = (query.flag("includeTasks"), query.flag("onlyFailed"));
     let mut status = describe(&service, &topics, &name, &definition);
     // Apart from its tasks, a connector has nothing to restart.
@@ -86,11 +83,13 @@ pub(super) async fn restart_task(
     State(service): Shared,
     Path((name, index)): Path<(String, usize)>,
 ) -> Reply<StatusCode> {
-    let (topics, _) = find(&service, &name).await?;
+    let (topics, _) = find_or(&service, &name, RequestError::NoConnectorToRestart).await?;
     topics
         .change(|configs| match index < existing(configs, &name)?.tasks() {
             true => Ok(vec![configs::restart(&name, Restart::Task(index))]),
-            false => Err(RequestError::NoTask(TaskId::new(&name, index).to_string())),
+            false => Err(RequestError::NoTaskToRestart(
+                TaskId::new(&name, index).to_string(),
+            )),
         })
         .await?;
     Ok(StatusCode::NO_CONTENT)
