@@ -12,10 +12,11 @@ JSON = "org.apache.kafka.connect.json.JsonConverter"
 class ApacheConnect(Server, ConnectApi):
     """One worker with its own group and topics, and the REST API at `url`.
 
-    `plugins` are Maven artifacts, such as `DEBEZIUM`. The default `java` starts fast but runs slowly: a benchmark passes its own.
+    `plugins` are Maven artifacts, such as `DEBEZIUM`. So are `libraries`, which join the class path.
+    The default `java` starts fast but runs slowly: a benchmark passes its own.
     """
 
-    def __init__(self, cluster, *plugins, properties=None, java=JAVA):
+    def __init__(self, cluster, *plugins, properties=None, libraries=(), java=JAVA):
         port = free_port()
         self.url = f"http://127.0.0.1:{port}"
         settings = {
@@ -35,7 +36,7 @@ class ApacheConnect(Server, ConnectApi):
             settings["plugin.path"] = ",".join(str(jars(plugin).parent) for plugin in plugins)
         file = DIR / f"apache-{port}.properties"
         file.write_text("".join(f"{name}={value}\n" for name, value in (settings | (properties or {})).items()))
-        options = ["-Duser.timezone=UTC", "-Dfile.encoding=UTF-8", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", f"{jars(*CONNECT)}/*"]
+        options = ["-Duser.timezone=UTC", "-Dfile.encoding=UTF-8", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", f"{jars(*CONNECT, *libraries)}/*"]
         super().__init__("apache-connect", [*java, *options, "org.apache.kafka.connect.cli.ConnectDistributed", file], port)
 
     def is_ready(self):
