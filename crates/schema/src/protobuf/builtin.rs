@@ -21,7 +21,8 @@ pub(super) const FILES: &[(&str, &str)] = &[
         extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
         extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }"),
     ("confluent/type/decimal.proto", "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }"),
-    // Confluent's Python and JavaScript clients have the file at this path.
+("confluent/type/variant.proto", "message Variant { bytes metadata = 1; bytes value = 2; }"),
+    // Confluent's Python client also has the decimal at this path.
     ("confluent/types/decimal.proto", "import public 'confluent/type/decimal.proto';"),
     ("google/type/calendar_period.proto", "enum CalendarPeriod { CALENDAR_PERIOD_UNSPECIFIED = 0; DAY = 1; WEEK = 2; FORTNIGHT = 3;
             MONTH = 4; QUARTER = 5; HALF = 6; YEAR = 7; }"),
