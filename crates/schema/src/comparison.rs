@@ -45,13 +45,18 @@ impl<Pair: Ord + Copy> Memo<Pair> {
         }
     }
 
-    /// Returns the result if there is one. Otherwise compare the pair and call [`Self::leave`].
-    pub(crate) fn enter(&mut self, pair: Pair) -> Option<Reasons> {
-        self.steps += 1;
+    /// Returns false once a limit is exceeded. The verdict is then "too complex".
+    pub(crate) fn spend(&mut self, steps: usize) -> bool {
+        self.steps += steps;
         self.is_exhausted |= self.steps > COMPARISON_STEPS_MAX
             || self.depth > COMPARISON_DEPTH_MAX
             || self.reason_bytes > REASON_BYTES_MAX;
-        if self.is_exhausted {
+        !self.is_exhausted
+    }
+
+    /// Returns the result if there is one. Otherwise compare the pair and call [`Self::leave`].
+    pub(crate) fn enter(&mut self, pair: Pair) -> Option<Reasons> {
+        if !self.spend(1) {
             return Some(Reasons::new());
         }
         if let Some(reasons) = self.results.get(&pair) {

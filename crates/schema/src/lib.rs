@@ -12,6 +12,8 @@ pub mod json_schema;
 mod json_text;
 pub mod limits;
 pub mod protobuf;
+#[cfg(test)]
+mod tests;
 pub mod wire;
 
 use std::fmt;

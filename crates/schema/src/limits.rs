@@ -30,8 +30,22 @@ pub const JSON_SCHEMA_CHAIN_MAX: usize = 64;
 /// The levels of a JSON value times the longest chain of its schema. Validation recurses that deep.
 pub const JSON_VALIDATION_DEPTH_MAX: usize = 1024;
 
-/// Pairs of types inside each other in one compatibility check.
-pub const COMPARISON_DEPTH_MAX: usize = 256;
+/// Subschemas that may be applied to find the field at which a JSON value is invalid.
+pub const JSON_EXPLANATION_STEPS_MAX: usize = 20_000;
+
+/// Subschemas of a JSON Schema, including those that it references.
+pub const JSON_SCHEMA_NODES_MAX: usize = 50_000;
+
+/// A JSON Schema with at most this many subschemas is compiled on the caller's stack.
+pub const JSON_INLINE_NODES_MAX: usize = 128;
+
+/// The stack for compiling or dropping a larger JSON Schema, even in an unoptimized build.
+pub const fn json_schema_stack_bytes(nodes: usize) -> usize {
+    (32 << 20) + nodes * 4096
+}
+
+/// Pairs of types inside each other in one compatibility check. A union takes two.
+pub const COMPARISON_DEPTH_MAX: usize = 400;
 
 /// Pairs of types that one compatibility check visits.
 pub const COMPARISON_STEPS_MAX: usize = 1_000_000;

@@ -135,7 +135,7 @@ impl Plan {
                 write_block(entries, out, |(key, value), out| {
                     plans[0].write(key, out)?;
                     plans[1].write(value, out)
-                })?
+                })?;
             }
             (Self::Record(fields), Value::Struct(values)) if fields.len() == values.len() => {
                 for (field, value) in fields.iter().zip(values) {

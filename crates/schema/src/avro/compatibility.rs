@@ -51,6 +51,9 @@ impl Checker<'_> {
     }
 
     fn any_branch(&mut self, branches: &[TypeId], writer: TypeId) -> Reasons {
+        if !self.memo.spend(branches.len()) {
+            return Reasons::new();
+        }
         let written = &self.writer[writer].kind;
         let mut fix = "Add it to the union".to_owned();
         for &branch in branches {

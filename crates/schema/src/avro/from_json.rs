@@ -153,7 +153,11 @@ fn fit(branch: &Type, json: &Json) -> Option<Fit> {
         | (Kind::Array(_), Json::Array(_))
         | (Kind::Record(_), Json::Object(_))
         | (Kind::Enum(_), Json::String(_)) => Some(Fit::Best),
-        (Kind::Int | Kind::Long, Json::Number(_)) if branch.logical.is_none() => Some(Fit::Best),
+        (Kind::Int | Kind::Long, Json::Number(text))
+            if branch.logical.is_none() && !text.contains('.') =>
+        {
+            Some(Fit::Best)
+        }
         (Kind::Bytes | Kind::Fixed(_), Json::Number(_)) => Some(Fit::Best),
         (Kind::Double, Json::Number(_))
         | (Kind::String, Json::String(_))

@@ -15,7 +15,7 @@ pub(super) struct Checker<'a> {
     pub writer: &'a Graph,
     /// True while the two schemas have traded roles, as they do below `not`.
     is_reversed: bool,
-    memo: Memo<(bool, NodeId, NodeId)>,
+    pub memo: Memo<(bool, NodeId, NodeId)>,
 }
 
 pub(super) fn check(reader: &Graph, writer: &Graph) -> Reasons {

@@ -13,6 +13,9 @@ use super::graph::{ANYTHING, NOTHING, NodeId};
 use super::keywords::Keywords;
 use crate::comparison::{Reasons, at, reason};
 
+/// Compiling a pattern costs about as much as comparing this many pairs.
+const STEPS_PER_PATTERN: usize = 100;
+
 /// The names that differ between properties and items.
 struct Terms {
     keyword: &'static str,
@@ -56,12 +59,8 @@ impl Checker<'_> {
     pub(super) fn objects(&mut self, reader: &Keywords, writer: &Keywords) -> Reasons {
         let mut reasons = self.required(reader, writer);
         for name in keys_of_both(reader, writer, "properties") {
-            let found = self.slots(
-                &PROPERTIES,
-                name,
-                property(reader, name),
-                property(writer, name),
-            );
+            let [read, written] = [reader, writer].map(|side| self.property(side, name));
+            let found = self.slots(&PROPERTIES, name, read, written);
             reasons.extend(at(format_args!("properties/{name}"), found));
         }
         for pattern in keys_of_both(reader, writer, "patternProperties") {
@@ -152,10 +151,10 @@ impl Checker<'_> {
         }
     }
 
-    fn required(&self, reader: &Keywords, writer: &Keywords) -> Reasons {
+    fn required(&mut self, reader: &Keywords, writer: &Keywords) -> Reasons {
         let mut reasons = Reasons::new();
         for name in &names(reader.value("required")) - &names(writer.value("required")) {
-            let error_type = match (property(reader, name), property(writer, name)) {
+            let error_type = match (self.property(reader, name), self.property(writer, name)) {
                 (Slot::Listed(id), _) if self.reader.has_default(id) => continue,
                 (Slot::Listed(_), Slot::Unlisted(ANYTHING)) => {
                     "REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"
@@ -206,18 +205,22 @@ impl Checker<'_> {
         }
         reasons
     }
-}
 
-fn property(object: &Keywords, name: &str) -> Slot {
-    if let Some(&id) = object.map("properties").get(name) {
-        return Slot::Listed(id);
+    fn property(&mut self, object: &Keywords, name: &str) -> Slot {
+        if let Some(&id) = object.map("properties").get(name) {
+            return Slot::Listed(id);
+        }
+        // A validator gives the pattern the same dialect as it has in validation.
+        let matching = object
+            .map("patternProperties")
+            .iter()
+            .take_while(|_| self.memo.spend(STEPS_PER_PATTERN))
+            .find(|(pattern, _)| {
+                jsonschema::draft7::new(&json!({ "pattern": pattern }))
+                    .is_ok_and(|validator| validator.is_valid(&name.into()))
+            });
+        Slot::Unlisted(matching.map_or(object.other_properties(), |(_, &id)| id))
     }
-    // A validator gives the pattern the same dialect as it has in validation.
-    let matching = object.map("patternProperties").iter().find(|(pattern, _)| {
-        jsonschema::draft7::new(&json!({ "pattern": pattern }))
-            .is_ok_and(|validator| validator.is_valid(&name.into()))
-    });
-    Slot::Unlisted(matching.map_or(object.other_properties(), |(_, &id)| id))
 }
 
 fn item(array: &Keywords, index: usize) -> Slot {

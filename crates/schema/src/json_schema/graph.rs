@@ -68,6 +68,10 @@ impl Graph {
         }
     }
 
+    pub(super) fn node_count(&self) -> usize {
+        self.nodes.len()
+    }
+
     pub(super) fn reserve(&mut self) -> NodeId {
         self.add(Node::All(Vec::new()))
     }
@@ -110,6 +114,18 @@ impl Graph {
         self.with_default.contains(&id) || self.with_default.contains(&self.resolve(id))
     }
 
+    /// The nodes that a node applies to its own value, not to a property or an item.
+    pub(super) fn same_value(&self, id: NodeId) -> Vec<NodeId> {
+        match &self[id] {
+            Node::All(next) | Node::Any { branches: next, .. } => next.clone(),
+            Node::Simple(Simple { keywords, .. }) => ["not", "if", "then", "else"]
+                .into_iter()
+                .filter_map(|keyword| keywords.single(keyword))
+                .chain(keywords.map("dependentSchemas").values().copied())
+                .collect(),
+        }
+    }
+
     /// The most nodes that apply each other to the same value in a row. Fails for `{"$ref": "#"}`.
     pub(super) fn longest_chain(&self) -> Result<usize, SchemaError> {
         let mut lengths = vec![None; self.nodes.len()];
@@ -130,16 +146,8 @@ impl Graph {
             return (length <= limit).then_some(length);
         }
         let limit = limit.checked_sub(1)?;
-        let next = match &self[id] {
-            Node::All(next) | Node::Any { branches: next, .. } => next.clone(),
-            Node::Simple(Simple { keywords, .. }) => ["not", "if", "then", "else"]
-                .into_iter()
-                .filter_map(|keyword| keywords.single(keyword))
-                .chain(keywords.map("dependentSchemas").values().copied())
-                .collect(),
-        };
         let mut longest = 0;
-        for next in next {
+        for next in self.same_value(id) {
             longest = longest.max(self.chain(next, limit, lengths)?);
         }
         lengths[id.0] = Some(longest + 1);

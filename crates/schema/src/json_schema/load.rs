@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jsonschema::{Draft, ReferencingError, Registry, Retrieve, Uri, Validator, uri};
 use serde_json::Value;
 
+use super::explain;
 use super::graph::{ANYTHING, Graph, NOTHING, NodeId};
 use super::keywords::Keywords;
 use crate::SchemaError;
@@ -43,6 +44,7 @@ impl<'a> Documents<'a> {
             .with_registry(&self.registry)
             .offline();
         options.build(self.root).map_err(|error| {
+            let error = explain::cause(&error);
             SchemaError::invalid(format!(
                 "at #{}: {}",
                 error.instance_path(),

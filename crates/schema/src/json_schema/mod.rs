@@ -3,17 +3,16 @@
 //! A `$ref` resolves within the schema and its references only, never to a file or the network.
 
 mod compatibility;
+mod compiled;
 mod constraints;
 mod content;
+mod explain;
 mod graph;
 mod keywords;
 mod load;
 #[cfg(test)]
 mod tests;
 
-use jsonschema::error::ValidationErrorKind;
-use jsonschema::paths::LocationSegment;
-use jsonschema::{ValidationError, Validator};
 use serde_json::Value;
 
 use crate::json_text::{Json, fits_depth};
@@ -27,7 +26,7 @@ pub struct Schema {
     document: Value,
     imports: Vec<(String, Value)>,
     graph: graph::Graph,
-    validator: Validator,
+    compiled: compiled::Compiled,
     value_depth_max: usize,
 }
 
@@ -48,14 +47,14 @@ impl Schema {
         let documents = load::Documents::new(&document, &imports)?;
         let graph = documents.graph()?;
         let value_depth_max = JSON_VALIDATION_DEPTH_MAX / graph.longest_chain()?;
-        let validator = documents.validator()?;
+        let compiled = compiled::Compiled::new(graph.node_count(), || documents.validator())?;
         drop(documents);
         Ok(Self {
             canonical,
             document,
             imports,
             graph,
-            validator,
+            compiled,
             value_depth_max,
         })
     }
@@ -95,9 +94,11 @@ impl Schema {
                 "the value has more than {limit} levels"
             )));
         }
-        self.validator
-            .validate(&value)
-            .map_err(|error| violation(&error))
+        let validator = self.compiled.validator();
+        if !validator.is_valid(&value) {
+            return Err(explain::explain(&self.graph, validator, &value));
+        }
+        Ok(())
     }
 
     /// Copies a valid payload onto one line. Numbers keep their digits.
@@ -111,21 +112,4 @@ impl Schema {
     pub fn encode_json(&self, json: &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
         self.to_json(json, out)
     }
-}
-
-/// The message leaves out the value, because it may be confidential.
-fn violation(error: &ValidationError) -> Violation {
-    let mut violation = Violation::new(error.masked_with("the value").to_string());
-    if let ValidationErrorKind::Required {
-        property: Value::String(name),
-    } = error.kind()
-    {
-        violation = violation.in_field(name);
-    }
-    let path: Vec<_> = error.instance_path().into_iter().collect();
-    path.iter()
-        .rfold(violation, |violation, segment| match segment {
-            LocationSegment::Property(name) => violation.in_field(name),
-            LocationSegment::Index(index) => violation.in_item(*index),
-        })
 }
