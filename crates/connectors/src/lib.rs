@@ -14,6 +14,7 @@ mod iceberg;
 mod jdbc;
 mod postgres;
 mod redis;
+mod s3;
 mod text;
 mod unsupported;
 
@@ -24,6 +25,7 @@ pub static CONNECTORS: &[&Connector] = &[
     &postgres::CONNECTOR,
     &jdbc::CONNECTOR,
     &iceberg::CONNECTOR,
+    &s3::CONNECTOR,
     &elasticsearch::CONNECTOR,
     &redis::CONNECTOR,
     &file::SOURCE,

@@ -1,0 +1,191 @@
+//! Names files and uploads them.
+//!
+//! Invariant: an upload never removes records from the bucket. Each object has its topic id and last offset as metadata. An object of an earlier
+//! topic with the same name stays, and so does an object that reaches further than the upload.
+
+use std::hash::{BuildHasher, RandomState};
+use std::time::Duration;
+
+use bytes::Bytes;
+use mainstem_plugin::{Config, Error, Problem};
+use mainstem_stdx::Backoff;
+use reqwest::StatusCode;
+use rusty_s3::{Bucket, Credentials, S3Action, UrlStyle};
+
+use super::error::S3Error;
+use super::limits::{BACKOFF_MAX, HEAD_TIMEOUT, SIGNATURE_LIFETIME, UPLOAD_BYTES_PER_SECOND_MIN};
+use super::spans::File;
+use crate::http::{self, Response};
+
+const TOPIC_ID: &str = "x-amz-meta-topic-id";
+const LAST_OFFSET: &str = "x-amz-meta-last-offset";
+
+pub struct Store {
+    http: reqwest::Client,
+    bucket: Bucket,
+    credentials: Credentials,
+    extension: String,
+    config: Config,
+}
+
+struct Object<'a> {
+    key: String,
+    /// The key to use if an earlier topic has taken the usual one.
+    key_with_id: String,
+    topic_id: &'a str,
+    last_offset: i64,
+    body: Bytes,
+}
+
+pub fn bucket(config: &Config) -> Result<Bucket, Problem> {
+    let (name, region) = (config.text("s3.bucket.name"), config.text("s3.region"));
+    let endpoint = match config.text("store.url") {
+        "" => http::base_url("s3.region", &format!("https://s3.{region}.amazonaws.com"))?,
+        url => http::base_url("store.url", url)?,
+    };
+    let style = match config.boolean("s3.path.style.access.enabled") {
+        true => UrlStyle::Path,
+        false => UrlStyle::VirtualHost,
+    };
+    Bucket::new(endpoint, style, name.to_owned(), region.to_owned()).map_err(|cause| {
+        Problem::new(
+            "s3.bucket.name",
+            format!("the bucket has no valid URL: {cause}"),
+        )
+    })
+}
+
+impl Store {
+    /// Checks the bucket at once, because the first upload may be hours away.
+    pub async fn open(config: Config, extension: String) -> Result<Self, Error> {
+        let credentials = match config.text("aws.access.key.id") {
+            "" => Credentials::from_env(),
+            id => Some(Credentials::new(id, config.text("aws.secret.access.key"))),
+        };
+        let remedy = "set it, or start the worker with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+        let store = Self {
+            credentials: credentials.ok_or_else(|| Problem::new("aws.access.key.id", remedy))?,
+            http: http::client(HEAD_TIMEOUT)?,
+            bucket: bucket(&config)?,
+            extension,
+            config,
+        };
+        let url = store
+            .bucket
+            .head_bucket(Some(&store.credentials))
+            .sign(SIGNATURE_LIFETIME);
+        let response = http::send(store.http.head(url))
+            .await
+            .map_err(S3Error::from)?;
+        store.expect_success("", &response)?;
+        Ok(store)
+    }
+
+    pub async fn upload(&self, directory: &str, file: File) -> Result<(), S3Error> {
+        let Self {
+            config, extension, ..
+        } = self;
+        let (delimiter, width) = (
+            config.text("file.delim"),
+            config.number::<usize>("filename.offset.zero.pad.width"),
+        );
+        // The name has the topic from before the transforms, so topics that are routed to one directory don't collide.
+        let (partition, offset) = (&file.partition, file.base_offset);
+        let stem = format!(
+            "{directory}/{}{delimiter}{}{delimiter}{offset:0width$}",
+            partition.topic, partition.index
+        );
+        let object = Object {
+            key: format!("{stem}{extension}"),
+            key_with_id: format!("{stem}{delimiter}{}{extension}", partition.topic_id),
+            topic_id: &partition.topic_id,
+            last_offset: file.last_offset,
+            body: file.content.finish()?.into(),
+        };
+        let mut backoff = Backoff::new(
+            Duration::from_millis(config.number("s3.retry.backoff.ms")),
+            BACKOFF_MAX,
+        );
+        for _ in 0..config.number::<u32>("s3.part.retries") {
+            match self.place(&object).await {
+                Err(cause) if cause.is_transient() => {
+                    tokio::time::sleep(backoff.next(RandomState::new().hash_one(()))).await;
+                }
+                result => return result,
+            }
+        }
+        self.place(&object).await
+    }
+
+    async fn place(&self, object: &Object<'_>) -> Result<(), S3Error> {
+        let mut key = &object.key;
+        let mut found = self.head(key).await?;
+        if header(&found, TOPIC_ID).is_some_and(|id| id != object.topic_id) {
+            key = &object.key_with_id;
+            found = self.head(key).await?;
+        }
+        // With rotation by the clock, a frozen task can wake up with a shorter file than its successor has uploaded and committed.
+        if header(&found, LAST_OFFSET).and_then(|text| text.parse().ok()) > Some(object.last_offset)
+        {
+            return Ok(());
+        }
+        let last_offset = object.last_offset.to_string();
+        let mut headers = vec![(TOPIC_ID, object.topic_id), (LAST_OFFSET, &last_offset)];
+        if self.config.boolean("enable.conditional.writes") {
+            headers.push(
+                header(&found, "etag").map_or(("if-none-match", "*"), |tag| ("if-match", tag)),
+            );
+        }
+        self.put(key, &headers, object.body.clone()).await
+    }
+
+    /// The response has no headers if the object doesn't exist.
+    async fn head(&self, key: &str) -> Result<Response, S3Error> {
+        let url = self
+            .bucket
+            .head_object(Some(&self.credentials), key)
+            .sign(SIGNATURE_LIFETIME);
+        let mut response = http::send(self.http.head(url)).await?;
+        match response.status {
+            404 => response.headers.clear(),
+            _ => self.expect_success(key, &response)?,
+        }
+        Ok(response)
+    }
+
+    async fn put(&self, key: &str, headers: &[(&str, &str)], body: Bytes) -> Result<(), S3Error> {
+        let mut action = self.bucket.put_object(Some(&self.credentials), key);
+        for &(name, value) in headers {
+            action.headers_mut().insert(name, value);
+        }
+        let mut request = self.http.put(action.sign(SIGNATURE_LIFETIME));
+        for &(name, value) in headers {
+            request = request.header(name, value);
+        }
+        let timeout =
+            HEAD_TIMEOUT + Duration::from_secs((body.len() / UPLOAD_BYTES_PER_SECOND_MIN) as u64);
+        self.expect_success(key, &http::send(request.timeout(timeout).body(body)).await?)
+    }
+
+    /// Shows only the code of an error, because the rest can repeat the signature and the session token.
+    fn expect_success(&self, key: &str, response: &Response) -> Result<(), S3Error> {
+        let status = response.status;
+        if (200..300).contains(&status) {
+            return Ok(());
+        }
+        let body = String::from_utf8_lossy(&response.body);
+        let code = body
+            .split('<')
+            .find_map(|element| element.strip_prefix("Code>"));
+        let code = code.or_else(|| StatusCode::from_u16(status).ok()?.canonical_reason());
+        Err(S3Error::Status {
+            status,
+            code: code.unwrap_or_default().to_owned(),
+            url: format!("s3://{}/{key}", self.bucket.name()),
+        })
+    }
+}
+
+fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
+    response.headers.get(name)?.to_str().ok()
+}

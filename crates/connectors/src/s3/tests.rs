@@ -1,0 +1,218 @@
+//! Files without a store. `interop/connect/check_s3.py` uploads them, and other programs read them.
+
+use std::collections::BTreeMap;
+
+use arrow_array::cast::AsArray;
+use arrow_array::types::Int64Type;
+use mainstem_plugin::{Datum, Field, Guarantee, Kind, Schema, Value, logical};
+use parquet::arrow::arrow_reader::ParquetRecordBatchReader;
+
+use super::format::{AVRO, JSON, PARQUET};
+use super::partitioner::{DAILY, DEFAULT, FIELD, HOURLY, Partitioner, TIME};
+use super::*;
+use crate::fixtures::{self, origin, record};
+
+/// The ids in each file, by directory and base offset.
+type Bucket = BTreeMap<(String, i64), Vec<i64>>;
+
+const RECORDS: i64 = 30;
+/// Parquet can't hold the timestamp of this record.
+const MISFIT: i64 = 8;
+
+fn configure(partitioner: &str, options: &str) -> Config {
+    fixtures::config(
+        &CONNECTOR,
+        &format!(
+            "s3.bucket.name=b flush.size=5 format.class={JSON} partitioner.class={partitioner} {options}"
+        ),
+    )
+}
+
+/// The schema changes twice, the time goes back and forth, and every eleventh record is a tombstone.
+fn event(id: i64) -> Record {
+    let int = |name| Field::new(name, Schema::new(Kind::Int64));
+    let at = Field::new("at", Schema::logical(Kind::Int64, logical::TIMESTAMP));
+    let schema =
+        Schema::new(Kind::Struct(vec![int("id"), int("group"), at])).named(format!("V{}", id / 14));
+    let fields = [id, id * id % 3, if id == MISFIT { i64::MAX / 2 } else { 0 }];
+    let value = if id % 11 == 10 {
+        Value::Null
+    } else {
+        Value::Struct(fields.map(Value::Int).into())
+    };
+    Record {
+        topic: "t".into(),
+        timestamp: Some(id * 7 % 13),
+        value: Datum::new(schema, value),
+        ..Record::default()
+    }
+}
+
+fn read_ids(format: &str, bytes: Vec<u8>) -> Vec<i64> {
+    let id = |row: serde_json::Value| row["id"].as_i64().unwrap();
+    match format {
+        JSON => serde_json::Deserializer::from_slice(&bytes)
+            .into_iter()
+            .map(|row| id(row.unwrap()))
+            .collect(),
+        AVRO => apache_avro::Reader::new(&bytes[..])
+            .unwrap()
+            .map(|row| id(row.unwrap().try_into().unwrap()))
+            .collect(),
+        _ => ParquetRecordBatchReader::try_new(bytes::Bytes::from(bytes), 100)
+            .unwrap()
+            .flat_map(|batch| {
+                batch.unwrap()["id"]
+                    .as_primitive::<Int64Type>()
+                    .values()
+                    .to_vec()
+            })
+            .collect(),
+    }
+}
+
+/// Commits after every `step` records, and crashes after `uploads`. Returns the committed position.
+fn run(config: &Config, bucket: &mut Bucket, start: i64, step: i64, mut uploads: usize) -> i64 {
+    let (mut spans, mut position) = (Spans::new(config).unwrap(), start);
+    for offset in start..RECORDS {
+        assert_eq!(
+            spans.put(&origin(offset), event(offset), 0).is_err(),
+            offset % 11 == 10
+        );
+        if (offset + 1) % step != 0 {
+            continue;
+        }
+        assert!(
+            spans
+                .settle()
+                .iter()
+                .all(|(origin, _)| origin.offset == MISFIT)
+        );
+        for (directory, file) in spans.take_complete(0) {
+            let ids = read_ids(config.text("format.class"), file.content.finish().unwrap());
+            bucket.insert((directory, file.base_offset), ids);
+            uploads -= 1;
+            if uploads == 0 {
+                return position;
+            }
+        }
+        spans.spill(0).unwrap();
+        position = spans.held().first().map_or(offset + 1, |held| held.next);
+    }
+    position
+}
+
+#[test]
+fn a_crash_after_any_upload_gives_the_same_files() {
+    for format in [JSON, AVRO, PARQUET] {
+        let config = configure(
+            FIELD,
+            &format!(
+                "format.class={format} avro.codec=deflate partition.field.name=group rotate.interval.ms=8"
+            ),
+        );
+        let mut expected = Bucket::new();
+        let end = run(&config, &mut expected, 0, RECORDS, usize::MAX);
+        let mut ids = Vec::from_iter(expected.values().flatten().copied());
+        ids.sort_unstable();
+        assert!(end >= 28);
+        assert_eq!(
+            ids,
+            Vec::from_iter(
+                (0..end).filter(|id| id % 11 != 10 && (format, *id) != (PARQUET, MISFIT))
+            )
+        );
+        for uploads in 1..=expected.len() {
+            let mut bucket = Bucket::new();
+            let position = run(&config, &mut bucket, 0, 1, uploads);
+            run(&config, &mut bucket, position, 3, usize::MAX);
+            assert_eq!(bucket, expected, "{format}, crash after {uploads}");
+        }
+    }
+}
+
+#[test]
+fn directories() {
+    let cases = [
+        (DEFAULT, "", "1", Some("partition=3")),
+        (FIELD, "", r#""../é 5%""#, Some("a.b=..%2Fé 5%25")),
+        (FIELD, "", "null", Some("a.b=null")),
+        (FIELD, "", "[]", None),
+        (HOURLY, "", "-1", Some("year=1969/month=12/day=31/hour=23")),
+        (
+            HOURLY,
+            "timezone=Asia/Kolkata",
+            "1800000",
+            Some("year=1970/month=01/day=01/hour=06"),
+        ),
+        // Summer time starts on this day.
+        (
+            DAILY,
+            "timezone=Europe/Berlin",
+            r#""2026-03-29T12:00:00Z""#,
+            Some("year=2026/month=03/day=29"),
+        ),
+        (DAILY, "", "9223372036854775807", None),
+        (DAILY, "", r#""yesterday""#, None),
+        (
+            TIME,
+            "path.format=YYYY/HHmm/ partition.duration.ms=900000",
+            r#""2025-12-31T10:29:59""#,
+            Some("2025/1015"),
+        ),
+    ];
+    for (class, options, value, expected) in cases {
+        let options = format!(
+            "partition.field.name=a.b timestamp.extractor=RecordField timestamp.field=a.b {options}"
+        );
+        let partitioner = Partitioner::new(&configure(class, &options)).unwrap();
+        let (record, mut path) = (
+            record("null", &format!(r#"{{"a":{{"b":{value}}}}}"#)),
+            String::new(),
+        );
+        let result = partitioner
+            .time(&record, 0)
+            .and_then(|time| partitioner.directory(&record, 3, time, &mut path));
+        assert_eq!(
+            result.ok().map(|()| path),
+            expected.map(|path| format!("topics/t/{path}"))
+        );
+    }
+}
+
+#[test]
+fn the_clock_weakens_the_guarantee() {
+    let cases = [
+        (DEFAULT, "rotate.interval.ms=1", Guarantee::ExactlyOnce),
+        (
+            DEFAULT,
+            "rotate.interval.ms=1 timestamp.extractor=Wallclock",
+            Guarantee::AtLeastOnce,
+        ),
+        (
+            DEFAULT,
+            "rotate.schedule.interval.ms=1",
+            Guarantee::AtLeastOnce,
+        ),
+        (HOURLY, "", Guarantee::AtLeastOnce),
+        (HOURLY, "timestamp.extractor=Record", Guarantee::ExactlyOnce),
+    ];
+    for (class, options, expected) in cases {
+        assert_eq!(
+            config::guarantee(&configure(class, options)),
+            expected,
+            "{class} {options}"
+        );
+    }
+}
+
+#[test]
+fn the_schedule_ends_a_quiet_span() {
+    let mut spans = Spans::new(&configure(DEFAULT, "rotate.schedule.interval.ms=1000")).unwrap();
+    spans.put(&origin(0), event(0), 1700).unwrap();
+    assert_eq!(
+        [1999, 2000].map(|now| spans.take_complete(now).len()),
+        [0, 1]
+    );
+    assert_eq!(spans.held(), []);
+}
