@@ -25,7 +25,9 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
     let queries = crate::root().join(QUERIES);
     let paths = [&mainstem, &queries].map(|path| path.to_str().context("the path is UTF-8"));
     let [mainstem, queries] = paths;
-    super::converse(Program::Duckdb, &mut system, &[mainstem?, queries?])?;
+    let mut command = Program::Duckdb.command(&system.bootstrap())?;
+    command.args([mainstem?, queries?]);
+    super::converse(Program::Duckdb, &mut command, &mut system)?;
     drop(worker);
     system.stop()
 }
