@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from decimal import Decimal
 
 from confluent_kafka.schema_registry import SchemaRegistryClient
+from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from confluent_kafka.serialization import SerializationContext
@@ -28,6 +29,19 @@ def decimal(unscaled, scale):
 
 def timestamp(micros):
     return datetime(1970, 1, 1) + timedelta(microseconds=micros)
+
+
+class Avro:
+    converter = {"": "io.confluent.connect.avro.AvroConverter"}
+
+    def __init__(self, subject):
+        schema = registry.get_latest_version(subject).schema.schema_str
+        self.read, self.write = AvroDeserializer(registry), AvroSerializer(registry, schema)
+
+    @staticmethod
+    def sample(event):
+        row = event["after"]
+        return row["price"], timestamp(row["placed"]), row["note"], row["tags"]
 
 
 class Protobuf:
@@ -99,7 +113,7 @@ def store(topic, converters):
     wait("the sink", lambda: worker.wait_for(topic) and worker.call("GET", f"/connectors/{topic}/summary")["lag"] == 0)
 
 
-for Format in (Json, Protobuf):
+for Format in (Avro, Json, Protobuf):
     name = Format.__name__.lower()
     converters = {f"{part}.converter{option}": value for part in ("key", "value") for option, value in Format.converter.items()}
     records = capture(name, converters)
