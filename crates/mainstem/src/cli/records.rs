@@ -78,6 +78,17 @@ pub(crate) struct ProduceOptions {
     /// When a record counts as sent: 0 at once, 1 in the leader's memory, all on disk.
     #[arg(long, default_value = "all", value_parser = ["0", "1", "all"])]
     pub(crate) acks: String,
+    /// Encode values, given as JSON or CSV, by the latest schema of a subject or by a schema id. Alone, it means TOPIC-value.
+    #[cfg(feature = "products")]
+    #[arg(long, value_name = "SUBJECT|ID", conflicts_with_all = ["text", "number"])]
+    pub(crate) schema: Option<Option<String>>,
+    /// Encode keys in the same way. Alone, it means TOPIC-key.
+    #[cfg(feature = "products")]
+    #[arg(long, value_name = "SUBJECT|ID")]
+    pub(crate) key_schema: Option<Option<String>>,
+    #[cfg(feature = "products")]
+    #[command(flatten)]
+    pub(crate) registry: super::RegistryOptions,
 }
 
 #[derive(Debug, Args)]
@@ -150,4 +161,20 @@ pub(crate) struct ConsumeOptions {
     /// Print null keys and values as NULL. Without it, they look like empty ones.
     #[arg(long, short = 'Z')]
     pub(crate) show_null: bool,
+    /// Print keys and values as they are. Without it, those with a schema id are decoded into JSON.
+    #[cfg(feature = "products")]
+    #[arg(long)]
+    pub(crate) raw: bool,
+    #[cfg(feature = "products")]
+    #[command(flatten)]
+    pub(crate) registry: super::RegistryOptions,
+}
+
+impl ProduceOptions {
+    pub(crate) fn has_value_schema(&self) -> bool {
+        #[cfg(feature = "products")]
+        return self.schema.is_some();
+        #[cfg(not(feature = "products"))]
+        false
+    }
 }

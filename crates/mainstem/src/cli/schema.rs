@@ -7,17 +7,24 @@ use mainstem_schema::Reference;
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct RegistryOptions {
-    /// The address of the schema registry: Mainstem's, or Confluent's. May contain USER:PASSWORD@.
+    /// The address of the schema registry: Mainstem's, or Confluent's. May contain USER:PASSWORD@ [default: http://127.0.0.1:8081]
     #[arg(
         long,
         global = true,
         value_name = "URL",
         env = "MAINSTEM_REGISTRY_URL",
         hide_env_values = true,
-        default_value = "http://127.0.0.1:8081",
         help_heading = super::CONNECTION
     )]
-    pub(crate) registry_url: String,
+    pub(crate) registry_url: Option<String>,
+}
+
+impl RegistryOptions {
+    pub(crate) fn url(&self) -> &str {
+        self.registry_url
+            .as_deref()
+            .unwrap_or("http://127.0.0.1:8081")
+    }
 }
 
 #[derive(Debug, Args)]

@@ -1,5 +1,7 @@
 //! `mainstem consume`: prints records, alone or as a member of a group.
 
+#[cfg(feature = "products")]
+mod decoder;
 mod last;
 mod printer;
 mod source;
@@ -35,7 +37,9 @@ pub(crate) async fn run(global: &Global, options: &ConsumeOptions) -> Result<(),
     let source = Source::find(cluster, &options.topic, options.partition).await?;
     if let Some(count) = options.last {
         let count = usize::try_from(count).unwrap_or(usize::MAX);
-        printer.print(&last::last(&source, count).await?, None)?;
+        printer
+            .print(&last::last(&source, count).await?, None)
+            .await?;
         return Ok(());
     }
     let ends = match options.until_end {
@@ -166,7 +170,7 @@ async fn alone(
     while printer.left > 0 && !reached(ends.as_ref(), consumer.positions()) {
         match consumer.poll(WAIT).await {
             Ok(records) => {
-                printer.print(&records, ends.as_ref())?;
+                printer.print(&records, ends.as_ref()).await?;
             }
             Err(error) => source.recover(error.into()).await?,
         }
@@ -221,7 +225,7 @@ async fn read_in_group(
             source.check_exists().await?;
             looked = Instant::now();
         }
-        let printed = printer.print(&records, ends)?;
+        let printed = printer.print(&records, ends).await?;
         let done = done(consumer.positions(), ends, &records, printed);
         if done != committed {
             match consumer.commit_offsets(&done).await {

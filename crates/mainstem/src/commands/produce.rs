@@ -1,5 +1,8 @@
 //! `mainstem produce`: sends standard input as records.
 
+#[cfg(feature = "products")]
+mod encoder;
+
 use std::io::IsTerminal;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -27,6 +30,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 pub(crate) async fn run(global: &Global, options: &ProduceOptions) -> Result<(), Failure> {
     let converter = Converter::new(options)?;
     let cluster = connect(global).await?;
+    #[cfg(feature = "products")]
+    let encoder = encoder::Encoder::new(global, options).await?;
     let count = find_or_create(global, &cluster, &options.topic).await?;
     chosen_partitions(&options.topic, count, options.partition)?;
     let limit = SizeLimit::of_topic(&cluster, options).await;
@@ -37,6 +42,8 @@ pub(crate) async fn run(global: &Global, options: &ProduceOptions) -> Result<(),
         topic: Str::from(&options.topic),
         partition: options.partition,
         headers: headers(options),
+        #[cfg(feature = "products")]
+        encoder,
         producer: Producer::new(&cluster, producer_options),
         deliveries: Deliveries::default(),
         limit,
@@ -191,6 +198,8 @@ struct Sender {
     topic: Str,
     partition: Option<i32>,
     headers: Headers,
+    #[cfg(feature = "products")]
+    encoder: encoder::Encoder,
     producer: Producer,
     deliveries: Deliveries,
     limit: SizeLimit,
@@ -268,6 +277,8 @@ impl Sender {
             .map(|(name, value)| (name.as_slice(), value.as_deref()))
             .collect();
         for record in records.drain(..) {
+            #[cfg(feature = "products")]
+            let record = self.encoder.encode(record)?;
             self.limit.check(&record, &headers)?;
             let record = NewRecord {
                 partition: self.partition,

@@ -49,7 +49,7 @@ pub(crate) async fn run(global: &Global, options: SchemaOptions) -> Result<(), F
 }
 
 pub(super) fn client(global: &Global, options: &RegistryOptions) -> Result<Client, Failure> {
-    Ok(Client::new(&options.registry_url)?.with_timeout(global.timeout))
+    Ok(Client::new(options.url())?.with_timeout(global.timeout))
 }
 
 impl From<ClientError> for Failure {

@@ -31,6 +31,8 @@ pub(super) struct Table {
     text: Vec<String>,
     number: Vec<String>,
     null: Option<String>,
+    /// Then all columns are text here, and the schema gives them their types later.
+    has_schema: bool,
     /// Empty until the header is read.
     columns: Vec<Column>,
     /// Rows that wait until the types are decided.
@@ -56,6 +58,7 @@ impl Table {
             text: options.text.clone(),
             number: options.number.clone(),
             null: options.null.clone(),
+            has_schema: options.has_value_schema(),
             columns: Vec::new(),
             waiting: Vec::new(),
             waiting_bytes: 0,
@@ -133,7 +136,7 @@ impl Table {
                 name: name.to_owned(),
                 json_name: serde_json::Value::from(name).to_string(),
                 kind: match () {
-                    () if is_in(&self.text) => Some(Kind::Text),
+                    () if self.has_schema || is_in(&self.text) => Some(Kind::Text),
                     () if is_in(&self.number) => Some(Kind::Number),
                     () => None,
                 },

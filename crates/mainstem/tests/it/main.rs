@@ -27,6 +27,8 @@ mod outputs;
 mod prompts;
 mod records;
 #[cfg(feature = "products")]
+mod schema_records;
+#[cfg(feature = "products")]
 mod schemas;
 mod serving;
 #[cfg(feature = "products")]

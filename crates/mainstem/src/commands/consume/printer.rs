@@ -18,6 +18,8 @@ pub(super) struct Printer {
     null: &'static [u8],
     /// The number of records that may still be printed.
     pub(super) left: u64,
+    #[cfg(feature = "products")]
+    decoder: super::decoder::Decoder,
     out: BufWriter<std::io::Stdout>,
 }
 
@@ -41,12 +43,14 @@ impl Printer {
             layout: (!global.json).then_some(layout),
             null: if options.show_null { b"NULL" } else { b"" },
             left: options.max.unwrap_or(u64::MAX),
+            #[cfg(feature = "products")]
+            decoder: super::decoder::Decoder::new(global, options)?,
             out: BufWriter::new(std::io::stdout()),
         })
     }
 
     /// Prints records up to the limit and the ends. Returns the next offset of each partition from which it printed a record.
-    pub(super) fn print(
+    pub(super) async fn print(
         &mut self,
         records: &[Record],
         ends: Option<&Offsets>,
@@ -62,6 +66,8 @@ impl Printer {
                 continue; // it came after the command started
             }
             self.left -= 1;
+            #[cfg(feature = "products")]
+            let record = &self.decoder.decode(record).await?;
             self.print_one(record)?;
             printed.insert(place, record.offset + 1);
         }

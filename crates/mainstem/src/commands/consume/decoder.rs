@@ -1,0 +1,117 @@
+//! Decodes keys and values that start with a schema id into JSON.
+//!
+//! Other binary data can look the same, such as a 64-bit number. So data that can't be decoded is printed unchanged, with one warning.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use mainstem_client::Record;
+use mainstem_schema::client::{Client, ClientError};
+use mainstem_schema::{Schema, wire};
+
+use crate::cli::{ConsumeOptions, Global};
+use crate::commands::schema::client;
+use crate::failure::Failure;
+use crate::limits::UNUSABLE_SCHEMAS_MAX;
+use crate::output::warn;
+
+pub(super) struct Decoder {
+    registry: Client,
+    /// If the user named the registry, its failure ends the command.
+    is_named: bool,
+    /// The local registry has other ids than a remote cluster, so it would decode records wrongly.
+    is_foreign: bool,
+    is_enabled: bool,
+    should_warn: bool,
+    /// Ids that aren't requested again.
+    unusable: BTreeSet<i32>,
+}
+
+impl Decoder {
+    pub(super) fn new(global: &Global, options: &ConsumeOptions) -> Result<Self, Failure> {
+        let is_named = options.registry.registry_url.is_some();
+        let is_local = ["127.", "localhost", "[::1]"]
+            .iter()
+            .any(|host| global.bootstrap.starts_with(host));
+        Ok(Self {
+            registry: client(global, &options.registry)?,
+            is_named,
+            is_foreign: !is_named && !is_local,
+            is_enabled: !options.raw,
+            should_warn: true,
+            unusable: BTreeSet::new(),
+        })
+    }
+
+    pub(super) async fn decode<'a>(
+        &mut self,
+        record: &'a Record,
+    ) -> Result<Cow<'a, Record>, Failure> {
+        let key = self.json(record, record.key.as_deref()).await?;
+        let value = self.json(record, record.value.as_deref()).await?;
+        if key.is_none() && value.is_none() {
+            return Ok(Cow::Borrowed(record));
+        }
+        let record = record.clone();
+        Ok(Cow::Owned(Record {
+            key: key.or(record.key),
+            value: value.or(record.value),
+            ..record
+        }))
+    }
+
+    async fn json(
+        &mut self,
+        record: &Record,
+        bytes: Option<&[u8]>,
+    ) -> Result<Option<Bytes>, Failure> {
+        if self.is_enabled
+            && let Some(Ok((id @ 1.., payload))) = bytes.map(wire::split)
+            && !self.unusable.contains(&id)
+            && let Some(schema) = self.schema(record, id).await?
+        {
+            let mut json = Vec::new();
+            match schema.to_json(payload, &mut json) {
+                Ok(()) => return Ok(Some(json.into())),
+                Err(violation) => self.warn(record, id, violation),
+            }
+        }
+        Ok(None)
+    }
+
+    async fn schema(&mut self, record: &Record, id: i32) -> Result<Option<Arc<Schema>>, Failure> {
+        if self.is_foreign {
+            self.warn(record, id, "a remote cluster needs --registry-url");
+            return Ok(None);
+        }
+        let error = match self.registry.schema(id).await {
+            Ok(schema) => return Ok(Some(schema)),
+            Err(error) => error,
+        };
+        if error.is_not_found() || matches!(error, ClientError::Schema { .. }) {
+            if self.unusable.len() == UNUSABLE_SCHEMAS_MAX {
+                self.unusable.clear();
+            }
+            self.unusable.insert(id);
+        } else if self.is_named {
+            return Err(error.into());
+        } else {
+            self.is_enabled = false;
+        }
+        self.warn(record, id, error);
+        Ok(None)
+    }
+
+    fn warn(&mut self, record: &Record, id: i32, cause: impl Display) {
+        if std::mem::take(&mut self.should_warn) {
+            let (partition, offset) = (record.partition, record.offset);
+            let hint = "such data is printed as it is   ·   decode nothing: --raw";
+            warn(&format!(
+                "can't decode offset {offset} of partition {partition} with schema {id}: {cause}\n  {hint}"
+            ));
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Encodes keys and values by registered schemas, in Confluent's wire format.
+//!
+//! A CSV cell or a key is text without a type: `10115` may be a number or a string. The encoder tries both, so the schema decides.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use mainstem_schema::{Schema, Violation, wire};
+use serde::de::IgnoredAny;
+use serde_json::{Map, Value};
+
+use crate::cli::{Global, InputFormat, ProduceOptions};
+use crate::commands::schema::{client, version};
+use crate::failure::Failure;
+use crate::input::InputRecord;
+
+type Encoded = Result<Vec<u8>, Violation>;
+
+pub(super) struct Encoder {
+    key: Option<Target>,
+    value: Option<Target>,
+    key_field: Option<String>,
+    is_csv: bool,
+}
+
+/// The schema of the keys, or of the values.
+struct Target {
+    part: &'static str,
+    id: i32,
+    schema: Arc<Schema>,
+    /// Columns whose cells are strings, even if they look like JSON. Later rows start with what worked before.
+    quoted: BTreeSet<String>,
+    /// Columns whose empty cells are left out, because the schema refuses null.
+    omitted: BTreeSet<String>,
+}
+
+impl Encoder {
+    /// Calls the registry only if the options name a schema.
+    pub(super) async fn new(global: &Global, options: &ProduceOptions) -> Result<Self, Failure> {
+        let has_keys =
+            options.key.is_some() || options.fixed_key.is_some() || options.key_separator.is_some();
+        if options.key_schema.is_some() && !has_keys {
+            let hint = "add --key FIELD, --key-separator TEXT or --fixed-key TEXT";
+            return Err(Failure::usage(
+                "--key-schema has no effect without keys",
+                hint,
+            ));
+        }
+        let find = async |part, choice: &Option<Option<String>>| {
+            let Some(choice) = choice else {
+                return Ok(None);
+            };
+            let client = client(global, &options.registry)?;
+            let subject = choice
+                .clone()
+                .unwrap_or_else(|| format!("{}-{part}", options.topic));
+            let id = match subject.parse() {
+                Ok(id) => id,
+                Err(_) => version(&client, &subject, None).await?.id,
+            };
+            Ok::<_, Failure>(Some(Target {
+                part,
+                id,
+                schema: client.schema(id).await?,
+                quoted: BTreeSet::new(),
+                omitted: BTreeSet::new(),
+            }))
+        };
+        Ok(Self {
+            key: find("key", &options.key_schema).await?,
+            value: find("value", &options.schema).await?,
+            key_field: options.key.clone(),
+            is_csv: options.format == InputFormat::Csv,
+        })
+    }
+
+    /// Null keys and tombstones stay null.
+    pub(super) fn encode(&mut self, mut record: InputRecord) -> Result<InputRecord, Failure> {
+        if let (Some(target), Some(key)) = (&mut self.key, &mut record.key) {
+            *key = target
+                .key(key, self.key_field.as_deref())
+                .map_err(|violation| target.failure(record.line, &violation))?;
+        }
+        if let (Some(target), Some(value)) = (&mut self.value, &mut record.value) {
+            let encoded = match self.is_csv {
+                true => target.row(&serde_json::from_slice(value).expect("a CSV row is an object")),
+                false => target.json(value),
+            };
+            *value = encoded.map_err(|violation| target.failure(record.line, &violation))?;
+        }
+        Ok(record)
+    }
+}
+
+impl Target {
+    fn json(&self, json: &[u8]) -> Encoded {
+        let mut out = Vec::with_capacity(wire::HEADER_BYTES + json.len());
+        wire::write_header(self.id, &mut out);
+        self.schema.encode_json(json, &mut out)?;
+        Ok(out)
+    }
+
+    /// With `--key id`, the key `7` is tried as `7`, as `"7"`, and as the field `id` of an object.
+    fn key(&mut self, key: &[u8], field: Option<&str>) -> Encoded {
+        let text = str::from_utf8(key).map_err(|_| Violation::new("it isn't UTF-8"))?;
+        let as_string = || self.json(Value::from(text).to_string().as_bytes());
+        let plain = match is_literal(text) {
+            true => self.json(key).or_else(|first| as_string().or(Err(first))),
+            false => as_string(),
+        };
+        match (plain, field) {
+            (Err(first), Some(field)) if first.field.is_empty() => {
+                let wrapped = self.row(&Map::from_iter([(field.to_owned(), text.into())]));
+                wrapped.map_err(|second| {
+                    if second.field.is_empty() {
+                        first
+                    } else {
+                        second
+                    }
+                })
+            }
+            (plain, _) => plain,
+        }
+    }
+
+    /// Each cell is a string or null. If the schema refuses a cell, this tries the cell's other spelling.
+    fn row(&mut self, cells: &Map<String, Value>) -> Encoded {
+        let mut refusals: Vec<Violation> = Vec::new();
+        loop {
+            let violation = match self.json(self.spell(cells).as_bytes()) {
+                Err(violation) => violation,
+                encoded => return encoded,
+            };
+            let column = &violation.field;
+            if let Some(first) = refusals.iter().find(|first| first.field == *column) {
+                return Err(first.clone());
+            }
+            let columns = match cells.get(column) {
+                None => return Err(violation),
+                Some(Value::Null) => &mut self.omitted,
+                Some(_) => &mut self.quoted,
+            };
+            if !columns.remove(column) {
+                columns.insert(column.clone());
+            }
+            refusals.push(violation);
+        }
+    }
+
+    fn spell(&self, cells: &Map<String, Value>) -> String {
+        let members = cells.iter().filter_map(|(column, cell)| {
+            let name = Value::from(column.as_str());
+            match cell.as_str() {
+                None if self.omitted.contains(column) => None,
+                Some(text) if !self.quoted.contains(column) && is_literal(text) => {
+                    Some(format!("{name}:{text}"))
+                }
+                _ => Some(format!("{name}:{cell}")),
+            }
+        });
+        format!("{{{}}}", Vec::from_iter(members).join(","))
+    }
+
+    fn failure(&self, line: u64, violation: &Violation) -> Failure {
+        let Self { part, id, .. } = self;
+        Failure::with_hint(
+            format!("line {line}: the {part} doesn't match schema {id}: {violation}"),
+            format!("see the schema: mainstem schema get --id {id}"),
+        )
+    }
+}
+
+/// True for a JSON number, boolean, array or object.
+fn is_literal(text: &str) -> bool {
+    !text.trim_start().starts_with(['"', 'n']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
+}
