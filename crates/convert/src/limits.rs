@@ -12,7 +12,7 @@ pub const SCHEMA_TEXT_BYTES_MAX: usize = 8 << 20;
 /// The most digits of a decimal. This covers PostgreSQL's `numeric`.
 pub const DECIMAL_DIGITS_MAX: usize = 150_000;
 
-/// How much memory the defaults and missing fields of one JSON record may take. Nested defaults grow exponentially.
+/// How much one record may grow by defaults, missing fields and repeated names. Nested defaults grow exponentially.
 pub const EXPANSION_BYTES_MAX: usize = 32 << 20;
 
 /// The longest name of a topic. Routers don't cache longer texts.

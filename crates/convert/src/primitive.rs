@@ -64,7 +64,7 @@ impl Converter for Primitive {
             None => Value::Null,
             Some(bytes) => read(kind, bytes).ok_or_else(|| {
                 let length = bytes.len();
-                BadRecord(format!("these {length} bytes aren't of type {kind:?}; choose the converter that wrote them"))
+                BadRecord(format!("data of length {length} isn't a valid {kind:?}; choose the converter that wrote it"))
             })?,
         };
         Ok(Datum::new(self.0.clone(), value))

@@ -46,6 +46,16 @@ fn every_case_gives_its_output() {
     }
 }
 
+#[test]
+fn a_long_name_with_many_children_is_not_flattened() {
+    let children = Vec::from_iter((0..1000).map(|index| format!("\"{index}\":0"))).join(",");
+    let name = "a".repeat(100_000);
+    let output = run(&format!(
+        "transform Flatten$Value\nvalue {{\"{name}\":{{{children}}}}}"
+    ));
+    assert!(output.starts_with("error: the result is too large"));
+}
+
 /// Returns one line for each input.
 fn run(command: &str) -> String {
     let (head, rest) = command.split_once('\n').unwrap_or((command, ""));

@@ -10,6 +10,7 @@ use super::error::JsonError::{self, Incomplete};
 use super::read::{Reader, list};
 use super::scanner::Scanner;
 use super::write::{Writer, join, write_string};
+use crate::limits::EXPANSION_BYTES_MAX;
 
 type Result<T> = std::result::Result<T, JsonError>;
 
@@ -108,6 +109,10 @@ pub fn print(schema: &Schema, writer: Writer) -> Result<Vec<u8>> {
 }
 
 fn write(schema: &Schema, field: Option<&str>, writer: Writer, out: &mut Vec<u8>) -> Result<()> {
+    // A shared type is printed at each use, so the text can grow exponentially.
+    if out.len() > EXPANSION_BYTES_MAX {
+        return Err(JsonError::TooLarge);
+    }
     out.extend_from_slice(b"{\"type\":");
     write_string(type_name(&schema.kind), out);
     match &schema.kind {

@@ -28,6 +28,8 @@ pub enum TransformError {
     TimeOutOfRange,
     #[error("a row of the outbox was updated; to skip updates, set table.op.invalid.behavior=warn")]
     OutboxUpdate,
+    #[error("the result is too large; remove fields first")]
+    TooLarge,
     #[error("field {0}: {1}")]
     InField(String, Box<TransformError>),
 }

@@ -43,7 +43,9 @@ impl Expansion {
             Some(Value::Array(_)) => {
                 let items = values.iter().flat_map(|value| match value {
                     Value::Array(items) => items.as_slice(),
-                    _ => &[],
+                    Value::Null => &[],
+                    // It shows a type, so that `fit` refuses the field instead of leaving it out.
+                    other => std::slice::from_ref(*other),
                 });
                 Kind::Array(self.infer(name, &Vec::from_iter(items), budget)?.into())
             }

@@ -12,6 +12,7 @@ use super::row::{self, Entries, Row, part_of};
 use super::{Built, change};
 use crate::cache::SchemaCache;
 use crate::entries::deduplicate;
+use crate::limits::EXPANSION_BYTES_MAX;
 
 pub const PLUGIN: Plugin<dyn Transform> = Plugin {
     class: "org.apache.kafka.connect.transforms.Flatten",
@@ -26,19 +27,40 @@ pub const PLUGIN: Plugin<dyn Transform> = Plugin {
     new,
 };
 
+/// Joins the names of one record. Each repeats the names of its parents, so their total size needs a limit.
+struct Names<'a> {
+    delimiter: &'a str,
+    bytes: usize,
+}
+
+impl Names<'_> {
+    fn join(&mut self, parent: &str, name: &str) -> Result<String> {
+        self.bytes += size_of::<Field>() + parent.len() + name.len();
+        match parent {
+            _ if self.bytes > EXPANSION_BYTES_MAX => Err(TransformError::TooLarge),
+            "" => Ok(name.to_owned()),
+            _ => Ok([parent, self.delimiter, name].concat()),
+        }
+    }
+}
+
 fn new(config: &Config, part: Part) -> Built {
     let delimiter = config.text("delimiter").to_owned();
     let mut schemas = SchemaCache::default();
     change(move |record| {
+        let mut names = Names {
+            delimiter: &delimiter,
+            bytes: 0,
+        };
         match Row::of(part_of(record, part), true)? {
             Row::Null => {}
             Row::Map(entries) => {
-                flatten_entries(take(entries), "", &delimiter, entries)?;
+                flatten_entries(take(entries), "", &mut names, entries)?;
                 deduplicate(entries);
             }
             Row::Struct(schema, values) => {
                 let derive =
-                    || row::with_fields(schema, flat_fields(schema, "", &delimiter)?).map(Arc::new);
+                    || row::with_fields(schema, flat_fields(schema, "", &mut names)?).map(Arc::new);
                 let flat = schemas.get_or_try(schema, derive)?;
                 let nested = std::mem::replace(values, Vec::with_capacity(flat.fields().len()));
                 flatten_values(schema, nested, values);
@@ -49,11 +71,11 @@ fn new(config: &Config, part: Part) -> Built {
     })
 }
 
-fn flatten_entries(entries: Entries, prefix: &str, delimiter: &str, out: &mut Entries) -> Result {
+fn flatten_entries(entries: Entries, prefix: &str, names: &mut Names, out: &mut Entries) -> Result {
     for (key, value) in entries {
-        let name = [prefix, key.as_str().ok_or(TransformError::NoFields)?].concat();
+        let name = names.join(prefix, key.as_str().ok_or(TransformError::NoFields)?)?;
         match value {
-            Value::Map(inner) => flatten_entries(inner, &(name + delimiter), delimiter, out)?,
+            Value::Map(inner) => flatten_entries(inner, &name, names, out)?,
             _ => out.push((Value::String(name), value)),
         }
     }
@@ -61,10 +83,10 @@ fn flatten_entries(entries: Entries, prefix: &str, delimiter: &str, out: &mut En
 }
 
 /// A field is optional if its parent is, and inherits its part of the parent's default.
-fn flat_fields(parent: &Schema, prefix: &str, delimiter: &str) -> Result<Vec<Field>> {
+fn flat_fields(parent: &Schema, prefix: &str, names: &mut Names) -> Result<Vec<Field>> {
     let mut fields = Vec::new();
     for (index, field) in parent.fields().iter().enumerate() {
-        let name = [prefix, &field.name].concat();
+        let name = names.join(prefix, &field.name)?;
         let mut schema = Schema::clone(&field.schema);
         schema.is_optional |= parent.is_optional;
         if let (None, Some(Value::Struct(defaults))) = (&schema.default, &parent.default) {
@@ -74,7 +96,7 @@ fn flat_fields(parent: &Schema, prefix: &str, delimiter: &str) -> Result<Vec<Fie
                 .cloned();
         }
         match schema.kind {
-            Kind::Struct(_) => fields.extend(flat_fields(&schema, &(name + delimiter), delimiter)?),
+            Kind::Struct(_) => fields.extend(flat_fields(&schema, &name, names)?),
             Kind::Map(..) => {
                 return Err(TransformError::Expected("a type other than map").within(&name));
             }
