@@ -27,6 +27,9 @@ pub const READERS_MAX: usize = 256;
 /// How many message types of one Protobuf schema it keeps ready.
 pub const MESSAGE_TYPES_MAX: usize = 64;
 
+/// The bytes of a Protobuf decimal that needs another scale, and the places that its point may move.
+pub const RESCALE_MAX: usize = 128;
+
 /// How long a refusal of the schema registry applies to further records without a new request.
 pub const REFUSAL_LIFETIME: std::time::Duration = std::time::Duration::from_secs(5);
 

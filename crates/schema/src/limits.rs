@@ -59,6 +59,9 @@ pub const REASON_BYTES_MAX: usize = 64 << 20;
 /// Brackets inside each other in a `.proto` file, and dots in one name. `protoc` nests 31 messages.
 pub const PROTOBUF_SOURCE_DEPTH_MAX: usize = 40;
 
+/// A name in a `.proto` file. The resolver stores the full name of a message with each of its fields.
+pub const PROTOBUF_NAME_BYTES_MAX: usize = 512;
+
 /// Messages inside each other in a Protobuf payload. Google's libraries have the same limit.
 pub const PROTOBUF_DEPTH_MAX: usize = 100;
 

@@ -10,6 +10,7 @@ use mainstem_schema::protobuf::{Schema as File, Value as Wire};
 use super::from_connect::identifier;
 use super::{Protobuf, union_name};
 use crate::decimal;
+use crate::limits::RESCALE_MAX;
 
 type Result<T> = std::result::Result<T, Violation>;
 
@@ -297,7 +298,10 @@ fn rescale(wire: &Wire, scale: i32) -> Result<Vec<u8>> {
     if own == scale {
         return Ok(unscaled.to_vec());
     }
-    decimal::parse(&decimal::to_text(unscaled, own), scale).ok_or_else(|| {
+    if unscaled.len().max(own.abs_diff(scale) as usize) > RESCALE_MAX {
+        return Err(out_of_range());
+    }
+    decimal::parse(&decimal::to_text(unscaled, own - scale), 0).ok_or_else(|| {
         Violation::new(format!("the decimal has scale {own}, but its field has scale {scale}. Set `scale` in the params of confluent.field_meta"))
     })
 }

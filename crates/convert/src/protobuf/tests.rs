@@ -73,6 +73,17 @@ fn enums_oneofs_and_maps_keep_their_shape() {
 }
 
 #[test]
+fn a_decimal_gets_the_scale_of_its_field() {
+    let source = "import 'confluent/type/decimal.proto'; message A {
+        repeated confluent.type.Decimal d = 1 [(confluent.field_meta).params = {key: 'scale' value: '2'}]; }";
+    let json = r#"{"d":[{"value":"9g==","scale":3},{"value":"AQ==","scale":-1},{}]}"#;
+    assert_eq!(
+        show(read_json(&format(&[]), source, json)),
+        r#"{"d":[-0.01,10.00,0.00]}"#
+    );
+}
+
+#[test]
 fn invalid_names_are_refused_or_scrubbed() {
     let fields = vec![Field::new("1st price$", Schema::new(Kind::Int8))];
     let datum = Datum::new(

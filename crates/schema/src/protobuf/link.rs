@@ -10,7 +10,7 @@ use prost_reflect::{DescriptorPool, FileDescriptor};
 
 use super::{builtin, serialized, text};
 use crate::SchemaError;
-use crate::limits::PROTOBUF_SOURCE_DEPTH_MAX;
+use crate::limits::{PROTOBUF_NAME_BYTES_MAX, PROTOBUF_SOURCE_DEPTH_MAX};
 
 /// Confluent's name for the file of the schema itself.
 const ROOT: &str = "default";
@@ -119,7 +119,7 @@ fn parse(name: &str, source: &str) -> Result<FileDescriptorProto, SchemaError> {
         file.syntax.get_or_insert_with(|| "proto2".to_owned());
     }
     file.extension.iter().try_for_each(refuse_group)?;
-    let package = file.package().to_owned();
+    let package = check_length(file.package())?.to_owned();
     for message in &mut file.message_type {
         prepare(&package, message)?;
     }
@@ -135,7 +135,7 @@ fn check_depth(source: &str) -> Result<(), SchemaError> {
             "}" | ">" => brackets = brackets.saturating_sub(1),
             ";" | "=" | "," | ":" => dots = 0,
             _ if token.starts_with(['"', '\'']) => {}
-            _ => dots += token.matches('.').count(),
+            _ => dots += check_length(token)?.matches('.').count(),
         }
         if brackets.max(dots) > PROTOBUF_SOURCE_DEPTH_MAX {
             return Err(SchemaError::TooDeep {
@@ -146,9 +146,18 @@ fn check_depth(source: &str) -> Result<(), SchemaError> {
     Ok(())
 }
 
+fn check_length(name: &str) -> Result<&str, SchemaError> {
+    if name.len() > PROTOBUF_NAME_BYTES_MAX {
+        return Err(SchemaError::invalid(format!(
+            "the name {name:.40}… has more than {PROTOBUF_NAME_BYTES_MAX} bytes. Shorten it"
+        )));
+    }
+    Ok(name)
+}
+
 fn prepare(scope: &str, message: &mut DescriptorProto) -> Result<(), SchemaError> {
     let name = format!("{scope}.{}", message.name());
-    let name = name.trim_start_matches('.');
+    let name = check_length(name.trim_start_matches('.'))?;
     if name.starts_with("google.protobuf.") && name.ends_with("Options") {
         return Err(SchemaError::invalid(format!(
             "{name} is built in. Import google/protobuf/descriptor.proto without a reference"

@@ -113,6 +113,7 @@ fn a_change_in_a_reference_counts() {
 fn invalid_schemas_are_refused() {
     let cases = [
         ("", "empty"),
+        (&format!("message {} {{}}", "A".repeat(1000)), "Shorten"),
         ("not a schema", "line 1:1"),
         ("AAAA", "neither"),
         ("edition = '2023';", "edition"),
