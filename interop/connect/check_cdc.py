@@ -177,7 +177,7 @@ def locked_table():
         CREATE PUBLICATION locked FOR TABLE t WHERE (id > 0)"""
     capture = Capture("locked", {"database.port": slow_link()}, setup)
     capture.wait("the first rows", capture.offset)
-    capture.sql("SET lock_timeout = '2min'; ALTER TABLE t ALTER id TYPE bigint; DELETE FROM t WHERE id = 1")
+    capture.sql("SET lock_timeout = '2min'; ALTER TABLE t ALTER v TYPE varchar(4000); DELETE FROM t WHERE id = 1")
     capture.expect("ALTER TABLE waits for the snapshot, without a deadlock", "r" * 3600 + "d")
 
 
