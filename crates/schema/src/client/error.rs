@@ -9,6 +9,9 @@ pub enum ClientError {
     /// The URL isn't shown, because it may contain a password.
     #[error("the schema registry's URL is invalid; use a URL such as http://127.0.0.1:8081")]
     Url,
+    /// The subject can't be a segment of a path.
+    #[error("a subject can't be empty, \".\" or \"..\"")]
+    Subject,
     /// No response arrived.
     #[error("cannot reach the schema registry at {url}: {cause}")]
     Unreachable {

@@ -68,6 +68,14 @@ impl Transport {
         path: &str,
         body: Option<&Value>,
     ) -> Result<T, ClientError> {
+        // `/config/` and `/config/.` would address the whole registry instead of a subject.
+        if path
+            .split(['/', '?'])
+            .skip(1)
+            .any(|segment| matches!(segment, "" | "." | ".."))
+        {
+            return Err(ClientError::Subject);
+        }
         let mut last = ClientError::Url;
         for url in self.urls.iter() {
             match self.send_to(url, method.clone(), path, body).await {
@@ -169,6 +177,15 @@ mod tests {
         assert_eq!(*transport.urls, ["http://one:8081/api", "http://two"]);
         assert!(!format!("{transport:?}").contains("Basic"));
         assert_eq!(transport.authorization.unwrap(), "Basic YW5uOnNAY3JldA==");
+    }
+
+    #[tokio::test]
+    async fn a_subject_never_vanishes_from_the_path() {
+        let transport = Transport::new("http://127.0.0.1:0", Duration::ZERO).unwrap();
+        for path in ["/config/", "/config/.", "/subjects/..?permanent=true"] {
+            let sent = transport.send::<Value>(Method::DELETE, path, None).await;
+            assert!(matches!(sent, Err(ClientError::Subject)), "{path}");
+        }
     }
 
     #[test]
