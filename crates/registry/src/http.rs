@@ -46,7 +46,11 @@ async fn respond(
 async fn run(store: &Store, request: &Request) -> Result<Body, ApiError> {
     // Consumers can still decode records while the topic is unavailable. The refresh only detects a hard delete.
     if request.is_by_id() && api::handle(&store.snapshot().state, request).is_ok() {
-        let _ = tokio::time::timeout(KNOWN_ID_WAIT, store.refresh(Instant::now())).await;
+        let refresh = store.refresh(Instant::now());
+        if tokio::time::timeout(KNOWN_ID_WAIT, refresh).await.is_err() {
+            // Otherwise every request would start a long read, and none would finish it.
+            store.request_refresh();
+        }
         return Ok(api::handle(&store.snapshot().state, request)?.response);
     }
     Ok(store.run(|state| api::handle(state, request)).await?)
