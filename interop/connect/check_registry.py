@@ -2,7 +2,7 @@
 
 Each client writes an order in each format. After a kill, each reads all orders through another registry.
 
-A client gets a job as JSON: `url`, its `name`, the `order` to write, the schemas (`avro`, and Protobuf `descriptors`), and the `records` to read.
+A client gets a job as JSON: `url`, its `name`, the `order` to write, its Protobuf `descriptors`, and the `records` to read.
 It returns the bytes `written` in each format, the orders `read`, and the error code of the `refusal` of an incompatible schema. Bytes are Base64.
 """
 
@@ -107,10 +107,10 @@ def go():
 
 def check_serializers(cluster, workers):
     clients = {"python": python, "javascript": javascript(), "go": go()}
-    schemas = {"avro": avro_schema(MONEY), "descriptors": b64encode(DESCRIPTORS.SerializeToString()).decode()}
+    descriptors = b64encode(DESCRIPTORS.SerializeToString()).decode()
 
     def run(name, worker, records):
-        return clients[name]({"url": worker.registry_url, "name": name, "order": order_of(name), "records": records, **schemas})
+        return clients[name]({"url": worker.registry_url, "name": name, "order": order_of(name), "records": records, "descriptors": descriptors})
 
     written = {name: run(name, workers[0], [])["written"] for name in clients}
     for server in [cluster, *workers]:

@@ -14,11 +14,6 @@ for (const [format, name] of Object.entries({ avro: "Avro", json: "Json", protob
   const topic = `${job.name}-${format}`;
   const order = format === "protobuf" ? fromJson(files.getMessage("shop.Order"), job.order) : job.order;
   const options = { autoRegisterSchemas: true, registry: createMutableRegistry(files) };
-  if (format === "avro") {
-    // The schema that this serializer derives has records without names, which Avro forbids.
-    await connect().register(`${topic}-value`, { schema: job.avro });
-    Object.assign(options, { autoRegisterSchemas: false, useLatestVersion: true });
-  }
   const serializer = new confluent[`${name}Serializer`](connect(), VALUE, options);
   result.written[format] = (await serializer.serialize(topic, order)).toString("base64");
 
