@@ -6,5 +6,5 @@ mod text;
 
 pub use date::{DatePattern, PatternError};
 pub use pattern::{Replacement, whole_match};
-pub use text::to_string;
-pub(crate) use text::{DAY_MS, to_literal, to_millis, write_float};
+pub(crate) use text::{DAY_MS, to_millis, write_float};
+pub use text::{to_literal, to_string};

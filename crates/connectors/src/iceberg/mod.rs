@@ -4,22 +4,24 @@ mod catalog;
 mod config;
 mod limits;
 mod routes;
+mod staging;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow_schema::{DataType, Field, Schema, TimeUnit};
+use arrow_schema::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use mainstem_plugin::{
     BadRecord, Commit, Connector, Context, Datum, Direction, Error, Files, Guarantee, Origin,
-    Partition, Pending, Position, Record, Sink,
+    Partition, Pending, Position, Problem, Record, Sink,
 };
 use mainstem_sinks::{Lake, NewTable, PartitionField, SinkError, Target};
 
 use crate::bridge::{self, WithRemedy, failure};
 use crate::columns;
 use config::Settings;
-use limits::{ROWS_MAX, TABLES_MAX};
+use limits::{COLUMNS_MAX, ROWS_MAX, TABLES_MAX};
+use staging::Staging;
 
 pub(crate) static CONNECTOR: Connector = Connector {
     class: "org.apache.iceberg.connect.IcebergSinkConnector",
@@ -65,42 +67,28 @@ impl IcebergSink {
         all: &[Datum],
         positions: &[Position],
     ) -> Result<Vec<(usize, BadRecord)>, Error> {
-        let (mut batches, mut refused) = (Vec::new(), Vec::new());
-        let routed: BTreeMap<String, Vec<usize>> = self.settings.routes.split(all, &mut refused);
-        for (name, indexes) in routed {
+        let mut staging = Staging::default();
+        for (name, indexes) in self.settings.routes.split(all, &mut staging.refused) {
             let rows: Vec<&Datum> = indexes.iter().map(|at| &all[*at]).collect();
-            let target = match self.target(&name, &rows).await? {
-                Ok(target) => target,
-                Err(cause) => {
-                    refused.extend(indexes.iter().map(|at| (*at, cause.clone())));
-                    continue;
-                }
-            };
-            let misfits = match columns::batch(&target.schema().map_err(failure)?, &rows) {
-                Err(misfits) => misfits,
-                Ok(batch) => {
-                    let misfits = bridge::refusals(target.check(&batch)).map_err(failure)?;
-                    batches.push((target, batch));
-                    misfits
-                }
-            };
-            let located = |(at, cause): (usize, _)| {
-                (indexes[at], BadRecord(format!("table {name}: {cause}")))
-            };
-            refused.extend(misfits.into_iter().map(located));
-        }
-        if refused.is_empty() {
-            let mut appends = Vec::new();
-            for (target, batch) in batches {
-                appends.push(target.write(batch).await.map_err(failure)?);
+            match self.target(&name, &rows).await? {
+                Ok(target) => staging
+                    .add(&name, &target, &rows, &indexes)
+                    .await
+                    .map_err(failure)?,
+                Err(cause) => staging
+                    .refused
+                    .extend(indexes.iter().map(|at| (*at, cause.clone()))),
             }
+        }
+        if staging.refused.is_empty() {
+            staging.write().await.map_err(failure)?;
             let positions = bridge::to_stored(positions);
             self.lake
-                .commit(appends, &positions)
+                .commit(staging.appends, &positions)
                 .await
                 .map_err(failure)?;
         }
-        Ok(refused)
+        Ok(staging.refused)
     }
 
     /// Loads, creates or widens the table for some rows. The inner error applies to each of them.
@@ -115,7 +103,7 @@ impl IcebergSink {
             None if self.seen.contains(name) => return Err(failure(SinkError::Dropped { table })),
             None if settings.may_create => {
                 let partition_by = settings.partition_by(name);
-                let schema = &with_times(&columns::schema(rows), partition_by);
+                let schema = &with_times(&*wanted(rows)?, partition_by);
                 if schema.fields().is_empty() {
                     return Ok(Err(BadRecord::new(columns::NO_TYPES)));
                 }
@@ -143,7 +131,7 @@ impl IcebergSink {
         if settings.may_evolve {
             target = self
                 .lake
-                .widen(target, &columns::schema(rows))
+                .widen(target, &*wanted(rows)?)
                 .await
                 .map_err(failure)?;
         }
@@ -192,6 +180,20 @@ impl Sink for IcebergSink {
             )))
         })
     }
+}
+
+/// The columns that rows need. JSON objects that use ids as keys would need ever more.
+fn wanted(rows: &[&Datum]) -> Result<SchemaRef, Problem> {
+    let schema = columns::schema(rows);
+    if schema.flattened_fields().len() <= COLUMNS_MAX {
+        return Ok(schema);
+    }
+    let remedy =
+        "drop some with the transform ReplaceField, or create the table and turn evolution off";
+    Err(Problem::new(
+        routes::TABLES,
+        format!("the records have more than {COLUMNS_MAX} different fields; {remedy}"),
+    ))
 }
 
 /// JSON has no timestamps. But `day(at)` shows that the text or number in `at` is one.

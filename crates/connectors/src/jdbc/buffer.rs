@@ -4,11 +4,10 @@
 //! has. So if the two events follow each other, the buffer puts a move before the delete.
 
 use mainstem_convert::java;
-use mainstem_plugin::{BadRecord, Origin, Record};
+use mainstem_plugin::{BadRecord, Datum, Origin, Record};
 use mainstem_sinks::{Action, Cell, Change, Table};
 
 use crate::bridge;
-use crate::columns::Typed;
 
 const OLD_KEY: &str = "__debezium.oldkey";
 
@@ -65,11 +64,8 @@ fn has_moved(old: &Record, new: &Record) -> bool {
     let Some(header) = new.headers.iter().find(|header| header.name == OLD_KEY) else {
         return false;
     };
-    // A header loses its schema in the log, so the fields are compared as text.
-    let text = |field: Typed<'_>| java::to_string(None, field.value);
-    let (key, named) = (Typed::of(&old.key), Typed::of(&header.value));
-    key.has_fields()
-        && key
-            .fields()
-            .all(|(name, field)| named.field(name).map(text) == Some(text(field)))
+    // The default converter turns a header into text, such as `{"id":1}`.
+    let text = |key: &Datum| java::to_literal(key.schema.as_deref(), &key.value);
+    let named = header.value.value.as_str();
+    named.map_or_else(|| text(&header.value), str::to_owned) == text(&old.key)
 }

@@ -1,6 +1,6 @@
 //! Records, and the rows that they leave in SQLite. `interop/connect/check_jdbc.py` covers PostgreSQL.
 
-use mainstem_plugin::{Error, Header, Record, Sink};
+use mainstem_plugin::{Datum, Error, Header, Record, Sink};
 use rusqlite::Connection;
 use tempfile::TempDir;
 
@@ -99,12 +99,11 @@ async fn open(dir: &TempDir, options: &str) -> (Box<dyn Sink>, Option<i64>) {
 
 fn record(text: &str) -> Record {
     let (ids, value) = text.split_once('=').unwrap();
-    let with_id = |id| fixtures::record(&format!(r#"{{"id":{id}}}"#), &value.replace('\'', "\""));
-    let mut records = ids.split('<').map(with_id);
-    let mut record = records.next().unwrap();
-    record.headers.extend(records.map(|old| Header {
+    let mut keys = ids.split('<').map(|id| format!(r#"{{"id":{id}}}"#));
+    let mut record = fixtures::record(&keys.next().unwrap(), &value.replace('\'', "\""));
+    record.headers.extend(keys.map(|old| Header {
         name: "__debezium.oldkey".to_owned(),
-        value: old.key,
+        value: Datum::schemaless(old.as_str().into()),
     }));
     record
 }

@@ -237,7 +237,10 @@ impl Table {
             }
             Action::Move => {
                 let (set, from) = (others.join(", "), source("FROM"));
-                let taken = format!("SELECT 1 FROM {table} WHERE {}", others.join(" AND "));
+                let taken = format!(
+                    "SELECT 1 FROM {table} AS other WHERE {}",
+                    others.join(" AND ")
+                );
                 format!(
                     "UPDATE {table} AS old SET {set}{from} WHERE {is_row} AND NOT EXISTS ({taken})"
                 )

@@ -37,6 +37,7 @@ pub struct NewTable<'a> {
 }
 
 /// A table to append to, as it was when it was loaded.
+#[derive(Clone)]
 pub struct Target(Table);
 
 /// Files that are written, but aren't part of their table yet.

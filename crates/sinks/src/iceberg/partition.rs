@@ -68,8 +68,9 @@ impl PartitionField {
 pub(super) fn spec(schema: &Schema, fields: &[PartitionField]) -> iceberg::Result<PartitionSpec> {
     let mut spec = PartitionSpec::builder(schema.clone());
     for field in fields {
-        // The name also appears in Avro schemas, which allow no dots.
-        let name = field.column.replace('.', "_") + field.suffix;
+        // The name also appears in Avro schemas, which allow only letters, digits and `_`.
+        let is_other = |letter: char| !letter.is_ascii_alphanumeric();
+        let name = field.column.replace(is_other, "_") + field.suffix;
         spec = spec.add_partition_field(&field.column, name, field.transform)?;
     }
     spec.build()

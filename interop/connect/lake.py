@@ -1,0 +1,23 @@
+"""Opens Iceberg tables with PyIceberg and DuckDB."""
+
+import duckdb
+from pyiceberg.catalog.sql import SqlCatalog
+
+
+def catalog(warehouse, name="iceberg"):
+    warehouse.mkdir(exist_ok=True)
+    return SqlCatalog(name, uri=f"sqlite:///{warehouse}/catalog.db?timeout=60", warehouse=f"file://{warehouse}")
+
+
+def count(lake, name):
+    """The rows of a table, from its metadata."""
+    snapshot = lake.table_exists(name) and lake.load_table(name).current_snapshot()
+    return int(snapshot.summary["total-records"]) if snapshot else 0
+
+
+def duck(table, query="FROM changes"):
+    """Runs a query in which the table is called `changes`. PyIceberg lists the files, because DuckDB would download an extension for that."""
+    files = [task.file.file_path.removeprefix("file://") for task in table.scan().plan_files()]
+    with duckdb.connect() as connection:
+        connection.read_parquet(files, union_by_name=True, hive_partitioning=False).create_view("changes")
+        return connection.sql(query).to_arrow_table().to_pylist()
