@@ -8,6 +8,7 @@ import re
 import signal
 import time
 from pathlib import Path
+from urllib.parse import unquote
 
 import requests
 from kafka_connect import KafkaConnect
@@ -35,6 +36,8 @@ class Site:
         self.cluster, self.folder, self.lines = Cluster(), DIR / name, 0
         self.folder.mkdir()
         self.cluster.run("topic", "create", "lines", "--partitions", 1)
+        # No source writes this topic: ours use transactions, and their markers would shift the sink's offsets.
+        self.cluster.produce("lines", [(None, '{"schema":null,"payload":1}')] * 3)
         self.append()
         self.worker = start(self.cluster)
 
@@ -53,7 +56,7 @@ class Site:
 
         [response] = wait("the end of a rebalance", attempt)
         text = response.text.replace(str(self.folder), "$DIR")
-        return response.status_code, response.headers.get("Location", "").removeprefix(self.worker.url), json.loads(text or "null")
+        return response.status_code, unquote(response.headers.get("Location", "")).removeprefix(self.worker.url), json.loads(text or "null")
 
 
 def comparable(value, ignored):
@@ -98,7 +101,7 @@ def compare_lists(sites):
         check(f"fields of {path}", ours, apache)
     apache, ours = ({(plugin["class"], plugin["type"]) for plugin in site.worker.call("GET", "/connector-plugins?connectorsOnly=false")} for site in sites)
     check("every plugin of Apache's exists", apache - ours, set())
-    apache, ours = (list(site.worker.call("GET", "/admin/loggers")["root"]) for site in sites)
+    apache, ours = (list(site.worker.call("GET", "/admin/loggers")["example"]) for site in sites)
     check("fields of /admin/loggers", ours, apache)
 
 

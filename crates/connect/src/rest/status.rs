@@ -71,11 +71,8 @@ pub(super) async fn restart(
 
 /// The response shows the plan of the restart, however fast the workers are.
 fn restarting(status: &mut Value, only_failed: bool) {
-    if (!only_failed || status["state"] == json!(statuses::State::Failed))
-        && let Some(fields) = status.as_object_mut()
-    {
-        fields.insert("state".to_owned(), json!(statuses::State::Restarting));
-        fields.shift_remove("trace");
+    if !only_failed || status["state"] == json!(statuses::State::Failed) {
+        status["state"] = json!(statuses::State::Restarting);
     }
 }
 
