@@ -30,6 +30,7 @@ use crate::partitions::{Partitions, TopicKey};
 use crate::producer_ids::ProducerIds;
 use crate::space::DiskSpace;
 use crate::sync::SyncQueue;
+use crate::warnings::Warnings;
 
 #[derive(Debug)]
 pub(crate) struct Node {
@@ -57,6 +58,8 @@ pub(crate) struct Node {
     pub(crate) offloads: Offloads,
     /// Set after the start, because it reads its schemas from this node.
     pub(crate) checker: SetOnce<Arc<dyn ContractChecker>>,
+    /// Limits the log lines about batches that violate a contract.
+    pub(crate) rejections: Warnings,
     pub(crate) metrics: Arc<Metrics>,
     /// The epoch of this broker's registration.
     pub(crate) broker_epoch: i64,

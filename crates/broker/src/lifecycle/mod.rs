@@ -44,6 +44,7 @@ use crate::space::DiskSpace;
 use crate::sync::SyncQueue;
 use crate::threads::{Core, core_count, start_cores};
 use crate::wakeups::Wakeups;
+use crate::warnings::Warnings;
 use disk_threads::DiskThreads;
 use steps::{
     advertise, connections, fetch_sessions, listen, open_partitions, read_metadata, register,
@@ -172,6 +173,7 @@ fn start_on(
         arriving: Arc::new(Memory::arriving()),
         offloads: Offloads::default(),
         checker: SetOnce::new(),
+        rejections: Warnings::default(),
         metrics: Arc::new(Metrics::new(core_count())),
         broker_epoch,
         config,

@@ -554,3 +554,28 @@ fn only_old_versions_report_each_feature() {
         );
     }
 }
+
+#[test]
+fn a_contract_needs_known_values_and_a_usable_dead_letter_topic() {
+    let mut image = one_broker();
+    create(&mut image, vec![topic("orders", 1)]);
+    for (suffix, value, is_valid) in [
+        ("", "Payload", false),
+        ("", "payload", true),
+        (".event", "event_id,colour", false),
+        (".event", "event_id, source", true),
+        (".violation", "divert", true),
+        (".divert.topic", "orders", false),
+        (".divert.topic", "__consumer_offsets", false),
+        (".divert.topic", "a/b", false),
+        (".divert.topic", "bad-orders", true),
+    ] {
+        let code = alter(
+            &mut image,
+            &format!("mainstem.contract{suffix}"),
+            0,
+            Some(value),
+        );
+        assert_eq!(code == ErrorCode::None, is_valid, "{value}");
+    }
+}

@@ -4,6 +4,7 @@
 //! be a duplicate, and get its acknowledgement.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use mainstem_metadata::config::Contract;
@@ -13,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::clock::now_ms;
 use crate::context::RequestContext;
-use crate::contract::{ContractError, Diversion, Inspection, Verdict};
+use crate::contract::{ContractError, Diversion, Inspection, Verdict, Violations};
 use crate::limits::CONTRACT_WAIT;
 use crate::partition::{Partition, PartitionError};
 
@@ -49,6 +50,7 @@ pub(super) async fn append_checked(
             Verdict::Divert(diversion) => break divert(cx, partition, *diversion).await?,
             Verdict::Reject(violations) => {
                 partition.count_violations(violations.records.len());
+                log_rejection(cx, &violations);
                 return Err(ContractError::Violated(violations));
             }
             Verdict::LacksSchema => {
@@ -59,6 +61,14 @@ pub(super) async fn append_checked(
         }
     };
     Ok(partition.append(&batch, now_ms())?)
+}
+
+/// Many clients drop the message of a response, so the log may be the only place that shows the reason.
+fn log_rejection(cx: &RequestContext, violations: &Violations) {
+    if let Some(more) = cx.node.rejections.permit(Instant::now()) {
+        let (client, reason) = (cx.client_id.as_deref(), violations.to_string());
+        tracing::warn!(client, reason, more, "rejected a batch");
+    }
 }
 
 /// Commits the dead letters. Returns the rest of their batch.
