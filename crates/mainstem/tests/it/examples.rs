@@ -291,6 +291,16 @@ fn the_reference_of_sql_works() {
 }
 
 #[test]
+fn the_page_about_contracts_works() {
+    check("docs/contracts.md", 0);
+}
+
+#[test]
+fn sql_with_schemas_works() {
+    check("docs/sql/schemas.md", 0);
+}
+
+#[test]
 fn the_semantics_of_sql_work() {
     check("docs/sql/semantics.md", 0);
 }
