@@ -124,9 +124,9 @@ def nothing_is_overwritten():
 
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     admin.delete_topics(["lines"])["lines"].result()
-    cluster.produce("lines", [(None, b"new")] * 4)
-    wait_for_offset("bytes", 4)
-    check("a re-created topic keeps the old files", sorted(files("bytes").values()), [b"new\n" * 4, *old.values()])
+    cluster.produce("lines", [(None, b"new")])
+    wait_for_offset("bytes", 1)
+    check("a re-created topic keeps the old files", sorted(files("bytes").values()), [b"new\n", *old.values()])
 
 
 def mistakes():
