@@ -96,13 +96,15 @@ pub(super) fn date(cell: Cell<'_>) -> Option<i32> {
     }
 }
 
+/// Parquet and Iceberg have no 24:00.
 pub(super) fn time(cell: Cell<'_>) -> Option<i64> {
-    match cell {
-        Cell::Time(micros) => Some(micros),
-        Cell::Int(millis) => millis.checked_mul(1000),
-        Cell::Text(text) => Time64MicrosecondType::parse(&text),
-        _ => None,
-    }
+    let micros = match cell {
+        Cell::Time(micros) => micros,
+        Cell::Int(millis) => millis.checked_mul(1000)?,
+        Cell::Text(text) => Time64MicrosecondType::parse(&text)?,
+        _ => return None,
+    };
+    (0..86_400_000_000).contains(&micros).then_some(micros)
 }
 
 pub(super) fn timestamp(cell: Cell<'_>) -> Option<i64> {

@@ -20,6 +20,7 @@ const CONVERSIONS: &[(&str, &str, Option<&str>)] = &[
     ("Date32", r#""2026-01-31""#, Some("2026-01-31")),
     ("Timestamp(µs)", "1500", Some("1970-01-01T00:00:01.500")),
     ("Timestamp(µs)", r#""2026-01-31T01:00:00+01:00""#, Some("2026-01-31T00:00:00")),
+    ("Time64(µs)", "86400000", None),
     ("Utf8", r#"{"b":[1]}"#, Some(r#"{"b":[1]}"#)),
     ("List(Int64)", "[1,true]", None),
     ("List(Int64)", "1", None),
