@@ -112,7 +112,8 @@ pub(super) fn values(reader: &Keywords, writer: &Simple) -> Reasons {
             _ => restrict("pattern", "PATTERN_CHANGED"),
         }
         for keyword in ["format", "contentEncoding", "contentMediaType"] {
-            if reader.value(keyword) != writer.keywords.value(keyword) {
+            let (read, written) = both(keyword);
+            if !read.is_null() && read != written {
                 reasons.extend(changed(keyword));
             }
         }

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use jsonschema::{Draft, ReferencingError, Registry, Retrieve, Uri, Validator, uri};
 use serde_json::Value;
 
-use super::explain;
 use super::graph::{ANYTHING, Graph, NOTHING, NodeId};
 use super::keywords::Keywords;
+use super::{dialect, explain};
 use crate::SchemaError;
 
 /// The location of a schema without `$id`.
@@ -144,7 +144,7 @@ impl Retrieve for Imports {
         let (_, document) = matches
             .max_by_key(|&(length, _)| length)
             .ok_or("no such reference")?;
-        Ok(document.clone())
+        Ok(dialect::standardized(document))
     }
 }
 

@@ -6,6 +6,7 @@ mod compatibility;
 mod compiled;
 mod constraints;
 mod content;
+mod dialect;
 mod explain;
 mod graph;
 mod keywords;
@@ -13,6 +14,7 @@ mod load;
 #[cfg(test)]
 mod tests;
 
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use crate::json_text::{Json, fits_depth};
@@ -44,7 +46,8 @@ impl Schema {
                 },
             );
         let imports = imports.collect::<Result<Vec<_>, _>>()?;
-        let documents = load::Documents::new(&document, &imports)?;
+        let standard = dialect::standardized(&document);
+        let documents = load::Documents::new(&standard, &imports)?;
         let graph = documents.graph()?;
         let value_depth_max = JSON_VALIDATION_DEPTH_MAX / graph.longest_chain()?;
         let compiled = compiled::Compiled::new(graph.node_count(), || documents.validator())?;
@@ -86,8 +89,7 @@ impl Schema {
     }
 
     pub fn validate(&self, payload: &[u8]) -> Result<(), Violation> {
-        let value = serde_json::from_slice(payload)
-            .map_err(|error| Violation::new(format!("invalid JSON: {error}")))?;
+        let value = serde_json::from_slice(payload).map_err(invalid_json)?;
         let limit = self.value_depth_max;
         if !fits_depth(&value, limit) {
             return Err(Violation::new(format!(
@@ -101,15 +103,23 @@ impl Schema {
         Ok(())
     }
 
-    /// Copies a valid payload onto one line. Numbers keep their digits.
+    /// Copies the JSON onto one line. Numbers keep their digits.
+    ///
+    /// This doesn't apply the schema. By default, Java's serializer doesn't validate, and Python's ignores `format`.
     pub fn to_json(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
-        self.validate(payload)?;
+        let text = str::from_utf8(payload).map_err(invalid_json)?;
+        serde_json::from_str::<IgnoredAny>(text).map_err(invalid_json)?;
         // Valid JSON has line breaks only between tokens.
         out.extend(payload.iter().filter(|byte| !matches!(byte, b'\n' | b'\r')));
         Ok(())
     }
 
     pub fn encode_json(&self, json: &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
+        self.validate(json)?;
         self.to_json(json, out)
     }
+}
+
+fn invalid_json(error: impl std::fmt::Display) -> Violation {
+    Violation::new(format!("invalid JSON: {error}"))
 }

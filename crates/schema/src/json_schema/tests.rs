@@ -126,3 +126,21 @@ fn a_compatible_reader_accepts_the_values_of_the_writer() {
         }
     }
 }
+
+#[test]
+fn reading_needs_json_but_not_a_valid_value() {
+    let schema = parse(r#"{"format":"date-time"}"#);
+    let (without_offset, mut json) = (br#""2026-01-31T12:00:00""#, Vec::new());
+    assert!(schema.encode_json(without_offset, &mut json).is_err());
+    schema.to_json(without_offset, &mut json).unwrap();
+    assert_eq!(json, without_offset);
+    for broken in [
+        &b"{"[..],
+        b"1\n2",
+        b"\"\xff\"",
+        b"\"\n\"",
+        &b"[".repeat(100_000),
+    ] {
+        assert!(schema.to_json(broken, &mut json).is_err());
+    }
+}
