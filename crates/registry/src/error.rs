@@ -46,6 +46,10 @@ pub enum RegistryError {
     },
     #[error("Invalid schema: {0}")]
     InvalidSchema(#[from] SchemaError),
+    #[error(
+        "Invalid schema: {0}. To accept it anyway, set validateNewSchemas to false with PUT /config."
+    )]
+    InvalidNewSchema(SchemaError),
     #[error("Invalid schema: it is empty. Send its text as a string in the field 'schema'.")]
     EmptySchema,
     #[error("Invalid schema type {0}. Use AVRO, JSON or PROTOBUF.")]
@@ -145,6 +149,7 @@ impl RegistryError {
             Self::NoMode(_) => 40409,
             Self::Incompatible { .. } => 40901,
             Self::InvalidSchema(_)
+            | Self::InvalidNewSchema(_)
             | Self::EmptySchema
             | Self::InvalidType(_)
             | Self::MissingReference(..)

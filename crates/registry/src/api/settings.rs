@@ -27,7 +27,6 @@ impl Call<'_> {
         for (option, fixed) in [
             ("validateFields", json!(false)),
             ("validateRules", json!(true)),
-            ("validateNewSchemas", json!(true)),
             ("compatibilityPolicy", json!("STRICT")),
             ("aliasForDeks", json!("")),
         ] {

@@ -73,7 +73,12 @@ impl<'a> Candidate<'a> {
 
     /// Applies the stricter rules for new schemas. Stored and imported ones may break them.
     pub(crate) fn check_new(&self) -> Result<(), RegistryError> {
-        Ok(self.schema.check_new()?)
+        if self.config.validate_new_schemas == Some(false) {
+            return Ok(());
+        }
+        self.schema
+            .check_new()
+            .map_err(RegistryError::InvalidNewSchema)
     }
 
     /// Takes missing metadata and rules from the latest version. Then applies the defaults and overrides of the config.

@@ -13,6 +13,9 @@ pub(crate) struct Config {
     pub(crate) alias: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) normalize: Option<bool>,
+    /// False accepts invalid Avro names and defaults, as older releases of Confluent's registry do.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) validate_new_schemas: Option<bool>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) compatibility_level: Option<Level>,
     /// A metadata property. Only versions with the same value must be compatible.
@@ -61,6 +64,7 @@ impl Config {
         Self {
             alias: self.alias.or(other.alias),
             normalize: self.normalize.or(other.normalize),
+            validate_new_schemas: self.validate_new_schemas.or(other.validate_new_schemas),
             compatibility_level: self.compatibility_level.or(other.compatibility_level),
             compatibility_group: self.compatibility_group.or(other.compatibility_group),
             default_metadata: self.default_metadata.or(other.default_metadata),
