@@ -18,7 +18,7 @@ use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::arrow::error::ArrowError;
 use mainstem_client::Record;
 use mainstem_registry::{Registry, RegistryError};
-use mainstem_schema::SchemaType;
+use mainstem_schema::{SchemaType, wire};
 use mainstem_sinks::Changes;
 
 use crate::schema::{Column, ColumnType, Format, SYSTEM_COLUMNS, TopicSchema};
@@ -44,6 +44,8 @@ pub enum Cause {
     NotChange,
     #[error("the value doesn't start with a schema id")]
     NoSchemaId,
+    #[error("the value starts with a schema id; use a format with a schema, such as 'avro'")]
+    HasSchemaId,
     #[error("the registry has no usable schema with id {id}")]
     UnknownSchema { id: i32 },
     #[error("the value doesn't fit schema id {id}: {violation}")]
@@ -152,7 +154,17 @@ impl Decoder {
         let mut buffers = std::mem::take(&mut self.buffers);
         let pushed = self.push_with(record, &mut buffers);
         self.buffers = buffers;
-        pushed
+        pushed.map_err(|cause| {
+            let header = record.value.as_deref().map(wire::split);
+            match (&cause, header, self.schema.format.schema_type()) {
+                (
+                    Cause::NotText | Cause::NotJson | Cause::NotObject | Cause::NotChange,
+                    Some(Ok((1.., _))),
+                    None,
+                ) => Cause::HasSchemaId,
+                _ => cause,
+            }
+        })
     }
 
     fn push_with(

@@ -357,3 +357,11 @@ async fn an_unreachable_registry_is_a_reason_to_retry() {
         .await;
     assert!(job_error(prepared.expect_err("nothing listens")).is_retriable());
 }
+
+#[test]
+fn a_value_with_a_schema_id_asks_for_another_format() {
+    for format in [Format::Json, Format::Debezium] {
+        let topic = schema(format, &[("id", ColumnType::Int, true)]);
+        assert_eq!(decode(topic, &["\0\0\0\0\x01\x02"]).1, [Cause::HasSchemaId]);
+    }
+}

@@ -20,6 +20,10 @@ pub(crate) fn job_error(error: RegistryError) -> JobError {
 
 impl From<RegistryError> for SqlError {
     fn from(error: RegistryError) -> Self {
+        // In a schema that SQL derives, only the name of a column can be invalid.
+        if let RegistryError::InvalidNewSchema(cause) = error {
+            return Self::new(format!("in Avro, {cause}")).hint("name the column with AS");
+        }
         Self {
             cluster: error.is_retriable().then_some(Unavailable::Unreachable),
             ..Self::new(error.to_string())
