@@ -9,10 +9,12 @@ use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use axum::routing::any;
-use mainstem_web::{ApiError, Limits};
+use axum::routing::{any, get};
+use mainstem_web::{ApiError, Json, Limits};
+use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
+use crate::RegistryError;
 use crate::api::{self, Body, Request};
 use crate::limits::{CONNECTIONS_MAX, KNOWN_ID_WAIT};
 use crate::store::Store;
@@ -22,12 +24,21 @@ const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 pub(crate) async fn serve(listener: TcpListener, store: Arc<Store>) -> std::io::Result<()> {
     let router = Router::new()
         .route("/", any(respond))
+        .route("/v1/metadata/id", get(identify))
         .route("/{*path}", any(respond));
     let limits = Limits {
         connections_max: CONNECTIONS_MAX,
         ..Limits::default()
     };
     mainstem_web::serve(listener, router.with_state(store), limits).await
+}
+
+/// Names the cluster that stores the schemas.
+async fn identify(State(store): State<Arc<Store>>) -> Result<Json<Value>, ApiError> {
+    let id = store.cluster_id().await.map_err(RegistryError::Store)?;
+    let clusters = json!({ "kafka-cluster": id, "schema-registry-cluster": "schema-registry" });
+    let scope = json!({ "path": [], "clusters": clusters });
+    Ok(Json(json!({ "scope": scope, "id": "" })))
 }
 
 async fn respond(

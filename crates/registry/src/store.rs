@@ -50,6 +50,11 @@ impl Store {
         }
     }
 
+    pub(crate) async fn cluster_id(&self) -> Result<String, StoreError> {
+        let cluster = Cluster::connect(self.options.clone()).await?;
+        Ok(cluster.describe().await?.id)
+    }
+
     /// The state in memory. It may be stale.
     pub(crate) fn snapshot(&self) -> Arc<Snapshot> {
         self.snapshot.load_full()

@@ -150,6 +150,16 @@ impl Client {
         Ok(imports)
     }
 
+    /// The id of the cluster that stores the schemas. `None` if the registry doesn't tell.
+    pub async fn cluster_id(&self) -> Result<Option<String>, ClientError> {
+        let response: Value = match self.get("/v1/metadata/id").await {
+            Err(ClientError::Refused { status: 404, .. }) => return Ok(None),
+            response => response?,
+        };
+        let id = response["scope"]["clusters"]["kafka-cluster"].as_str();
+        Ok(id.map(str::to_owned))
+    }
+
     /// The names of all subjects.
     pub async fn subjects(&self) -> Result<Vec<String>, ClientError> {
         self.get("/subjects").await

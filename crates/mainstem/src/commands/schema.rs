@@ -9,7 +9,7 @@ use mainstem_schema::client::{Client, ClientError, Registered, Source};
 use mainstem_stdx::nearest;
 use serde_json::{Value, json};
 
-use crate::cli::{Global, RegistryOptions, SchemaCommand, SchemaOptions};
+use crate::cli::{BOOTSTRAP, Global, RegistryOptions, SchemaCommand, SchemaOptions};
 use crate::confirm::confirm;
 use crate::failure::Failure;
 use crate::output::{Column, print, rows, say};
@@ -20,7 +20,11 @@ const SUBJECT_SOFT_DELETED: i32 = 40404;
 const VERSION_SOFT_DELETED: i32 = 40406;
 
 pub(crate) async fn run(global: &Global, options: SchemaOptions) -> Result<(), Failure> {
-    let client = client(global, &options.registry)?;
+    // These commands need no cluster, so they look at it only if the user chose one.
+    let client = match global.bootstrap.as_str() {
+        BOOTSTRAP => client(global, &options.registry)?,
+        _ => client_for_cluster(global, &options.registry).await?,
+    };
     match options.command {
         SchemaCommand::List { subject } => list(global, &client, subject.as_deref()).await,
         SchemaCommand::Get { id: Some(id), .. } => {
@@ -50,6 +54,25 @@ pub(crate) async fn run(global: &Global, options: SchemaOptions) -> Result<(), F
 
 pub(super) fn client(global: &Global, options: &RegistryOptions) -> Result<Client, Failure> {
     Ok(Client::new(options.url())?.with_timeout(global.timeout))
+}
+
+/// Refuses the default registry if it belongs to another cluster, where the same ids stand for other schemas.
+pub(super) async fn client_for_cluster(
+    global: &Global,
+    options: &RegistryOptions,
+) -> Result<Client, Failure> {
+    let client = client(global, options)?;
+    if options.registry_url.is_none()
+        && let Some(id) = client.cluster_id().await?
+        && id != super::connect(global).await?.describe().await?.id
+    {
+        let (url, bootstrap) = (options.url(), &global.bootstrap);
+        return Err(Failure::usage(
+            format!("the schema registry at {url} belongs to another cluster than {bootstrap}"),
+            "name the registry: --registry-url URL",
+        ));
+    }
+    Ok(client)
 }
 
 impl From<ClientError> for Failure {

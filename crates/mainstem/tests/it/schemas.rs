@@ -205,3 +205,19 @@ async fn deep_schemas_are_refused_and_the_node_lives() {
         register(deep).await.unwrap();
     }
 }
+
+#[tokio::test]
+async fn the_registry_names_its_cluster() {
+    let (_dir, node) = start();
+    let id = client(&node).cluster_id().await.unwrap().unwrap();
+    assert!(node.must("cluster --json").out.contains(&format!("{id:?}")));
+}
+
+#[test]
+fn a_json_file_may_hold_avro() {
+    let (dir, node) = start();
+    let file = dir.path().join("order.json");
+    std::fs::write(&file, r#"{"type":"record","name":"Order","fields":[]}"#).unwrap();
+    node.must(&format!("schema register s {}", file.display()));
+    assert!(node.must("schema list").out.contains("AVRO"));
+}

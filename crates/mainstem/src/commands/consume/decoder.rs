@@ -12,8 +12,8 @@ use mainstem_client::Record;
 use mainstem_schema::client::{Client, ClientError};
 use mainstem_schema::{Schema, wire};
 
-use crate::cli::{ConsumeOptions, Global};
-use crate::commands::schema::client;
+use crate::cli::{ConsumeOptions, Global, RegistryOptions};
+use crate::commands::schema::{client, client_for_cluster};
 use crate::failure::Failure;
 use crate::limits::UNUSABLE_SCHEMAS_MAX;
 use crate::output::warn;
@@ -22,8 +22,8 @@ pub(super) struct Decoder {
     registry: Client,
     /// If the user named the registry, its failure ends the command.
     is_named: bool,
-    /// The local registry has other ids than a remote cluster, so it would decode records wrongly.
-    is_foreign: bool,
+    /// The first schema id checks that the registry fits the cluster. Other topics need no registry.
+    unchecked: Option<(Global, RegistryOptions)>,
     is_enabled: bool,
     should_warn: bool,
     /// Ids that aren't requested again.
@@ -32,14 +32,10 @@ pub(super) struct Decoder {
 
 impl Decoder {
     pub(super) fn new(global: &Global, options: &ConsumeOptions) -> Result<Self, Failure> {
-        let is_named = options.registry.registry_url.is_some();
-        let is_local = ["127.", "localhost", "[::1]"]
-            .iter()
-            .any(|host| global.bootstrap.starts_with(host));
         Ok(Self {
             registry: client(global, &options.registry)?,
-            is_named,
-            is_foreign: !is_named && !is_local,
+            is_named: options.registry.registry_url.is_some(),
+            unchecked: Some((global.clone(), options.registry.clone())),
             is_enabled: !options.raw,
             should_warn: true,
             unusable: BTreeSet::new(),
@@ -83,8 +79,13 @@ impl Decoder {
     }
 
     async fn schema(&mut self, record: &Record, id: i32) -> Result<Option<Arc<Schema>>, Failure> {
-        if self.is_foreign {
-            self.warn(record, id, "a remote cluster needs --registry-url");
+        if let Some((global, options)) = self.unchecked.take()
+            && client_for_cluster(&global, &options).await.is_err()
+        {
+            self.is_enabled = false;
+            let url = options.url();
+            let cause = format!("this cluster has no registry at {url}; set --registry-url");
+            self.warn(record, id, cause);
             return Ok(None);
         }
         let error = match self.registry.schema(id).await {

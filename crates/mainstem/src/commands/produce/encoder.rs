@@ -10,7 +10,7 @@ use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
 
 use crate::cli::{Global, InputFormat, ProduceOptions};
-use crate::commands::schema::{client, version};
+use crate::commands::schema::{client_for_cluster, version};
 use crate::failure::Failure;
 use crate::input::InputRecord;
 
@@ -50,7 +50,7 @@ impl Encoder {
             let Some(choice) = choice else {
                 return Ok(None);
             };
-            let client = client(global, &options.registry)?;
+            let client = client_for_cluster(global, &options.registry).await?;
             let subject = choice
                 .clone()
                 .unwrap_or_else(|| format!("{}-{part}", options.topic));

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use mainstem_schema::SchemaType;
 use mainstem_schema::client::{Client, ClientError, Verdict};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{identity, report};
 use crate::cli::{Global, SchemaFile, SchemaTypeName};
@@ -22,7 +22,8 @@ pub(super) async fn register(
 ) -> Result<(), Failure> {
     let client = client.with_normalize(file.normalize);
     let (subject, references) = (&file.subject, &file.references);
-    let (schema_type, text) = (schema_type(file), read(&file.file)?);
+    let text = read(&file.file)?;
+    let schema_type = schema_type(file, &text);
     if let Some(level) = level {
         client.set_compatibility(subject, &level).await?;
     }
@@ -57,7 +58,7 @@ pub(super) async fn check(
     let client = client.with_normalize(file.normalize);
     let (subject, text) = (&file.subject, read(&file.file)?);
     let verdict = client
-        .check(subject, schema_type(file), &text, &file.references)
+        .check(subject, schema_type(file, &text), &text, &file.references)
         .await?;
     if global.json {
         let outcome = json!({ "subject": subject, "compatible": verdict.is_compatible, "messages": verdict.messages });
@@ -112,12 +113,14 @@ fn readable(message: &str) -> Option<String> {
     }
 }
 
-fn schema_type(file: &SchemaFile) -> SchemaType {
+fn schema_type(file: &SchemaFile, text: &str) -> SchemaType {
     let extension = file
         .file
         .extension()
         .and_then(|extension| extension.to_str());
+    let is_record = || serde_json::from_str(text).is_ok_and(|json: Value| json["type"] == "record");
     match (file.schema_type, extension) {
+        (None, Some("json")) if is_record() => SchemaType::Avro,
         (Some(SchemaTypeName::Json), _) | (None, Some("json")) => SchemaType::Json,
         (Some(SchemaTypeName::Protobuf), _) | (None, Some("proto")) => SchemaType::Protobuf,
         _ => SchemaType::Avro,
