@@ -126,15 +126,20 @@ def replay(events):
     return {(*key, version) for key, version in rows.items()}
 
 
-def kill_round(name, victims):
+def kill_round(name, victims, is_widened):
+    """If `is_widened`, the connector already streams `b` when it gets the tables `a` and `c`."""
     # The collation sorts a, B, c, D, unlike the bytes.
     table = """CREATE TABLE {0} (tag text COLLATE "en-x-icu", id int, version int, pad text, PRIMARY KEY (tag, id)); CREATE INDEX ON {0} (id);
         INSERT INTO {0} SELECT substr('aBcD', n % 4 + 1, 1) || '''', n, 0, repeat('x', 300) FROM generate_series(1, {1}) n;"""
     setup = "".join(table.format(each, ROWS) for each in "abc") + "CREATE TABLE done (id int PRIMARY KEY)"
-    capture, stop, in_snapshot = Capture(name, {"database.port": slow_link()}, setup), threading.Event(), 0
+    slow, stop, in_snapshot = {"database.port": slow_link()}, threading.Event(), 0
+    capture = Capture(name, {"table.exclude.list": f"{name}.[ac]"} if is_widened else slow, setup)
     with ThreadPoolExecutor() as pool, contextlib.ExitStack() as cleanup:
         cleanup.callback(stop.set)
         writers = [pool.submit(write, name, random.Random(RANDOM.random()), stop) for _ in range(2)]
+        if is_widened:
+            capture.streaming().configure(slow)
+            capture.wait("the second snapshot", lambda: "snapshot_only" in capture.offset())
         for number, victim in enumerate(victims, 1):
             if 3 * number > 2 * len(victims):
                 capture.streaming().sql("LOCK b; UPDATE b SET version = version + 1")
@@ -154,8 +159,8 @@ def kill_round(name, victims):
 
 def kills():
     victims = itertools.chain.from_iterable(RANDOM.sample([worker, cluster, postgres], 3) for _ in itertools.count())
-    for done in range(0, KILLS, KILLS_PER_ROUND):
-        kill_round(f"kills{done}", list(itertools.islice(victims, min(KILLS_PER_ROUND, KILLS - done))))
+    for number, done in enumerate(range(0, KILLS, KILLS_PER_ROUND)):
+        kill_round(f"kills{done}", list(itertools.islice(victims, min(KILLS_PER_ROUND, KILLS - done))), is_widened=number % 2 == 1)
         clean_up()
 
 
@@ -224,10 +229,32 @@ def schema_changes():
     events = capture.expect("changes from before and after ALTER TABLE", "rcudc")
     expected = [({"id": 2}, {"id": 2, "v": None}), ({"n": 3}, {"n": 3, "v": 6, "w": 7})]
     check("have the columns of their time", [(event["key"], event["after"]) for event in events[1::3]], expected)
-    capture.sql("ALTER TABLE t DROP w; DELETE FROM t WHERE n = 3; DROP TABLE t; CREATE TABLE new (id int PRIMARY KEY)")
+    capture.sql("ALTER TABLE t DROP w; DELETE FROM t WHERE n = 3; DROP TABLE t")
     check("with its key", capture.expect("the last change of a dropped table arrives", "rcudcd")[-1]["key"], {"n": 3})
     capture.reports("the status names the dropped table", "altered.t: dropped", "RUNNING")
-    capture.reports("and a new one", "altered.new: not in the publication", "RUNNING")
+
+
+def new_tables():
+    postgres.sql(f"CREATE USER app REPLICATION PASSWORD '{postgres.PASSWORD}'")
+    postgres.sql(f"GRANT CREATE ON DATABASE {postgres.sql('SELECT current_database()')[0][0]} TO app")
+    create = "CREATE TABLE {0} (id int PRIMARY KEY); INSERT INTO {0} VALUES (1);".format
+    capture = Capture("grown", {"database.user": "app"}, f"GRANT ALL ON SCHEMA grown TO app; SET LOCAL ROLE app; {create('t')}")
+    bare = Capture("bare", {"snapshot.mode": "no_data"})
+    bare.streaming().sql(create("new"))
+    capture.streaming().sql(f"{create('alien')} SET LOCAL ROLE app; {create('new')} CREATE TABLE keyless AS SELECT 1 id; UPDATE t SET id = 1")
+    capture.expect("a new table is copied", "r", "new")
+    capture.reports("the status names one without a key", "grown.keyless: not captured, because a replica identity", "RUNNING")
+    capture.reports("and one of another user", "grown.alien: not captured, because database.user", "RUNNING")
+    with capture.stopped():
+        capture.sql("UPDATE keyless SET id = 2; DELETE FROM new; DELETE FROM t")
+    capture.expect("they don't stop a restart", "rd", "new")
+    capture.sql("ALTER TABLE keyless ADD PRIMARY KEY (id); ALTER TABLE alien OWNER TO app")
+    for table in ("keyless", "alien"):
+        capture.expect(f"{table}: the remedy works", "r", table)
+    capture.expect("the first table isn't copied again", "rud")
+    bare.reports("no_data copies no new table", "bare.new: captured without earlier rows", "RUNNING")
+    bare.streaming().sql("DELETE FROM new")
+    bare.expect("but streams it", "d", "new")
 
 
 def quiet_database():
@@ -325,7 +352,10 @@ def clean_up():
 
 cluster, postgres = Cluster(), Postgres()
 worker = Worker(cluster)
-SCENARIOS = [huge_transaction, publications, schema_changes, quiet_database, gaps, new_timeline, snapshot_modes, keyless_snapshot, locked_table, kills, logins]
+SCENARIOS = [
+    huge_transaction, publications, schema_changes, new_tables, quiet_database, gaps, new_timeline, snapshot_modes, keyless_snapshot, locked_table,
+    kills, logins,
+]  # fmt: skip
 for scenario in SCENARIOS:
     if scenario.__name__ in sys.argv or len(sys.argv) == 1:
         scenario()

@@ -19,6 +19,8 @@ pub struct TableEntry {
     pub identity: char,
     /// False if the table, or one of its partitions, can't be updated while it is published.
     pub has_identity: bool,
+    /// True if the user may add the table to the existing publication, and read all its rows.
+    pub is_permitted: bool,
     pub published: Option<Published>,
     /// The publication's `publish_via_partition_root`, if it exists.
     via_root: Option<bool>,
@@ -142,6 +144,9 @@ pub async fn tables(session: &mut Session, publication: &str) -> Result<Vec<Tabl
          SELECT c.oid::int8, nspname AS schema, relname AS name, relkind = 'p' AS is_partitioned, relispartition AS is_partition,
              relreplident AS identity, to_json(published) AS published,
              (SELECT pubviaroot FROM pg_publication WHERE pubname = {publication}) AS via_root,
+             ((SELECT pg_has_role(pubowner, 'USAGE') FROM pg_publication WHERE pubname = {publication}) AND pg_has_role(relowner, 'USAGE')
+                 AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT') AND NOT row_security_active(c.oid)
+             ) IS TRUE AS is_permitted,
              NOT EXISTS (
                  SELECT FROM pg_class t
                  WHERE t.oid = ANY (ARRAY(

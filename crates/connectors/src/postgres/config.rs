@@ -71,7 +71,7 @@ pub const OPTIONS: &[OptionDef] = &[
         "publication.autocreate.mode",
         Choice(&["filtered", "all_tables", "no_tables", "disabled"]),
         "filtered",
-        "How to create a missing publication. `filtered` also adds the captured tables at every start.",
+        "How to create a missing publication. `filtered` also adds new tables that match.",
     ),
     OptionDef::new(
         "publish.via.partition.root",

@@ -10,6 +10,8 @@ pub type Result<T, E = CaptureError> = std::result::Result<T, E>;
 
 /// The SQLSTATE after `lock_timeout`.
 pub const LOCK_TIMEOUT: &str = "55P03";
+/// The SQLSTATEs for an unknown table and an unknown schema.
+const UNKNOWN_NAME: [&str; 2] = ["42P01", "3F000"];
 
 const START_OVER: &str =
     "To take a new snapshot, stop the connector, delete its offsets and resume it";
@@ -40,7 +42,7 @@ pub enum CaptureError {
     )]
     Malformed(&'static str),
     #[error(
-        "PostgreSQL sent a row of {0} bytes, and the limit is {MESSAGE_BYTES_MAX}. Remove its table from the publication. {START_OVER}"
+        "PostgreSQL sent a row of {0} bytes, and the limit is {MESSAGE_BYTES_MAX}. Exclude its table, and remove it from the publication. {START_OVER}"
     )]
     TooLarge(usize),
     #[error("the connector needs PostgreSQL 13 or later, and the server has version {0}")]
@@ -84,6 +86,8 @@ pub enum CaptureError {
     BadOffset(&'static str),
     #[error("{0} was truncated or rewritten while the snapshot began")]
     Rewritten(String),
+    #[error("a table was dropped or renamed while its capture began: {0}")]
+    Vanished(String),
     #[error(
         "a value of {table}.{column} doesn't fit its field. Choose another handling mode for its type, or add it to column.exclude.list"
     )]
@@ -118,6 +122,16 @@ impl CaptureError {
         }
     }
 
+    /// For a statement about a table that the catalog has just listed. If the table is gone, the next attempt won't list it.
+    pub fn of_listed_table(self) -> Self {
+        match self {
+            Self::Server { code, message } if UNKNOWN_NAME.contains(&code.as_str()) => {
+                Self::Vanished(message)
+            }
+            other => other,
+        }
+    }
+
     fn is_retriable(&self) -> bool {
         // Connections, deadlocks, resources, shutdowns, I/O, an object in use.
         const PASSING: [&str; 7] = ["08", "40", "53", "57", "58", "55006", LOCK_TIMEOUT];
@@ -128,7 +142,8 @@ impl CaptureError {
             Self::Unreachable { .. }
             | Self::Disconnected(_)
             | Self::SlotInUse { .. }
-            | Self::Rewritten(_) => true,
+            | Self::Rewritten(_)
+            | Self::Vanished(_) => true,
             _ => false,
         }
     }

@@ -5,6 +5,7 @@ use tokio::time::Instant;
 use super::catalog::{self, SlotEntry, TableEntry};
 use super::error::{CaptureError, LOCK_TIMEOUT, Result, list};
 use super::limits::MONITOR_INTERVAL;
+use super::publication;
 use super::session::Session;
 use super::settings::Settings;
 
@@ -17,17 +18,23 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    pub async fn check_if_due(&mut self, session: &mut Session, settings: &Settings) -> Result<()> {
+    /// Returns the new tables that the connector can publish.
+    pub async fn check_if_due(
+        &mut self,
+        session: &mut Session,
+        settings: &Settings,
+    ) -> Result<Vec<TableEntry>> {
         if self
             .checked
             .is_some_and(|checked| checked.elapsed() < MONITOR_INTERVAL)
         {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let slot = catalog::slot(session, &settings.slot).await?;
         let mut warnings = Vec::from_iter(slot.and_then(|slot| slot_warning(settings, &slot)));
-        if let Some(tables) = tables_unless_locked(session, settings).await? {
-            warnings.extend(self.table_warnings(settings, &tables));
+        let tables = tables_unless_locked(session, settings).await?;
+        if let Some(tables) = &tables {
+            warnings.extend(self.table_warnings(settings, tables));
         }
         for warning in warnings
             .iter()
@@ -36,7 +43,13 @@ impl Monitor {
             tracing::warn!("{warning}");
         }
         (self.warnings, self.checked) = (warnings, Some(Instant::now()));
-        Ok(())
+        let mut new = tables.unwrap_or_default();
+        new.retain(|table| {
+            publication::lacks(settings, table)
+                && publication::gets_identity(settings, table)
+                && table.is_permitted
+        });
+        Ok(new)
     }
 
     fn table_warnings(&mut self, settings: &Settings, tables: &[TableEntry]) -> Vec<String> {
@@ -55,7 +68,6 @@ impl Monitor {
             .get_or_insert_with(|| captured.clone())
             .clone();
         gone.retain(|name| captured.binary_search(name).is_err());
-        let is_filtered = settings.config.text("publication.autocreate.mode") == "filtered";
         let has_partitions = tables
             .iter()
             .any(|table| table.is_partition && table.is_captured(settings));
@@ -68,8 +80,15 @@ impl Monitor {
                 "dropped, renamed or removed from the publication. If that was intended, restart the task",
             ),
             (
-                names(&|table| is_filtered && is_left_out(table) && table.is_wanted(settings)),
-                "not in the publication yet. Restart the task to capture changes from then on",
+                names(&|table| {
+                    publication::lacks(settings, table)
+                        && !publication::gets_identity(settings, table)
+                }),
+                "not captured, because a replica identity is missing. Add a primary key or REPLICA IDENTITY FULL",
+            ),
+            (
+                names(&|table| publication::lacks(settings, table) && !table.is_permitted),
+                "not captured, because database.user must own the table and the publication, and be able to read all rows",
             ),
             (
                 names(&|table| {

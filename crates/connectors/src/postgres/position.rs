@@ -2,6 +2,8 @@
 //!
 //! The LSN of a change is no position: transactions interleave in the WAL, and the rows of one `COPY` share an LSN. Only commits are ordered.
 
+use std::collections::BTreeSet;
+
 use pgwire_replication::Lsn;
 use serde_json::{Map, Value as Json};
 
@@ -31,6 +33,8 @@ pub struct Copied {
     pub table: u32,
     /// `None` if that table is complete.
     pub last: Option<LastRow>,
+    /// The new tables that a later snapshot copies. All others count as complete. `None` in a snapshot of everything.
+    pub only: Option<BTreeSet<u32>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -43,11 +47,17 @@ pub struct LastRow {
 
 impl Copied {
     pub fn has_begun(&self, table: u32) -> bool {
-        table <= self.table
+        table <= self.table || self.leaves_out(table)
     }
 
     pub fn has_finished(&self, table: u32) -> bool {
-        table < self.table || (table == self.table && self.last.is_none())
+        table < self.table || (table == self.table && self.last.is_none()) || self.leaves_out(table)
+    }
+
+    fn leaves_out(&self, table: u32) -> bool {
+        self.only
+            .as_ref()
+            .is_some_and(|only| !only.contains(&table))
     }
 }
 
@@ -124,6 +134,9 @@ impl Position {
                 "snapshot_row",
                 serde_json::json!(copied.last).to_string().into(),
             );
+            if let Some(only) = &copied.only {
+                set("snapshot_only", serde_json::json!(only).to_string().into());
+            }
         }
         offset
     }
@@ -142,6 +155,8 @@ impl Position {
                 .map_err(|_| CaptureError::BadOffset("snapshot_table"))?,
             last: serde_json::from_str(text("snapshot_row").unwrap_or("null"))
                 .map_err(|_| CaptureError::BadOffset("snapshot_row"))?,
+            only: serde_json::from_str(text("snapshot_only").unwrap_or("null"))
+                .map_err(|_| CaptureError::BadOffset("snapshot_only"))?,
         };
         let server = text("system_id").zip(number("timeline"));
         Ok(Self {

@@ -2,11 +2,15 @@
 //!
 //! Invariant: the connector never publishes a table without a replica identity, because the application's updates would fail.
 //! It never removes a table either, because other connectors may share the publication.
+//!
+//! Invariant: a table is published only if the stored position says that it is still to be copied. Otherwise, after a kill, nothing would
+//! show that its earlier rows are missing.
 
 use super::catalog::{self, TableEntry};
 use super::error::{CaptureError, Result};
+use super::position::Position;
 use super::session::{Session, commas, identifier, literal};
-use super::settings::Settings;
+use super::settings::{Identity, Settings};
 use super::table;
 
 pub async fn exists(session: &mut Session, settings: &Settings) -> Result<bool> {
@@ -19,14 +23,33 @@ pub async fn exists(session: &mut Session, settings: &Settings) -> Result<bool> 
     Ok(count != "0")
 }
 
-pub async fn prepare(session: &mut Session, settings: &Settings, is_resuming: bool) -> Result<()> {
+/// True if it is the connector's job to add this table.
+pub fn lacks(settings: &Settings, table: &TableEntry) -> bool {
+    mode(settings) == "filtered" && table.published.is_none() && table.is_wanted(settings)
+}
+
+/// True if the table has a replica identity, or [`prepare`] will give it one.
+pub fn gets_identity(settings: &Settings, table: &TableEntry) -> bool {
+    let is_full = |wanted: &Identity| wanted.code == 'f' && !table.is_partitioned;
+    table.has_identity || wanted_identity(settings, table).is_some_and(is_full)
+}
+
+pub async fn prepare(
+    session: &mut Session,
+    settings: &Settings,
+    resumed: Option<&Position>,
+) -> Result<()> {
     // Connectors that start together take turns. The timeout keeps the application from queueing behind our locks.
     session.execute("BEGIN; SET LOCAL lock_timeout = '5s'; SELECT pg_advisory_xact_lock(hashtext('mainstem publication'))").await?;
-    set_identities(session, settings).await?;
-    publish(session, settings).await?;
+    set_identities(session, settings)
+        .await
+        .map_err(CaptureError::of_listed_table)?;
+    publish(session, settings, resumed)
+        .await
+        .map_err(CaptureError::of_listed_table)?;
     let mut tables = catalog::tables(session, &settings.publication).await?;
     tables.retain(|table| table.is_captured(settings));
-    if tables.is_empty() && !is_resuming && mode(settings) == "filtered" {
+    if tables.is_empty() && resumed.is_none() && mode(settings) == "filtered" {
         return Err(CaptureError::NoTables);
     }
     // A wrong key is easy to fix now. Once the WAL has changes without it, only a new snapshot helps.
@@ -42,11 +65,7 @@ pub async fn prepare(session: &mut Session, settings: &Settings, is_resuming: bo
 
 async fn set_identities(session: &mut Session, settings: &Settings) -> Result<()> {
     for table in catalog::tables(session, &settings.publication).await? {
-        let name = table.full_name();
-        if let Some(wanted) = settings
-            .identities
-            .iter()
-            .find(|wanted| wanted.tables.is_match(&name))
+        if let Some(wanted) = wanted_identity(settings, &table)
             && wanted.code != table.identity
             && settings.captures(&table.schema, &table.name)
         {
@@ -62,7 +81,19 @@ async fn set_identities(session: &mut Session, settings: &Settings) -> Result<()
     Ok(())
 }
 
-async fn publish(session: &mut Session, settings: &Settings) -> Result<()> {
+fn wanted_identity<'a>(settings: &'a Settings, table: &TableEntry) -> Option<&'a Identity> {
+    let name = table.full_name();
+    settings
+        .identities
+        .iter()
+        .find(|wanted| wanted.tables.is_match(&name))
+}
+
+async fn publish(
+    session: &mut Session,
+    settings: &Settings,
+    resumed: Option<&Position>,
+) -> Result<()> {
     let name = identifier(&settings.publication);
     let mut tables = catalog::tables(session, &settings.publication).await?;
     if !exists(session, settings).await? {
@@ -78,8 +109,13 @@ async fn publish(session: &mut Session, settings: &Settings) -> Result<()> {
             ))
             .await?;
     }
-    tables.retain(|table| table.published.is_none() && table.is_wanted(settings));
-    if mode(settings) == "filtered" && !tables.is_empty() {
+    tables.retain(|table| lacks(settings, table));
+    if let Some(Position { copied, .. }) = resumed {
+        let is_ahead = |oid| copied.as_ref().is_some_and(|copied| !copied.has_begun(oid));
+        // A new table that can't be published must not stop the others. The monitor warns about it.
+        tables.retain(|table| is_ahead(table.oid) && table.has_identity && table.is_permitted);
+    }
+    if !tables.is_empty() {
         require_identities(&tables)?;
         let added = commas(tables.iter().map(TableEntry::sql));
         session

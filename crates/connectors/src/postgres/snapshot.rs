@@ -178,15 +178,13 @@ impl Snapshot {
                 emitted = Some(row);
             }
         }
-        let table = scan.entry.oid;
+        let (table, copied) = (scan.entry.oid, position.copied.get_or_insert_default());
         if !self.is_scanning {
-            position.copied = (!is_last_table).then_some(Copied { table, last: None });
+            (copied.table, copied.last) = (table, None);
+            position.copied.take_if(|_| is_last_table);
             self.scans.pop_front();
         } else if let Some(row) = emitted {
-            position.copied = Some(Copied {
-                table,
-                last: Some(scan.last_row(&row)?),
-            });
+            (copied.table, copied.last) = (table, Some(scan.last_row(&row)?));
         }
         Ok(!self.is_scanning || events.is_full())
     }
@@ -331,7 +329,12 @@ async fn lock(session: &mut Session, table: &TableEntry) -> Result<()> {
          SELECT count(*) FROM pg_class WHERE oid IN (SELECT {oid}::oid UNION SELECT relid FROM pg_partition_tree({oid}::oid))
              AND relkind = 'r' AND relfilenode IS DISTINCT FROM pg_relation_filenode(oid)"
     );
-    match session.row(&sql).await? == ["0"] {
+    match session
+        .row(&sql)
+        .await
+        .map_err(CaptureError::of_listed_table)?
+        == ["0"]
+    {
         true => Ok(()),
         false => Err(CaptureError::Rewritten(table.full_name())),
     }

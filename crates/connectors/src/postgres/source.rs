@@ -5,7 +5,7 @@
 //! | open | open | the stream catches up with the snapshot |
 //! | open | | copying |
 //! | | open | streaming |
-//! | | | the copy has just ended, or `initial_only` is done |
+//! | | | the copy has just ended, new tables were just found, or `initial_only` is done |
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,8 @@ use mainstem_plugin::{Batch, Context, Error, Pending, Source, SourceOffset};
 use serde_json::{Map, Value as Json};
 use tokio::time::Instant;
 
-use super::error::Result;
+use super::catalog::TableEntry;
+use super::error::{Result, list};
 use super::events::Events;
 use super::limits::{LISTED_MAX, POLL_TIMEOUT};
 use super::monitor::Monitor;
@@ -70,11 +71,18 @@ impl Capture {
         let Self {
             settings, reader, ..
         } = self;
-        self.monitor
+        let new_tables = self
+            .monitor
             .check_if_due(&mut reader.queries, settings)
             .await?;
         let mut events = Events::new(settings);
-        let has_more = reader.poll(&mut events).await?;
+        let has_more = if reader.is_streaming() && !new_tables.is_empty() {
+            reader.plan_copy(&new_tables, &mut events).await?;
+            // This makes the runtime store the plan before the next poll publishes the tables.
+            false
+        } else {
+            reader.poll(&mut events).await?
+        };
         let Events {
             mut records,
             warnings,
@@ -86,8 +94,7 @@ impl Capture {
                 self.warnings.insert(warning);
             }
         }
-        let is_streaming = reader.stream.is_some() && reader.snapshot.is_none();
-        if is_streaming
+        if reader.is_streaming()
             && settings
                 .heartbeat
                 .is_some_and(|interval| self.last_heartbeat.elapsed() >= interval)
@@ -193,6 +200,29 @@ impl Reader {
         Ok(())
     }
 
+    fn is_streaming(&self) -> bool {
+        self.stream.is_some() && self.snapshot.is_none()
+    }
+
+    /// Ends the stream at a position that looks as if a snapshot of these tables had been interrupted before its first row.
+    async fn plan_copy(&mut self, tables: &[TableEntry], events: &mut Events<'_>) -> Result<()> {
+        let names = list(&Vec::from_iter(tables.iter().map(TableEntry::full_name)));
+        tracing::info!(tables = names, "capturing new tables");
+        if events.settings.snapshot == SnapshotMode::NoData {
+            events.warnings.push(format!(
+                "{names}: captured without earlier rows, as snapshot.mode demands"
+            ));
+        }
+        self.position.copied = Some(Copied {
+            only: Some(tables.iter().map(|table| table.oid).collect()),
+            ..Copied::default()
+        });
+        match self.stream.take() {
+            Some(stream) => stream.close().await,
+            None => Ok(()),
+        }
+    }
+
     /// Returns true if the next poll won't have to wait.
     async fn poll(&mut self, events: &mut Events<'_>) -> Result<bool> {
         let position = &mut self.position;
@@ -215,6 +245,10 @@ impl Reader {
             (None, Some(stream)) => stream.poll(&mut self.queries, position, events).await?,
             (None, None) if is_done(events.settings, position) => {
                 tokio::time::sleep(POLL_TIMEOUT).await;
+            }
+            (None, None) if position.copied.is_some() => {
+                let planned = position.clone();
+                self.begin(events.settings, Some(planned)).await?;
             }
             // The slot was idle during the copy, so it is checked again.
             (None, None) => {

@@ -27,7 +27,7 @@ pub async fn prepare(
         None => None,
     };
     // Decoding looks up the publication as it was at each change, so it must be older than the slot.
-    publication::prepare(replication, settings, resumed.is_some()).await?;
+    publication::prepare(replication, settings, resumed.as_ref()).await?;
     let slot_lsn = match confirmed {
         Some(lsn) => lsn,
         None => create_slot(replication, settings).await?,

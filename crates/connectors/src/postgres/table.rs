@@ -189,7 +189,8 @@ impl Projection {
                     table: relation.full_name(),
                     column: relation.columns[*index].name.clone(),
                 })?,
-                Some(Cell::NotSent) => not_sent.clone(), Some(Cell::Null) => Value::Null,
+                Some(Cell::NotSent) => not_sent.clone(),
+                Some(Cell::Null) => Value::Null,
                 Some(Cell::Unchanged) => {
                     if unchanged.is_null() {
                         let (table, name) = (relation.full_name(), &field.name);

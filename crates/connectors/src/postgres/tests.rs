@@ -177,7 +177,10 @@ fn the_catch_up_ends_at_the_snapshot_and_skips_tables_that_will_be_copied() {
         (elsewhere, 6, 25, 8),
     ] {
         let mut position = Position {
-            copied: Some(Copied { table, last: None }),
+            copied: Some(Copied {
+                table,
+                ..Copied::default()
+            }),
             ..Position::default()
         };
         let events = follow(
@@ -190,6 +193,23 @@ fn the_catch_up_ends_at_the_snapshot_and_skips_tables_that_will_be_copied() {
             (events.len(), position.lsn.0, position.changes_done),
             (count, until, 0)
         );
+    }
+}
+
+#[test]
+fn a_snapshot_of_new_tables_holds_back_only_their_changes() {
+    for (new, count) in [(6, 8), (7, 0), (8, 8)] {
+        let copied = Copied {
+            only: Some([new].into()),
+            ..Copied::default()
+        };
+        assert_eq!(copied.has_finished(7), new != 7);
+        let mut position = Position {
+            copied: Some(copied),
+            ..Position::default()
+        };
+        let events = follow("", &mut position, Some(Lsn(25)), &sent_from(Lsn::ZERO));
+        assert_eq!(events.len(), count, "{new}");
     }
 }
 
@@ -251,7 +271,14 @@ fn offsets_of_ours_and_of_debezium_are_read() {
     let ours = Position {
         changes_done: 2,
         server: Some(server("a", 1)),
-        ..at(1 << 60, Some(Copied { table: 7, last }))
+        ..at(
+            1 << 60,
+            Some(Copied {
+                table: 7,
+                last,
+                only: Some([7, 9].into()),
+            }),
+        )
     };
     #[rustfmt::skip]
     let cases = [
