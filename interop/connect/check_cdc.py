@@ -255,6 +255,15 @@ def new_tables():
     bare.reports("no_data copies no new table", "bare.new: captured without earlier rows", "RUNNING")
     bare.streaming().sql("DELETE FROM new")
     bare.expect("but streams it", "d", "new")
+    with postgres.connect() as connection, connection.transaction():
+        connection.execute("INSERT INTO grown.t VALUES (2)")
+        capture.sql(create("late"))
+        capture.wait("a look at the tables", lambda: "grown.late" in worker.tasks("grown")[0].get("trace", ""))
+        capture.sql("ALTER TABLE late OWNER TO app")
+        capture.reports("a long transaction postpones a new table", "grown.late: not captured until", "RUNNING")
+        capture.sql("INSERT INTO t VALUES (3)")
+        capture.expect("while the others flow", "rudc")
+    capture.expect("until it ends", "r", "late")
 
 
 def quiet_database():

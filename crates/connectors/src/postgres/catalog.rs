@@ -1,5 +1,7 @@
 //! Queries of PostgreSQL's catalog.
 
+use std::collections::BTreeSet;
+
 use serde::Deserialize;
 
 use super::error::Result;
@@ -202,6 +204,13 @@ pub async fn types(session: &mut Session, relation: &Relation) -> Result<Vec<Typ
          FROM pg_type t JOIN needed USING (oid)"
     );
     session.select(&sql).await
+}
+
+/// The open transactions that have written. A new slot waits for all of them.
+pub async fn writers(session: &mut Session) -> Result<BTreeSet<String>> {
+    let sql = "SELECT string_agg(transactionid::text, ' ') FROM pg_locks WHERE locktype = 'transactionid'";
+    let [ids] = session.row(sql).await?;
+    Ok(ids.split_whitespace().map(str::to_owned).collect())
 }
 
 pub async fn slot(session: &mut Session, name: &str) -> Result<Option<SlotEntry>> {

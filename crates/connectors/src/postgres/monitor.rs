@@ -1,5 +1,7 @@
 //! Watches for problems that don't stop the stream: a slot that fills the disk, and tables that come or go.
 
+use std::collections::BTreeSet;
+
 use tokio::time::Instant;
 
 use super::catalog::{self, SlotEntry, TableEntry};
@@ -14,11 +16,13 @@ pub struct Monitor {
     checked: Option<Instant>,
     /// The captured tables at the first check.
     expected: Option<Vec<String>>,
+    /// The transactions that were writing at the last check.
+    writers: BTreeSet<String>,
     pub warnings: Vec<String>,
 }
 
 impl Monitor {
-    /// Returns the new tables that the connector can publish.
+    /// Returns the new tables that the connector can publish now.
     pub async fn check_if_due(
         &mut self,
         session: &mut Session,
@@ -36,6 +40,24 @@ impl Monitor {
         if let Some(tables) = &tables {
             warnings.extend(self.table_warnings(settings, tables));
         }
+        let mut new = tables.unwrap_or_default();
+        new.retain(|table| {
+            publication::lacks(settings, table)
+                && publication::gets_identity(settings, table)
+                && table.is_permitted
+        });
+        // A snapshot would wait for a long transaction, and the changes of all other tables would wait with it.
+        let earlier = std::mem::replace(&mut self.writers, catalog::writers(session).await?);
+        if let Some(id) = earlier.intersection(&self.writers).next()
+            && !new.is_empty()
+        {
+            let names = list(&Vec::from_iter(
+                new.drain(..).map(|table| table.full_name()),
+            ));
+            warnings.push(format!(
+                "{names}: not captured until the long transaction {id} ends, or the task restarts"
+            ));
+        }
         for warning in warnings
             .iter()
             .filter(|warning| !self.warnings.contains(warning))
@@ -43,12 +65,6 @@ impl Monitor {
             tracing::warn!("{warning}");
         }
         (self.warnings, self.checked) = (warnings, Some(Instant::now()));
-        let mut new = tables.unwrap_or_default();
-        new.retain(|table| {
-            publication::lacks(settings, table)
-                && publication::gets_identity(settings, table)
-                && table.is_permitted
-        });
         Ok(new)
     }
 
