@@ -22,6 +22,8 @@ pub(crate) const STEP_BYTES: usize = 4 * 1024 * 1024;
 pub(crate) const PENDING_BYTES: usize = 64 * 1024 * 1024;
 /// Offsets of dead letters that a sink remembers for each partition. After a crash, letters beyond these may be written again.
 pub(crate) const LETTERS_REMEMBERED: usize = 10_000;
+/// A sink proves before a commit that it still owns its task, if the last proof is this old. No worker loses its tasks that fast.
+pub(crate) const PROOF_AGE: Duration = Duration::from_secs(3);
 /// The first pause before a task or a worker starts again.
 pub(crate) const RETRY_FIRST: Duration = Duration::from_millis(50);
 /// The longest pause before a worker connects again.
@@ -30,8 +32,10 @@ pub(crate) const RECONNECT_MAX: Duration = Duration::from_secs(2);
 pub(crate) const TICK: Duration = Duration::from_millis(100);
 /// How often a worker without tasks checks the cluster.
 pub(crate) const IDLE_TICK: Duration = Duration::from_secs(1);
+/// How often a worker checks that its topics still exist.
+pub(crate) const TOPICS_CHECK: Duration = Duration::from_secs(3);
 /// How long the reader of an internal topic waits in one poll.
-pub(crate) const FOLLOW_WAIT: Duration = Duration::from_secs(60);
+pub(crate) const FOLLOW_WAIT: Duration = Duration::from_secs(10);
 /// How long a request may wait for an internal topic, or for tasks to stop.
 pub(crate) const REQUEST_TIME: Duration = Duration::from_secs(60);
 /// How often a change is tried while other workers write, too.

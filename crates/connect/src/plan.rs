@@ -18,6 +18,9 @@ pub(crate) use check::{Section, check};
 use classes::Connectors;
 use secrets::Secrets;
 
+/// How the default name of a dead-letter topic starts.
+const LETTERS_PREFIX: &str = "connect-dlq.";
+
 /// What a worker offers to connectors.
 #[derive(Clone)]
 pub(crate) struct Environment {
@@ -98,9 +101,9 @@ impl Plan {
         match self.errors.get("errors.deadletterqueue.topic.name") {
             Some("") => None,
             Some(topic) => Some(Str::from(topic)),
-            None => self
-                .tolerates_errors()
-                .then(|| format!("connect-dlq.{}", self.name().replace(is_illegal, "_")).into()),
+            None => self.tolerates_errors().then(|| {
+                format!("{LETTERS_PREFIX}{}", self.name().replace(is_illegal, "_")).into()
+            }),
         }
     }
 
@@ -108,7 +111,10 @@ impl Plan {
     pub(crate) fn reads(&self, topic: &str) -> bool {
         match &self.pattern {
             Some(pattern) => {
-                pattern.is_match(topic) && self.dead_letters().as_deref() != Some(topic)
+                // Otherwise two sinks with broad patterns would pass a bad record back and forth until the disk is full.
+                let is_meant =
+                    !topic.starts_with(LETTERS_PREFIX) || pattern.as_str().contains("dlq");
+                is_meant && pattern.is_match(topic) && self.dead_letters().as_deref() != Some(topic)
             }
             None => self.transport.list("topics").contains(&topic),
         }

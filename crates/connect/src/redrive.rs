@@ -1,12 +1,12 @@
 //! Puts the dead letters of a sink back into their topics, each one once.
 //!
-//! A consumer group has the progress. It moves in the transaction that writes the records.
+//! The progress moves in the transaction that writes the records. It is in the topic of offsets, because a group's offsets expire after a week
+//! and dead letters don't.
 
 use std::collections::BTreeMap;
 
 use mainstem_client::{
-    Consumer, ConsumerOptions, GroupIdentity, Isolation, NewRecord, OffsetSpec, Record,
-    TransactionalWriter,
+    Consumer, ConsumerOptions, Isolation, NewRecord, OffsetSpec, Record, TransactionalWriter,
 };
 use mainstem_jobs::Place;
 use mainstem_protocol::Str;
@@ -15,13 +15,50 @@ use serde::Serialize;
 use crate::error::RequestError;
 use crate::limits::TICK;
 use crate::task::letters::HEADER_PREFIX;
-use crate::topics::{Topics, commit};
+use crate::topics::offsets::{Object, Offsets};
+use crate::topics::{Entry, Follower, Topics, commit};
 
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Redriven {
     records: u64,
     /// Letters of other connectors, those without headers, and those whose partition is gone.
     skipped: u64,
+}
+
+/// How far the letters of a topic are put back.
+struct Progress<'a> {
+    topic_id: &'a str,
+    stored: Follower<Offsets>,
+}
+
+impl<'a> Progress<'a> {
+    async fn read(topics: &Topics, name: &str, topic_id: &'a str) -> Result<Self, RequestError> {
+        let stored =
+            Follower::open(&topics.cluster, &topics.names.offsets, Offsets::new(name)).await?;
+        stored.reach(OffsetSpec::Latest).await?;
+        Ok(Self { topic_id, stored })
+    }
+
+    fn key(&self, partition: i32) -> Object {
+        Object::from_iter([
+            ("topic_id".to_owned(), self.topic_id.into()),
+            ("partition".to_owned(), partition.into()),
+        ])
+    }
+
+    fn next(&self, partition: i32) -> i64 {
+        let (all, key) = (self.stored.read(Offsets::all), self.key(partition));
+        let found = all.iter().find(|stored| stored.partition == key);
+        found
+            .and_then(|stored| stored.offset.get("next")?.as_i64())
+            .unwrap_or(0)
+    }
+
+    fn entry(&self, partition: i32, next: i64) -> Entry {
+        let offset = Object::from_iter([("next".to_owned(), next.into())]);
+        self.stored
+            .read(|stored| stored.entry(&self.key(partition), Some(offset)))
+    }
 }
 
 /// Redrives the letters that exist now. A record that fails again gets a new letter, which waits for the next call.
@@ -35,9 +72,9 @@ pub(crate) async fn redrive(
         .topics()
         .await?
         .into_iter()
-        .map(|topic| (topic.name, topic.partitions))
+        .map(|topic| (topic.name, (topic.id, topic.partitions)))
         .collect();
-    let Some(partitions) = existing.get(letters.as_str()) else {
+    let Some((topic_id, partitions)) = existing.get(letters.as_str()) else {
         return Ok(done);
     };
     let places: Vec<Place> = partitions
@@ -47,12 +84,13 @@ pub(crate) async fn redrive(
     let exists = |(topic, index): &Place| {
         existing
             .get(topic.as_str())
-            .is_some_and(|all| all.iter().any(|partition| partition.index == *index))
+            .is_some_and(|(_, all)| all.iter().any(|partition| partition.index == *index))
     };
 
-    let group = format!("{}-{connector}-redrive", topics.names.group);
-    let mut writer = topics.claim(&group).await?;
-    let committed = cluster.stable_committed(&group).await?;
+    // Not the connector's own name: a reset of its offsets must not bring old letters back.
+    let name = format!("{}-{connector}-redrive", topics.names.group);
+    let mut writer = topics.claim(&name).await?;
+    let progress = Progress::read(topics, &name, topic_id).await?;
     let ends = cluster.offsets(&places, OffsetSpec::LastStable).await?;
     let mut consumer = Consumer::new(
         cluster,
@@ -62,11 +100,7 @@ pub(crate) async fn redrive(
         },
     );
     for (place, start) in cluster.offsets(&places, OffsetSpec::Earliest).await? {
-        consumer.seek(
-            letters,
-            place.1,
-            committed.get(&place).map_or(start, |next| start.max(*next)),
-        );
+        consumer.seek(letters, place.1, start.max(progress.next(place.1)));
     }
     while consumer
         .positions()
@@ -85,13 +119,10 @@ pub(crate) async fn redrive(
             put_back(&mut writer, &letter, place).await?;
             done.records += 1;
         }
-        let positions = consumer.positions().iter().zip(ends.values());
-        let positions = positions
-            .map(|((place, next), end)| (place.clone(), *next.min(end)))
-            .collect();
-        writer
-            .add_positions(&GroupIdentity::outsider(&group), &positions)
-            .await?;
+        for ((place, next), end) in consumer.positions().iter().zip(ends.values()) {
+            let entry = progress.entry(place.1, *next.min(end));
+            drop(writer.append(entry.record(&topics.names.offsets)).await?);
+        }
         commit(&mut writer).await?;
     }
     Ok(done)

@@ -112,10 +112,20 @@ impl Service {
 
     /// `None` before the first connector.
     pub(crate) async fn topics(&self) -> Result<Option<Arc<Topics>>, RequestError> {
-        let mut topics = self.topics.lock().await;
         if !(self.options.may_exist)(&self.names.configs) {
-            *topics = None;
-        } else if !topics.as_deref().is_some_and(Topics::is_following) {
+            *self.topics.lock().await = None;
+            return Ok(None);
+        }
+        // Not under the lock: during an outage, requests would time out one after the other.
+        let known = self.topics.lock().await.clone();
+        if let Some(topics) = &known
+            && topics.is_following().await?
+        {
+            return Ok(known);
+        }
+        let mut topics = self.topics.lock().await;
+        // Unless another request was faster.
+        if topics.as_ref().map(Arc::as_ptr) == known.as_ref().map(Arc::as_ptr) {
             *topics = Topics::open(self.cluster().await?, &self.names)
                 .await?
                 .map(Arc::new);

@@ -41,6 +41,10 @@ pub(crate) enum TaskError {
         "{record} can't be processed: {cause}. Fix the cause and restart the task, or set errors.tolerance=all to turn such records into dead letters"
     )]
     Intolerable { record: String, cause: String },
+    #[error(
+        "topic {0} with the offsets of all sources is gone. Restore it, or create it with cleanup.policy=compact to let them start from the beginning"
+    )]
+    NoOffsets(Str),
     #[error("the task writes more than {TOPICS_MAX} topics")]
     TooManyTopics,
     #[error("{topic} has no partition {partition} that this connector reads")]
@@ -54,7 +58,9 @@ impl TaskError {
         match self {
             Self::Log(error) => error.is_retriable(),
             // A fenced task may be the rightful one. If it isn't, its worker stops it.
-            Self::Plugin(Error::Retry(_) | Error::Fenced) | Self::Configs(_) => true,
+            Self::Plugin(Error::Retry(_) | Error::Fenced)
+            | Self::Configs(_)
+            | Self::NoOffsets(_) => true,
             _ => false,
         }
     }
@@ -99,6 +105,7 @@ impl Task {
         while !self.status.is_stopped() {
             let error = match self.attempt(log, &is_current).await {
                 Ok(()) => continue,
+                Err(error) if error.is_retriable() && self.status.is_stopped() => break,
                 Err(error) if error.is_retriable() => error,
                 Err(error) => return Err(error),
             };
@@ -107,7 +114,11 @@ impl Task {
                 backoff.reset();
                 failing_since = None;
             }
-            if patience > 0 && log.now() - *failing_since.get_or_insert(log.now()) > patience {
+            // As in Kafka Connect, the timeout doesn't apply to an outage of the cluster.
+            if !matches!(error, TaskError::Plugin(Error::Retry(_))) {
+                failing_since = None;
+            } else if patience > 0 && log.now() - *failing_since.get_or_insert(log.now()) > patience
+            {
                 return Err(TaskError::GaveUp(Box::new(error)));
             }
             self.status
@@ -147,12 +158,13 @@ impl Task {
     }
 
     /// Fences the previous owner of the task, then reads the offsets of the connector.
-    async fn claim(&self, log: &mut impl Log) -> Result<Offsets, LogError> {
+    async fn claim(&self, log: &mut impl Log) -> Result<Offsets, TaskError> {
         log.claim(&self.names.transactional_id(&self.id)).await?;
         let name = &self.names.offsets;
-        let topic = log.find(name).await?.ok_or_else(|| LogError::Missing {
-            topic: name.clone(),
-        })?;
+        let topic = log
+            .find(name)
+            .await?
+            .ok_or_else(|| TaskError::NoOffsets(name.clone()))?;
         let starts = topic
             .partitions
             .iter()

@@ -17,7 +17,7 @@ use serde_json::Value as Json;
 use tokio::sync::Mutex;
 
 use crate::error::RequestError;
-use crate::limits::{RECONNECT_MAX, RETRY_FIRST, WRITE_ATTEMPTS};
+use crate::limits::{RECONNECT_MAX, RETRY_FIRST, TOPICS_CHECK, WRITE_ATTEMPTS};
 use configs::{Configs, OUR_HEADER, Owner};
 pub(crate) use follower::Follower;
 use statuses::Statuses;
@@ -140,64 +140,48 @@ impl Topics {
     /// Creates the topics that don't exist yet. The one for configurations is last, because workers wait for it.
     pub(crate) async fn create(cluster: &Cluster, names: &Names) -> Result<(), RequestError> {
         for name in [&names.offsets, &names.statuses, &names.configs] {
-            let configs = PROPERTIES
-                .map(|(name, value)| (name.to_owned(), value.to_owned()))
-                .into();
-            let topic = NewTopic {
-                name: name.to_string(),
-                partitions: Some(1),
-                replication_factor: None,
-                configs,
-            };
-            match cluster.create_topic(&topic, false).await {
-                Err(error) if error.code() != Some(ErrorCode::TopicAlreadyExists) => {
-                    return Err(error.into());
-                }
-                // Brokers of Apache Kafka learn of a new topic a moment later.
-                _ => cluster.partition_count(name).await?,
-            };
+            create(cluster, name).await?;
         }
         Ok(())
     }
 
-    /// Reads the topics. `None` unless all of them exist.
+    /// Reads the topics. `None` before they are created.
     pub(crate) async fn open(
         cluster: &Cluster,
         names: &Names,
     ) -> Result<Option<Self>, RequestError> {
-        for name in [&names.configs, &names.offsets, &names.statuses] {
-            let Some(topic) = cluster.find_topic(name).await? else {
-                return Ok(None);
-            };
-            let unsuitable = |needs| {
-                Err(RequestError::Unsuitable {
-                    topic: topic.name.clone(),
-                    needs,
-                })
-            };
-            let properties = cluster.topic_config(name).await?;
-            if !properties
-                .iter()
-                .any(|(name, value, _)| name == "cleanup.policy" && value == "compact")
-            {
-                return unsuitable("cleanup.policy=compact");
-            }
-            if *name == names.configs && topic.partitions.len() != 1 {
-                return unsuitable("a single partition");
-            }
+        if !exists(cluster, names, &names.configs).await? {
+            return Ok(None);
+        }
+        let has_offsets = exists(cluster, names, &names.offsets).await?;
+        let has_statuses = exists(cluster, names, &names.statuses).await?;
+        let configs = Follower::open(cluster, &names.configs, Configs::default()).await?;
+        if !(configs.read(Configs::are_ours) || (has_offsets && has_statuses)) {
+            return Ok(None);
+        }
+        // Workers write their statuses again. Lost offsets would repeat records, so tasks report them and the user decides.
+        if !has_statuses {
+            create(cluster, &names.statuses).await?;
         }
         Ok(Some(Self {
             cluster: cluster.clone(),
             names: names.clone(),
-            configs: Follower::open(cluster, &names.configs, Configs::default()).await?,
+            configs,
             statuses: Follower::open(cluster, &names.statuses, Statuses::default()).await?,
             producer: Producer::new(cluster, ProducerOptions::default()),
             writing: Mutex::default(),
         }))
     }
 
-    pub(crate) fn is_following(&self) -> bool {
-        self.configs.is_following() && self.statuses.is_following()
+    pub(crate) async fn is_following(&self) -> Result<bool, RequestError> {
+        Ok(self.configs.is_following().await? && self.statuses.is_following().await?)
+    }
+
+    /// Waits until the topics must be opened again. An outage of the cluster is no reason.
+    pub(crate) async fn lost(&self) {
+        while self.is_following().await.unwrap_or(true) {
+            tokio::time::sleep(TOPICS_CHECK).await;
+        }
     }
 
     /// Decides on the newest configurations and writes the result in one transaction. If another worker gets in between, it decides again.
@@ -288,6 +272,41 @@ impl Topics {
         }
         self.statuses.reach(OffsetSpec::Latest).await
     }
+}
+
+async fn create(cluster: &Cluster, name: &Str) -> Result<(), RequestError> {
+    let configs = PROPERTIES.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let topic = NewTopic {
+        name: name.to_string(),
+        partitions: Some(1),
+        replication_factor: None,
+        configs: configs.into(),
+    };
+    match cluster.create_topic(&topic, false).await {
+        Err(error) if error.code() != Some(ErrorCode::TopicAlreadyExists) => Err(error.into()),
+        // Brokers of Apache Kafka learn of a new topic a moment later.
+        _ => Ok(cluster.partition_count(name).await.map(drop)?),
+    }
+}
+
+/// Fails if one of the topics exists, but could lose records or their order.
+async fn exists(cluster: &Cluster, names: &Names, name: &Str) -> Result<bool, RequestError> {
+    let Some(topic) = cluster.find_topic(name).await? else {
+        return Ok(false);
+    };
+    let mut properties = cluster.topic_config(name).await?.into_iter();
+    let needs =
+        if !properties.any(|(name, value, _)| name == "cleanup.policy" && value == "compact") {
+            "cleanup.policy=compact"
+        } else if *name == names.configs && topic.partitions.len() != 1 {
+            "a single partition"
+        } else {
+            return Ok(true);
+        };
+    Err(RequestError::Unsuitable {
+        topic: topic.name,
+        needs,
+    })
 }
 
 pub(crate) async fn commit(writer: &mut TransactionalWriter) -> Result<(), RequestError> {

@@ -6,10 +6,10 @@ mod slot;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use mainstem_client::{ClientError, GroupError};
-use mainstem_jobs::workers::{Seat, Team};
+use mainstem_jobs::workers::{Seat, Team, Worker as Member};
 use mainstem_stdx::Backoff;
 
 use crate::error::RequestError;
@@ -38,6 +38,8 @@ enum Lost {
 pub(crate) struct Worker {
     service: Arc<Service>,
     seat: Option<Seat>,
+    /// The topics that the slots were started from. Their positions mean nothing in others.
+    topics: Weak<Topics>,
     slots: BTreeMap<TaskId, Slot>,
 }
 
@@ -46,6 +48,7 @@ impl Worker {
         Self {
             service,
             seat: None,
+            topics: Weak::new(),
             slots: BTreeMap::new(),
         }
     }
@@ -72,9 +75,10 @@ impl Worker {
     /// Ends all tasks, then leaves the team.
     pub(crate) async fn leave(&mut self) {
         self.slots.values().for_each(Slot::stop);
-        for slot in std::mem::take(&mut self.slots).into_values() {
+        for slot in self.slots.values() {
             slot.end().await;
         }
+        self.slots.clear();
         lock(&self.service.metrics).clear();
         if let Some(mut seat) = self.seat.take() {
             // If the cluster doesn't respond, the others notice after the session.
@@ -87,6 +91,17 @@ impl Worker {
         let Some(topics) = self.service.topics().await? else {
             return Ok(());
         };
+        if self.topics.as_ptr() != Arc::as_ptr(&topics) {
+            self.leave().await;
+            self.topics = Arc::downgrade(&topics);
+        }
+        tokio::select! {
+            followed = self.follow(&topics) => followed,
+            () = topics.lost() => Ok(()),
+        }
+    }
+
+    async fn follow(&mut self, topics: &Arc<Topics>) -> Result<(), Lost> {
         let mut changes = topics.configs.changes();
         while !topics.configs.read(Configs::are_ours) {
             self.leave().await;
@@ -108,20 +123,24 @@ impl Worker {
         ));
         // Levels from before the start don't apply, as in Kafka Connect.
         let mut loggers = topics.configs.read(|configs| configs.loggers.clone());
-        while topics.is_following() && topics.configs.read(Configs::are_ours) {
+        while topics.configs.read(Configs::are_ours) {
             topics
                 .configs
                 .read(|configs| self.follow_loggers(configs, &mut loggers));
             if let Some(team) = &team {
-                self.reconcile(&topics, team).await?;
+                self.reconcile(topics, team).await?;
             }
             let seat = self.seat.as_mut().expect("it was taken before the loop");
             tokio::select! {
                 next = seat.next() => team = Some(next?),
-                _ = changes.changed() => {}
+                changed = changes.changed() => if changed.is_err() { return Ok(()) },
                 () = tokio::time::sleep(if self.slots.is_empty() { IDLE_TICK } else { TICK }) => {}
             }
         }
+        tracing::warn!(
+            "Apache Kafka Connect has written to topic {}, so this worker stops its connectors. To run both, use --connect-topics PREFIX; to take them back, stop it and resume any connector",
+            topics.names.configs
+        );
         Ok(())
     }
 
@@ -191,7 +210,7 @@ impl Worker {
 
     /// The statuses that differ from what this worker sees.
     fn news(&self, configs: &Configs, stored: &Statuses, team: &Team) -> Vec<Entry> {
-        let address = &self.service.options.address;
+        let address = &worker_id(&self.service.member(), team);
         let mut entries = Vec::new();
         for (task, slot) in self.slots.iter().filter(|(_, slot)| !slot.is_leaving()) {
             let report = slot.report(address);
@@ -216,7 +235,7 @@ impl Worker {
             let is_orphan = team
                 .workers
                 .iter()
-                .all(|worker| worker.name != report.worker_id);
+                .all(|worker| worker_id(worker, team) != report.worker_id);
             if is_removed
                 && !self.slots.contains_key(task)
                 && (report.worker_id == *address || (is_orphan && is_first))
@@ -228,6 +247,15 @@ impl Worker {
             entries.extend(connector_news(configs, stored, address));
         }
         entries
+    }
+}
+
+/// What statuses call a worker. The API listens on loopback, so workers on different machines may have the same address.
+fn worker_id(worker: &Member, team: &Team) -> String {
+    let mut others = team.workers.iter().filter(|other| other.id != worker.id);
+    match others.any(|other| other.name == worker.name) {
+        true => format!("{}@{}", worker.id, worker.name),
+        false => worker.name.clone(),
     }
 }
 
@@ -269,4 +297,27 @@ fn connector_news(configs: &Configs, stored: &Statuses, address: &str) -> Vec<En
         entries.push(statuses::connector(name, None));
     }
     entries
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn workers_with_the_same_address_get_different_ids() {
+        let workers =
+            [("a", "host:1"), ("b", "host:1"), ("c", "host:2")].map(|(id, name)| Member {
+                id: id.to_owned(),
+                name: name.to_owned(),
+                abilities: String::new(),
+            });
+        let team = Team {
+            me: "a".to_owned(),
+            workers: workers.to_vec(),
+        };
+        assert_eq!(
+            workers.map(|worker| worker_id(&worker, &team)),
+            ["a@host:1", "b@host:1", "host:2"]
+        );
+    }
 }

@@ -56,6 +56,8 @@ impl RunningJob {
             if let Err(error) = done {
                 status.fail(error.to_string());
             }
+            // This waits for blocking calls, such as a DNS lookup. Whoever sees the end must be able to join the thread at once.
+            drop(runtime);
         };
         let thread = background::spawn_low(name, body)?;
         Ok(Self {

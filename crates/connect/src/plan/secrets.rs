@@ -52,6 +52,12 @@ impl Secrets {
         Ok(resolved + rest)
     }
 
+    /// Returns a part of the configuration as the user wrote it. A topic may well have the same name as a password.
+    pub(crate) fn restore_placeholders(&self, text: &str) -> String {
+        let provided = self.0.iter().filter(|(_, shown)| shown != HIDDEN);
+        Self(provided.cloned().collect()).hide(text)
+    }
+
     /// Returns the text without secrets, and cut to a length that fits into a status.
     pub(crate) fn hide(&self, text: &str) -> String {
         let (mut shown, mut rest) = (String::new(), text);
@@ -109,8 +115,29 @@ fn property(text: &str, key: &str) -> Result<String, String> {
     let mut lines = text.lines().filter_map(|line| line.split_once(['=', ':']));
     let found = lines.rfind(|(name, _)| name.trim() == key);
     found
-        .map(|(_, value)| value.trim_start().to_owned())
+        .map(|(_, value)| unescape(value.trim_start()))
         .ok_or_else(|| "the file has no such key".to_owned())
+}
+
+/// Undoes the escapes of Java's properties. Java itself writes `a=b!` as `a\=b\!`.
+fn unescape(value: &str) -> String {
+    let (mut units, mut letters) = (Vec::new(), value.chars());
+    while let Some(letter) = letters.next() {
+        let letter = match (letter == '\\').then(|| letters.next()).flatten() {
+            Some('u') => {
+                let digits: String = letters.by_ref().take(4).collect();
+                units.extend(u16::from_str_radix(&digits, 16));
+                continue;
+            }
+            Some('n') => '\n',
+            Some('r') => '\r',
+            Some('t') => '\t',
+            Some('f') => '\x0c',
+            escaped => escaped.unwrap_or(letter),
+        };
+        units.extend_from_slice(letter.encode_utf16(&mut [0; 2]));
+    }
+    String::from_utf16_lossy(&units)
 }
 
 #[cfg(test)]
@@ -122,7 +149,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(
             dir.path().join("db"),
-            "#password=old\npassword = s3=cret!\nport: 1\n",
+            "#password=old\npassword = s3=cret!\nport: 1\nurl=a\\:b\\\\c\\u00e4\n",
         )
         .unwrap();
         std::fs::write(dir.path().join("token"), "abcdefg\n").unwrap();
@@ -130,6 +157,7 @@ mod tests {
         for (value, expected) in [
             ("x${file:DIR/db:password}y", Some("xs3=cret!y")),
             ("10:${file:DIR/db:port}", Some("10:1")),
+            ("${file:DIR/db:url}", Some(r"a:b\cä")),
             ("${dir:DIR:token}", Some("abcdefg")),
             ("${file:DIR/token}", Some("abcdefg")),
             ("${env:CARGO_PKG_NAME}", Some("mainstem-connect")),

@@ -173,7 +173,8 @@ pub(super) async fn redrive(
     else {
         return Err(RequestError::NoLetters(name));
     };
-    Ok(Json(
-        crate::redrive::redrive(&topics, &name, &letters).await?,
-    ))
+    // It goes on if the client disconnects. An abandoned transaction would hold back all readers of the topics.
+    let interrupted = RequestError::Interrupted(letters.to_string());
+    let done = tokio::spawn(async move { crate::redrive::redrive(&topics, &name, &letters).await });
+    done.await.unwrap_or(Err(interrupted)).map(Json)
 }

@@ -126,11 +126,17 @@ pub(super) async fn summary(State(service): Shared, Path(name): Path<String>) ->
     if let Ok(plan) = checked.plan {
         summary["class"] = plan.connector.alias.into();
         summary["guarantee"] = (plan.connector.guarantee)(&plan.config).name().into();
-        summary["dead_letter_topic"] = plan.dead_letters().as_deref().into();
+        summary["dead_letter_topic"] = plan
+            .dead_letters()
+            .map(|topic| plan.secrets.restore_placeholders(&topic))
+            .into();
         if matches!(plan.connector.direction, Direction::Sink(_)) {
             let (lag, missing) = progress(&topics, &plan).await?;
             summary["lag"] = lag.into();
-            summary["missing_topics"] = missing.into();
+            summary["missing_topics"] = missing
+                .iter()
+                .map(|topic| plan.secrets.restore_placeholders(topic))
+                .collect();
         }
     }
     Ok(Json(summary))

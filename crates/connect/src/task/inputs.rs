@@ -201,6 +201,9 @@ impl Inputs {
                     "{topic}-{index} has offsets {start} to {end}, and the sink needs {wanted}: it continues at {}",
                     input.next
                 );
+                // The status loses it at the next restart, and skipped records must leave a trace.
+                let warning = task.describe(&warning);
+                tracing::warn!(task = %task.id, "{warning}");
                 lock(&task.notes).warning = Some(warning);
             }
         }
@@ -264,6 +267,13 @@ impl Inputs {
             .values()
             .map(|input| (input.range.end.max(input.next) - input.committed).unsigned_abs())
             .sum()
+    }
+
+    /// Has a mark written again. The cluster refuses that if another worker has taken over the task.
+    pub(super) fn renew_a_mark(&mut self) {
+        if let Some(input) = self.places.values_mut().next() {
+            input.mark.is_changed = true;
+        }
     }
 
     /// The marks that have changed since the last call.

@@ -14,7 +14,7 @@ use super::letters::Rejection;
 use super::outbox::Outbox;
 use super::stages::{Failure, Stages};
 use super::{Task, TaskError, lock, since};
-use crate::limits::{PENDING_BYTES, STEP_BYTES};
+use crate::limits::{PENDING_BYTES, PROOF_AGE, STEP_BYTES};
 use crate::topics::offsets::Offsets;
 
 /// What the sink got since its last commit.
@@ -39,6 +39,8 @@ struct Running<'a> {
     /// True if the sink kept records back at its last commit.
     is_holding: bool,
     committed_at: i64,
+    /// When the task last proved that nobody has fenced it.
+    proved_at: i64,
 }
 
 pub(super) async fn run(
@@ -47,6 +49,7 @@ pub(super) async fn run(
     mut sink: Box<dyn Sink>,
     offsets: &Offsets,
 ) -> Result<(), TaskError> {
+    let proved_at = log.now();
     let mut inputs = Inputs::find(task, log).await?;
     let partitions = inputs.partitions();
     let kept = report_if_slow(
@@ -71,6 +74,7 @@ pub(super) async fn run(
         pending: Pending::default(),
         is_holding: false,
         committed_at: log.now(),
+        proved_at,
     };
     // In this order: a new mark vouches for the group's offset.
     running.publish(log).await?;
@@ -197,6 +201,11 @@ impl Running<'_> {
     async fn commit(&mut self, log: &mut impl Log) -> Result<(), TaskError> {
         let (task, positions) = (self.task, self.inputs.positions());
         let held = loop {
+            // A cache or a file can't fence. After a long pause, this worker would write old records over those of its successor.
+            if task.status.is_stopped() || since(log, self.proved_at) >= PROOF_AGE {
+                self.proved_at = log.now();
+                self.inputs.renew_a_mark();
+            }
             self.write_letters(log).await?;
             // Often only a transaction marker was read. That isn't worth a commit in a database, or a snapshot in a lake.
             if self.pending.bytes == 0 && !self.is_holding {

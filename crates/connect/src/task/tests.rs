@@ -362,3 +362,27 @@ fn a_task_with_a_stale_configuration_writes_nothing() {
     block_on(task("counter", &[]).run(&mut log.client(Faults::None), async || Ok(false))).unwrap();
     assert!(log.records("out").is_empty());
 }
+
+#[test]
+fn failures_of_the_cluster_dont_count_towards_the_timeout() {
+    let (log, task) = (
+        fresh_log(1),
+        task("table", &[TOLERANT, ("errors.retry.timeout", "1")]),
+    );
+    log.delete("connect-offsets");
+    run(&log, &task, Faults::None).unwrap();
+    assert!(task.status.open_problem().unwrap().contains("is gone"));
+}
+
+#[test]
+fn a_pattern_matches_dead_letters_only_if_it_names_them() {
+    for (pattern, topic, is_read) in [
+        (".*orders", "shop.orders", true),
+        (".*orders", "connect-dlq.orders", false),
+        ("connect-dlq.*", "connect-dlq.orders", true),
+        ("connect-dlq.*", "connect-dlq.c", false),
+    ] {
+        let plan = task("table", &[TOLERANT, ("topics.regex", pattern)]).plan;
+        assert_eq!(plan.reads(topic), is_read, "{pattern} {topic}");
+    }
+}

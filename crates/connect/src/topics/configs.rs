@@ -119,14 +119,14 @@ impl Configs {
 
 impl Fold for Configs {
     fn apply(&mut self, record: &Record) {
+        let Some((key, value)) = parse(record) else {
+            return;
+        };
         let is_ours = record.headers.iter().any(|(name, _)| name == OUR_HEADER);
         self.owner = if is_ours {
             Owner::Mainstem
         } else {
             Owner::Apache
-        };
-        let Some((key, value)) = parse(record) else {
-            return;
         };
         let next = record.offset + 1;
         let count = |field: &str| {

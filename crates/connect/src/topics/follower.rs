@@ -21,6 +21,7 @@ pub(crate) struct Folded<F> {
 pub(crate) struct Follower<F> {
     cluster: Cluster,
     topic: Str,
+    topic_id: String,
     places: Vec<Place>,
     folded: watch::Receiver<Folded<F>>,
 }
@@ -32,10 +33,13 @@ impl<F: Fold + Send + Sync + 'static> Follower<F> {
         topic: &Str,
         fold: F,
     ) -> Result<Self, RequestError> {
-        let partitions = 0..cluster.partition_count(topic).await?;
+        let found = cluster.find_topic(topic).await?;
+        let found = found.ok_or_else(|| RequestError::Interrupted(topic.to_string()))?;
+        let partitions = found.partitions.iter().map(|partition| partition.index);
         let places: Vec<Place> = partitions.map(|index| (topic.clone(), index)).collect();
         let options = ConsumerOptions {
             isolation: Isolation::ReadCommitted,
+            max_wait: FOLLOW_WAIT,
             ..ConsumerOptions::default()
         };
         let mut consumer = Consumer::new(cluster, options);
@@ -48,6 +52,7 @@ impl<F: Fold + Send + Sync + 'static> Follower<F> {
         let follower = Self {
             cluster: cluster.clone(),
             topic: topic.clone(),
+            topic_id: found.id,
             places,
             folded,
         };
@@ -59,9 +64,11 @@ impl<F: Fold + Send + Sync + 'static> Follower<F> {
         look(&self.folded.borrow().fold)
     }
 
-    /// False after an error that won't pass, as when the topic was replaced.
-    pub(crate) fn is_following(&self) -> bool {
-        self.folded.has_changed().is_ok()
+    /// False after an error that won't pass, and if the topic was deleted or replaced. The reader itself would wait for it forever.
+    pub(crate) async fn is_following(&self) -> Result<bool, RequestError> {
+        let found = self.cluster.find_topic(&self.topic).await?;
+        Ok(self.folded.has_changed().is_ok()
+            && found.is_some_and(|topic| topic.id == self.topic_id))
     }
 
     pub(crate) fn changes(&self) -> watch::Receiver<Folded<F>> {

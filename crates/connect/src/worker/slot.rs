@@ -122,7 +122,7 @@ impl Slot {
     }
 
     /// Waits for a task that was stopped.
-    pub(super) async fn end(self) {
+    pub(super) async fn end(&self) {
         if let Some(status) = self.status() {
             status.end().await;
         }
