@@ -8,9 +8,7 @@ mod source;
 
 use std::time::{Duration, Instant};
 
-use mainstem_client::{
-    Consumer, ConsumerOptions, GroupConsumer, GroupOptions, OffsetSpec, Record, Start,
-};
+use mainstem_client::{Consumer, GroupConsumer, GroupOptions, Record, Start};
 
 use super::connect;
 use crate::cli::{ConsumeOptions, Global};
@@ -34,7 +32,7 @@ pub(crate) async fn run(global: &Global, options: &ConsumeOptions) -> Result<(),
         check_group_start(options)?;
     }
     let cluster = connect(global).await?;
-    let source = Source::find(cluster, &options.topic, options.partition).await?;
+    let source = Source::find(cluster, options).await?;
     if let Some(count) = options.last {
         let count = usize::try_from(count).unwrap_or(usize::MAX);
         printer
@@ -43,7 +41,7 @@ pub(crate) async fn run(global: &Global, options: &ConsumeOptions) -> Result<(),
         return Ok(());
     }
     let ends = match options.until_end {
-        true => Some(source.offsets(OffsetSpec::Latest).await?),
+        true => Some(source.ends().await?),
         false => None,
     };
     match &options.group {
@@ -150,14 +148,6 @@ async fn assign(
     Ok(())
 }
 
-/// Records may be deleted faster than they are printed. Then this continues at the first one that still exists.
-fn reading() -> ConsumerOptions {
-    ConsumerOptions {
-        reset: Some(Start::Earliest),
-        ..ConsumerOptions::default()
-    }
-}
-
 async fn alone(
     global: &Global,
     source: &Source,
@@ -165,7 +155,7 @@ async fn alone(
     ends: Option<Offsets>,
     mut printer: Printer,
 ) -> Result<(), Failure> {
-    let mut consumer = Consumer::new(&source.cluster, reading());
+    let mut consumer = Consumer::new(&source.cluster, source.reading());
     assign(global, source, options, &mut consumer).await?;
     while printer.left > 0 && !reached(ends.as_ref(), consumer.positions()) {
         match consumer.poll(WAIT).await {
@@ -187,7 +177,7 @@ async fn in_group(
 ) -> Result<(), Failure> {
     let group_options = GroupOptions {
         start: group_start(options),
-        consumer: reading(),
+        consumer: source.reading(),
         ..GroupOptions::new(group)
     };
     let topics = [source.topic.clone()];

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
 
 mod administration;
+mod committed;
 mod completions;
 #[cfg(feature = "products")]
 mod connect;

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use mainstem_client::{Consumer, OffsetSpec, Record};
 
+use super::WAIT;
 use super::source::Source;
-use super::{WAIT, reading};
 use crate::failure::Failure;
 
 /// A record, and the time to sort it by.
@@ -13,7 +13,7 @@ type Timed = (i64, Record);
 
 /// Returns the last `count` records, ordered by time. Records of one partition keep their order.
 pub(super) async fn last(source: &Source, count: usize) -> Result<Vec<Record>, Failure> {
-    let ends = source.offsets(OffsetSpec::Latest).await?;
+    let ends = source.ends().await?;
     let starts = source.offsets(OffsetSpec::Earliest).await?;
     let mut newest = Vec::new();
     for (place, end) in ends {
@@ -47,7 +47,7 @@ async fn tail(
     let mut back = i64::try_from(count).unwrap_or(i64::MAX);
     loop {
         let from = end.saturating_sub(back).max(start);
-        let mut consumer = Consumer::new(&source.cluster, reading());
+        let mut consumer = Consumer::new(&source.cluster, source.reading());
         consumer.seek(&source.topic, partition, from);
         let mut found = VecDeque::new();
         while consumer.positions().get(&place).is_some_and(|at| *at < end) {

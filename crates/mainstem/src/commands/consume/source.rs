@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use mainstem_client::{ClientError, Cluster, OffsetSpec};
+use mainstem_client::{ClientError, Cluster, ConsumerOptions, Isolation, OffsetSpec, Start};
 use mainstem_protocol::{ErrorCode, Str};
 
+use crate::cli::ConsumeOptions;
 use crate::commands::{chosen_partitions, existing_topic};
 use crate::failure::Failure;
 use crate::output::thousands;
@@ -23,23 +24,43 @@ pub(super) struct Source {
     pub(super) partitions: Vec<i32>,
     /// Distinguishes the topic from a later one with the same name.
     id: String,
+    isolation: Isolation,
 }
 
 impl Source {
     /// All partitions of a topic, or only the requested one.
-    pub(super) async fn find(
-        cluster: Cluster,
-        name: &str,
-        partition: Option<i32>,
-    ) -> Result<Self, Failure> {
+    pub(super) async fn find(cluster: Cluster, options: &ConsumeOptions) -> Result<Self, Failure> {
+        let name = options.topic.as_str();
         let topic = existing_topic(&cluster, name).await?;
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         Ok(Self {
             cluster,
             topic: Str::from(name),
-            partitions: chosen_partitions(name, count, partition)?,
+            partitions: chosen_partitions(name, count, options.partition)?,
             id: topic.id,
+            isolation: match options.committed {
+                true => Isolation::ReadCommitted,
+                false => Isolation::ReadUncommitted,
+            },
         })
+    }
+
+    /// Records may be deleted faster than they are printed. Then this continues at the first one that still exists.
+    pub(super) fn reading(&self) -> ConsumerOptions {
+        ConsumerOptions {
+            isolation: self.isolation,
+            reset: Some(Start::Earliest),
+            ..ConsumerOptions::default()
+        }
+    }
+
+    /// How far each partition can be read now.
+    pub(super) async fn ends(&self) -> Result<Offsets, Failure> {
+        let end = match self.isolation {
+            Isolation::ReadCommitted => OffsetSpec::LastStable,
+            Isolation::ReadUncommitted => OffsetSpec::Latest,
+        };
+        self.offsets(end).await
     }
 
     /// The first offset of each partition, or the offset after its last record.
@@ -53,7 +74,7 @@ impl Source {
 
     /// Where each partition starts for `--offset`. A partition without this offset starts at its nearest one. Fails if no partition has it.
     pub(super) async fn at(&self, place: Place) -> Result<Offsets, Failure> {
-        let ends = self.offsets(OffsetSpec::Latest).await?;
+        let ends = self.ends().await?;
         let starts = self.offsets(OffsetSpec::Earliest).await?;
         let kept = ends.into_iter().map(|(place, end)| {
             let start = starts.get(&place).copied().unwrap_or(0).min(end);

@@ -1,0 +1,36 @@
+//! Tests `consume --committed`.
+
+use mainstem_client::{
+    Cluster, ClusterOptions, NewRecord, Outcome, TransactionalWriter, WriterOptions,
+};
+
+use crate::node::Node;
+
+#[tokio::test]
+async fn open_and_aborted_transactions_are_left_out() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    node.must("topic create t");
+    let options = ClusterOptions {
+        bootstrap: node.address.clone(),
+        ..ClusterOptions::default()
+    };
+    let cluster = Cluster::connect(options).await.unwrap();
+    let writer = TransactionalWriter::claim(&cluster, "w", WriterOptions::default());
+    let (mut writer, topic) = (writer.await.unwrap(), "t".into());
+    let values = ["committed", "aborted", "open"];
+    for value in values {
+        let record = NewRecord::new(&topic, None, Some(value.as_bytes()));
+        writer.append(record).await.unwrap().await.unwrap();
+        match value {
+            "committed" => assert!(matches!(writer.commit().await, Outcome::Committed)),
+            "aborted" => writer.abort().await.unwrap(),
+            _ => {}
+        }
+    }
+    assert_eq!(node.must("consume t -e").lines(), values);
+    for how in ["-e", "--last 1", "-e --group g"] {
+        let done = node.must(&format!("consume t --committed {how}"));
+        assert_eq!(done.lines(), ["committed"], "{how}");
+    }
+}
