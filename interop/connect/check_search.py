@@ -103,6 +103,7 @@ def mapping_and_new_topic():
     ]
     row = {"at": 1_800_000_000_000, "price": 12.5, "note": "2026-01-01"}
     records = [("a", json.dumps({"schema": {"type": "struct", "fields": fields}, "payload": row | {"price": "BOI="}}))]
+    call("PUT", "typed", {"mappings": {"_meta": {"owner": "shop"}}})
     cluster.produce("typed", records)
     connect("typed", {"value.converter.schemas.enable": True, "key.ignore": True})
     expect("without keys, the position is the id", "typed", {f"typed+{cluster.read('typed')[0].partition()}+0": row})

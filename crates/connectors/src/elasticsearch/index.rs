@@ -1,23 +1,24 @@
 //! Names indexes, creates them, and derives their mappings.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mainstem_plugin::{BadRecord, Kind, Partition, Schema, logical};
+use mainstem_plugin::{BadRecord, Kind, Schema, logical};
 use serde_json::{Map, Value as Json, json};
 
 use super::client::Client;
 use super::error::SearchError;
 use super::limits::{INDEX_BYTES_MAX, MAPPING_DEPTH_MAX};
 
-/// The key in the `_meta` of an index under which it has the id of its topic.
+/// The key in the `_meta` of an index under which it has the ids of its topics.
 const TOPIC_IDS: &str = "mainstem_topic_ids";
 
 pub struct Index {
     pub name: Arc<str>,
     /// The schema of the first record that had one, unless schemas are ignored.
     pub schema: Option<Arc<Schema>>,
-    /// A partition of the topic whose offsets are in the ids or versions.
-    pub offsets_of: Option<Arc<Partition>>,
+    /// The ids of the topics whose offsets are in the documents' ids or versions, by name.
+    pub topic_ids: BTreeMap<Arc<str>, Arc<str>>,
     pub is_prepared: bool,
 }
 
@@ -52,17 +53,20 @@ impl Index {
             }
             other => other?,
         };
-        // Null if the name is an alias. Then the user manages the index.
-        let mappings = &found[&*self.name]["mappings"];
-        if let Some(partition) = &self.offsets_of
-            && let Some(id) = mappings["_meta"][TOPIC_IDS][&*partition.topic].as_str()
-            && *id != *partition.topic_id
-        {
-            return Err(SearchError::TopicRecreated {
-                index: self.name.to_string(),
-                topic: partition.topic.to_string(),
-            });
+        if let Some(update) = self.missing_ids(&found)? {
+            match client.put(&path, &update).await {
+                // A user who may only write documents can still use the index.
+                Err(cause) if !cause.is_transient() => {
+                    tracing::warn!(
+                        index = &*self.name,
+                        "the task won't notice a re-created topic: {cause}"
+                    );
+                }
+                other => drop(other?),
+            }
         }
+        // Null if the name is an alias. Then the user manages the fields.
+        let mappings = &found[&*self.name]["mappings"];
         if mappings.is_object()
             && mappings["properties"].is_null()
             && let Some(schema) = &self.schema
@@ -73,10 +77,36 @@ impl Index {
         Ok(())
     }
 
+    /// Compares the ids of the topics with a response of `_mapping`. Returns the update that adds those which the index lacks.
+    pub fn missing_ids(&self, found: &Json) -> Result<Option<Json>, SearchError> {
+        let mut indexes = found.as_object().into_iter().flat_map(Map::values);
+        // The response doesn't show which of an alias's indexes gets the writes.
+        let (Some(index), None) = (indexes.next(), indexes.next()) else {
+            return Ok(None);
+        };
+        let entries = |object: &Json| object.as_object().cloned().unwrap_or_default();
+        let meta = &index["mappings"]["_meta"];
+        // An update replaces all of `_meta`, so it repeats the user's entries.
+        let (mut ids, mut meta) = (entries(&meta[TOPIC_IDS]), entries(meta));
+        let known = ids.len();
+        for (topic, id) in &self.topic_ids {
+            if *ids.entry(&**topic).or_insert(json!(**id)) != **id {
+                return Err(SearchError::TopicRecreated {
+                    index: self.name.to_string(),
+                    topic: topic.to_string(),
+                });
+            }
+        }
+        Ok((ids.len() > known).then(|| {
+            meta.insert(TOPIC_IDS.to_owned(), ids.into());
+            json!({ "_meta": meta })
+        }))
+    }
+
     async fn create(&self, client: &mut Client) -> Result<(), SearchError> {
         let mut body = json!({});
-        if let Some(partition) = &self.offsets_of {
-            body["mappings"]["_meta"][TOPIC_IDS][&*partition.topic] = json!(*partition.topic_id);
+        for (topic, id) in &self.topic_ids {
+            body["mappings"]["_meta"][TOPIC_IDS][&**topic] = json!(**id);
         }
         match client.put(&self.name, &body).await {
             Err(SearchError::Status { reason, .. })

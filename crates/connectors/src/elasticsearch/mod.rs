@@ -105,13 +105,17 @@ impl SearchSink {
             Entry::Vacant(entry) => entry.insert(Index {
                 name: index::name(topic)?,
                 schema: None,
-                offsets_of: self
-                    .encoder
-                    .uses_offsets(topic)
-                    .then(|| origin.partition.clone()),
+                topic_ids: BTreeMap::new(),
                 is_prepared: false,
             }),
         };
+        let source = &origin.partition;
+        if self.encoder.uses_offsets(topic) && !index.topic_ids.contains_key(&source.topic) {
+            index
+                .topic_ids
+                .insert(source.topic.clone(), source.topic_id.clone());
+            index.is_prepared = false;
+        }
         if index.schema.is_none()
             && record.value.schema.is_some()
             && !self.ignores_schema.is_on(topic)

@@ -74,3 +74,26 @@ fn a_topic_never_names_an_endpoint() {
         assert!(index::name(topic).is_err(), "{topic}");
     }
 }
+
+#[test]
+fn any_index_remembers_the_ids_of_its_topics() {
+    let index = Index {
+        name: "alias".into(),
+        schema: None,
+        topic_ids: [("a".into(), "1".into()), ("b".into(), "2".into())].into(),
+        is_prepared: false,
+    };
+    let meta = |ids| json!({ "_meta": { "owner": "shop", "mainstem_topic_ids": ids } });
+    let update = |ids| index.missing_ids(&json!({ "real": { "mappings": meta(ids) } }));
+    let both = json!({ "a": "1", "b": "2" });
+    for stored in [json!(null), json!("broken"), json!({ "a": "1" })] {
+        assert_eq!(update(stored).unwrap(), Some(meta(both.clone())));
+    }
+    assert_eq!(update(both).unwrap(), None);
+    let replaced = update(json!({ "a": "1", "b": "0" })).unwrap_err();
+    assert!(replaced.to_string().contains("earlier topic named b"));
+    assert_eq!(
+        index.missing_ids(&json!({ "x": {}, "y": {} })).unwrap(),
+        None
+    );
+}
