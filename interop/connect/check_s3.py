@@ -129,6 +129,16 @@ def nothing_is_overwritten():
     check("a re-created topic keeps the old files", sorted(files("bytes").values()), [b"new\n", *old.values()])
 
 
+def parquet_without_a_schema():
+    rows = [{"price": 10, "buyer": None}] * 999 + [{"price": 10.5, "buyer": {"tags": ["a"]}}]
+    cluster.produce("plain", [("key", json.dumps(row)) for row in rows])
+    converters = {"key.converter": "org.apache.kafka.connect.storage.StringConverter", "value.converter": "org.apache.kafka.connect.json.JsonConverter"}
+    connect("plain", converters | {"value.converter.schemas.enable": False, "topics": "plain", "format.class": FORMAT("parquet.Parquet"), "flush.size": 1000})
+    wait_for_offset("plain", 1000)
+    [data] = files("plain").values()
+    check("the last row of a file can widen its columns", pyarrow.parquet.read_table(io.BytesIO(data)).to_pylist(), rows)
+
+
 def mistakes():
     connect("no-bucket", {"s3.bucket.name": "missing"})
     check("a missing bucket fails with a remedy", "create the bucket" in worker.wait_for("no-bucket", "FAILED")[0]["trace"])
@@ -139,4 +149,5 @@ def mistakes():
 
 kills()
 nothing_is_overwritten()
+parquet_without_a_schema()
 mistakes()

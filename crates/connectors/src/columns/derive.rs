@@ -25,6 +25,14 @@ pub(crate) fn schema(rows: &[&Datum]) -> SchemaRef {
     Arc::new(arrow_schema::Schema::new(fields))
 }
 
+/// The columns after one more row. `None` if a row without a schema needs no others.
+pub(crate) fn widen_schema(
+    known: &arrow_schema::Schema,
+    row: &Datum,
+) -> Option<arrow_schema::Schema> {
+    widen_fields(known.fields(), Typed::of(row), 0).map(arrow_schema::Schema::new)
+}
+
 /// The type of a column for a value. `None` if the value doesn't show it.
 pub(crate) fn data_type(typed: Typed<'_>) -> Option<DataType> {
     widen(None, typed, 0)

@@ -9,6 +9,10 @@ pub const SPAN_FILES_MAX: usize = 1000;
 pub const MEMORY_BYTES_MAX: usize = 64 << 20;
 /// S3 allows 1024 bytes for a key. The rest is for the name of the file.
 pub const DIRECTORY_BYTES_MAX: usize = 680;
+/// Columns of a Parquet file without a schema, at all levels. JSON objects that use ids as keys would need ever more.
+pub const INFERRED_COLUMNS_MAX: usize = 1000;
+/// Rows of such a file that are parsed at a time.
+pub const INFERRED_BATCH_ROWS: usize = 512;
 pub const AVRO_BLOCK_BYTES: usize = 64 << 10;
 pub const UPLOADS_IN_FLIGHT_MAX: usize = 8;
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(30);

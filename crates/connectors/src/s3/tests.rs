@@ -216,3 +216,47 @@ fn the_schedule_ends_a_quiet_span() {
     );
     assert_eq!(spans.held(), []);
 }
+
+#[test]
+fn parquet_infers_the_columns_of_a_whole_file() {
+    let wide = Vec::from_iter((0..1000).map(|at| format!("'{at}':1"))).join(",");
+    let wide = format!("{{'a':1}} {{{wide}}} {{'a':2}}");
+    let cases: [(&str, &str, &[i64]); 5] = [
+        (
+            "{'a':1,'b':null} {'a':0.5,'b':{'c':['\\n']}}",
+            "{a: 1.0, b: } {a: 0.5, b: {c: [\n]}}",
+            &[],
+        ),
+        (
+            "{'a':1,'b':1} {'a':'x','b':0.5} {'a':[2]}",
+            "{a: 1, b: 1.0} {a: x, b: 0.5} {a: [2], b: }",
+            &[],
+        ),
+        (
+            "{'a':{},'b':1} {'a':true}",
+            "{b: 1, a: {}} {b: , a: true}",
+            &[],
+        ),
+        ("7 {'a':null} {'a':1} {}", "{a: 1} {a: }", &[0, 1]),
+        (&wide, "{a: 1} {a: 2}", &[1]),
+    ];
+    let options = format!("format.class={PARQUET} rotate.schedule.interval.ms=1");
+    for (values, expected, expected_refused) in cases {
+        let mut spans = Spans::new(&configure(DEFAULT, &options)).unwrap();
+        let mut refused = Vec::new();
+        for (offset, value) in (0..).zip(values.replace('\'', "\"").split(' ')) {
+            if spans
+                .put(&origin(offset), record("null", value), 0)
+                .is_err()
+                || !spans.settle().is_empty()
+            {
+                refused.push(offset);
+            }
+            spans.spill(0).unwrap();
+        }
+        let file = spans.take_complete(1).remove(0).1.content.finish().unwrap();
+        let mut batches = ParquetRecordBatchReader::try_new(bytes::Bytes::from(file), 100).unwrap();
+        let rows = fixtures::show(&batches.next().unwrap().unwrap()).join(" ");
+        assert_eq!((&*rows, &*refused), (expected, expected_refused));
+    }
+}

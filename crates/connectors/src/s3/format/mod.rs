@@ -1,6 +1,7 @@
 //! The formats of files. A record is encoded before it is added to a file, so a bad one changes no file.
 
 mod avro;
+mod inferred;
 mod lines;
 mod parquet;
 
@@ -104,7 +105,7 @@ impl Encoder {
         Ok(Self { format, extension })
     }
 
-    /// Replaces `out` and returns the size of the value, which is the same in every replay. Parquet leaves `out` empty.
+    /// Replaces `out` and returns the size of the value, which is the same in every replay. Parquet with a schema leaves `out` empty.
     pub fn encode(&mut self, datum: &Datum, out: &mut Vec<u8>) -> Result<usize, BadRecord> {
         out.clear();
         match &mut self.format {
@@ -126,6 +127,11 @@ impl Encoder {
             }
             Format::Avro { encoders, .. } => {
                 avro_encoder(encoders, datum)?.encode(&datum.value, out)?;
+            }
+            Format::Parquet(_) if datum.schema.is_none() => {
+                columns::check_row(datum)?;
+                json::write_plain(None, &datum.value, DecimalFormat::Numeric, out)?;
+                out.push(b'\n');
             }
             Format::Parquet(_) => {
                 if schema_of(datum)?.fields().is_empty() {
@@ -150,6 +156,9 @@ impl Encoder {
                 avro_encoder(encoders, datum)?.schema_text(),
                 codec,
             )),
+            Format::Parquet(codec) if datum.schema.is_none() => {
+                Box::new(inferred::Table::new(datum, *codec)?)
+            }
             Format::Parquet(codec) => {
                 Box::new(parquet::Table::new(datum, *codec).map_err(BadRecord::new)?)
             }
@@ -160,7 +169,7 @@ impl Encoder {
 fn schema_of(datum: &Datum) -> Result<&Arc<Schema>, BadRecord> {
     datum.schema.as_ref().ok_or_else(|| {
         BadRecord::new(
-            "Parquet and Avro need a schema; use a value.converter with schemas, or JsonFormat",
+            "Avro needs a schema; use a value.converter with schemas, or another format.class",
         )
     })
 }

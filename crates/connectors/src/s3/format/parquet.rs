@@ -22,9 +22,8 @@ pub struct Table {
 impl Table {
     pub fn new(example: &Datum, codec: Compression) -> Result<Self, S3Error> {
         let schema = columns::schema(&[example]);
-        let properties = WriterProperties::builder().set_compression(codec).build();
         Ok(Self {
-            writer: ArrowWriter::try_new(Spool::default(), schema.clone(), Some(properties))?,
+            writer: writer(&schema, codec)?,
             schema,
             rows: Vec::new(),
             batches: Vec::new(),
@@ -80,6 +79,15 @@ impl Content for Table {
         self.flush()?;
         Ok(self.writer.into_inner()?.into_bytes()?)
     }
+}
+
+pub fn writer(schema: &SchemaRef, codec: Compression) -> Result<ArrowWriter<Spool>, S3Error> {
+    let properties = WriterProperties::builder().set_compression(codec).build();
+    Ok(ArrowWriter::try_new(
+        Spool::default(),
+        schema.clone(),
+        Some(properties),
+    )?)
 }
 
 /// Returns the codec and the extension of its files.
