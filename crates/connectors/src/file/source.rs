@@ -130,6 +130,8 @@ impl FileSource {
 
     fn take_lines(&mut self) -> Vec<Record> {
         let (mut records, mut rest) = (Vec::new(), self.buffer.as_slice());
+        // Transforms such as TimestampRouter need it.
+        let timestamp = Some(jiff::Timestamp::now().as_millisecond());
         while records.len() < self.batch_size
             && let Some((line, after)) = split_line(rest)
         {
@@ -137,6 +139,7 @@ impl FileSource {
             records.push(Record {
                 topic: self.topic.clone(),
                 value: Datum::new(self.schema.clone(), Value::String(text)),
+                timestamp,
                 ..Record::default()
             });
             rest = after;

@@ -16,6 +16,7 @@ async fn a_restart_after_every_byte_yields_each_line_once() {
         let mut task = source(&SOURCE, &options, offsets.clone()).await;
         let batch = task.poll().await.unwrap();
         assert_eq!(task.warning().is_some(), length == 0);
+        assert!(batch.records.iter().all(|line| line.timestamp.is_some()));
         lines.extend(batch.records.into_iter().map(|record| record.value.value));
         if !batch.offsets.is_empty() {
             offsets = batch.offsets;
