@@ -110,6 +110,9 @@ def decimals():
         sink(name, SQLITE | converter | {"topics": f"{name}.public.prices"})
     for name, _, expected in cases:
         becomes(f"12.50 arrives as {expected} with the converter setting {name}", f"SELECT price FROM {name}", [(expected,)], sqlite)
+    send("fractions", {"id": 1, "price": 10}, {"id": 2, "price": 10.5})
+    sink("fractions", PLAIN | MIRROR)
+    becomes("without a schema, a fraction may follow an integer", "SELECT pg_typeof(id)::text, price FROM fractions ORDER BY id", [("bigint", 10), ("bigint", 10.5)])
 
 
 def large_values_and_moved_keys():

@@ -45,6 +45,14 @@ pub(super) fn column_type(dialect: Dialect, typed: Typed<'_>) -> Option<String> 
     })
 }
 
+/// The type of a new column outside the key. JSON has one type of number, so the price `10` may be followed by `10.5`. SQLite's INTEGER holds both.
+pub(super) fn value_type(dialect: Dialect, typed: Typed<'_>) -> Option<String> {
+    match (dialect, typed.schema, typed.value) {
+        (Dialect::Postgres, None, Value::Int(_)) => Some("NUMERIC".to_owned()),
+        _ => column_type(dialect, typed),
+    }
+}
+
 /// The schema of the items, if the field becomes an array of PostgreSQL. Other arrays become JSON.
 pub(super) fn array_item(dialect: Dialect, typed: Typed<'_>) -> Option<&Schema> {
     let (Dialect::Postgres, Kind::Array(item)) = (dialect, &typed.schema?.kind) else {

@@ -11,7 +11,7 @@ pub(super) const OPTIONS: &[OptionDef] = &[
     OptionDef::required(
         url::OPTION,
         Password,
-        "`jdbc:postgresql://HOST:PORT/DATABASE` or `jdbc:sqlite:FILE`. It may contain a password, so it is never shown.",
+        "`jdbc:postgresql://HOST:PORT/DATABASE` or `jdbc:sqlite:FILE`. It may contain a password, so messages hide it. The API returns it as it was sent.",
     ),
     OptionDef::optional("connection.user", Text, "The user of PostgreSQL."),
     OptionDef::optional("connection.password", Password, "The user's password."),

@@ -73,6 +73,9 @@ impl Shape {
                 Source::Topic => Some("TEXT".to_owned()),
                 Source::Partition => Some("INT".to_owned()),
                 Source::Offset => Some("BIGINT".to_owned()),
+                Source::ValueField(_) if in_key(name).is_none() => {
+                    cells::value_type(settings.dialect, typed)
+                }
                 _ => cells::column_type(settings.dialect, typed),
             };
             definitions.push(RowColumn {
