@@ -168,6 +168,9 @@ pub enum SinkError {
     Sqlite(#[from] rusqlite::Error),
     #[error("Iceberg: {0}")]
     Iceberg(Box<::iceberg::Error>),
+    /// Iceberg rejects the columns or partitions of a new table.
+    #[error("can't create the table: {}", .0.message())]
+    Definition(Box<::iceberg::Error>),
     /// A file can't be written.
     #[error("{path}: {cause}")]
     File { path: String, cause: std::io::Error },

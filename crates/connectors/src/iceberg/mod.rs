@@ -112,7 +112,7 @@ impl IcebergSink {
                     partition_by,
                     properties: &settings.properties,
                 };
-                self.lake.create(name, table).await.map_err(failure)?
+                self.lake.create(name, table).await.map_err(not_created)?
             }
             None => {
                 let remedy = "create it, or set iceberg.tables.auto-create-enabled=true";
@@ -179,6 +179,14 @@ impl Sink for IcebergSink {
                 refused,
             )))
         })
+    }
+}
+
+fn not_created(error: SinkError) -> Error {
+    const REMEDY: &str = "check the names of the records' fields, and that they fit the option default-partition-by or partition-by";
+    match error {
+        SinkError::Definition(_) => Error::fatal(WithRemedy(error, REMEDY)),
+        other => failure(other),
     }
 }
 

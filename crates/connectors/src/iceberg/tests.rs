@@ -62,6 +62,17 @@ async fn a_failure_after_the_first_table_commits_nothing() {
     assert_eq!(rows(&dir).await, "{x: 1}");
 }
 
+#[tokio::test]
+async fn a_missing_partition_column_names_the_option() {
+    let dir = TempDir::new().unwrap();
+    let (mut sink, _) = open(&dir, "~s=n.a ~s.default-partition-by=region").await;
+    let error = store(&mut *sink, "{'x':1}").await.unwrap_err().to_string();
+    assert!(
+        error.contains("region") && error.contains("default-partition-by"),
+        "{error}"
+    );
+}
+
 #[test]
 fn unsupported_options_are_refused_by_name() {
     for (option, expected) in [

@@ -70,14 +70,15 @@ impl Lake {
     /// If another task creates the table first, this returns that one.
     pub async fn create(&self, name: &str, table: NewTable<'_>) -> Result<Target, SinkError> {
         let TableIdent { namespace, name } = TableIdent::from_strs(name.split('.'))?;
-        let schema = arrow_schema_to_schema_auto_assign_ids(table.schema)?;
+        let invalid = |cause| SinkError::Definition(Box::new(cause));
+        let schema = arrow_schema_to_schema_auto_assign_ids(table.schema).map_err(invalid)?;
         let defaults = [
             (KEPT.to_owned(), SNAPSHOTS_KEPT.to_string()),
             (write::CODEC.to_owned(), "zstd".to_owned()),
         ];
         let creation = TableCreation::builder()
             .name(name)
-            .partition_spec(partition::spec(&schema, table.partition_by)?)
+            .partition_spec(partition::spec(&schema, table.partition_by).map_err(invalid)?)
             .schema(schema)
             .properties(defaults.into_iter().chain(table.properties.clone()))
             .build();
