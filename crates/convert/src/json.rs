@@ -82,6 +82,7 @@ pub fn read_plain(json: &[u8]) -> Result<Value, BadRecord> {
 }
 
 struct JsonConverter {
+    is_key: bool,
     has_envelope: bool,
     fixed_schema: Option<Arc<Schema>>,
     reader: Reader,
@@ -92,7 +93,7 @@ struct JsonConverter {
     parsed_bytes: usize,
 }
 
-fn new(config: &Config, _: Part) -> Result<Box<dyn Converter>, Problem> {
+fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, Problem> {
     let has_envelope = config.boolean("schemas.enable");
     let replaces_null = config.boolean("replace.null.with.default");
     let decimals = match config.text("decimal.format") {
@@ -107,6 +108,7 @@ fn new(config: &Config, _: Part) -> Result<Box<dyn Converter>, Problem> {
         .transpose()
         .map_err(|cause| Problem::new("schema.content", cause.to_string()))?;
     Ok(Box::new(JsonConverter {
+        is_key: matches!(part, Part::Key),
         has_envelope,
         fixed_schema,
         reader: Reader { replaces_null },
@@ -133,7 +135,16 @@ impl Converter for JsonConverter {
                 self.reader.datum(self.fixed_schema.clone(), json)
             }),
         };
-        Ok(datum.map_err(BadRecord::new)?)
+        let is_word = || {
+            bytes
+                .and_then(<[u8]>::first)
+                .is_some_and(u8::is_ascii_alphanumeric)
+        };
+        let explain = |cause| match self.is_key && self.fixed_schema.is_none() && is_word() {
+            true => BadRecord::new(JsonError::TextKey),
+            false => BadRecord::new(cause),
+        };
+        Ok(datum.map_err(explain)?)
     }
 
     fn encode(&mut self, _: &str, datum: &Datum, out: &mut Vec<u8>) -> Result<bool, ConvertError> {

@@ -21,6 +21,10 @@ pub enum JsonError {
         "the data starts with a schema id; use the converter for Avro, Protobuf or JSON Schema"
     )]
     Framed,
+    #[error(
+        "the key is plain text; set key.converter=org.apache.kafka.connect.storage.StringConverter"
+    )]
+    TextKey,
     #[error("the schema lacks a valid \"{0}\"")]
     Incomplete(&'static str),
     #[error("the schema has two fields named {0}")]

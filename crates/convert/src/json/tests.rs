@@ -73,3 +73,24 @@ fn damaged_json_gets_the_verdict_of_serde() {
         }
     }
 }
+
+#[test]
+fn a_key_of_plain_text_names_its_converter() {
+    for (has_schemas, key, is_text) in [
+        ("true", "7", true),
+        ("true", "{}", false),
+        ("false", "user-7", true),
+        ("false", "7f3a-01", true),
+        ("false", "{", false),
+    ] {
+        let config = Config::of(PLUGIN.options, &[("schemas.enable", has_schemas)]).unwrap();
+        let result = new(&config, Part::Key)
+            .unwrap()
+            .decode("t", Some(key.as_bytes()));
+        assert_eq!(
+            format!("{:?}", result.unwrap_err()).contains("StringConverter"),
+            is_text,
+            "{key}"
+        );
+    }
+}
