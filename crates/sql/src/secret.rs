@@ -1,6 +1,6 @@
 //! Secrets in options: references that the worker resolves, and what is hidden when a statement is shown.
 //!
-//! Definitions are stored in a topic, so a password in them is readable for everybody who can read the cluster. `${env:NAME}` and
+//! Definitions are stored in a topic, so anyone who can read the cluster can read a password in them. `${env:NAME}` and
 //! `${file:/path}` keep it where the sink runs.
 
 use std::path::{Path, PathBuf};

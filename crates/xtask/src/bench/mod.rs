@@ -1,11 +1,12 @@
 //! `cargo xtask bench`: compares Mainstem with Apache Kafka, and prints a table of medians, spreads and ratios. `beside` covers plain
 //! producing and consuming, `transactions` covers exactly-once producing, and `load` covers the offsets of groups after a start. `sql`
-//! compares views with Flink.
+//! compares views with Flink, and `connect` compares connectors with Apache Kafka Connect.
 //!
 //! All contenders run at the same time and take turns with each load. Compare CPU seconds: on shared cores they vary by less than a
 //! tenth, but wall-clock times vary more. `docs/performance.md` says how to read the table.
 
 mod apache;
+mod connect;
 mod lean;
 mod load;
 mod loads;
@@ -44,6 +45,8 @@ enum Bench {
     Load(Beside),
     /// Compare views with Flink SQL on the same node.
     Sql(sql::Options),
+    /// Compare connectors with Apache Kafka Connect and Debezium on the same node.
+    Connect(connect::Options),
 }
 
 /// Options of a comparison.
@@ -142,6 +145,7 @@ pub fn run(options: &Options) -> Result<()> {
                 load::run((node, &mut run.report), run.rounds, run.quick)?;
             }
         }
+        Bench::Connect(options) => return connect::run(options),
         Bench::Sql(options) => return sql::run(options),
     }
     run.print_table();

@@ -1,0 +1,54 @@
+"""The servers that sinks write to."""
+
+import sys
+from pathlib import Path
+
+import boto3
+from harness import DIR, JAVA, Server, free_port, jars
+
+PASSWORD = "open-sesame"
+
+
+class Moto(Server):
+    """S3 with the bucket `lake`. Workers need `CREDENTIALS` in their environment."""
+
+    CREDENTIALS = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": PASSWORD}
+
+    def __init__(self):
+        port = free_port()
+        super().__init__("moto", [sys.executable, "-m", "moto.server", "-p", port], port)
+        self.url = f"http://127.0.0.1:{port}"
+        self.client = boto3.client("s3", "us-east-1", endpoint_url=self.url, aws_access_key_id="id", aws_secret_access_key=PASSWORD)
+        self.client.create_bucket(Bucket="lake")
+
+
+class Redis(Server):
+    """Redis that syncs every write."""
+
+    def __init__(self):
+        port = free_port()
+        options = ["--bind", "127.0.0.1", "--requirepass", PASSWORD, "--appendonly", "yes", "--appendfsync", "always"]
+        super().__init__("redis", ["redis-server", "--port", port, *options], port)
+        self.url = f"redis://:{PASSWORD}@127.0.0.1:{port}"
+
+
+class OpenSearch(Server):
+    """One node, started from its jars."""
+
+    VERSION = "2.19.6"
+
+    def __init__(self, *settings):
+        port = free_port()
+        own = [f"org.opensearch:opensearch:{self.VERSION}", f"org.opensearch.plugin:transport-netty4-client:{self.VERSION}"]
+        libs = jars(*own, "org.apache.logging.log4j:log4j-core:2.25.4")
+        settings = [
+            "node.name=search",
+            f"path.home={DIR / 'search'}",
+            f"http.port={port}",
+            f"transport.port={free_port()}",
+            "discovery.type=single-node",
+            "cluster.routing.allocation.disk.threshold_enabled=false",
+            *settings,
+        ]
+        super().__init__("opensearch", [*JAVA, "-Xmx512m", "-cp", f"{libs}/*", Path(__file__).resolve().with_name("SearchNode.java"), *settings], port)
+        self.url = f"http://127.0.0.1:{port}"
