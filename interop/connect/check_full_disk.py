@@ -16,8 +16,7 @@ DISK.mkdir()
 # Only the worker sees this file system, and it ends with the worker.
 ON_SMALL_DISK = ["unshare", "--map-root-user", "--mount", "sh", "-c", f'mount -t tmpfs -o size=4m disk {DISK} && exec "$@"', "sh"]
 if not shutil.which("unshare") or subprocess.run([*ON_SMALL_DISK, "true"]).returncode:
-    print("SKIPPED: this machine doesn't allow a private mount")
-    sys.exit()
+    sys.exit("this check needs a private mount, and this machine doesn't allow one")
 
 SINKS = {
     "jdbc-sink": {"connection.url": f"jdbc:sqlite:{DISK}/copy.db", "auto.create": True},

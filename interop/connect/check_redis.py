@@ -4,13 +4,11 @@ import json
 import signal
 
 import redis
-from harness import KILLS, RANDOM, Cluster, Server, Worker, check, free_port, wait
+from harness import KILLS, RANDOM, Cluster, Worker, check, wait
+from targets import PASSWORD, Redis
 
-PASSWORD = "open-sesame"
-port = free_port()
-options = ["--bind", "127.0.0.1", "--requirepass", PASSWORD, "--appendonly", "yes", "--appendfsync", "always"]
-server = Server("redis", ["redis-server", "--port", port, *options], port)
-cache = redis.Redis("127.0.0.1", port, password=PASSWORD, decode_responses=True)
+server = Redis()
+cache = redis.Redis("127.0.0.1", server.port, password=PASSWORD, decode_responses=True)
 cluster = Cluster({"num.partitions": 3})
 worker = Worker(cluster)
 
@@ -19,7 +17,7 @@ def connect(name, options):
     defaults = {
         "connector.class": "com.redis.kafka.connect.RedisSinkConnector",
         "topics": name,
-        "redis.uri": f"redis://:{PASSWORD}@127.0.0.1:{port}",
+        "redis.uri": server.url,
         "redis.type": "STRING",
         "key.converter": "org.apache.kafka.connect.storage.StringConverter",
         "value.converter": "org.apache.kafka.connect.json.JsonConverter",
@@ -77,7 +75,7 @@ def outages():
 
 
 def mistakes():
-    cases = [("wrong-password", {"redis.password": "not-sesame"}, "redis.password"), ("no-password", {"redis.uri": f"redis://127.0.0.1:{port}"}, "redis.password")]
+    cases = [("wrong-password", {"redis.password": "not-sesame"}, "redis.password"), ("no-password", {"redis.uri": f"redis://127.0.0.1:{server.port}"}, "redis.password")]
     if not cache.module_list():
         cases.append(("no-module", {"redis.type": "JSON"}, "JSON module"))
     for name, options, hint in cases:

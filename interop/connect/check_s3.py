@@ -4,29 +4,25 @@ import base64
 import gzip
 import io
 import json
-import sys
 from datetime import datetime, timezone
 from decimal import Decimal
 
-import boto3
 import duckdb
 import fastavro
 import pyarrow.parquet
 from confluent_kafka.admin import AdminClient
-from harness import DIR, KILLS, RANDOM, Cluster, Server, Worker, check, free_port, wait
+from harness import DIR, KILLS, RANDOM, Cluster, Worker, check, free_port, wait
+from targets import Moto
 
 FORMAT = "io.confluent.connect.s3.format.{}Format".format
 PARTITIONER = "io.confluent.connect.storage.partitioner.{}Partitioner".format
 FLUSH_SIZE, ROUND = 40, 410
 SHOPS = ["north", "Zoë & Co+", "../a/b"]
 
-port = free_port()
-URL = f"http://127.0.0.1:{port}"
-Server("moto", [sys.executable, "-m", "moto.server", "-p", port], port)
-s3 = boto3.client("s3", "us-east-1", endpoint_url=URL, aws_access_key_id="id", aws_secret_access_key="open-sesame")
-s3.create_bucket(Bucket="lake")
+moto = Moto()
+URL, s3 = moto.url, moto.client
 cluster = Cluster()
-worker = Worker(cluster, {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "open-sesame"})
+worker = Worker(cluster, Moto.CREDENTIALS)
 
 
 def connect(name, options):

@@ -1,26 +1,14 @@
 """The search sink against OpenSearch, started from its jars."""
 
 import json
-from pathlib import Path
 
 import requests
 from confluent_kafka.admin import AdminClient
-from harness import DIR, JAVA, KILLS, RANDOM, Cluster, Server, Worker, check, free_port, jars, wait
+from harness import KILLS, RANDOM, Cluster, Worker, check, free_port, wait
+from targets import OpenSearch
 
-VERSION = "2.19.6"
-port = free_port()
-URL = f"http://127.0.0.1:{port}"
-libs = jars(f"org.opensearch:opensearch:{VERSION}", f"org.opensearch.plugin:transport-netty4-client:{VERSION}", "org.apache.logging.log4j:log4j-core:2.25.4")
-settings = [
-    "node.name=search",
-    f"path.home={DIR / 'search'}",
-    f"http.port={port}",
-    f"transport.port={free_port()}",
-    "discovery.type=single-node",
-    "cluster.routing.allocation.disk.threshold_enabled=false",
-    "http.max_content_length=500kb",
-]
-server = Server("opensearch", [*JAVA, "-Xmx512m", "-cp", f"{libs}/*", Path(__file__).resolve().with_name("SearchNode.java"), *settings], port)
+server = OpenSearch("http.max_content_length=500kb")
+URL = server.url
 cluster = Cluster({"num.partitions": 3})
 worker = Worker(cluster)
 

@@ -4,7 +4,6 @@
 
     MAINSTEM    the binary
     AGAINST     whose log to use: mainstem or kafka
-    KAFKA_LIBS  the folder with Apache Kafka's jars
     KILLS, SEED how often to kill something, and what decides when
 
 Every process ends with the script. Their logs are printed if a check fails.
@@ -31,7 +30,7 @@ ROOT = Path(__file__).resolve().parents[2]
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "mainstem"
 MAINSTEM = os.environ.get("MAINSTEM", str(ROOT / "target/release/mainstem"))
 AGAINST = os.environ.get("AGAINST", "mainstem")
-KAFKA_LIBS = os.environ.get("KAFKA_LIBS", str(CACHE / "kafka-4.4.0/libs"))
+KAFKA = ("org.apache.kafka:kafka_2.13:4.4.0", "org.apache.kafka:kafka-tools:4.4.0", "org.slf4j:slf4j-nop:1.7.36")
 KILLS = int(os.environ.get("KILLS", "3"))
 SEED = int(os.environ.get("SEED", "1"))
 JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
@@ -157,7 +156,7 @@ class Cluster(Server):
         file = DIR / f"server-{port}.properties"
         file.write_text("".join(f"{name}={value}\n" for name, value in properties.items()))
         if AGAINST == "kafka":
-            java = [*JAVA, "-cp", f"{KAFKA_LIBS}/*"]
+            java = [*JAVA, "-cp", f"{jars(*KAFKA)}/*"]
             subprocess.run([*java, "kafka.tools.StorageTool", "format", "-t", "bWFpbnN0ZW0tY29ubmVjdA", "-c", file], check=True, stdout=subprocess.DEVNULL)
             command = [*java, "kafka.Kafka", file]
         else:

@@ -10,7 +10,7 @@ use crate::interop::{Against, Profile, Which, binary, must, python_with};
 
 const FOLDER: &str = "interop/connect";
 /// These check something that Apache Kafka doesn't have, or that doesn't depend on the log.
-const MAINSTEM_ONLY: [&str; 3] = ["avro", "contracts", "transforms"];
+const MAINSTEM_ONLY: [&str; 4] = ["avro", "contracts", "full_disk", "transforms"];
 
 /// Options of `cargo xtask connect`.
 #[derive(Debug, clap::Args)]
@@ -62,7 +62,6 @@ pub fn run(options: &Options) -> Result<()> {
                 .env("KILLS", options.kills.to_string())
                 .env("SEED", options.seed.to_string());
             if *which == Which::Kafka {
-                script.env("KAFKA_LIBS", crate::codegen::fetch()?);
                 script.env("AGAINST", "kafka");
             }
             match must(&mut script) {

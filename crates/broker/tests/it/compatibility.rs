@@ -44,6 +44,24 @@ const DIFFERENCES: &str = "
 | configuration of groups, client metrics and loggers | not available | available |
 | feature levels | `metadata.version` and `transaction.version`; others set by Apache Kafka are kept | several more features |
 | names longer than 32,767 bytes in JoinGroup | rejected at once | accepted, but SyncGroup and ListGroups then fail |
+
+## Schema registry and Kafka Connect
+
+Each link leads to the whole list.
+
+| | not served |
+|---|---|
+| [registry](schemas.md#not-supported) | exporters, field encryption, tags, writing associations, mode FORWARD |
+| [Avro](avro.md#not-supported), [JSON Schema](json-schema.md#not-supported), [Protobuf](protobuf.md#not-supported) | recursive types in converters; Protobuf editions and groups |
+| [contracts](contracts.md#not-supported) | on Apache Kafka; remove the `mainstem.contract` properties before a directory moves there |
+| [Connect](connect.md#differences-from-kafka-connect) | Java plugins, plugin versions, most client overrides, JMX |
+| [converters and transforms](transforms.md#not-supported) | `use.latest.version`; look-around in patterns |
+| [PostgreSQL source](connectors/postgres-source.md#not-supported) | incremental snapshots, signals, transaction metadata, column masks |
+| [JDBC sink](connectors/jdbc-sink.md#not-supported) | databases other than PostgreSQL and SQLite |
+| [Iceberg sink](connectors/iceberg-sink.md#not-supported) | upserts; REST, Hive and Glue catalogues; warehouses in object storage |
+| [S3 sink](connectors/s3-sink.md#not-supported) | instance roles; files for keys and headers |
+| [search sink](connectors/elasticsearch-sink.md#not-supported) | data streams, API keys |
+| [Redis sink](connectors/redis-sink.md#not-supported) | Redis Cluster, streams, lists, sets |
 ";
 
 fn page() -> String {
