@@ -12,7 +12,7 @@ JSON = "org.apache.kafka.connect.json.JsonConverter"
 class ApacheConnect(Server, ConnectApi):
     """One worker with its own group and topics, and the REST API at `url`.
 
-    `plugins` are Maven artifacts, such as `DEBEZIUM`. So are `libraries`, which join the class path.
+    `plugins` are Maven artifacts, such as `DEBEZIUM`; spaces separate several of one plugin. So are `libraries`, which join the class path.
     The default `java` starts fast but runs slowly: a benchmark passes its own.
     """
 
@@ -33,7 +33,7 @@ class ApacheConnect(Server, ConnectApi):
         for store in ("config", "offset", "status"):
             settings |= {f"{store}.storage.topic": f"apache-{port}-{store}", f"{store}.storage.replication.factor": 1}
         if plugins:
-            settings["plugin.path"] = ",".join(str(jars(plugin).parent) for plugin in plugins)
+            settings["plugin.path"] = ",".join(str(jars(*plugin.split()).parent) for plugin in plugins)
         file = DIR / f"apache-{port}.properties"
         file.write_text("".join(f"{name}={value}\n" for name, value in (settings | (properties or {})).items()))
         options = ["-Duser.timezone=UTC", "-Dfile.encoding=UTF-8", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", f"{jars(*CONNECT, *libraries)}/*"]

@@ -20,6 +20,9 @@ from targets import Moto, OpenSearch, Redis
 
 ROWS, ROUNDS = map(int, sys.argv[1:])
 TRANSACTIONS = 200
+# Hibernate loads every Jackson module that it finds, and fails on the copy of the worker.
+MODULES = [f"com.fasterxml.jackson.module:jackson-module-{name}:2.21.7" for name in ("blackbird", "jakarta-xmlbind-annotations")]
+JDBC = " ".join(["io.debezium:debezium-connector-jdbc:3.5.0.Final", *MODULES])
 PLAIN = {"key.converter.schemas.enable": False, "value.converter.schemas.enable": False}
 ID_AS_KEY = {"transforms": "id", "transforms.id.type": "org.apache.kafka.connect.transforms.ExtractField$Key", "transforms.id.field": "id"}
 
@@ -27,7 +30,7 @@ cluster, postgres = Cluster(), Postgres()
 ours = Worker(cluster, Moto.CREDENTIALS)
 # The heap and the collector of Apache's own start script.
 java = ["java", "-Xms256M", "-Xmx2G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35"]
-theirs = ApacheConnect(cluster, DEBEZIUM, "io.debezium:debezium-connector-jdbc:3.5.0.Final", "org.apache.kafka:connect-file:4.3.1", java=java)
+theirs = ApacheConnect(cluster, DEBEZIUM, JDBC, "org.apache.kafka:connect-file:4.3.1", java=java)
 observer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "bench", "enable.auto.commit": False, "enable.partition.eof": True, "fetch.wait.max.ms": 10, "log_level": 0})
 # Seconds and CPU-seconds of each round, by load and worker.
 results = defaultdict(lambda: defaultdict(list))
