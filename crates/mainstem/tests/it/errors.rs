@@ -57,7 +57,7 @@ fn errors_say_what_to_do() {
         "{docs}"
     );
     assert_eq!(node.must("config docs").out.lines().count(), 394);
-    assert_eq!(node.must("config docs --topic").out.lines().count(), 37);
+    assert_eq!(node.must("config docs --topic").out.lines().count(), 42);
     check(&node, "topic delete orders", 2, "0 records", "--yes");
     check(&node, "topic alter orders", 2, "nothing to change", "--set");
     let usage = node.run("consume orders --offset 1 --from-beginning");
