@@ -83,10 +83,13 @@ def free_port():
 
 
 def jars(*artifacts):
-    """Fetches `group:artifact:version` from Maven, with dependencies. Returns the folder of the jars."""
+    """Fetches `group:artifact:version[:classifier]` from Maven, with dependencies. Returns the folder of the jars."""
     folder = CACHE / f"jars-{hashlib.sha256(' '.join(artifacts).encode()).hexdigest()[:12]}"
     if not (folder / "complete").exists():
-        name = "<groupId>{}</groupId><artifactId>{}</artifactId><version>{}</version>".format
+
+        def name(*parts):
+            return "".join(f"<{tag}>{part}</{tag}>" for tag, part in zip(["groupId", "artifactId", "version", "classifier"], parts))
+
         needed = "".join(f"<dependency>{name(*artifact.split(':'))}</dependency>" for artifact in artifacts)
         folder.mkdir(parents=True, exist_ok=True)
         project = f"<modelVersion>4.0.0</modelVersion>{name('mainstem', 'jars', 1)}<dependencies>{needed}</dependencies>"

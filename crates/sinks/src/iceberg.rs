@@ -5,8 +5,10 @@
 mod catalog;
 mod durable;
 mod lake;
+mod local;
 mod partition;
 mod read;
+mod remote;
 mod write;
 
 use std::path::{Path, PathBuf};
@@ -26,6 +28,7 @@ use catalog::SqliteCatalog;
 pub use lake::{Append, Lake, NewTable, Target};
 pub use partition::PartitionField;
 pub use read::{LakeTable, read_lake};
+pub use remote::RemoteCatalog;
 
 /// The column that marks deleted rows.
 pub const DELETED: &str = "_deleted";

@@ -22,7 +22,7 @@ pub use database::server::PostgresServer;
 pub use database::sqlite::{SqliteOptions, SqliteSink};
 pub use database::table::{RowColumn, Table};
 pub use database::tables::{Database, Permits};
-pub use iceberg::{Append, Lake, LakeOptions, NewTable, PartitionField, Target};
+pub use iceberg::{Append, Lake, LakeOptions, NewTable, PartitionField, RemoteCatalog, Target};
 pub use iceberg::{IcebergOptions, IcebergSink, LakeTable, read_lake};
 
 /// The next offset to read, by partition.
@@ -188,7 +188,7 @@ impl SinkError {
             Self::Tls(_) => true,
             Self::Postgres(error) => database::postgres::may_pass(error),
             Self::Sqlite(error) => is_busy(error) || database::sqlite::is_missing_row(error),
-            Self::Iceberg(error) => error.retryable() || is_disk_full(error.as_ref()),
+            Self::Iceberg(error) => is_retryable(error.as_ref()) || is_disk_full(error.as_ref()),
             Self::File { cause, .. } => is_disk_full(cause),
             _ => false,
         }
@@ -226,6 +226,13 @@ fn is_busy(error: &rusqlite::Error) -> bool {
         error.sqlite_error_code(),
         Some(DatabaseBusy | DatabaseLocked | DiskFull | SystemIoFailure)
     )
+}
+
+/// Looks at the causes too, because the Parquet writer wraps the errors of its storage.
+fn is_retryable(error: &(dyn std::error::Error + 'static)) -> bool {
+    std::iter::successors(Some(error), |error| error.source())
+        .filter_map(|error| error.downcast_ref())
+        .any(::iceberg::Error::retryable)
 }
 
 /// True if an error, or one of its causes, says that the disk is full.

@@ -58,7 +58,7 @@ Each link leads to the whole list.
 | [converters and transforms](transforms.md#not-supported) | `use.latest.version`; look-around in patterns |
 | [PostgreSQL source](connectors/postgres-source.md#not-supported) | incremental snapshots, signals, transaction metadata, column masks |
 | [JDBC sink](connectors/jdbc-sink.md#not-supported) | databases other than PostgreSQL and SQLite |
-| [Iceberg sink](connectors/iceberg-sink.md#not-supported) | upserts; REST, Hive and Glue catalogues; warehouses in object storage |
+| [Iceberg sink](connectors/iceberg-sink.md#not-supported) | upserts; Hive and Glue catalogues; several tables per connector with a REST catalogue; object stores without the S3 API |
 | [S3 sink](connectors/s3-sink.md#not-supported) | instance roles; files for keys and headers |
 | [search sink](connectors/elasticsearch-sink.md#not-supported) | data streams, API keys |
 | [Redis sink](connectors/redis-sink.md#not-supported) | Redis Cluster, streams, lists, sets |

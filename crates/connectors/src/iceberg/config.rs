@@ -77,33 +77,97 @@ pub(super) const OPTIONS: &[OptionDef] = &[
         "iceberg.catalog",
         Text,
         "iceberg",
-        "The name of the catalogue. Readers must use the same.",
+        "The name of a catalogue in SQLite. Readers must use the same.",
     ),
     OptionDef::optional(
         catalog::WAREHOUSE,
         Text,
-        "The folder of new tables, as a path or a `file:` URI. It must be set.",
+        "For REST, the name or location that the catalogue expects. For SQLite, the folder of new tables, which must be set.",
     ),
     OptionDef::optional(
         catalog::URI,
         Password,
-        "`jdbc:sqlite:FILE`. By default, the file is `catalog.db` in the warehouse.",
+        "The URL of a REST catalogue, or `jdbc:sqlite:FILE`. By default, the file is `catalog.db` in the warehouse.",
     ),
-    OptionDef::optional("iceberg.catalog.type", Text, "Only `jdbc`."),
+    OptionDef::optional(
+        "iceberg.catalog.type",
+        Text,
+        "`rest`, or `jdbc` for SQLite, which is the default.",
+    ),
     OptionDef::optional(
         "iceberg.catalog.catalog-impl",
         Text,
-        "Only `org.apache.iceberg.jdbc.JdbcCatalog`.",
+        "`org.apache.iceberg.rest.RESTCatalog` or `org.apache.iceberg.jdbc.JdbcCatalog`.",
     ),
     OptionDef::optional(
         "iceberg.catalog.io-impl",
         Text,
-        "Only the classes `HadoopFileIO` and `ResolvingFileIO`, for local files.",
+        "The class `S3FileIO` for REST, `HadoopFileIO` for SQLite, or `ResolvingFileIO`.",
     ),
     OptionDef::optional(
         "iceberg.catalog.jdbc.*",
         Password,
         "Has no effect: SQLite has no login.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.token",
+        Password,
+        "A bearer token for the REST catalogue.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.credential",
+        Password,
+        "`ID:SECRET` of an OAuth client. The sink gets its tokens with it.",
+    ),
+    OptionDef::optional(
+        catalog::LOGIN,
+        Text,
+        "Where tokens come from. By default, the catalogue issues them.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.scope",
+        Text,
+        "The scope of tokens. The default is `catalog`.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.prefix",
+        Text,
+        "The part of paths after `/v1/`. The catalogue usually sets it.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.header.*",
+        Password,
+        "A header of each request to the catalogue.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.client.region",
+        Text,
+        "The region of S3. The default is `AWS_REGION`, then `us-east-1`.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.s3.endpoint",
+        Text,
+        "The URL of the store. The default is `AWS_ENDPOINT_URL`, then AWS.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.s3.path-style-access",
+        Boolean,
+        "Puts the bucket into the path instead of the host name.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.s3.access-key-id",
+        Text,
+        "The default is `AWS_ACCESS_KEY_ID`.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.s3.secret-access-key",
+        Password,
+        "The default is `AWS_SECRET_ACCESS_KEY`.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.s3.session-token",
+        Password,
+        "The token of temporary keys.",
     ),
 ];
 

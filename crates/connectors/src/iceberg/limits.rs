@@ -1,5 +1,7 @@
 //! The limits of the Iceberg sink.
 
+use std::time::Duration;
+
 /// Buffered rows that start a commit before its time. Small records take far more memory than their bytes in the log.
 pub(super) const ROWS_MAX: usize = 200_000;
 /// Tables whose names a task stores.
@@ -10,3 +12,5 @@ pub(super) const NAME_BYTES_MAX: usize = 255;
 pub(super) const COLUMNS_MAX: usize = 10_000;
 /// Converted cells that wait in memory. Nulls count, so small records in a wide table have many.
 pub(super) const CELLS_MAX: usize = 8_000_000;
+/// One request to a REST catalogue, or one download.
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);

@@ -1,8 +1,10 @@
-//! Apache Iceberg's sink, for a catalogue in SQLite and a warehouse on local disk. It routes and converts records; `mainstem-sinks` stores them.
+//! Apache Iceberg's sink. It routes and converts records; `mainstem-sinks` stores them.
 
 mod catalog;
 mod config;
 mod limits;
+mod objects;
+mod rest;
 mod routes;
 mod staging;
 
@@ -19,6 +21,7 @@ use mainstem_sinks::{Lake, NewTable, PartitionField, SinkError, Target};
 
 use crate::bridge::{self, WithRemedy, failure};
 use crate::columns;
+use catalog::Catalog;
 use config::Settings;
 use limits::{COLUMNS_MAX, ROWS_MAX, TABLES_MAX};
 use staging::Staging;
@@ -47,11 +50,8 @@ struct IcebergSink {
 
 async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
     let settings = Settings::read(&context.config)?;
-    let options = settings.catalog.permit(&context.files)?;
     Ok(Box::new(IcebergSink {
-        lake: Lake::open(&options, &context.connector)
-            .await
-            .map_err(failure)?,
+        lake: settings.catalog.open(&context).await?,
         settings,
         files: context.files,
         rows: Vec::new(),
@@ -123,10 +123,12 @@ impl IcebergSink {
                 };
             }
         };
-        for location in target.locations() {
-            let option = "iceberg.tables";
-            self.files
-                .permit(option, catalog::local_path(option, location)?)?;
+        if let Catalog::Sqlite(_) = settings.catalog {
+            for location in target.locations() {
+                let option = "iceberg.tables";
+                self.files
+                    .permit(option, catalog::local_path(option, location)?)?;
+            }
         }
         if settings.may_evolve {
             target = self

@@ -76,7 +76,17 @@ async fn a_missing_partition_column_names_the_option() {
 #[test]
 fn unsupported_options_are_refused_by_name() {
     for (option, expected) in [
-        ("catalog.type=rest", "rest isn't supported"),
+        ("catalog.type=hive", "hive isn't supported"),
+        ("catalog.type=rest", "expected a URL"),
+        ("catalog.type=rest iceberg.tables=n.a,n.b", "name one table"),
+        (
+            "catalog.type=rest iceberg.catalog.warehouse=gs://a",
+            "gs isn't",
+        ),
+        (
+            "catalog.type=rest iceberg.catalog.s3.sse.type=kms",
+            "this option",
+        ),
         ("catalog.uri=jdbc:postgresql://h", "postgresql isn't"),
         ("catalog.warehouse=s3://lake", "s3 isn't"),
         ("tables.upsert-mode-enabled=true", "this isn't"),

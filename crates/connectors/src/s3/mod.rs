@@ -1,5 +1,6 @@
 //! Writes files to object storage with the S3 API. [`spans`] decides what a file holds, and [`store`] uploads it.
 
+mod client;
 mod config;
 mod error;
 mod format;
@@ -14,6 +15,8 @@ use mainstem_plugin::{
     BadRecord, Commit, Config, Connector, Direction, Error, Origin, Pending, Position, Record, Sink,
 };
 
+pub use client::Client;
+pub use error::S3Error;
 use limits::{MEMORY_BYTES_MAX, UPLOADS_IN_FLIGHT_MAX};
 use spans::Spans;
 use store::Store;

@@ -9,11 +9,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use mainstem_plugin::{Config, Error, Problem};
 use mainstem_stdx::Backoff;
-use reqwest::StatusCode;
-use rusty_s3::{Bucket, Credentials, S3Action, UrlStyle};
+use rusty_s3::{Bucket, Credentials, UrlStyle};
 
+use super::client::Client;
 use super::error::S3Error;
-use super::limits::{BACKOFF_MAX, HEAD_TIMEOUT, SIGNATURE_LIFETIME, UPLOAD_BYTES_PER_SECOND_MIN};
+use super::limits::{BACKOFF_MAX, HEAD_TIMEOUT};
 use super::spans::File;
 use crate::http::{self, Response};
 
@@ -21,9 +21,7 @@ const TOPIC_ID: &str = "x-amz-meta-topic-id";
 const LAST_OFFSET: &str = "x-amz-meta-last-offset";
 
 pub struct Store {
-    http: reqwest::Client,
-    bucket: Bucket,
-    credentials: Credentials,
+    client: Client,
     extension: String,
     config: Config,
 }
@@ -63,22 +61,17 @@ impl Store {
             id => Some(Credentials::new(id, config.text("aws.secret.access.key"))),
         };
         let remedy = "set it, or start the worker with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
-        let store = Self {
+        let client = Client {
             credentials: credentials.ok_or_else(|| Problem::new("aws.access.key.id", remedy))?,
             http: http::client(HEAD_TIMEOUT)?,
             bucket: bucket(&config)?,
+        };
+        client.check_bucket().await?;
+        Ok(Self {
+            client,
             extension,
             config,
-        };
-        let url = store
-            .bucket
-            .head_bucket(Some(&store.credentials))
-            .sign(SIGNATURE_LIFETIME);
-        let response = http::send(store.http.head(url))
-            .await
-            .map_err(S3Error::from)?;
-        store.expect_success("", &response)?;
-        Ok(store)
+        })
     }
 
     pub async fn upload(&self, directory: &str, file: File) -> Result<(), S3Error> {
@@ -119,10 +112,10 @@ impl Store {
 
     async fn place(&self, object: &Object<'_>) -> Result<(), S3Error> {
         let mut key = &object.key;
-        let mut found = self.head(key).await?;
+        let mut found = self.client.head(key).await?;
         if header(&found, TOPIC_ID).is_some_and(|id| id != object.topic_id) {
             key = &object.key_with_id;
-            found = self.head(key).await?;
+            found = self.client.head(key).await?;
         }
         // With rotation by the clock, a frozen task can wake up with a shorter file than its successor has uploaded and committed.
         if header(&found, LAST_OFFSET).and_then(|text| text.parse().ok()) > Some(object.last_offset)
@@ -136,53 +129,7 @@ impl Store {
                 header(&found, "etag").map_or(("if-none-match", "*"), |tag| ("if-match", tag)),
             );
         }
-        self.put(key, &headers, object.body.clone()).await
-    }
-
-    /// The response has no headers if the object doesn't exist.
-    async fn head(&self, key: &str) -> Result<Response, S3Error> {
-        let url = self
-            .bucket
-            .head_object(Some(&self.credentials), key)
-            .sign(SIGNATURE_LIFETIME);
-        let mut response = http::send(self.http.head(url)).await?;
-        match response.status {
-            404 => response.headers.clear(),
-            _ => self.expect_success(key, &response)?,
-        }
-        Ok(response)
-    }
-
-    async fn put(&self, key: &str, headers: &[(&str, &str)], body: Bytes) -> Result<(), S3Error> {
-        let mut action = self.bucket.put_object(Some(&self.credentials), key);
-        for &(name, value) in headers {
-            action.headers_mut().insert(name, value);
-        }
-        let mut request = self.http.put(action.sign(SIGNATURE_LIFETIME));
-        for &(name, value) in headers {
-            request = request.header(name, value);
-        }
-        let timeout =
-            HEAD_TIMEOUT + Duration::from_secs((body.len() / UPLOAD_BYTES_PER_SECOND_MIN) as u64);
-        self.expect_success(key, &http::send(request.timeout(timeout).body(body)).await?)
-    }
-
-    /// Shows only the code of an error, because the rest can repeat the signature and the session token.
-    fn expect_success(&self, key: &str, response: &Response) -> Result<(), S3Error> {
-        let status = response.status;
-        if (200..300).contains(&status) {
-            return Ok(());
-        }
-        let body = String::from_utf8_lossy(&response.body);
-        let code = body
-            .split('<')
-            .find_map(|element| element.strip_prefix("Code>"));
-        let code = code.or_else(|| StatusCode::from_u16(status).ok()?.canonical_reason());
-        Err(S3Error::Status {
-            status,
-            code: code.unwrap_or_default().to_owned(),
-            url: format!("s3://{}/{key}", self.bucket.name()),
-        })
+        self.client.put(key, &headers, object.body.clone()).await
     }
 }
 

@@ -62,7 +62,7 @@ fn not_synced(error: std::io::Error) -> Error {
     Error::new(ErrorKind::Unexpected, "the disk failed").with_source(error)
 }
 
-fn unsupported<T>(what: &str) -> Result<T> {
+pub(super) fn unsupported<T>(what: &str) -> Result<T> {
     Err(Error::new(
         ErrorKind::FeatureUnsupported,
         format!("{what} isn't supported by this catalogue"),

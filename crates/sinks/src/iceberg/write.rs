@@ -59,7 +59,9 @@ pub(super) async fn files(
         files.extend(writer.close().await?);
     }
     let path = table.identifier().to_string();
-    let synced = durable::sync(files.iter().map(DataFile::file_path));
+    // An object in a store is durable once it is uploaded.
+    let is_local = |path: &&str| path.starts_with("file:") || !path.contains("://");
+    let synced = durable::sync(files.iter().map(DataFile::file_path).filter(is_local));
     synced.map_err(|cause| SinkError::File { path, cause })?;
     Ok(files)
 }

@@ -1,0 +1,86 @@
+//! Signed requests to one bucket, for the S3 and Iceberg sinks.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use reqwest::StatusCode;
+use rusty_s3::{Bucket, Credentials, S3Action};
+
+use super::error::S3Error;
+use super::limits::{HEAD_TIMEOUT, SIGNATURE_LIFETIME, UPLOAD_BYTES_PER_SECOND_MIN};
+use crate::http::{self, Response};
+
+pub struct Client {
+    pub http: reqwest::Client,
+    pub bucket: Bucket,
+    pub credentials: Credentials,
+}
+
+impl Client {
+    pub async fn check_bucket(&self) -> Result<(), S3Error> {
+        let url = self
+            .bucket
+            .head_bucket(Some(&self.credentials))
+            .sign(SIGNATURE_LIFETIME);
+        let response = http::send(self.http.head(url)).await?;
+        self.expect_success("", &response)
+    }
+
+    pub async fn get(&self, key: &str) -> Result<Bytes, S3Error> {
+        let action = self.bucket.get_object(Some(&self.credentials), key);
+        let response = http::send(self.http.get(action.sign(SIGNATURE_LIFETIME))).await?;
+        self.expect_success(key, &response)?;
+        Ok(response.body.into())
+    }
+
+    /// The response has no headers if the object doesn't exist.
+    pub async fn head(&self, key: &str) -> Result<Response, S3Error> {
+        let url = self
+            .bucket
+            .head_object(Some(&self.credentials), key)
+            .sign(SIGNATURE_LIFETIME);
+        let mut response = http::send(self.http.head(url)).await?;
+        match response.status {
+            404 => response.headers.clear(),
+            _ => self.expect_success(key, &response)?,
+        }
+        Ok(response)
+    }
+
+    pub async fn put(
+        &self,
+        key: &str,
+        headers: &[(&str, &str)],
+        body: Bytes,
+    ) -> Result<(), S3Error> {
+        let mut action = self.bucket.put_object(Some(&self.credentials), key);
+        for &(name, value) in headers {
+            action.headers_mut().insert(name, value);
+        }
+        let mut request = self.http.put(action.sign(SIGNATURE_LIFETIME));
+        for &(name, value) in headers {
+            request = request.header(name, value);
+        }
+        let timeout =
+            HEAD_TIMEOUT + Duration::from_secs((body.len() / UPLOAD_BYTES_PER_SECOND_MIN) as u64);
+        self.expect_success(key, &http::send(request.timeout(timeout).body(body)).await?)
+    }
+
+    /// Shows only the code of an error, because the rest can repeat the signature and the session token.
+    fn expect_success(&self, key: &str, response: &Response) -> Result<(), S3Error> {
+        let status = response.status;
+        if (200..300).contains(&status) {
+            return Ok(());
+        }
+        let body = String::from_utf8_lossy(&response.body);
+        let code = body
+            .split('<')
+            .find_map(|element| element.strip_prefix("Code>"));
+        let code = code.or_else(|| StatusCode::from_u16(status).ok()?.canonical_reason());
+        Err(S3Error::Status {
+            status,
+            code: code.unwrap_or_default().to_owned(),
+            url: format!("s3://{}/{key}", self.bucket.name()),
+        })
+    }
+}

@@ -1,0 +1,78 @@
+//! Two tasks that commit from one base, and responses that get lost.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use arrow_schema::{DataType, Field};
+
+use super::*;
+use crate::iceberg::catalog::SqliteCatalog;
+use crate::{Lake, LakeOptions, NewTable};
+
+/// Applies each commit, and then reports an error that invites a retry.
+#[derive(Debug)]
+struct Lossy(SqliteCatalog);
+
+#[async_trait]
+impl RemoteCatalog for Lossy {
+    async fn load(&self, name: &TableIdent) -> Result<Option<Table>> {
+        Ok(self.0.load_table(name).await.ok())
+    }
+
+    async fn create(&self, namespace: &NamespaceIdent, table: TableCreation) -> Result<Table> {
+        self.0.create_table(namespace, table).await
+    }
+
+    async fn update(&self, commit: TableCommit) -> Result<Table> {
+        self.0.update_table(commit).await?;
+        Err(Error::new(ErrorKind::Unexpected, "lost").with_retryable(true))
+    }
+}
+
+fn at(partition: i32, next: i64) -> InputPositions {
+    [(
+        Input {
+            topic: "t".into(),
+            topic_id: "id".into(),
+            partition,
+        },
+        next,
+    )]
+    .into()
+}
+
+async fn claim(dir: &Path, partition: i32) -> (Lake, InputPositions) {
+    let catalog = Lossy(SqliteCatalog::open(&LakeOptions::at(dir)).unwrap());
+    let mut lake = Lake::remote(Box::new(catalog), "n.a", "c").unwrap();
+    let positions = lake.claim(at(partition, 0).into_keys().collect()).await;
+    (lake, positions.unwrap())
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_owner_commits_and_only_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let is_fenced = |outcome| matches!(outcome, Err(SinkError::Fenced { .. }));
+    let (mut first, _) = claim(dir.path(), 0).await;
+    let (mut second, _) = claim(dir.path(), 0).await;
+    let (mut neighbour, _) = claim(dir.path(), 1).await;
+    let table = NewTable {
+        schema: &Schema::new(vec![Field::new("x", DataType::Int64, true)]),
+        partition_by: &[],
+        properties: &BTreeMap::new(),
+    };
+    first.create("n.a", table).await.unwrap();
+    first.commit(vec![], &at(0, 5)).await.unwrap();
+    assert!(is_fenced(second.commit(vec![], &at(0, 6)).await));
+
+    let (mut third, positions) = claim(dir.path(), 0).await;
+    assert_eq!(positions, at(0, 5));
+    assert!(is_fenced(first.commit(vec![], &at(0, 7)).await));
+
+    let before = third.load("n.a").await.unwrap().unwrap().0;
+    neighbour.commit(vec![], &at(1, 9)).await.unwrap();
+    third.commit(vec![], &at(0, -1)).await.unwrap();
+    let after = third.load("n.a").await.unwrap().unwrap().0;
+    let snapshots = |table: Table| table.metadata().snapshots().len();
+    assert_eq!(snapshots(after), snapshots(before) + 2);
+    assert_eq!(claim(dir.path(), 0).await.1, at(0, -1));
+}
