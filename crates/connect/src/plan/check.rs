@@ -10,7 +10,7 @@ use mainstem_plugin::{
 use mainstem_stdx::nearest;
 use regex::Regex;
 
-use super::secrets::{HIDDEN, Secrets};
+use super::secrets::{HIDDEN, Secrets, has_unknown_provider};
 use super::{Chosen, Environment, Plan, Step, classes, options};
 use crate::limits::{NAME_BYTES_MAX, STAGES_MAX};
 
@@ -34,7 +34,7 @@ impl Section {
 pub(crate) struct Checked {
     pub(crate) sections: Vec<Section>,
     pub(crate) plan: Result<Plan, Vec<Problem>>,
-    /// Options that nothing reads. Kafka Connect ignores them, so existing configurations have some.
+    /// Options and placeholders that nothing reads. Kafka Connect ignores them, so existing configurations have some.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn check(environment: &Environment, given: &Properties) -> Checked {
         problem.message = secrets.hide(&problem.message);
     }
     Checked {
-        warnings: unknown_options(given, &sections),
+        warnings: [unknown_options(given, &sections), unknown_providers(given)].concat(),
         plan: plan.filter(|_| problems.is_empty()).ok_or(problems),
         sections,
     }
@@ -86,6 +86,16 @@ fn unknown_options(given: &Properties, sections: &[Section]) -> Vec<String> {
             "{name} isn't a known option and has no effect{}",
             suggestion(name, &known)
         )
+    };
+    unknown.take(STAGES_MAX).map(warning).collect()
+}
+
+fn unknown_providers(given: &Properties) -> Vec<String> {
+    let unknown = given
+        .iter()
+        .filter(|(_, value)| has_unknown_provider(value));
+    let warning = |(name, _)| {
+        format!("{name} has a placeholder that stays as it is; the providers are env, file and dir")
     };
     unknown.take(STAGES_MAX).map(warning).collect()
 }

@@ -79,6 +79,15 @@ impl Secrets {
     }
 }
 
+/// True for `${vault:db}`, but not for `${topic}`.
+pub(crate) fn has_unknown_provider(value: &str) -> bool {
+    let mut references = value
+        .split("${")
+        .skip(1)
+        .filter_map(|rest| rest.split_once('}')?.0.split_once(':'));
+    references.any(|(provider, _)| !["env", "file", "dir", "directory"].contains(&provider))
+}
+
 /// Reads a secret. `None` if the reference names no provider.
 fn provide(reference: &str, files: &Files) -> Option<Result<String, String>> {
     let (provider, place) = reference.split_once(':')?;

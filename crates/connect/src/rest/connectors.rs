@@ -157,7 +157,7 @@ pub(super) async fn patch(
 pub(super) async fn delete(State(service): Shared, Path(name): Path<String>) -> Reply<StatusCode> {
     let (topics, _) = find(&service, &name).await?;
     topics
-        .change(|configs| existing(configs, &name).map(|_| configs::deletion(&name)))
+        .change(|configs| existing(configs, &name).map(|found| configs::deletion(&name, found)))
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -49,6 +49,8 @@ pub(crate) struct Definition {
     /// The offset after the last change of the above, or of the number of tasks.
     pub(crate) generation: i64,
     committed_tasks: usize,
+    /// How many tasks have had a record of their own.
+    stored_tasks: usize,
     /// How many tasks may have open transactions.
     pub(crate) unfenced_tasks: usize,
     /// The offset after the last restart of each kind.
@@ -141,6 +143,9 @@ impl Fold for Configs {
             let pairs =
                 pairs.filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())));
             self.changing(name, next).properties = pairs.collect();
+        } else if let Some(task) = key.strip_prefix("task-").and_then(TaskId::parse) {
+            let stored = &mut self.of(&task.connector).stored_tasks;
+            *stored = (task.index.min(TASKS_MAX) + 1).max(*stored);
         } else if let Some(name) = key.strip_prefix("commit-") {
             self.changing(name, next).committed_tasks = count("tasks");
         } else if let Some(name) = key.strip_prefix("target-state-") {
@@ -204,11 +209,15 @@ pub(crate) fn target(name: &str, target: Target) -> Entry {
     )
 }
 
-pub(crate) fn deletion(name: &str) -> Vec<Entry> {
+pub(crate) fn deletion(name: &str, definition: &Definition) -> Vec<Entry> {
     // Compaction removes the tombstones. This record stays, so the last one is still ours.
     let mut entries = tasks(name, &Properties::new(), 0);
     entries.extend(
         ["connector", "target-state"].map(|kind| Entry::new(format!("{kind}-{name}"), None)),
+    );
+    // They may hold passwords. Apache's workers accept these tombstones only after the connector's.
+    entries.extend(
+        (0..definition.stored_tasks).map(|index| Entry::new(format!("task-{name}-{index}"), None)),
     );
     entries
 }

@@ -81,7 +81,15 @@ fn tasks_without_their_commit_change_nothing() {
         (2, Target::Paused, &properties("old"), 5)
     );
     assert_eq!(configs.owner, Owner::Apache);
-    entries.extend(configs::deletion("a"));
+    entries.extend(configs::deletion("a", found));
+    let compacted: std::collections::BTreeMap<_, _> = entries
+        .iter()
+        .map(|entry| (&entry.key, &entry.value))
+        .collect();
+    assert_eq!(
+        Vec::from_iter(compacted.into_values().flatten()),
+        [r#"{"tasks":0}"#]
+    );
     assert_eq!(fold(Configs::default(), &entries).all().count(), 0);
 }
 
