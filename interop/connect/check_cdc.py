@@ -340,7 +340,8 @@ def logins():
     capture.expect("verify-full, with an MD5 password and few privileges", "r")
     Capture("host", {**verify, "database.hostname": "localhost"}).reports("a certificate of another host", "not valid for name", "RUNNING")
     Capture("issuer", {"database.sslmode": "verify-ca"}).reports("an unknown issuer", "UnknownIssuer", "RUNNING")
-    Capture("second", {"slot.name": "tls"}).reports("a slot in use", "own slot.name", "RUNNING")
+    # With the same spelling of the host, the API would refuse it.
+    Capture("second", {"slot.name": "tls", "database.hostname": "127.1"}).reports("a slot in use", "own slot.name", "RUNNING")
 
 
 def huge_transaction():

@@ -45,7 +45,7 @@ pub(crate) enum RequestError {
     #[error("Failed to modify offsets for connector {connector}: {cause}")]
     Offsets { connector: String, cause: String },
     #[error(
-        "Connector {0} isn't a sink with a dead-letter topic; set errors.tolerance=all to get one"
+        "Connector {0} has no dead letters to put back. Only a sink with errors.tolerance=all has them"
     )]
     NoLetters(String),
     #[error(

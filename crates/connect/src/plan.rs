@@ -120,6 +120,27 @@ impl Plan {
         }
     }
 
+    /// The problem, if both connectors need something that only one may use.
+    pub(crate) fn clash(&self, other: &Self) -> Option<Problem> {
+        let exclusive = self
+            .connector
+            .options
+            .iter()
+            .filter(|option| option.is_exclusive);
+        let names: Vec<&str> = exclusive.map(|option| option.name).collect();
+        let last = names.last()?;
+        let is_same = self.connector.class == other.connector.class
+            && names
+                .iter()
+                .all(|name| self.config.get(name) == other.config.get(name));
+        let message = format!(
+            "connector {} has the same {}; choose another {last}",
+            other.name(),
+            names.join(", ")
+        );
+        is_same.then(|| Problem::new(last, message))
+    }
+
     /// The consumer group of this sink.
     pub(crate) fn group(&self) -> Str {
         group(self.name(), self.transport.get(GROUP))

@@ -32,6 +32,8 @@ pub struct OptionDef {
     pub name: &'static str,
     pub kind: OptionType,
     pub is_required: bool,
+    /// See [`Self::exclusive`].
+    pub is_exclusive: bool,
     pub default: Option<&'static str>,
     pub doc: &'static str,
 }
@@ -54,6 +56,7 @@ impl OptionDef {
             name,
             kind,
             is_required: false,
+            is_exclusive: false,
             default: None,
             doc,
         }
@@ -63,6 +66,15 @@ impl OptionDef {
         Self {
             is_required: true,
             ..Self::optional(name, kind, doc)
+        }
+    }
+
+    /// Marks the options that together name something that only one connector may use, such as host, port and replication slot.
+    #[must_use]
+    pub const fn exclusive(self) -> Self {
+        Self {
+            is_exclusive: true,
+            ..self
         }
     }
 

@@ -14,9 +14,10 @@ use serde_json::{Map, Value, json};
 use super::body::Given;
 use super::{Reply, Shared, existing, find, find_or, kind, plan, status};
 use crate::error::RequestError;
+use crate::plan::Plan;
 use crate::service::Service;
 use crate::topics::Entry;
-use crate::topics::configs::{self, Definition, Target};
+use crate::topics::configs::{self, Configs, Definition, Target};
 
 const PATH_SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
@@ -93,19 +94,19 @@ pub(super) async fn create(
         .unwrap_or_default()
         .trim()
         .to_owned();
-    let mut entries = update(&service, &name, properties)?;
-    if target != Target::Started {
-        // First, so that no worker starts it.
-        entries.insert(0, configs::target(&name, target));
-    }
-    let topics = service.create_topics().await?;
-    topics
-        .change(|configs| {
-            configs.get(&name).map_or(Ok(entries.clone()), |_| {
-                Err(RequestError::Exists(name.clone()))
-            })
-        })
-        .await?;
+    let update = Update::check(&service, &name, properties)?;
+    let decide = |configs: &Configs| {
+        if configs.get(&name).is_some() {
+            return Err(RequestError::Exists(name.clone()));
+        }
+        // The target comes first, so that no worker starts the connector.
+        let target = (target != Target::Started).then(|| configs::target(&name, target));
+        Ok(target
+            .into_iter()
+            .chain(update.entries(&service, configs)?)
+            .collect())
+    };
+    service.create_topics().await?.change(decide).await?;
     Ok(created(
         &headers,
         &name,
@@ -119,13 +120,13 @@ pub(super) async fn put(
     headers: HeaderMap,
     Json(given): Json<Given>,
 ) -> Reply<Response> {
-    let entries = update(&service, &name, given.whole()?)?;
+    let update = Update::check(&service, &name, given.whole()?)?;
     let mut is_new = false;
     let topics = service.create_topics().await?;
     topics
         .change(|configs| {
             is_new = configs.get(&name).is_none();
-            Ok(entries.clone())
+            update.entries(&service, configs)
         })
         .await?;
     let info = get(State(service), Path(name.clone())).await?;
@@ -144,11 +145,8 @@ pub(super) async fn patch(
     let (topics, _) = find(&service, &name).await?;
     topics
         .change(|configs| {
-            update(
-                &service,
-                &name,
-                given.over(existing(configs, &name)?.properties.clone())?,
-            )
+            let properties = given.over(existing(configs, &name)?.properties.clone())?;
+            Update::check(&service, &name, properties)?.entries(&service, configs)
         })
         .await?;
     get(State(service), Path(name)).await
@@ -205,24 +203,45 @@ async fn set_target(service: &Service, name: &str, target: Target) -> Reply<()> 
         .await
 }
 
-/// Checks a configuration, and returns the records that store it.
-fn update(service: &Service, name: &str, mut properties: Properties) -> Reply<Vec<Entry>> {
-    let own = properties
-        .entry("name".to_owned())
-        .or_insert_with(|| name.to_owned());
-    if own != name {
-        return Err(RequestError::OtherName {
-            config: own.clone(),
-            url: name.to_owned(),
-        });
+/// A valid configuration that is about to be stored.
+struct Update {
+    name: String,
+    properties: Properties,
+    plan: Plan,
+}
+
+impl Update {
+    fn check(service: &Service, name: &str, mut properties: Properties) -> Reply<Self> {
+        let name = name.to_owned();
+        let own = properties.entry("name".to_owned()).or_insert(name.clone());
+        if *own != name {
+            return Err(RequestError::OtherName {
+                config: own.clone(),
+                url: name,
+            });
+        }
+        Ok(Self {
+            name,
+            plan: plan(service, &properties)?,
+            properties,
+        })
     }
-    let mut entries = vec![configs::connector(name, &properties)];
-    entries.extend(configs::tasks(
-        name,
-        &properties,
-        plan(service, &properties)?.tasks(),
-    ));
-    Ok(entries)
+
+    /// The records that store it, unless it would disturb another connector.
+    fn entries(&self, service: &Service, configs: &Configs) -> Reply<Vec<Entry>> {
+        let others = configs.all().filter(|(name, _)| **name != self.name);
+        let mut others = others.filter_map(|(_, other)| plan(service, &other.properties).ok());
+        if let Some(problem) = others.find_map(|other| self.plan.clash(&other)) {
+            return Err(RequestError::Invalid(vec![problem]));
+        }
+        let mut entries = vec![configs::connector(&self.name, &self.properties)];
+        entries.extend(configs::tasks(
+            &self.name,
+            &self.properties,
+            self.plan.tasks(),
+        ));
+        Ok(entries)
+    }
 }
 
 fn info(service: &Service, name: &str, definition: &Definition) -> Value {

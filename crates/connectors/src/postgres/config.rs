@@ -13,8 +13,9 @@ pub const OPTIONS: &[OptionDef] = &[
         "database.hostname",
         String,
         "The host of the primary server.",
-    ),
-    OptionDef::new("database.port", Int(1, 65535), "5432", "Its port."),
+    )
+    .exclusive(),
+    OptionDef::new("database.port", Int(1, 65535), "5432", "Its port.").exclusive(),
     OptionDef::required(
         "database.user",
         String,
@@ -54,7 +55,8 @@ pub const OPTIONS: &[OptionDef] = &[
         String,
         "debezium",
         "The replication slot. Each connector needs its own.",
-    ),
+    )
+    .exclusive(),
     OptionDef::new(
         "slot.warning.bytes",
         Int(0, i64::MAX),

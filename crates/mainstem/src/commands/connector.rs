@@ -62,14 +62,7 @@ pub(crate) async fn run(global: &Global, options: ConnectorOptions) -> Result<()
             offsets(global, api, &connector.name).await
         }
         ConnectorCommand::Redrive(Named { name }) => redrive(global, api, &name).await,
-        ConnectorCommand::Delete(Named { name }) => {
-            api.ask(Method::GET, &name, "config").await?;
-            confirm(global, &format!("delete connector {name}")).await?;
-            api.call(Method::DELETE, &["connectors", &name], "", None)
-                .await?;
-            say(global, &format!("deleted connector {name}"));
-            Ok(())
-        }
+        ConnectorCommand::Delete(Named { name }) => delete(global, api, &name).await,
     }
 }
 
@@ -388,6 +381,24 @@ async fn redrive(global: &Global, api: &Api, name: &str) -> Result<(), Failure> 
         warn(&format!(
             "skipped {}: from other connectors, without headers, or for a deleted topic",
             counted(count("skipped"), "dead letter")
+        ));
+    }
+    Ok(())
+}
+
+async fn delete(global: &Global, api: &Api, name: &str) -> Result<(), Failure> {
+    let config = api.ask(Method::GET, name, "config").await?;
+    confirm(global, &format!("delete connector {name}")).await?;
+    api.call(Method::DELETE, &["connectors", name], "", None)
+        .await?;
+    say(global, &format!("deleted connector {name}"));
+    if text(&config["connector.class"])
+        .to_lowercase()
+        .contains("postgres")
+    {
+        let slot = config["slot.name"].as_str().unwrap_or("debezium");
+        warn(&format!(
+            "its replication slot stays, and can fill PostgreSQL's disk; drop it: SELECT pg_drop_replication_slot('{slot}')"
         ));
     }
     Ok(())
