@@ -31,7 +31,7 @@ LARGE = "(SELECT string_agg(md5(random()::text), '') FROM generate_series(1, 320
 TABLE = f"""
 CREATE TABLE orders (
     id bigserial PRIMARY KEY, total numeric(10, 2) NOT NULL DEFAULT random() * 1000,
-    placed timestamptz NOT NULL DEFAULT clock_timestamp(), status text NOT NULL DEFAULT 'new', note text NOT NULL
+    placed timestamptz NOT NULL DEFAULT clock_timestamp(), status text DEFAULT 'new', note text NOT NULL
 );
 INSERT INTO orders (note) SELECT CASE WHEN n % 200 = 0 THEN n || {LARGE} ELSE 'order ' || n END FROM generate_series(1, {ROWS}) n"""
 CHANGES = [
@@ -40,6 +40,7 @@ CHANGES = [
     "UPDATE orders SET total = total + 0.01 WHERE id = {large}",
     "UPDATE orders SET status = 'paid {large}' WHERE id BETWEEN {id} AND {id} + 2",
     "UPDATE orders SET id = DEFAULT, note = 'moved ' || note WHERE id = {id}",
+    "UPDATE orders SET status = NULL WHERE id = {id}",
     "DELETE FROM orders WHERE id = {id}",
     "BEGIN; DELETE FROM orders WHERE id = {large}; ROLLBACK",
 ]
