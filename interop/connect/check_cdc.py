@@ -341,7 +341,7 @@ def logins():
     Capture("host", {**verify, "database.hostname": "localhost"}).reports("a certificate of another host", "not valid for name", "RUNNING")
     Capture("issuer", {"database.sslmode": "verify-ca"}).reports("an unknown issuer", "UnknownIssuer", "RUNNING")
     # With the same spelling of the host, the API would refuse it.
-    Capture("second", {"slot.name": "tls", "database.hostname": "127.1"}).reports("a slot in use", "own slot.name", "RUNNING")
+    Capture("second", {"slot.name": "tls", "database.hostname": "localhost"}).reports("a slot in use", "own slot.name", "RUNNING")
 
 
 def huge_transaction():
