@@ -127,7 +127,7 @@ impl Monitor {
     }
 }
 
-/// Listing a publication can wait behind an `ALTER TABLE` that waits for our snapshot. PostgreSQL can't detect that deadlock.
+/// Listing a publication can wait for an `ALTER TABLE`, which waits for our snapshot. PostgreSQL can't detect that deadlock.
 async fn tables_unless_locked(
     session: &mut Session,
     settings: &Settings,

@@ -39,7 +39,7 @@ pub async fn prepare(
     settings: &Settings,
     resumed: Option<&Position>,
 ) -> Result<()> {
-    // Connectors that start together take turns. The timeout keeps the application from queueing behind our locks.
+    // Connectors that start together take turns. The timeout limits how long our locks can block the application.
     session.execute("BEGIN; SET LOCAL lock_timeout = '5s'; SELECT pg_advisory_xact_lock(hashtext('mainstem publication'))").await?;
     set_identities(session, settings)
         .await

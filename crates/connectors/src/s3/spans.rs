@@ -39,7 +39,7 @@ struct Span {
     bytes: usize,
     /// By directory.
     files: BTreeMap<String, File>,
-    /// It has no name, so a crash leaves nothing behind.
+    /// It has no name, so the system removes it after a crash.
     disk: Option<Arc<std::fs::File>>,
 }
 
