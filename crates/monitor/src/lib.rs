@@ -1,0 +1,1 @@
+//! Watches a cluster: lag, rates, time series and alerts.
