@@ -1,6 +1,6 @@
 //! Reads the system's clock and random numbers. Nothing else in this crate reads the wall clock.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Milliseconds since 1970.
 pub(crate) fn now_ms() -> i64 {
@@ -8,6 +8,13 @@ pub(crate) fn now_ms() -> i64 {
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+}
+
+/// The age of a record's timestamp: zero if it's in the future, `None` for -1, which means "no timestamp".
+pub(crate) fn age_of(timestamp_ms: i64) -> Option<Duration> {
+    let since = u64::try_from(timestamp_ms).ok()?;
+    let now = u64::try_from(now_ms()).ok()?;
+    Some(Duration::from_millis(now.saturating_sub(since)))
 }
 
 pub(crate) fn random_bytes() -> [u8; 16] {

@@ -10,7 +10,7 @@ use mainstem_metadata::Endpoint;
 use mainstem_protocol::Str;
 use tokio::task::JoinSet;
 
-use crate::metrics::CoreCounters;
+use crate::metrics::{Account, CoreCounters};
 use crate::node::Node;
 use crate::response_budget::ResponseBudget;
 
@@ -41,9 +41,18 @@ impl RequestContext {
         }
     }
 
-    /// The counters of this core.
+    /// The client id. Empty if the client sent none.
+    pub(crate) fn client_id(&self) -> &str {
+        self.client_id.as_deref().unwrap_or_default()
+    }
+
+    pub(crate) fn account(&self) -> Account {
+        Account::new(self.core, self.client_id())
+    }
+
+    /// The counters for this request.
     pub(crate) fn counters(&self) -> &CoreCounters {
-        self.node.metrics.core(self.core)
+        self.node.metrics.counters(self.account())
     }
 }
 

@@ -3,14 +3,18 @@
 //! Healthy means that the process responds. Ready means that the node serves Kafka. [`LimitedListener`] limits how many connections there are and how
 //! slow they may be.
 
+mod kafka_names;
 mod lag;
+mod logs;
 mod metrics_page;
+mod topics;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::Router;
+use axum::extract::Query;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
@@ -33,11 +37,12 @@ pub(crate) async fn serve(
     page: Arc<MetricsPage>,
     more: Pages,
 ) -> std::io::Result<()> {
-    let metrics = move || {
+    let metrics = move |Query(scope)| {
         let page = page.clone();
         async move {
             let kind = [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")];
-            (kind, page.write().await)
+            let text = page.write(scope).await;
+            (kind, text.ok_or(StatusCode::SERVICE_UNAVAILABLE))
         }
     };
     let ready = move || {

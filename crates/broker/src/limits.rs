@@ -134,6 +134,16 @@ const _: () = assert!(FETCH_BYTES_SHORT < FETCH_BYTES_MAX);
 pub const WARNINGS_PER_SECOND: u32 = 10;
 /// API keys with counters. Every key in the schema is below this.
 pub const API_KEYS_MAX: usize = 128;
+/// Size of `/metrics`. Samples beyond it are left out.
+pub const METRICS_PAGE_BYTES_MAX: usize = 32 << 20;
+/// Full pages of `/metrics` that are being written or sent. Further scrapes wait.
+pub const METRICS_PAGES_MAX: usize = 4;
+/// Pairs of a client id and a topic that `/metrics` shows.
+pub const METRICS_CLIENTS_MAX: usize = 2_000;
+/// `/metrics` cuts longer client ids.
+pub const METRICS_CLIENT_ID_BYTES_MAX: usize = 128;
+/// A client leaves `/metrics` after this time without traffic.
+pub const METRICS_CLIENT_IDLE: Duration = Duration::from_secs(15 * 60);
 /// Topics whose traffic `/metrics` shows.
 pub const METRICS_TOPICS_MAX: usize = 10_000;
 /// Partitions that `/metrics` shows.

@@ -53,6 +53,7 @@ impl Partitions {
             .unwrap_or_default()
     }
 
+    /// All partitions. Those of a topic are adjacent.
     pub(crate) fn all(&self) -> Vec<Arc<Partition>> {
         self.tables
             .load()

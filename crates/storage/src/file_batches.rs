@@ -4,6 +4,8 @@
 use std::io;
 use std::os::fd::AsFd;
 
+use mainstem_protocol::batch::BatchHeader;
+
 use crate::disk::SystemFile;
 use crate::limits::{SCAN_BYTES, SEND_BATCH_BYTES_MIN, SEND_BATCHES_TRIED, SEND_BYTES_MIN};
 use crate::read::{LogSlice, ReadError};
@@ -17,6 +19,7 @@ pub struct StoredBatches {
     position: u64,
     length: usize,
     next_offset: i64,
+    first_header: BatchHeader,
 }
 
 /// The result of [`Span::find_or_read`].
@@ -37,6 +40,11 @@ impl StoredBatches {
     /// Next offset after the last batch.
     pub fn next_offset(&self) -> i64 {
         self.next_offset
+    }
+
+    /// The header of the first batch.
+    pub fn first_header(&self) -> BatchHeader {
+        self.first_header
     }
 
     /// True if there are no bytes.
@@ -97,6 +105,7 @@ impl Span {
         };
         let mut scan = self.scan_from(start, None);
         let (mut first, mut length, mut next_offset) = (start, 0, i64::MIN);
+        let mut first_header = None;
         for passed in 1.. {
             let found = scan.next();
             // Reading reports an invalid batch.
@@ -111,6 +120,7 @@ impl Span {
             } else if self.may_follow(&header, length, next_offset) {
                 length += header.size_in_bytes();
                 next_offset = header.next_offset();
+                first_header.get_or_insert(header);
             } else {
                 break;
             }
@@ -119,11 +129,13 @@ impl Span {
                 break;
             }
         }
-        Ok((length >= SEND_BYTES_MIN).then_some(StoredBatches {
+        let first_header = first_header.filter(|_| length >= SEND_BYTES_MIN);
+        Ok(first_header.map(|first_header| StoredBatches {
             file,
             position: first,
             length,
             next_offset,
+            first_header,
         }))
     }
 }

@@ -233,7 +233,7 @@ where
 {
     let began = Instant::now();
     let (api, version) = (Q::KEY, cx.version);
-    let (node, counted, core) = (cx.node.clone(), cx.node.clone(), cx.core);
+    let (node, counted, account) = (cx.node.clone(), cx.node.clone(), cx.account());
     let budget_bytes = decoder.budget_bytes();
     let request = Q::decode(&mut decoder, version).map_err(|cause| RequestError::Decode {
         api,
@@ -246,7 +246,7 @@ where
         if budget.is_exceeded() {
             return Err(RequestError::Budget { api, version });
         }
-        let counters = node.metrics.core(core);
+        let counters = node.metrics.counters(account);
         let encoded = encode(api, version, correlation_id, response);
         counters.errors_of(api, response);
         counters.handled(api, began.elapsed());
@@ -256,7 +256,10 @@ where
         Staged::Ready(response) => Staged::Ready(finish(&response)),
         Staged::Pending(future) => Staged::pending(async move { finish(&future.await) }),
         Staged::Silent => {
-            counted.metrics.core(core).handled(api, began.elapsed());
+            counted
+                .metrics
+                .counters(account)
+                .handled(api, began.elapsed());
             Staged::Silent
         }
         Staged::Close => Staged::Close,

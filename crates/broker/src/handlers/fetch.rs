@@ -3,6 +3,7 @@
 //! Stage one turns an incremental request into a full one and reads. If that is enough, the response is sent at once. Otherwise stage two waits for
 //! high watermarks to advance, and counts the new bytes without reading them. Once there are `min_bytes` or `max_wait_ms` is over, it reads.
 
+mod delivery;
 mod read;
 
 use std::sync::{Arc, Mutex, PoisonError};
@@ -139,6 +140,9 @@ impl Plan {
             response.session_id = session.id();
         }
         for mut found in found {
+            if let Some(delivery) = &found.delivery {
+                delivery.count(&self.cx);
+            }
             if self.isolation == Isolation::Committed {
                 found.data.aborted_transactions.get_or_insert_default();
             }

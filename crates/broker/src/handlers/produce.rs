@@ -24,6 +24,7 @@ use mainstem_storage::Verification;
 use crate::context::{RequestContext, Staged};
 use crate::contract::ContractError;
 use crate::limits::{RECORD_ERRORS_MAX, TURN_ENTRIES};
+use crate::metrics::Volume;
 use crate::partition::{Lack, Partition, PartitionError};
 use crate::partitions::TopicKey;
 use crate::space::DiskFull;
@@ -286,6 +287,11 @@ async fn append(
         }
         ProduceError::of_partition(&partition, error)
     })?;
+    if !appended.duplicate && appended.first >= 0 {
+        let volume = Volume::new(appended.first..appended.last + 1, bytes);
+        cx.counters()
+            .produced(cx.client_id(), &partition.topic, volume);
+    }
     let response = PartitionProduceResponse {
         index: data.index,
         base_offset: appended.first,

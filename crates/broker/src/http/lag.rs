@@ -1,16 +1,15 @@
 //! The lag of each group, in records and in time.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use mainstem_coordinator::group::{CommittedOffset, GroupInput, GroupReply};
 use mainstem_protocol::Str;
-use mainstem_protocol::batch::TimestampType;
 
-use crate::clock::now_ms;
+use crate::clock::age_of;
 use crate::coordinators::GroupCoordinator;
 use crate::limits::METRICS_LAGS_MAX;
-use crate::partition::Partition;
+use crate::metrics::Text;
+use crate::partition::{Partition, written_ms};
 use crate::partitions::Partitions;
 
 /// The lag of a group on a partition.
@@ -18,38 +17,85 @@ use crate::partitions::Partitions;
 pub(super) struct Lag {
     pub(super) group: Str,
     pub(super) topic: Str,
-    pub(super) index: i32,
+    index: String,
+    pub(super) committed: i64,
     /// High watermark minus committed offset, as Apache Kafka's tools compute it. Deleted records count, too.
     pub(super) records: i64,
     /// Age of the batch with the next record to read. 0 if there is no lag, `None` if the batch has no timestamp.
     pub(super) seconds: Option<f64>,
 }
 
+impl Lag {
+    /// Exporters differ in the name of the group's label.
+    pub(super) fn labels(&self, group_label: &'static str) -> [(&str, &str); 3] {
+        [
+            (group_label, &self.group),
+            ("topic", &self.topic),
+            ("partition", &self.index),
+        ]
+    }
+}
+
+/// The lags of a group. Those of a topic are adjacent.
+#[derive(Debug)]
+pub(super) struct GroupLag {
+    pub(super) name: Str,
+    pub(super) members: usize,
+    pub(super) lags: Vec<Lag>,
+    /// False if the limit was reached in this group.
+    pub(super) is_complete: bool,
+}
+
+pub(super) fn write(text: &mut Text, groups: &[GroupLag]) {
+    text.is_truncated |= groups.iter().any(|group| !group.is_complete);
+    let lags = groups.iter().flat_map(|group| &group.lags);
+    let family = (
+        "mainstem_group_lag_records",
+        "Lag of a group: high watermark minus committed offset.",
+    );
+    let series = lags.clone().map(|lag| (lag.labels("group"), [lag.records]));
+    text.families("gauge", [family], series);
+    let family = (
+        "mainstem_group_lag_seconds",
+        "Age of the oldest batch that a group hasn't committed.",
+    );
+    let series = lags.filter_map(|lag| Some((lag.labels("group"), [lag.seconds?])));
+    text.families("gauge", [family], series);
+}
+
 /// The lags of all groups. Empty if a shard can't list its groups. Groups whose offsets can't be read are left out.
-pub(super) async fn lags(groups: &GroupCoordinator, partitions: &Arc<Partitions>) -> Vec<Lag> {
-    let mut lags = Vec::new();
+pub(super) async fn lags(groups: &GroupCoordinator, partitions: &Arc<Partitions>) -> Vec<GroupLag> {
+    let (mut found, mut room) = (Vec::new(), METRICS_LAGS_MAX);
     let listed = groups.ask_all(|id| GroupInput::List { id });
     for reply in listed.await.unwrap_or_default() {
         let GroupReply::List(listed) = reply else {
             continue;
         };
         for group in listed {
-            of_group(groups, partitions, &group.group, &mut lags).await;
-            if lags.len() >= METRICS_LAGS_MAX {
-                lags.truncate(METRICS_LAGS_MAX);
-                return lags;
+            let Some(group) = of_group(groups, partitions, &group.group, room).await else {
+                continue;
+            };
+            room -= group.lags.len().max(1);
+            found.push(group);
+            if room == 0 {
+                return found;
             }
         }
     }
-    lags
+    found
 }
 
 async fn of_group(
     groups: &GroupCoordinator,
     partitions: &Arc<Partitions>,
     group: &Str,
-    lags: &mut Vec<Lag>,
-) {
+    room: usize,
+) -> Option<GroupLag> {
+    let name = group.clone();
+    let input = move |id| GroupInput::Describe { id, group: name };
+    let Ok(GroupReply::Described(Some(description))) = groups.ask(group, input).await else {
+        return None;
+    };
     let name = group.clone();
     let input = move |id| GroupInput::FetchOffsets {
         id,
@@ -58,7 +104,7 @@ async fn of_group(
         require_stable: false,
     };
     let Ok(GroupReply::Offsets(found)) = groups.ask(group, input).await else {
-        return;
+        return None;
     };
     let each = found.into_iter().flat_map(|(topic, offsets)| {
         let with_topic = offsets.into_iter();
@@ -66,7 +112,6 @@ async fn of_group(
     });
     // This reads batch headers, which may block. The current thread also accepts connections and handles heartbeats.
     let (partitions, name) = (partitions.clone(), group.clone());
-    let room = METRICS_LAGS_MAX.saturating_sub(lags.len());
     let counted = tokio::task::spawn_blocking(move || {
         let found = each.filter_map(|(topic, index, committed)| {
             let partition = partitions.by_name(&topic, index)?;
@@ -74,7 +119,13 @@ async fn of_group(
         });
         found.take(room).collect::<Vec<_>>()
     });
-    lags.extend(counted.await.unwrap_or_default());
+    let lags = counted.await.ok()?;
+    Some(GroupLag {
+        name: group.clone(),
+        members: description.members.len(),
+        is_complete: lags.len().max(1) < room,
+        lags,
+    })
 }
 
 fn of_partition(group: &Str, partition: &Partition, committed: &CommittedOffset) -> Option<Lag> {
@@ -82,7 +133,10 @@ fn of_partition(group: &Str, partition: &Partition, committed: &CommittedOffset)
         return None; // the topic was deleted
     }
     let offsets = partition.offsets().ok()?;
-    let records = (offsets.high_watermark - committed.offset).max(0);
+    let records = offsets
+        .high_watermark
+        .saturating_sub(committed.offset)
+        .max(0);
     // The next record that the group can read may be after the committed offset.
     let from = committed.offset.max(offsets.log_start);
     let seconds = match from < offsets.high_watermark {
@@ -92,7 +146,8 @@ fn of_partition(group: &Str, partition: &Partition, committed: &CommittedOffset)
     Some(Lag {
         group: group.clone(),
         topic: partition.topic.clone(),
-        index: partition.index,
+        index: partition.index.to_string(),
+        committed: committed.offset,
         records,
         seconds,
     })
@@ -101,11 +156,5 @@ fn of_partition(group: &Str, partition: &Partition, committed: &CommittedOffset)
 /// Age of the batch that contains an offset. `None` if the batch has no timestamp.
 fn age_seconds(partition: &Partition, offset: i64) -> Option<f64> {
     let header = partition.header(offset).ok().flatten()?;
-    let written_ms = match header.attributes.timestamp_type() {
-        TimestampType::CreateTime => header.base_timestamp,
-        TimestampType::LogAppendTime => header.max_timestamp,
-    };
-    let since = u64::try_from(written_ms).ok()?;
-    let now = u64::try_from(now_ms()).ok()?;
-    Some(Duration::from_millis(now.saturating_sub(since)).as_secs_f64())
+    Some(age_of(written_ms(&header))?.as_secs_f64())
 }

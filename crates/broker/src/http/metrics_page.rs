@@ -1,19 +1,26 @@
 //! The content of `/metrics`. Counters come from [`crate::metrics`]. Everything else (offsets, sizes, lag) is read during a scrape, so it costs nothing
 //! otherwise.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use mainstem_protocol::{ApiKey, ErrorCode, Str};
+use serde::Deserialize;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::spawn_blocking;
 
-use super::lag::lags;
+use super::kafka_names::{self, Counts};
+use super::lag::{self, GroupLag};
+use super::logs;
+use super::topics::{self, TopicTotals};
 use crate::compaction::CompactionState;
 use crate::connection_limits::Connections;
 use crate::coordinators::GroupCoordinator;
-use crate::limits::{METRICS_PARTITIONS_MAX, METRICS_TOPICS_MAX};
+use crate::log_dirs::LogDirs;
 use crate::memory::Memory;
-use crate::metrics::{Added, Metrics, Text, of, process};
+use crate::metrics::{Added, Metrics, Text, is_routine, of, process};
 use crate::pages::MoreMetrics;
+use crate::partition::Partition;
 use crate::partitions::Partitions;
 use crate::space::DiskSpace;
 use crate::sync::SyncQueue;
@@ -33,27 +40,109 @@ pub(crate) struct MetricsPage {
     pub(crate) compaction: Arc<CompactionState>,
     pub(crate) partitions: Arc<Partitions>,
     pub(crate) groups: Arc<GroupCoordinator>,
+    pub(crate) log_dirs: Arc<LogDirs>,
+    /// Limits the full pages in memory.
+    pub(crate) full_pages: Arc<Semaphore>,
     pub(crate) more: Option<MoreMetrics>,
 }
 
+/// The query string of `/metrics`.
+#[derive(Debug, Deserialize)]
+pub(super) struct Scope {
+    /// Leaves out everything that needs a partition's lock or the disk, so the page is cheap enough to read every second.
+    #[serde(default)]
+    summary: bool,
+}
+
+/// A full page, which counts against the limit until it is sent.
+struct FullPage {
+    text: String,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for FullPage {
+    fn as_ref(&self) -> &[u8] {
+        self.text.as_bytes()
+    }
+}
+
 impl MetricsPage {
-    /// Writes the page with the current values.
-    pub(crate) async fn write(&self) -> String {
+    /// Writes the page on a blocking thread, because the current one also accepts connections. `None` if the node stops.
+    pub(super) async fn write(self: Arc<Self>, scope: Scope) -> Option<Bytes> {
+        if scope.summary {
+            return spawn_blocking(move || self.summary().into()).await.ok();
+        }
+        let permit = self.full_pages.clone().acquire_owned().await.ok()?;
+        let groups = lag::lags(&self.groups, &self.partitions).await;
+        let page = spawn_blocking(move || FullPage {
+            text: self.full(&groups),
+            _permit: permit,
+        });
+        page.await.ok().map(Bytes::from_owner)
+    }
+
+    fn summary(&self) -> String {
+        let mut text = self.counters();
+        let partitions = self.partitions.all();
+        let used = TopicTotals::of(&partitions).filter(TopicTotals::is_used);
+        topics::write(&mut text, used);
+        finish(text)
+    }
+
+    /// The most important families come first, because the page may fill up.
+    fn full(&self, groups: &[GroupLag]) -> String {
+        let mut text = self.counters();
+        let mut partitions = self.partitions.all();
+        partitions.sort_unstable_by(|a, b| (&a.topic, a.index).cmp(&(&b.topic, b.index)));
+        let counts = Counts {
+            topics: partitions.iter().filter(|one| one.index == 0).count(),
+            partitions: partitions.len(),
+            offline: partitions.iter().filter(|one| !one.is_writable()).count(),
+            connections: self.connections.count(),
+        };
+        let help = "Partitions that this node leads.";
+        text.single(("mainstem_partitions", "gauge", help), counts.partitions);
+        let help = "Partitions that reject records because a write or a sync has failed.";
+        text.single(
+            ("mainstem_offline_partitions", "gauge", help),
+            counts.offline,
+        );
+        if let Ok((total, _)) = self.log_dirs.space() {
+            let help = "Size of the disk with the data directory.";
+            text.single(("mainstem_disk_size_bytes", "gauge", help), total);
+        }
+        compaction(&mut text, &self.compaction, &partitions);
+        if let Some(more) = &self.more {
+            more.0(&mut text);
+        }
+        let topics = topics::write(&mut text, TopicTotals::of(&partitions));
+        let logs = logs::write(&mut text, &partitions);
+        lag::write(&mut text, groups);
+        kafka_names::node(&mut text, &counts);
+        kafka_names::topics(&mut text, &topics);
+        kafka_names::exporter_groups(&mut text, groups);
+        kafka_names::lag_exporter_groups(&mut text, groups);
+        kafka_names::logs(&mut text, &logs, self.node_id);
+        finish(text)
+    }
+
+    /// The start of both pages.
+    fn counters(&self) -> Text {
         let mut text = Text::default();
         traffic(&mut text, self);
         requests(&mut text, &self.metrics);
         disk(&mut text, &self.sync, &self.space);
         process(&mut text);
-        topics(&mut text, &self.partitions);
-        contracts(&mut text, &self.partitions);
-        logs(&mut text, &self.partitions);
-        compaction(&mut text, &self.compaction, &self.partitions);
-        groups(&mut text, &self.groups, &self.partitions).await;
-        if let Some(more) = &self.more {
-            more.0(&mut text);
-        }
-        text.finish()
+        topics::write_clients(&mut text, &self.metrics.clients());
+        text
     }
+}
+
+fn finish(mut text: Text) -> String {
+    let help = "1 if this page has reached a limit and leaves out series, otherwise 0.";
+    let is_truncated = u8::from(text.is_truncated);
+    text.single(("mainstem_metrics_truncated", "gauge", help), is_truncated);
+    text.finish()
 }
 
 fn traffic(text: &mut Text, page: &MetricsPage) {
@@ -70,7 +159,16 @@ fn traffic(text: &mut Text, page: &MetricsPage) {
         ("node_id", &id),
     ];
     text.sample("mainstem_info", &labels, 1);
+    let help = "Time since the node started.";
+    let uptime = metrics.started_at.elapsed().as_secs_f64();
+    text.single(("mainstem_uptime_seconds", "gauge", help), uptime);
     let singles = [
+        (
+            "mainstem_observer_requests_total",
+            "counter",
+            "Requests of the monitor and the console, which the other metrics leave out.",
+            metrics.observer_requests(),
+        ),
         (
             "mainstem_received_bytes_total",
             "counter",
@@ -126,8 +224,15 @@ fn requests(text: &mut Text, metrics: &Metrics) {
         "Error codes in responses, including those of single topics, partitions and groups.",
     );
     for ((api, code), count) in metrics.errors() {
-        let api = ApiKey::from_code(api).map_or(api.to_string(), |api| api.to_string());
-        let labels = [("api", &*api), ("error", ErrorCode::from_code(code).name())];
+        let Some(api) = ApiKey::from_code(api) else {
+            continue;
+        };
+        let code = ErrorCode::from_code(code);
+        let labels = [
+            ("api", &*api.to_string()),
+            ("error", code.name()),
+            ("routine", &is_routine(api, code).to_string()),
+        ];
         text.sample("mainstem_errors_total", &labels, count);
     }
     text.family(
@@ -142,6 +247,10 @@ fn requests(text: &mut Text, metrics: &Metrics) {
             took.write(text, "mainstem_request_seconds", &labels);
         }
     }
+    let name = "mainstem_end_to_end_seconds";
+    let help = "Time from a record's timestamp to its delivery to a consumer that keeps up.";
+    text.family(name, "histogram", help);
+    metrics.end_to_end().write(text, name, &[]);
 }
 
 fn disk(text: &mut Text, sync: &SyncQueue, space: &DiskSpace) {
@@ -163,96 +272,7 @@ fn disk(text: &mut Text, sync: &SyncQueue, space: &DiskSpace) {
     text.single(full, u8::from(space.is_full()));
 }
 
-/// Violations since the start, for each topic that has a contract.
-fn contracts(text: &mut Text, partitions: &Partitions) {
-    let mut topics: BTreeMap<_, u64> = BTreeMap::new();
-    for partition in partitions.all() {
-        if let Some(count) = partition.violations() {
-            *topics.entry(partition.topic.clone()).or_default() += count;
-        }
-    }
-    if topics.is_empty() {
-        return;
-    }
-    let name = "mainstem_contract_violations_total";
-    text.family(name, "counter", "Records that violated a contract.");
-    for (topic, count) in topics.into_iter().take(METRICS_TOPICS_MAX) {
-        text.sample(name, &[("topic", &topic)], count);
-    }
-}
-
-/// Bytes appended and fetched since the start, by topic.
-fn topics(text: &mut Text, partitions: &Partitions) {
-    let mut topics: BTreeMap<_, [u64; 2]> = BTreeMap::new();
-    for partition in partitions.all() {
-        if topics.len() >= METRICS_TOPICS_MAX && !topics.contains_key(&partition.topic) {
-            continue;
-        }
-        let [appended, fetched] = partition.traffic();
-        let sums = topics.entry(partition.topic.clone()).or_default();
-        sums[0] += appended;
-        sums[1] += fetched;
-    }
-    let families = [
-        ("mainstem_topic_appended_bytes_total", "Bytes appended."),
-        ("mainstem_topic_fetched_bytes_total", "Bytes fetched."),
-    ];
-    let topics = topics.iter();
-    let series: Vec<_> = topics
-        .map(|(topic, sums)| (vec![("topic", &**topic)], *sums))
-        .collect();
-    text.families("counter", families, &series);
-}
-
-fn logs(text: &mut Text, partitions: &Partitions) {
-    let mut partitions = partitions.all();
-    text.single(
-        (
-            "mainstem_partitions",
-            "gauge",
-            "Partitions that this node leads.",
-        ),
-        partitions.len(),
-    );
-    partitions.sort_by(|a, b| (&a.topic, a.index).cmp(&(&b.topic, b.index)));
-    partitions.truncate(METRICS_PARTITIONS_MAX);
-    let seen: Vec<_> = partitions
-        .iter()
-        .filter_map(|partition| {
-            let offsets = partition.offsets().ok()?;
-            let bytes = i64::try_from(partition.size_bytes()).unwrap_or(i64::MAX);
-            let values = [
-                offsets.log_start,
-                offsets.high_watermark,
-                offsets.log_end,
-                bytes,
-            ];
-            Some((partition.topic.clone(), partition.index.to_string(), values))
-        })
-        .collect();
-    let families = [
-        ("mainstem_log_start_offset", "First available offset."),
-        (
-            "mainstem_high_watermark",
-            "Next offset that consumers can't read yet.",
-        ),
-        (
-            "mainstem_log_end_offset",
-            "Offset of the next record. Its rate is the number of records per second.",
-        ),
-        ("mainstem_log_bytes", "Size of the log on disk, in bytes."),
-    ];
-    let seen = seen.iter();
-    let series: Vec<_> = seen
-        .map(|(topic, index, values)| {
-            let labels = vec![("topic", &**topic), ("partition", index.as_str())];
-            (labels, *values)
-        })
-        .collect();
-    text.families("gauge", families, &series);
-}
-
-fn compaction(text: &mut Text, state: &CompactionState, partitions: &Partitions) {
+fn compaction(text: &mut Text, state: &CompactionState, partitions: &[Arc<Partition>]) {
     let before = (
         "mainstem_compaction_before_bytes_total",
         "counter",
@@ -265,7 +285,6 @@ fn compaction(text: &mut Text, state: &CompactionState, partitions: &Partitions)
         "Size of these segments after compaction.",
     );
     text.single(after, of(&state.bytes_after));
-    let partitions = partitions.all();
     let failed = partitions.iter().filter(|one| one.is_uncompactable());
     let uncompactable = (
         "mainstem_uncompactable_partitions",
@@ -273,34 +292,4 @@ fn compaction(text: &mut Text, state: &CompactionState, partitions: &Partitions)
         "Partitions that can't be compacted because of a damaged batch or one in an old format.",
     );
     text.single(uncompactable, failed.count());
-}
-
-async fn groups(text: &mut Text, groups: &GroupCoordinator, partitions: &Arc<Partitions>) {
-    let lags = lags(groups, partitions).await;
-    let families = [
-        (
-            "mainstem_group_lag_records",
-            "Lag of a group: high watermark minus committed offset.",
-        ),
-        (
-            "mainstem_group_lag_seconds",
-            "Age of the oldest batch that a group hasn't committed.",
-        ),
-    ];
-    for (at, (name, help)) in families.into_iter().enumerate() {
-        text.family(name, "gauge", help);
-        for lag in &lags {
-            let index = lag.index.to_string();
-            let labels = [
-                ("group", &*lag.group),
-                ("topic", &*lag.topic),
-                ("partition", &index),
-            ];
-            if at == 0 {
-                text.sample(name, &labels, lag.records);
-            } else if let Some(seconds) = lag.seconds {
-                text.sample(name, &labels, seconds);
-            }
-        }
-    }
 }

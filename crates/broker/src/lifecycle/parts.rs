@@ -1,11 +1,14 @@
 //! Gives the controller, the housekeeper and the HTTP server only the parts of the node that they need.
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
+
+use tokio::sync::Semaphore;
 
 use crate::compaction::Compactor;
 use crate::controller::Applier;
 use crate::housekeeping::Housekeeper;
 use crate::http::MetricsPage;
+use crate::limits::METRICS_PAGES_MAX;
 use crate::node::Node;
 
 /// The parts that the controller changes.
@@ -59,6 +62,8 @@ pub(super) fn metrics_page(node: &Node) -> MetricsPage {
         space: node.space.clone(),
         compaction: node.compaction.clone(),
         partitions: node.partitions.clone(),
+        log_dirs: node.log_dirs.clone(),
+        full_pages: Arc::new(Semaphore::new(METRICS_PAGES_MAX)),
         more: node.config.pages.metrics.clone(),
         groups: node.groups.clone(),
     }

@@ -6,8 +6,24 @@ use std::time::Duration;
 use super::text::Text;
 
 /// Upper bounds of the buckets, in microseconds. Longer times count in the last bucket, which has no bound.
-const BUCKETS_MICROS: [u64; 12] = [
-    250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 5_000_000,
+const BUCKETS_MICROS: [u64; 17] = [
+    250,
+    500,
+    1_000,
+    2_500,
+    5_000,
+    10_000,
+    25_000,
+    50_000,
+    100_000,
+    250_000,
+    500_000,
+    1_000_000,
+    2_500_000,
+    5_000_000,
+    15_000_000,
+    60_000_000,
+    300_000_000,
 ];
 
 /// Counts durations without a lock.
@@ -40,7 +56,9 @@ impl Added {
     pub(crate) fn of<'a>(histograms: impl Iterator<Item = &'a Histogram>) -> Self {
         let mut added = Self::default();
         for histogram in histograms {
-            added.micros += histogram.micros.load(Ordering::Relaxed);
+            // Records with ancient timestamps can overflow the sum. Prometheus takes that for a restart.
+            let micros = histogram.micros.load(Ordering::Relaxed);
+            added.micros = added.micros.wrapping_add(micros);
             for (sum, bucket) in added.buckets.iter_mut().zip(&histogram.buckets) {
                 *sum += bucket.load(Ordering::Relaxed);
             }

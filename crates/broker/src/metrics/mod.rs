@@ -1,24 +1,51 @@
 //! The node's counters, and the text format of `/metrics`. `http/metrics_page.rs` writes the page.
 //!
-//! Invariant: each core has its own counters on its own cache lines. Counting takes no lock and doesn't allocate, except for errors. Only a scrape
-//! adds the counters up.
+//! Invariant: each core has its own counters on its own cache lines, so cores never wait for each other. Only a scrape adds the counters up.
 
+mod clients;
 mod histogram;
 mod process;
+mod routine;
 mod text;
+mod traffic;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
-use mainstem_protocol::{ApiKey, Message};
+use mainstem_protocol::{ApiKey, Message, Str};
 
 use crate::limits::API_KEYS_MAX;
 
+pub(crate) use clients::ClientTable;
 pub(crate) use histogram::{Added, Histogram};
 pub(crate) use process::process;
+pub(crate) use routine::is_routine;
 pub use text::Text;
+pub(crate) use traffic::{Meter, Volume};
+
+/// Where a request is counted.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Account {
+    Core(usize),
+    /// Apart from everything else, so that watching a node doesn't change its figures.
+    Observers,
+}
+
+impl Account {
+    pub(crate) fn new(core: usize, client_id: &str) -> Self {
+        match is_observer(client_id) {
+            true => Self::Observers,
+            false => Self::Core(core),
+        }
+    }
+}
+
+/// Whether a client is the monitor or the console.
+pub(crate) fn is_observer(client_id: &str) -> bool {
+    matches!(client_id, "mainstem-monitor" | "mainstem-console")
+}
 
 /// Counters of one API on one core.
 #[derive(Debug, Default)]
@@ -32,6 +59,8 @@ pub(crate) struct ApiCounters {
 pub(crate) struct CoreCounters {
     pub(crate) received_bytes: AtomicU64,
     pub(crate) sent_bytes: AtomicU64,
+    pub(crate) end_to_end: Histogram,
+    clients: Mutex<ClientTable>,
     apis: Box<[ApiCounters]>,
     /// By API key and error code. Errors are rare, and only scrapes contend for the lock, so it doesn't cost much.
     errors: Mutex<BTreeMap<(i16, i16), u64>>,
@@ -40,6 +69,13 @@ pub(crate) struct CoreCounters {
 #[derive(Debug)]
 pub(crate) struct Metrics {
     cores: Box<[CoreCounters]>,
+    observers: CoreCounters,
+    clients: Mutex<ClientTable>,
+    pub(crate) started_at: Instant,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn add(counter: &AtomicU64, count: u64) {
@@ -55,6 +91,8 @@ impl CoreCounters {
         Self {
             received_bytes: AtomicU64::new(0),
             sent_bytes: AtomicU64::new(0),
+            end_to_end: Histogram::default(),
+            clients: Mutex::default(),
             apis: (0..API_KEYS_MAX).map(|_| ApiCounters::default()).collect(),
             errors: Mutex::default(),
         }
@@ -72,6 +110,16 @@ impl CoreCounters {
     /// Counts sent bytes.
     pub(crate) fn sent(&self, bytes: usize) {
         add(&self.sent_bytes, u64::try_from(bytes).unwrap_or(0));
+    }
+
+    /// Counts a batch that a client has appended.
+    pub(crate) fn produced(&self, client_id: &str, topic: &Str, volume: Volume) {
+        lock(&self.clients).update(client_id, topic, |usage| usage.produced += volume);
+    }
+
+    /// Counts batches that a client receives.
+    pub(crate) fn fetched(&self, client_id: &str, topic: &Str, volume: Volume) {
+        lock(&self.clients).update(client_id, topic, |usage| usage.fetched += volume);
     }
 
     /// Counts a handled request. `after` is the time since its frame was complete, and includes waiting.
@@ -98,7 +146,7 @@ impl CoreCounters {
     }
 
     fn error(&self, api: ApiKey, code: i16) {
-        let mut errors = self.errors.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut errors = lock(&self.errors);
         *errors.entry((api.code(), code)).or_default() += 1;
     }
 }
@@ -108,11 +156,35 @@ impl Metrics {
     pub(crate) fn new(cores: usize) -> Self {
         Self {
             cores: (0..cores.max(1)).map(|_| CoreCounters::new()).collect(),
+            observers: CoreCounters::new(),
+            clients: Mutex::default(),
+            started_at: Instant::now(),
         }
     }
 
-    pub(crate) fn core(&self, core: usize) -> &CoreCounters {
-        &self.cores[core % self.cores.len()]
+    pub(crate) fn counters(&self, account: Account) -> &CoreCounters {
+        match account {
+            Account::Core(core) => &self.cores[core % self.cores.len()],
+            Account::Observers => &self.observers,
+        }
+    }
+
+    pub(crate) fn observer_requests(&self) -> u64 {
+        Added::of(self.observers.apis.iter().map(|api| &api.took)).count()
+    }
+
+    pub(crate) fn end_to_end(&self) -> Added {
+        Added::of(self.cores.iter().map(|core| &core.end_to_end))
+    }
+
+    /// The traffic of the clients up to now.
+    pub(crate) fn clients(&self) -> MutexGuard<'_, ClientTable> {
+        let (mut clients, now) = (lock(&self.clients), Instant::now());
+        for core in &self.cores {
+            clients.absorb(&mut lock(&core.clients), now);
+        }
+        clients.evict_idle(now);
+        clients
     }
 
     pub(crate) fn sum(&self, counter: impl Fn(&CoreCounters) -> u64) -> u64 {
@@ -123,7 +195,7 @@ impl Metrics {
     pub(crate) fn errors(&self) -> BTreeMap<(i16, i16), u64> {
         let mut all = BTreeMap::new();
         for core in &self.cores {
-            let errors = core.errors.lock().unwrap_or_else(PoisonError::into_inner);
+            let errors = lock(&core.errors);
             for (what, count) in errors.iter() {
                 *all.entry(*what).or_default() += count;
             }
@@ -146,7 +218,7 @@ mod tests {
     fn any_api_key_can_be_counted() {
         let metrics = Metrics::new(1);
         for key in [i16::MIN, -1, 4, i16::MAX] {
-            metrics.core(7).refused(key);
+            metrics.counters(Account::Core(7)).refused(key);
         }
         let keys = ApiKey::all().map(ApiKey::code).max();
         assert!(usize::try_from(keys.unwrap()).unwrap() < API_KEYS_MAX);

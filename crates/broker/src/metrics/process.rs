@@ -1,8 +1,10 @@
 //! What the system reports about this process, under the names that Prometheus' client libraries use.
 
+use rustix::process::{Resource, getrlimit};
+
 use super::text::Text;
 
-/// Writes what is available. Without `/proc`, that is nothing.
+/// Writes what is available. Without `/proc`, that is little.
 pub(crate) fn process(text: &mut Text) {
     if let Some((seconds, resident_bytes)) = used() {
         let name = "process_cpu_seconds_total";
@@ -13,6 +15,10 @@ pub(crate) fn process(text: &mut Text) {
     if let Ok(files) = std::fs::read_dir("/proc/self/fd") {
         let name = "process_open_fds";
         text.single((name, "gauge", "Open file descriptors."), files.count());
+    }
+    if let Some(limit) = getrlimit(Resource::Nofile).current {
+        let name = "process_max_fds";
+        text.single((name, "gauge", "Limit on open file descriptors."), limit);
     }
 }
 

@@ -2,30 +2,38 @@
 
 use std::fmt::Write;
 
-/// The names and values of a series' labels.
-pub(crate) type Labels<'a> = Vec<(&'a str, &'a str)>;
+use crate::limits::METRICS_PAGE_BYTES_MAX;
 
 /// A page that is being written.
 #[derive(Debug, Default)]
-pub struct Text(String);
+pub struct Text {
+    page: String,
+    /// Whether a limit has left out samples.
+    pub(crate) is_truncated: bool,
+}
 
 impl Text {
     /// Starts a family. Its samples must follow directly.
     pub fn family(&mut self, name: &str, kind: &str, help: &str) {
-        let _ = writeln!(self.0, "# HELP {name} {help}\n# TYPE {name} {kind}");
+        let _ = writeln!(self.page, "# HELP {name} {help}\n# TYPE {name} {kind}");
     }
 
-    /// Writes one sample.
+    /// Writes one sample, unless the page is full.
     pub fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: impl std::fmt::Display) {
-        self.0.push_str(name);
+        // Samples without labels are few, and one of them reports the truncation.
+        if self.page.len() >= METRICS_PAGE_BYTES_MAX && !labels.is_empty() {
+            self.is_truncated = true;
+            return;
+        }
+        self.page.push_str(name);
         for (at, (label, value)) in labels.iter().enumerate() {
-            self.0.push(if at == 0 { '{' } else { ',' });
-            let _ = write!(self.0, "{label}=\"{}\"", Escaped(value));
+            self.page.push(if at == 0 { '{' } else { ',' });
+            let _ = write!(self.page, "{label}=\"{}\"", Escaped(value));
         }
         if !labels.is_empty() {
-            self.0.push('}');
+            self.page.push('}');
         }
-        let _ = writeln!(self.0, " {value}");
+        let _ = writeln!(self.page, " {value}");
     }
 
     /// Writes a family with one sample and no labels.
@@ -39,22 +47,29 @@ impl Text {
     }
 
     /// Writes several families with the same series. Each series has its labels, and one value for each family.
-    pub(crate) fn families<const COUNT: usize, V: std::fmt::Display>(
+    pub(crate) fn families<'a, const COUNT: usize, const LABELS: usize, V: std::fmt::Display>(
         &mut self,
         kind: &str,
         families: [(&str, &str); COUNT],
-        series: &[(Labels<'_>, [V; COUNT])],
+        series: impl Iterator<Item = ([(&'a str, &'a str); LABELS], [V; COUNT])> + Clone,
     ) {
         for (at, (name, help)) in families.into_iter().enumerate() {
             self.family(name, kind, help);
-            for (labels, values) in series {
-                self.sample(name, labels, &values[at]);
+            for (labels, values) in series.clone() {
+                self.sample(name, &labels, &values[at]);
             }
         }
     }
 
+    /// The first `most` items. If there are more, the page counts as truncated.
+    pub(crate) fn limit<T>(&mut self, mut all: impl Iterator<Item = T>, most: usize) -> Vec<T> {
+        let first = all.by_ref().take(most).collect();
+        self.is_truncated |= all.next().is_some();
+        first
+    }
+
     pub(crate) fn finish(self) -> String {
-        self.0
+        self.page
     }
 }
 
@@ -77,7 +92,18 @@ impl std::fmt::Display for Escaped<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::Text;
+    use super::*;
+
+    #[test]
+    fn a_full_page_takes_no_more_series() {
+        let mut text = Text::default();
+        let name = "n".repeat(1 << 20);
+        for _ in 0..100 {
+            text.sample(&name, &[("topic", "t")], 1);
+        }
+        assert!(text.is_truncated);
+        assert!(text.finish().len() < METRICS_PAGE_BYTES_MAX + name.len());
+    }
 
     #[test]
     fn samples_follow_their_family_with_escaped_labels() {

@@ -25,6 +25,7 @@ use crate::context::{RequestContext, Staged};
 use crate::handlers::{RequestError, dispatch};
 use crate::limits::{DECODE_BYTES_MAX, DRAIN_CONNECTION, GRACE_CHECK};
 use crate::memory::{Charge, FrameClass, OverLimitPermit};
+use crate::metrics::Account;
 use crate::node::Node;
 use crate::response_budget::ResponseBudget;
 
@@ -32,6 +33,8 @@ struct Connection {
     node: Arc<Node>,
     core: usize,
     stream: TcpStream,
+    /// The account of the latest request.
+    account: Account,
     client_host: Str,
     reached_at: Option<Str>,
     idle_max: Duration,
@@ -117,6 +120,7 @@ impl Connection {
             responses: ResponseQueue::default(),
             node,
             core,
+            account: Account::Core(core),
             stream,
             closing,
         }
@@ -161,8 +165,7 @@ impl Connection {
 
     /// Decodes the header and runs the first stage of the request.
     async fn handle(&mut self, frame: Bytes, mut charge: Charge) -> Result<(), End> {
-        let counters = self.node.metrics.core(self.core);
-        counters.received(frame.len() + 4);
+        let frame_bytes = frame.len() + 4;
         let mut decoder = Decoder::with_budget(frame, DECODE_BYTES_MAX);
         let header = RequestHeader::decode(&mut decoder).map_err(End::Header)?;
         let budget = Arc::new(ResponseBudget::new(&self.node.memory));
@@ -175,6 +178,9 @@ impl Connection {
             reached_at: self.reached_at.clone(),
             budget: budget.clone(),
         };
+        self.account = cx.account();
+        let counters = self.node.metrics.counters(self.account);
+        counters.received(frame_bytes);
         let dispatched = dispatch(cx, &header, decoder, &mut charge).await;
         match dispatched.inspect_err(|_| counters.refused(header.api_key))? {
             Staged::Ready(response) => {
@@ -243,7 +249,8 @@ impl Connection {
             if ready.charges.is_empty() {
                 return Ok(has_written);
             }
-            self.node.metrics.core(self.core).sent(ready.chunks.len());
+            let counters = self.node.metrics.counters(self.account);
+            counters.sent(ready.chunks.len());
             let memory = &self.node.memory;
             write_responses(&mut self.stream, ready.chunks, memory, self.idle_max).await?;
             if let Some(error) = ready.error {

@@ -19,10 +19,10 @@ mod waits;
 pub(crate) use compaction::{Pass, PassError};
 pub(crate) use error::{Lack, PartitionError};
 pub(crate) use produced::RejectedRecords;
-pub(crate) use reads::{FetchedBatches, ForDisk, Isolation};
+pub(crate) use reads::{FetchedBatches, ForDisk, Isolation, written_ms};
 pub(crate) use transactions::{Conditions, Marker};
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Instant;
 
@@ -38,6 +38,7 @@ use crate::clock::now_ms;
 use crate::config::Durability;
 use crate::descriptors::patiently;
 use crate::limits::COMMIT_WAITS_LOOK;
+use crate::metrics::{Meter, Volume};
 use crate::sync::SyncQueue;
 use crate::wakeups::{Committed, FetchWait, RuntimeId, Woken};
 use compaction::Compactable;
@@ -59,7 +60,6 @@ struct State {
     removed: bool,
     /// When the last sync succeeded, or when the log was opened.
     synced_ms: i64,
-    appended_bytes: u64,
     compactable: Compactable,
 }
 
@@ -87,7 +87,8 @@ pub(crate) struct Partition {
     violations: AtomicU64,
     durability: Durability,
     queue: Arc<SyncQueue>,
-    fetched_bytes: AtomicU64,
+    pub(crate) appended: Meter,
+    pub(crate) fetched: Meter,
     /// Read-locked while files are accessed by name without holding `state`. Lock it before `state`. Deleting the topic takes the write lock, because
     /// a new topic with the same name would use the same file names.
     files: RwLock<()>,
@@ -143,7 +144,8 @@ impl Partition {
             violations: AtomicU64::new(0),
             durability,
             queue,
-            fetched_bytes: AtomicU64::new(0),
+            appended: Meter::default(),
+            fetched: Meter::default(),
             files: RwLock::new(()),
             removal: Mutex::new(()),
             swaps: AtomicU64::new(0),
@@ -157,7 +159,6 @@ impl Partition {
                 dirty: false,
                 removed: false,
                 synced_ms: now_ms(),
-                appended_bytes: 0,
                 compactable: Compactable::default(),
             }),
         }
@@ -250,7 +251,8 @@ impl Partition {
             if appended.duplicate {
                 return Ok((appended, log_start, false));
             }
-            state.appended_bytes += u64::try_from(batch.len()).unwrap_or(0);
+            let offsets = appended.first..appended.last + 1;
+            self.appended.count(Volume::new(offsets, batch.len()));
             let wants_sync = match self.durability {
                 Durability::Disk => {
                     self.queue.add_undurable(batch.len());
@@ -308,15 +310,6 @@ impl Partition {
             let all = state.log.producers();
             Ok(all.map(|(id, entry)| view(id, entry)).collect())
         })
-    }
-
-    /// Bytes appended and bytes fetched since the node started.
-    pub(crate) fn traffic(&self) -> [u64; 2] {
-        let appended = self.with(|state| Ok(state.appended_bytes));
-        [
-            appended.unwrap_or(0),
-            self.fetched_bytes.load(Ordering::Relaxed),
-        ]
     }
 
     pub(crate) fn size_bytes(&self) -> u64 {

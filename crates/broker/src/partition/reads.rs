@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use mainstem_protocol::batch::BatchHeader;
+use mainstem_protocol::batch::{BatchHeader, TimestampType};
 use mainstem_protocol::{ErrorCode, RecordBatches, Stored};
 use mainstem_storage::{
     AbortedSpan, AbortedTransaction, FoundBatches, KeepSearching, LogError, LogSlice, ReadError,
@@ -57,6 +57,9 @@ pub(crate) enum ForDisk {
 #[derive(Debug)]
 pub(crate) struct FetchedBatches {
     pub(crate) records: RecordBatches,
+    pub(crate) next_offset: i64,
+    /// The timestamp of the first record, unless it is a marker.
+    pub(crate) written_ms: Option<i64>,
     /// The aborted transactions among the records. `None` unless the client reads with `read_committed`.
     pub(crate) aborted: Option<Vec<AbortedTransaction>>,
     pub(crate) offsets: Offsets,
@@ -105,16 +108,19 @@ impl Partition {
             Some(None) => return Ok(None),
             found => found.flatten(),
         };
-        let (records, next_offset) = match found {
-            None => (RecordBatches::default(), from),
-            Some(FoundBatches::Read(slice)) => (slice.bytes.into(), slice.next_offset),
+        let (records, next_offset, first) = match found {
+            None => (RecordBatches::default(), from, None),
+            Some(FoundBatches::Read(slice)) => {
+                let first = BatchHeader::parse(&slice.bytes).ok();
+                (slice.bytes.into(), slice.next_offset, first)
+            }
             Some(FoundBatches::Stored(batches)) => {
                 if waits == ForDisk::Waits {
                     batches.load().map_err(PartitionError::Load)?;
                 }
-                let next_offset = batches.next_offset();
+                let (next_offset, first) = (batches.next_offset(), batches.first_header());
                 let stored = Stored::new(batches.len(), Arc::new(batches));
-                (RecordBatches::Stored(stored), next_offset)
+                (RecordBatches::Stored(stored), next_offset, Some(first))
             }
         };
         let aborted = match isolation {
@@ -136,10 +142,11 @@ impl Partition {
                 }
             }
         };
-        let bytes = u64::try_from(records.len()).unwrap_or(0);
-        self.fetched_bytes.fetch_add(bytes, Ordering::Relaxed);
+        let first = first.filter(|header| !header.attributes.is_control());
         Ok(Some(FetchedBatches {
             records,
+            next_offset,
+            written_ms: first.as_ref().map(written_ms),
             aborted,
             offsets,
         }))
@@ -258,6 +265,14 @@ impl Partition {
             Ok(offsets) if from < offsets.log_start => out_of_range(from, offsets),
             _ => error.into(),
         }
+    }
+}
+
+/// The timestamp of the first record of a batch.
+pub(crate) fn written_ms(header: &BatchHeader) -> i64 {
+    match header.attributes.timestamp_type() {
+        TimestampType::CreateTime => header.base_timestamp,
+        TimestampType::LogAppendTime => header.max_timestamp,
     }
 }
 

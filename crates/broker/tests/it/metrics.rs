@@ -17,7 +17,7 @@ use mainstem_protocol::{ErrorCode, Str};
 
 use super::power_failure::delete_records_request;
 use super::serving::{fetch_request, fetched};
-use super::wire::{Wire, batch, code, node, produce, topic};
+use super::wire::{Wire, batch, code, node, produce, request_bytes_of, topic};
 
 pub(crate) fn get(address: SocketAddr, path: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
@@ -186,7 +186,7 @@ fn metrics_cover_requests_logs_and_lag() {
     assert_eq!(at(produced), 6.0);
     let bucket = "mainstem_request_seconds_bucket{api=\"Produce\",le=\"+Inf\"}";
     assert_eq!(at(bucket), 6.0);
-    let errors = "mainstem_errors_total{api=\"Produce\",error=\"UNKNOWN_TOPIC_OR_PARTITION\"}";
+    let errors = "mainstem_errors_total{api=\"Produce\",error=\"UNKNOWN_TOPIC_OR_PARTITION\",routine=\"false\"}";
     assert_eq!(at(errors), 1.0);
     assert!(at("mainstem_sync_seconds_count") >= 1.0);
     assert!(at("process_resident_memory_bytes") > 1e6 && at("process_open_fds") > 3.0);
@@ -219,5 +219,51 @@ fn metrics_cover_requests_logs_and_lag() {
     );
     assert_eq!(after[&format!("mainstem_group_lag_records{lag}")], 0.0);
     assert_eq!(after[&format!("mainstem_group_lag_seconds{lag}")], 0.0);
+    node.stop().unwrap();
+}
+
+#[test]
+fn traffic_is_counted_by_client_and_observers_are_left_out() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut config = NodeConfig::for_tests(dir.path().to_owned());
+    config.http = Some("127.0.0.1:0".parse().unwrap());
+    let node = start(config).unwrap();
+    let mut wire = Wire::to(&node);
+    topic(&mut wire, "orders");
+    // The large batch is sent from its file, and the last one from memory.
+    for (age_s, bytes) in [(3_600, 1), (100, 500_000), (20, 1)] {
+        produce(&mut wire, "orders", aged(age_s, &vec![0; bytes]));
+    }
+    for (client_id, offset) in [
+        ("a\"\n", 0),
+        ("b", 1),
+        ("b", 2),
+        ("mainstem-console", 1),
+        ("mainstem-monitor", 99),
+    ] {
+        let request = fetch_request(offset, 0);
+        wire.send(&request_bytes_of(client_id, 12, &request));
+        wire.answer(12, &request);
+    }
+    let page = samples(&get(node.http_address.unwrap(), "/metrics?summary=true"));
+    #[rustfmt::skip]
+    let expected = [
+        (r#"mainstem_client_produced_records_total{client_id="test",topic="orders"}"#, 3.0),
+        (r#"mainstem_client_fetched_records_total{client_id="a\"\n",topic="orders"}"#, 3.0),
+        (r#"mainstem_topic_appended_records_total{topic="orders"}"#, 3.0),
+        (r#"mainstem_topic_fetched_records_total{topic="orders"}"#, 6.0),
+        (r#"mainstem_request_seconds_count{api="Fetch"}"#, 3.0),
+        (r#"mainstem_end_to_end_seconds_bucket{le="15"}"#, 0.0),
+        (r#"mainstem_end_to_end_seconds_bucket{le="60"}"#, 1.0),
+        (r#"mainstem_end_to_end_seconds_bucket{le="300"}"#, 2.0),
+        ("mainstem_end_to_end_seconds_count", 2.0),
+        ("mainstem_observer_requests_total", 2.0),
+    ];
+    for (series, value) in expected {
+        assert_eq!(page.get(series), Some(&value), "{series}");
+    }
+    for absent in ["mainstem-console", "OFFSET_OUT_OF_RANGE", "partition="] {
+        assert_eq!(page.keys().find(|series| series.contains(absent)), None);
+    }
     node.stop().unwrap();
 }

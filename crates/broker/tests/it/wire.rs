@@ -87,7 +87,11 @@ impl Wire {
 }
 
 pub(crate) fn request_bytes<R: Request>(version: i16, request: &R) -> Vec<u8> {
-    encode_request(version, 7, Some(Str::from("test")), request)
+    request_bytes_of("test", version, request)
+}
+
+pub(crate) fn request_bytes_of<R: Request>(client_id: &str, version: i16, request: &R) -> Vec<u8> {
+    encode_request(version, 7, Some(Str::from(client_id)), request)
         .unwrap()
         .to_bytes()
         .to_vec()

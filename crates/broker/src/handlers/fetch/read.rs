@@ -5,6 +5,7 @@ use std::sync::Arc;
 use mainstem_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
 use mainstem_protocol::{ErrorCode, RecordBatches};
 
+use super::delivery::Delivery;
 use crate::context::RequestContext;
 use crate::fetch_sessions::Wanted;
 use crate::limits::{FETCH_BYTES_MAX, FETCH_BYTES_SHORT, TURN_ENTRIES};
@@ -16,6 +17,8 @@ use crate::partitions::TopicKey;
 pub(super) struct Found {
     pub(super) topic: TopicKey,
     pub(super) data: PartitionData,
+    /// `None` if the read failed.
+    pub(super) delivery: Option<Delivery>,
 }
 
 /// The result of reading all partitions of a fetch.
@@ -59,21 +62,21 @@ pub(super) async fn read_all(
     for (at, wanted) in wanted.iter().enumerate() {
         turn(at).await;
         let budget = left.min(usize::try_from(wanted.max_bytes).unwrap_or(0));
-        let data = match read_one(cx, wanted, isolation, budget, read.bytes == 0).await {
-            Ok(data) => data,
+        let found = match read_one(cx, wanted, isolation, budget, read.bytes == 0).await {
+            Ok(found) => found,
             Err(code) if is_missing(code) => {
-                missing.push(found(wanted, failure(wanted.index, code)));
+                missing.push(failed(wanted, code));
                 continue;
             }
             Err(code) => {
                 read.failed = true;
-                failure(wanted.index, code)
+                failed(wanted, code)
             }
         };
-        let bytes = data.records.as_ref().map_or(0, RecordBatches::len);
+        let bytes = found.data.records.as_ref().map_or(0, RecordBatches::len);
         read.bytes += bytes;
         left = left.saturating_sub(bytes);
-        read.found.push(found(wanted, data));
+        read.found.push(found);
     }
     // Apache Kafka also reports them last.
     read.missing = missing.len();
@@ -81,10 +84,11 @@ pub(super) async fn read_all(
     read
 }
 
-fn found(wanted: &Wanted, data: PartitionData) -> Found {
+fn failed(wanted: &Wanted, code: ErrorCode) -> Found {
     Found {
         topic: wanted.topic.clone(),
-        data,
+        data: failure(wanted.index, code),
+        delivery: None,
     }
 }
 
@@ -135,15 +139,16 @@ async fn read_one(
     isolation: Isolation,
     budget: usize,
     min_one_batch: bool,
-) -> Result<PartitionData, ErrorCode> {
+) -> Result<Found, ErrorCode> {
     let partition = cx.node.partition(&wanted.topic, wanted.index)?;
     partition.check_epoch(wanted.current_leader_epoch)?;
     let what = (isolation, wanted.offset, budget, min_one_batch);
     let cached = partition.batches(what, ForDisk::Never);
     let fetched = match cached.map_err(|error| error.code())? {
         Some(fetched) => fetched,
-        None => read_cold(cx, partition, what).await?,
+        None => read_cold(cx, partition.clone(), what).await?,
     };
+    let delivery = Delivery::new(partition, wanted.offset, isolation, &fetched);
     let aborted = fetched.aborted.map(|aborted| {
         let entries = aborted.into_iter().map(|aborted| AbortedTransaction {
             producer_id: aborted.producer_id,
@@ -151,7 +156,7 @@ async fn read_one(
         });
         entries.collect()
     });
-    Ok(PartitionData {
+    let data = PartitionData {
         partition_index: wanted.index,
         high_watermark: fetched.offsets.high_watermark,
         last_stable_offset: fetched.offsets.last_stable,
@@ -159,6 +164,11 @@ async fn read_one(
         records: Some(fetched.records),
         aborted_transactions: aborted,
         ..PartitionData::default()
+    };
+    Ok(Found {
+        topic: wanted.topic.clone(),
+        data,
+        delivery: Some(delivery),
     })
 }
 

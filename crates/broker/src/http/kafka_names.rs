@@ -1,0 +1,197 @@
+//! The names that dashboards for Apache Kafka expect: those of the JMX exporter, kafka_exporter and kafka-lag-exporter.
+//!
+//! Invariant: a name appears only if its value means what it means there. A cluster has one node so far, so that node is the controller, and the
+//! leader and only replica of every partition. The constants here follow from that.
+
+use super::lag::{GroupLag, Lag};
+use super::logs::LogState;
+use super::topics::TopicTotals;
+use crate::metrics::Text;
+
+/// Counts for the whole node.
+#[derive(Debug)]
+pub(super) struct Counts {
+    pub(super) topics: usize,
+    pub(super) partitions: usize,
+    pub(super) offline: usize,
+    pub(super) connections: usize,
+}
+
+#[rustfmt::skip]
+pub(super) fn node(text: &mut Text, counts: &Counts) {
+    let online = counts.partitions - counts.offline;
+    for (name, help, value) in [
+        ("kafka_brokers", "Brokers in the cluster.", 1),
+        ("kafka_controller_kafkacontroller_activecontrollercount", "1 on the active controller.", 1),
+        ("kafka_controller_kafkacontroller_globaltopiccount", "Topics in the cluster.", counts.topics),
+        ("kafka_controller_kafkacontroller_globalpartitioncount", "Partitions in the cluster.", counts.partitions),
+        ("kafka_controller_kafkacontroller_offlinepartitionscount", "Partitions that are offline.", counts.offline),
+        ("kafka_server_replicamanager_partitioncount", "Replicas on this node.", counts.partitions),
+        ("kafka_server_replicamanager_leadercount", "Online partitions that this node leads.", online),
+        ("kafka_server_replicamanager_offlinereplicacount", "Replicas that are offline.", counts.offline),
+        ("kafka_server_replicamanager_underreplicatedpartitions", "Partitions with a replica outside the ISR.", 0),
+        ("kafka_server_replicamanager_underminisrpartitioncount", "Partitions whose ISR is too small for writes.", 0),
+        ("kafka_server_replicamanager_atminisrpartitioncount", "Partitions that can't lose a replica.", online),
+        ("kafka_server_socket_server_metrics_connection_count", "Open connections.", counts.connections),
+    ] {
+        text.single((name, "gauge", help), value);
+    }
+    for (name, help) in [
+        ("kafka_server_replicamanager_isrshrinks_total", "Replicas that left an ISR."),
+        ("kafka_server_replicamanager_isrexpands_total", "Replicas that joined an ISR."),
+        ("kafka_controller_controllerstats_uncleanleaderelections_total", "Leaders elected from outside the ISR."),
+    ] {
+        text.single((name, "counter", help), 0);
+    }
+}
+
+pub(super) fn topics(text: &mut Text, topics: &[TopicTotals]) {
+    #[rustfmt::skip]
+    let families = [
+        ("kafka_server_brokertopicmetrics_messagesin_total", "Records appended."),
+        ("kafka_server_brokertopicmetrics_bytesin_total", "Bytes appended."),
+        ("kafka_server_brokertopicmetrics_bytesout_total", "Bytes fetched."),
+        ("kafka_server_brokertopicmetrics_totalproducerequests_total", "Batches appended."),
+        ("kafka_server_brokertopicmetrics_totalfetchrequests_total", "Fetches, counted once for each partition."),
+    ];
+    let series = topics.iter().map(|topic| {
+        let values = [
+            topic.appended.records,
+            topic.appended.bytes,
+            topic.fetched.bytes,
+            topic.appends,
+            topic.fetches,
+        ];
+        ([("topic", &*topic.name)], values)
+    });
+    text.families("counter", families, series);
+    let series = topics
+        .iter()
+        .map(|topic| ([("topic", &*topic.name)], [topic.partitions]));
+    text.families(
+        "gauge",
+        [("kafka_topic_partitions", "Partitions of a topic.")],
+        series,
+    );
+}
+
+#[rustfmt::skip]
+pub(super) fn logs(text: &mut Text, logs: &[LogState], node_id: i32) {
+    let mut gauge = |name, help, value: &dyn Fn(&LogState) -> i64| {
+        let series = logs.iter().map(|log| (log.labels(), [value(log)]));
+        text.families("gauge", [(name, help)], series);
+    };
+    gauge("kafka_log_log_size", "Size of the log, in bytes.", &|log| log.bytes);
+    gauge("kafka_topic_partition_current_offset", "High watermark.", &|log| log.offsets.high_watermark);
+    gauge("kafka_topic_partition_oldest_offset", "Log start offset.", &|log| log.offsets.log_start);
+    gauge("kafka_partition_latest_offset", "High watermark.", &|log| log.offsets.high_watermark);
+    gauge("kafka_partition_earliest_offset", "Log start offset.", &|log| log.offsets.log_start);
+    gauge("kafka_topic_partition_leader", "Node id of the leader.", &|_| node_id.into());
+    gauge("kafka_topic_partition_leader_is_preferred", "1 if the first replica leads.", &|_| 1);
+    gauge("kafka_topic_partition_replicas", "Replicas.", &|_| 1);
+    gauge("kafka_topic_partition_in_sync_replica", "Replicas in the ISR.", &|_| 1);
+    gauge("kafka_topic_partition_under_replicated_partition", "1 if a replica is outside the ISR.", &|_| 0);
+    gauge("kafka_cluster_partition_replicascount", "Replicas.", &|_| 1);
+    gauge("kafka_cluster_partition_atminisr", "1 if the partition can't lose a replica.", &|_| 1);
+    gauge("kafka_cluster_partition_underminisr", "1 if the ISR is too small for writes.", &|_| 0);
+}
+
+/// Groups as kafka_exporter shows them.
+pub(super) fn exporter_groups(text: &mut Text, groups: &[GroupLag]) {
+    let series = groups
+        .iter()
+        .map(|group| ([("consumergroup", &*group.name)], [group.members]));
+    text.families(
+        "gauge",
+        [("kafka_consumergroup_members", "Members of a group.")],
+        series,
+    );
+    let families = [
+        ("kafka_consumergroup_current_offset", "Committed offset."),
+        ("kafka_consumergroup_lag", "Lag in records."),
+    ];
+    let lags = groups.iter().flat_map(|group| &group.lags);
+    let series = lags.map(|lag| (lag.labels("consumergroup"), [lag.committed, lag.records]));
+    text.families("gauge", families, series);
+    let families = [
+        (
+            "kafka_consumergroup_current_offset_sum",
+            "Sum of the committed offsets on a topic.",
+        ),
+        ("kafka_consumergroup_lag_sum", "Lag on a topic, in records."),
+    ];
+    let series = by_topic(groups).map(|lags| {
+        let [group, topic, _] = lags[0].labels("consumergroup");
+        (
+            [group, topic],
+            [sum(lags, |lag| lag.committed), sum(lags, |lag| lag.records)],
+        )
+    });
+    text.families("gauge", families, series);
+}
+
+/// Groups as kafka-lag-exporter shows them.
+pub(super) fn lag_exporter_groups(text: &mut Text, groups: &[GroupLag]) {
+    let lags = groups.iter().flat_map(|group| &group.lags);
+    let families = [
+        ("kafka_consumergroup_group_offset", "Committed offset."),
+        ("kafka_consumergroup_group_lag", "Lag in records."),
+    ];
+    let series = lags
+        .clone()
+        .map(|lag| (lag.labels("group"), [lag.committed, lag.records]));
+    text.families("gauge", families, series);
+    let family = ("kafka_consumergroup_group_lag_seconds", "Lag in time.");
+    let series = lags.filter_map(|lag| Some((lag.labels("group"), [lag.seconds?])));
+    text.families("gauge", [family], series);
+    let family = (
+        "kafka_consumergroup_group_topic_sum_lag",
+        "Lag on a topic, in records.",
+    );
+    let series = by_topic(groups).map(|lags| {
+        let [group, topic, _] = lags[0].labels("group");
+        ([group, topic], [sum(lags, |lag| lag.records)])
+    });
+    text.families("gauge", [family], series);
+    let families = [
+        (
+            "kafka_consumergroup_group_sum_lag",
+            "Lag on all partitions, in records.",
+        ),
+        (
+            "kafka_consumergroup_group_max_lag",
+            "Largest lag on a partition, in records.",
+        ),
+    ];
+    let series = complete(groups).filter_map(|group| {
+        let most = group.lags.iter().map(|lag| lag.records).max()?;
+        Some((
+            [("group", &*group.name)],
+            [sum(&group.lags, |lag| lag.records), most],
+        ))
+    });
+    text.families("gauge", families, series);
+    let family = (
+        "kafka_consumergroup_group_max_lag_seconds",
+        "Largest lag on a partition, in time.",
+    );
+    let series = complete(groups).filter_map(|group| {
+        let known = group.lags.iter().filter_map(|lag| lag.seconds);
+        Some(([("group", &*group.name)], [known.reduce(f64::max)?]))
+    });
+    text.families("gauge", [family], series);
+}
+
+/// A sum over some of a group's partitions would be wrong.
+fn complete(groups: &[GroupLag]) -> impl Iterator<Item = &GroupLag> + Clone {
+    groups.iter().filter(|group| group.is_complete)
+}
+
+fn by_topic(groups: &[GroupLag]) -> impl Iterator<Item = &[Lag]> + Clone {
+    complete(groups).flat_map(|group| group.lags.chunk_by(|a, b| a.topic == b.topic))
+}
+
+/// Saturates, because a client may commit any number.
+fn sum(lags: &[Lag], value: fn(&Lag) -> i64) -> i64 {
+    lags.iter().map(value).fold(0, i64::saturating_add)
+}

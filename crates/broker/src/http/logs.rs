@@ -1,0 +1,67 @@
+//! The series of `/metrics` by partition.
+
+use std::sync::Arc;
+
+use mainstem_protocol::Str;
+
+use crate::limits::METRICS_PARTITIONS_MAX;
+use crate::metrics::Text;
+use crate::partition::{Offsets, Partition};
+
+/// A partition during a scrape.
+#[derive(Debug)]
+pub(super) struct LogState {
+    topic: Str,
+    index: String,
+    pub(super) offsets: Offsets,
+    pub(super) bytes: i64,
+}
+
+impl LogState {
+    fn of(partition: &Arc<Partition>) -> Option<Self> {
+        Some(Self {
+            topic: partition.topic.clone(),
+            index: partition.index.to_string(),
+            offsets: partition.offsets().ok()?,
+            bytes: i64::try_from(partition.size_bytes()).unwrap_or(i64::MAX),
+        })
+    }
+
+    pub(super) fn labels(&self) -> [(&str, &str); 2] {
+        [("topic", &self.topic), ("partition", &self.index)]
+    }
+}
+
+/// Writes as many partitions as the limit allows, and returns those.
+pub(super) fn write(text: &mut Text, partitions: &[Arc<Partition>]) -> Vec<LogState> {
+    let logs = text.limit(
+        partitions.iter().filter_map(LogState::of),
+        METRICS_PARTITIONS_MAX,
+    );
+    let families = [
+        ("mainstem_log_start_offset", "First available offset."),
+        (
+            "mainstem_high_watermark",
+            "Next offset that consumers can't read yet.",
+        ),
+        (
+            "mainstem_log_end_offset",
+            "Offset of the next record. Its rate is the number of records per second.",
+        ),
+        ("mainstem_log_bytes", "Size of the log on disk, in bytes."),
+    ];
+    let series = logs.iter().map(|log| {
+        let offsets = log.offsets;
+        (
+            log.labels(),
+            [
+                offsets.log_start,
+                offsets.high_watermark,
+                offsets.log_end,
+                log.bytes,
+            ],
+        )
+    });
+    text.families("gauge", families, series);
+    logs
+}
