@@ -24,7 +24,7 @@ fn start(dir: &Path, listen: &str) -> Node {
 }
 
 /// Sends `METHOD PATH [BODY]`. Returns the body and the status.
-fn request(url: &str, line: &str, header: &str) -> String {
+pub(crate) fn request(url: &str, line: &str, header: &str) -> String {
     let mut words = line.splitn(3, ' ');
     let mut curl = Command::new("curl");
     curl.args([
@@ -43,10 +43,10 @@ fn request(url: &str, line: &str, header: &str) -> String {
     run(curl, "").out.trim().to_owned()
 }
 
-const JSON: &str = "Content-Type: application/json";
+pub(crate) const JSON: &str = "Content-Type: application/json";
 
 /// Asks again and again. Each question starts a process, which sets the pace.
-fn until(what: &str, mut is_true: impl FnMut() -> bool) {
+pub(crate) fn until(what: &str, mut is_true: impl FnMut() -> bool) {
     let began = Instant::now();
     while !is_true() {
         assert!(

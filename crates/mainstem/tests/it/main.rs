@@ -23,6 +23,8 @@ mod large_responses;
 mod log;
 mod man;
 mod many_connections;
+#[cfg(feature = "products")]
+mod metric_names;
 mod node;
 mod outputs;
 mod prompts;

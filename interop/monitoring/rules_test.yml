@@ -1,0 +1,51 @@
+# Every rule must fire for the node "sick", and none for the node "well".
+rule_files: [../../monitoring/prometheus/rules.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="mainstem",instance="sick"}', values: 0+0x30 }
+      - { series: 'up{job="mainstem",instance="well"}', values: 1+0x30 }
+      - { series: 'mainstem_offline_partitions{instance="sick"}', values: 1+0x30 }
+      - { series: 'mainstem_offline_partitions{instance="well"}', values: 0+0x30 }
+      - { series: 'mainstem_disk_full{instance="sick"}', values: 1+0x30 }
+      - { series: 'mainstem_disk_full{instance="well"}', values: 0+0x30 }
+      - { series: 'mainstem_disk_free_bytes{instance="sick"}', values: 5+0x30 }
+      - { series: 'mainstem_disk_free_bytes{instance="well"}', values: 50+0x30 }
+      - { series: 'mainstem_disk_size_bytes{instance="sick"}', values: 100+0x30 }
+      - { series: 'mainstem_disk_size_bytes{instance="well"}', values: 100+0x30 }
+      - { series: 'process_open_fds{job="mainstem",instance="sick"}', values: 95+0x30 }
+      - { series: 'process_open_fds{job="mainstem",instance="well"}', values: 50+0x30 }
+      - { series: 'process_max_fds{job="mainstem",instance="sick"}', values: 100+0x30 }
+      - { series: 'process_max_fds{job="mainstem",instance="well"}', values: 100+0x30 }
+      - { series: 'mainstem_errors_total{routine="false",instance="sick"}', values: 0+600x30 }
+      - { series: 'mainstem_errors_total{routine="false",instance="well"}', values: 0+0x30 }
+      - { series: 'mainstem_errors_total{routine="true",instance="sick"}', values: 0+0x30 }
+      - { series: 'mainstem_errors_total{routine="true",instance="well"}', values: 0+600x30 }
+      - { series: 'mainstem_group_lag_seconds{instance="sick",group="g"}', values: 900+0x30 }
+      - { series: 'mainstem_group_lag_seconds{instance="well",group="g"}', values: 5+0x30 }
+      - { series: 'mainstem_contract_violations_total{instance="sick"}', values: 0+600x30 }
+      - { series: 'mainstem_contract_violations_total{instance="well"}', values: 7+0x30 }
+      - { series: 'mainstem_job_up{instance="sick"}', values: 0+0x30 }
+      - { series: 'mainstem_job_up{instance="well"}', values: 1+0x30 }
+      - { series: 'mainstem_job_dead_letters_total{instance="sick"}', values: 0+600x30 }
+      - { series: 'mainstem_job_dead_letters_total{instance="well"}', values: 7+0x30 }
+      - { series: 'mainstem_connector_up{instance="sick"}', values: 0+0x30 }
+      - { series: 'mainstem_connector_up{instance="well"}', values: 1+0x30 }
+      - { series: 'mainstem_connector_bad_records_total{instance="sick"}', values: 0+600x30 }
+      - { series: 'mainstem_connector_bad_records_total{instance="well"}', values: 7+0x30 }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="NodeDown",instance="sick"}', value: 1 }
+          - { labels: '{alertname="PartitionsOffline",instance="sick"}', value: 1 }
+          - { labels: '{alertname="DiskFull",instance="sick"}', value: 1 }
+          - { labels: '{alertname="DiskAlmostFull",instance="sick"}', value: 1 }
+          - { labels: '{alertname="DescriptorsLow",instance="sick"}', value: 1 }
+          - { labels: '{alertname="RequestErrors",instance="sick"}', value: 1 }
+          - { labels: '{alertname="GroupBehind",instance="sick"}', value: 1 }
+          - { labels: '{alertname="ContractViolations",instance="sick"}', value: 1 }
+          - { labels: '{alertname="JobDown",instance="sick"}', value: 1 }
+          - { labels: '{alertname="JobDeadLetters",instance="sick"}', value: 1 }
+          - { labels: '{alertname="ConnectorDown",instance="sick"}', value: 1 }
+          - { labels: '{alertname="ConnectorBadRecords",instance="sick"}', value: 1 }

@@ -1,0 +1,74 @@
+# Alert rules for Prometheus. A node evaluates alerts itself, but only Prometheus can report that the node is down.
+groups:
+  - name: mainstem
+    rules:
+      - alert: NodeDown
+        expr: up{job="mainstem"} == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Node {{ $labels.instance }} is down."
+      - alert: PartitionsOffline
+        expr: mainstem_offline_partitions > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A write failed on {{ $labels.instance }}. Check its disk, then restart it."
+      - alert: DiskFull
+        expr: mainstem_disk_full == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "Node {{ $labels.instance }} rejects producers, because its disk is full."
+      - alert: DiskAlmostFull
+        expr: 1 - mainstem_disk_free_bytes / mainstem_disk_size_bytes > 0.85
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is almost full."
+      - alert: DescriptorsLow
+        expr: process_open_fds{job="mainstem"} / process_max_fds > 0.9
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.instance }} runs out of file descriptors."
+      - alert: RequestErrors
+        expr: sum by (instance) (rate(mainstem_errors_total{routine="false"}[2m])) > 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.instance }} returns errors to its clients."
+      - alert: GroupBehind
+        expr: max by (instance, group) (mainstem_group_lag_seconds) > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Group {{ $labels.group }} is behind."
+      - alert: ContractViolations
+        expr: rate(mainstem_contract_violations_total[2m]) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Records break the contract of {{ $labels.topic }}."
+      - alert: JobDown
+        expr: mainstem_job_up == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Job {{ $labels.exported_job }} has failed or is paused."
+      - alert: JobDeadLetters
+        expr: rate(mainstem_job_dead_letters_total[2m]) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Job {{ $labels.exported_job }} writes dead letters."
+      - alert: ConnectorDown
+        expr: min by (instance, connector) (mainstem_connector_up) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A task of {{ $labels.connector }} has failed, retries or is paused."
+      - alert: ConnectorBadRecords
+        expr: sum by (instance, connector) (rate(mainstem_connector_bad_records_total[2m])) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Connector {{ $labels.connector }} has bad records."
