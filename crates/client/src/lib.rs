@@ -24,6 +24,7 @@ mod membership;
 mod offsets;
 mod pool;
 mod producer;
+mod reset;
 mod table;
 mod transaction;
 mod transaction_admin;
@@ -46,6 +47,7 @@ pub use producer::{
     Delivered, Deliveries, Delivery, HeaderSlices, NewRecord, Producer, ProducerOptions,
     RejectedRecord, SendError,
 };
+pub use reset::{OffsetMove, ResetTo};
 pub use table::{LogTable, TableError, TableWriter};
 pub use transaction::{Outcome, TransactionError, TransactionalWriter, WriterOptions};
 pub use transaction_admin::{

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use mainstem_client::{
-    ClientError, Cluster, Consumer, ConsumerOptions, GroupDetail, Member, OffsetSpec, Start,
+    ClientError, Cluster, Consumer, ConsumerOptions, GroupDetail, Member, OffsetMove, OffsetSpec,
+    ResetTo, Start,
 };
 use mainstem_protocol::Str;
 use mainstem_stdx::nearest;
@@ -253,39 +254,18 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
     Ok(())
 }
 
-/// The new committed offset of a partition, within its log.
-async fn target(
-    cluster: &Cluster,
-    target: &ResetTarget,
-    topic: &Str,
-    partition: i32,
-    committed: Option<i64>,
-) -> Result<i64, Failure> {
-    let start = cluster
-        .offset(topic, partition, OffsetSpec::Earliest)
-        .await?
-        .map_or(0, |found| found.0);
-    let end = cluster
-        .offset(topic, partition, OffsetSpec::Latest)
-        .await?
-        .map_or(0, |found| found.0);
-    let wanted = if target.to_earliest {
-        start
+fn target(target: &ResetTarget) -> ResetTo {
+    if target.to_earliest {
+        ResetTo::Earliest
     } else if target.to_latest {
-        end
+        ResetTo::Latest
     } else if let Some(offset) = target.to_offset {
-        offset
+        ResetTo::Offset(offset)
     } else if let Some(time) = target.to_time {
-        cluster
-            .offset(topic, partition, OffsetSpec::Time(time))
-            .await?
-            .map_or(end, |found| found.0)
+        ResetTo::Time(time)
     } else {
-        committed
-            .unwrap_or(start)
-            .saturating_add(target.shift_by.unwrap_or(0))
-    };
-    Ok(wanted.clamp(start, end))
+        ResetTo::Shift(target.shift_by.unwrap_or(0))
+    }
 }
 
 async fn reset(global: &Global, cluster: &Cluster, options: &ResetOptions) -> Result<(), Failure> {
@@ -303,18 +283,14 @@ async fn reset(global: &Global, cluster: &Cluster, options: &ResetOptions) -> Re
             "stop its consumers, then try again",
         ));
     }
-    let committed = cluster.committed(name).await?;
-    let places: Vec<(Str, i32)> = match &options.topic {
-        Some(topic) => {
-            let count = existing_topic(cluster, topic).await?.partitions.len();
-            let topic = Str::from(topic);
-            (0..i32::try_from(count).unwrap_or(i32::MAX))
-                .map(|partition| (topic.clone(), partition))
-                .collect()
-        }
-        None => committed.keys().cloned().collect(),
+    let topic = match &options.topic {
+        Some(topic) => Some(existing_topic(cluster, topic).await?),
+        None => None,
     };
-    if places.is_empty() {
+    let plan = cluster
+        .plan_reset(name, topic.as_ref(), target(&options.target))
+        .await?;
+    if plan.is_empty() {
         return Err(Failure::with_hint(
             format!("group {name} has no committed offsets"),
             "name the topic to set them for: --topic NAME",
@@ -322,16 +298,17 @@ async fn reset(global: &Global, cluster: &Cluster, options: &ResetOptions) -> Re
     }
     let mut wanted = BTreeMap::new();
     let mut table = Vec::new();
-    for place in places {
-        let before = committed.get(&place).copied();
-        let after = target(cluster, &options.target, &place.0, place.1, before).await?;
+    for OffsetMove {
+        place, from, to, ..
+    } in plan
+    {
         table.push(vec![
             json!(place.0.as_str()),
             json!(place.1),
-            before.map_or(Value::Null, Value::from),
-            json!(after),
+            json!(from),
+            json!(to),
         ]);
-        wanted.insert(place, after);
+        wanted.insert(place, to);
     }
     let columns = [
         Column("TOPIC", "topic", false),
