@@ -1,0 +1,33 @@
+//! Alerts: rules over the metrics of a snapshot, their states, and their delivery.
+//!
+//! A [`RuleSet`] has the rules. The tracker is the pure state machine. [`Alerts`] feeds it, saves it and notifies the receivers.
+
+mod alert;
+mod definition;
+mod driver;
+mod limits;
+mod observation;
+mod options;
+mod pattern;
+mod payload;
+mod quantity;
+mod rhythm;
+mod rule;
+mod rule_set;
+mod silence;
+mod store;
+#[cfg(test)]
+mod tests;
+mod tracker;
+mod webhook;
+
+pub use alert::{Alert, AlertReceipt, AlertState, Severity};
+pub use definition::RuleDefinition;
+pub use driver::Alerts;
+pub use observation::Observation;
+pub use options::{AlertOptions, OptionsError};
+pub use quantity::threshold_examples;
+pub use rule::{Rule, RuleError, RuleOrigin};
+pub use rule_set::{RuleSet, RulesFileError};
+pub use silence::Silence;
+pub use store::{RULES_TOPIC, RuleStore, StoreError};

@@ -1,0 +1,111 @@
+# The rules that are on by default. docs/monitoring.md explains each.
+rules:
+  - name: cluster-unreachable
+    metric: cluster_up
+    below: 1
+    for: 30s
+    severity: critical
+    summary: "The cluster doesn't respond."
+    remedy: "Check that the nodes run, then try `mainstem doctor`"
+
+  - name: partitions-offline
+    metric: offline_partitions
+    above: 0
+    for: 30s
+    severity: critical
+    summary: "Topic {subject} has no leader for {value} of its partitions."
+    remedy: "Start the nodes that hold them: `mainstem topic describe {subject}`"
+
+  - name: partitions-under-replicated
+    metric: under_replicated
+    above: 0
+    for: 5m
+    severity: warning
+    summary: "Topic {subject} has replicas out of sync in {value} of its partitions."
+    remedy: "Find the slow or stopped node: `mainstem topic describe {subject}`"
+
+  - name: disk-filling
+    metric: disk_used
+    above: 85%
+    for: 5m
+    severity: warning
+    summary: "The disk of node {subject} is {value} full."
+    remedy: "Add space, or lower the retention of the largest topics."
+
+  - name: disk-full
+    metric: disk_used
+    above: 95%
+    for: 30s
+    severity: critical
+    summary: "Node {subject} is about to refuse writes: its disk is {value} full."
+    remedy: "Free space now, or lower the retention of the largest topics."
+
+  - name: group-behind
+    metric: behind_seconds
+    above: 5m
+    for: 2m
+    severity: warning
+    summary: "Group {subject} is {value} behind."
+    remedy: "Start or add consumers, or find the slow partition: `mainstem group describe {subject}`"
+
+  - name: retention-danger
+    metric: lost_in_seconds
+    below: 6h
+    for: 1m
+    severity: critical
+    summary: "Retention overtakes group {subject} in {value}."
+    remedy: "Raise retention.ms of its topics, then speed it up: `mainstem group describe {subject}`"
+
+  - name: topic-stale
+    metric: idle_seconds
+    above: 5m
+    regular_only: true
+    except: ["_*"]
+    severity: warning
+    summary: "Topic {subject} was busy, but has had no record for {value}."
+    remedy: "Check its producers."
+
+  - name: request-errors
+    metric: request_errors
+    above: 1/s
+    for: 5m
+    severity: warning
+    summary: "Requests fail at {value}."
+    remedy: "Look up the error codes in /metrics, and read the node's log."
+
+  - name: contract-violations
+    metric: violations
+    above: 0
+    severity: warning
+    summary: "Producers violate the contract of {subject} at {value}."
+    remedy: "Fix the producer, or register its new schema."
+
+  - name: job-down
+    metric: job_up
+    below: 1
+    for: 1m
+    severity: critical
+    summary: "Job {subject} isn't running."
+    remedy: "Read its error in the worker's log, and fix the cause."
+
+  - name: job-dead-letters
+    metric: job_dead_letters
+    above: 0
+    severity: warning
+    summary: "Job {subject} writes dead letters at {value}."
+    remedy: "Read the dead letters, and fix their cause."
+
+  - name: connector-down
+    metric: connector_up
+    below: 1
+    for: 1m
+    severity: critical
+    summary: "Connector {subject} isn't running."
+    remedy: "Read its error: `mainstem connector status {subject}`"
+
+  - name: connector-dead-letters
+    metric: connector_dead_letters
+    above: 0
+    severity: warning
+    summary: "Connector {subject} writes dead letters at {value}."
+    remedy: "Fix their cause, then run `mainstem connector redrive {subject}`"

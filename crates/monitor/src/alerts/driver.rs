@@ -1,0 +1,248 @@
+//! Drives the tracker: reads the stored rules, notifies the receivers and saves the state.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::{fs, io};
+
+use mainstem_client::{Cluster, TableError};
+use mainstem_stdx::Backoff;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+use super::limits::{RETRY_FIRST, RETRY_LONGEST, STORE_TIMEOUT};
+use super::observation::Observation;
+use super::tracker::{Tracker, is_due};
+use super::webhook::Webhook;
+use super::{Alert, AlertOptions, RuleDefinition, RuleSet, RuleStore, Silence, payload};
+
+const FILE: &str = "monitor.alerts";
+/// The name of the log as a receiver.
+const LOG: &str = "log";
+
+/// The alerts of a monitor.
+#[derive(Debug)]
+pub struct Alerts {
+    options: AlertOptions,
+    file: Option<PathBuf>,
+    state: Mutex<State>,
+    /// The time of the latest evaluation.
+    evaluated_ms: watch::Sender<i64>,
+}
+
+#[derive(Debug)]
+struct State {
+    saved: Saved,
+    rules: RuleSet,
+    store: Option<RuleStore>,
+}
+
+/// The file's contents. It has a copy of the stored rules and silences, because the cluster may be down after a restart.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Saved {
+    tracker: Tracker,
+    rules: Vec<RuleDefinition>,
+    silences: Vec<Silence>,
+}
+
+impl Alerts {
+    /// Continues from the state that is saved in the directory.
+    pub fn new(options: AlertOptions, directory: Option<&Path>) -> Self {
+        let file = directory.map(|directory| directory.join(FILE));
+        let saved = file.as_deref().and_then(load).unwrap_or_default();
+        let rules = options.rules.clone().with_stored(saved.rules.clone());
+        let state = State {
+            saved,
+            rules,
+            store: None,
+        };
+        Self {
+            options,
+            file,
+            state: Mutex::new(state),
+            evaluated_ms: watch::Sender::new(0),
+        }
+    }
+
+    /// The firing and pending alerts, worst first. Silenced alerts come last.
+    pub fn active(&self) -> Vec<Alert> {
+        let mut alerts: Vec<_> = self.state().saved.tracker.alerts().cloned().collect();
+        alerts.sort_by_key(Alert::rank);
+        alerts
+    }
+
+    /// The resolved alerts, newest first.
+    pub fn history(&self) -> Vec<Alert> {
+        self.state().saved.tracker.history.iter().cloned().collect()
+    }
+
+    /// The rules in effect.
+    pub fn rules(&self) -> RuleSet {
+        self.state().rules.clone()
+    }
+
+    /// The silences that haven't ended.
+    pub fn silences(&self) -> Vec<Silence> {
+        let (mut silences, now_ms) = (self.state().saved.silences.clone(), self.now_ms());
+        silences.retain(|silence| silence.until_ms > now_ms);
+        silences
+    }
+
+    /// The names of the receivers. They hold no secrets.
+    pub fn receivers(&self) -> Vec<String> {
+        let webhooks = self
+            .options
+            .webhooks
+            .iter()
+            .map(|webhook| webhook.name.clone());
+        std::iter::once(LOG.to_owned()).chain(webhooks).collect()
+    }
+
+    /// Updates the stored rules and silences. `exists` tells whether the cluster has [`super::RULES_TOPIC`].
+    pub async fn read_store(&self, cluster: &Cluster, exists: bool) {
+        match tokio::time::timeout(STORE_TIMEOUT, self.try_read_store(cluster, exists)).await {
+            Ok(Ok(())) => {}
+            failure => tracing::debug!(?failure, "the stored alert rules may be stale"),
+        }
+    }
+
+    /// After a failure, the next call opens the store again.
+    async fn try_read_store(&self, cluster: &Cluster, exists: bool) -> Result<(), TableError> {
+        let store = self.state().store.take();
+        let store = match store {
+            _ if !exists => None,
+            Some(store) => store.refresh().await.map(|()| Some(store))?,
+            None => RuleStore::open(cluster).await?,
+        };
+        let (rules, silences) = store
+            .as_ref()
+            .map(|store| (store.rules(), store.silences()))
+            .unwrap_or_default();
+        let mut state = self.state();
+        if (&rules, &silences) != (&state.saved.rules, &state.saved.silences) {
+            state.rules = self.options.rules.clone().with_stored(rules.clone());
+            (state.saved.rules, state.saved.silences) = (rules, silences);
+            state.saved.tracker.is_unsaved = true;
+        }
+        state.store = store;
+        Ok(())
+    }
+
+    /// Applies the rules to new values.
+    pub fn evaluate(&self, seen: &Observation) {
+        {
+            let State { saved, rules, .. } = &mut *self.state();
+            saved.tracker.step(rules, &saved.silences, seen);
+            log(&mut saved.tracker, seen.at_ms);
+        }
+        self.save();
+        self.evaluated_ms.send_replace(seen.at_ms);
+    }
+
+    /// Notifies the webhooks until the caller stops waiting. A slow one doesn't delay the others.
+    pub async fn deliver(&self) {
+        futures::future::join_all(
+            self.options
+                .webhooks
+                .iter()
+                .map(|webhook| self.deliver_to(webhook)),
+        )
+        .await;
+        std::future::pending::<()>().await;
+    }
+
+    async fn deliver_to(&self, webhook: &Webhook) {
+        let mut evaluations = self.evaluated_ms.subscribe();
+        let mut backoff = Backoff::new(RETRY_FIRST, RETRY_LONGEST);
+        loop {
+            let now_ms = *evaluations.borrow_and_update();
+            let alerts = self.state().saved.tracker.due(&webhook.name, now_ms);
+            // Saved alerts wait for the first evaluation.
+            if alerts.is_empty() || now_ms == 0 {
+                evaluations.changed().await.expect("`self` owns the sender");
+                continue;
+            }
+            let body = payload::of(&alerts, self.options.console_url.as_deref());
+            let error = webhook
+                .post(&body)
+                .await
+                .err()
+                .map(|error| error.to_string());
+            self.state()
+                .saved
+                .tracker
+                .record(&alerts, &webhook.name, now_ms, error.as_deref());
+            self.save();
+            match error {
+                None => backoff.reset(),
+                Some(error) => {
+                    tracing::warn!(error, "can't notify {}; retrying", webhook.name);
+                    tokio::time::sleep(backoff.next(now_ms.unsigned_abs())).await;
+                }
+            }
+        }
+    }
+
+    /// It doesn't sync: losing the file costs only the history and a repeated notification.
+    fn save(&self) {
+        let saved = &mut self.state().saved;
+        if let Some(file) = &self.file
+            && std::mem::take(&mut saved.tracker.is_unsaved)
+            && let Err(error) = write(file, saved)
+        {
+            tracing::warn!(%error, "can't save the alerts in {}", file.display());
+        }
+    }
+
+    fn now_ms(&self) -> i64 {
+        *self.evaluated_ms.borrow()
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn log(tracker: &mut Tracker, now_ms: i64) {
+    let alerts = tracker.history.iter().chain(tracker.alerts());
+    let due: Vec<_> = alerts
+        .filter(|alert| is_due(alert, LOG, now_ms))
+        .cloned()
+        .collect();
+    for Alert {
+        rule,
+        severity,
+        subject,
+        summary,
+        remedy,
+        resolved_ms,
+        ..
+    } in &due
+    {
+        match resolved_ms {
+            None => tracing::warn!(
+                rule,
+                severity = severity.name(),
+                summary,
+                remedy,
+                "alert firing"
+            ),
+            Some(_) => tracing::info!(rule, subject, "alert resolved"),
+        }
+    }
+    tracker.record(&due, LOG, now_ms, None);
+}
+
+fn load(file: &Path) -> Option<Saved> {
+    let saved = serde_json::from_slice(&fs::read(file).ok()?);
+    saved
+        .inspect_err(
+            |error| tracing::warn!(%error, "{} is damaged; alerts start anew", file.display()),
+        )
+        .ok()
+}
+
+fn write(file: &Path, saved: &Saved) -> io::Result<()> {
+    let temporary = file.with_extension("alerts.tmp");
+    fs::write(&temporary, serde_json::to_vec(saved)?)?;
+    fs::rename(temporary, file)
+}

@@ -1,0 +1,32 @@
+//! Limits and intervals of alerts.
+
+use std::time::Duration;
+
+/// Stored rules, and stored silences.
+pub(super) const STORED: usize = 1_000;
+/// The size of a stored rule or silence.
+pub(super) const ENTRY_BYTES: usize = 4 << 10;
+/// The length of a rule's name.
+pub(super) const NAME_BYTES: usize = 128;
+/// Active alerts of one rule, so that it can't crowd out the others.
+pub(super) const ALERTS_PER_RULE: usize = 100;
+/// Active alerts of all rules.
+pub(super) const ALERTS: usize = 5_000;
+/// Resolved alerts in the history.
+pub(super) const HISTORY: usize = 500;
+/// Topics whose rhythm is tracked.
+pub(super) const RHYTHMS: usize = 20_000;
+/// A firing alert resolves after its condition was false for this long.
+pub(super) const CLEAR_MS: i64 = 30_000;
+/// An alert ends after its subject had no value for this long.
+pub(super) const MISSING_MS: i64 = 120_000;
+/// Receivers get a firing alert again after this long. It is Alertmanager's default.
+pub(super) const REPEAT_MS: i64 = 4 * 3_600_000;
+/// The first pause after a failed delivery.
+pub(super) const RETRY_FIRST: Duration = Duration::from_secs(1);
+/// The longest pause after a failed delivery.
+pub(super) const RETRY_LONGEST: Duration = Duration::from_secs(60);
+/// How long a webhook may take to respond.
+pub(super) const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long an evaluation waits for the stored rules.
+pub(super) const STORE_TIMEOUT: Duration = Duration::from_secs(5);

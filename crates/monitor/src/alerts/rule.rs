@@ -1,0 +1,211 @@
+//! A valid rule: its condition, and the words of its alerts.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::limits::NAME_BYTES;
+use super::pattern::matches;
+use super::{Alert, AlertState, RuleDefinition, Severity, quantity};
+use crate::{Metric, SubjectKind, Unit};
+
+/// Every notification has these labels.
+const RESERVED_LABELS: [&str; 4] = ["alertname", "severity", "kind", "subject"];
+
+/// Where a rule was written. A later origin overrides an earlier one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum RuleOrigin {
+    /// It is built in.
+    Default,
+    /// In the rules file.
+    File,
+    /// In the cluster, by the console or the command line.
+    Stored,
+}
+
+/// Why a definition isn't a rule.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RuleError {
+    /// The name isn't valid.
+    #[error(
+        "a name starts with a letter or digit, and has at most {NAME_BYTES} letters, digits, \"-\", \"_\" and \".\""
+    )]
+    Name,
+    /// The name appears twice in a file.
+    #[error("the file has two rules with this name; rename one")]
+    Duplicate,
+    /// A new rule has no metric.
+    #[error("a new rule needs the key \"metric\"")]
+    NoMetric,
+    /// The definition seems to change a rule, but its name has a typo.
+    #[error("there is no such rule to change; did you mean {0:?}?")]
+    Misspelled(String),
+    /// There is no threshold, or there are two.
+    #[error("a rule needs either \"above\" or \"below\"")]
+    Threshold,
+    /// A quantity can't be read.
+    #[error("{text:?} isn't valid here; write {examples}")]
+    Quantity {
+        /// The quantity.
+        text: String,
+        /// Valid quantities.
+        examples: &'static str,
+    },
+    /// The name of a label isn't valid.
+    #[error(
+        "{0:?} can't be a label; use letters, digits and \"_\", and none of {RESERVED_LABELS:?}"
+    )]
+    Label(String),
+    /// `regular_only` is set for other subjects than topics.
+    #[error("\"regular_only\" needs a metric of topics")]
+    NotTopics,
+}
+
+/// A rule with all overrides applied.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[schemars(rename = "AlertRule")]
+pub struct Rule {
+    /// Its name.
+    pub name: String,
+    /// The figure that it watches.
+    pub metric: Metric,
+    /// How urgent its alerts are.
+    pub severity: Severity,
+    /// Whether it is evaluated.
+    pub enabled: bool,
+    /// The condition in words, such as `above 5m for 2m`.
+    pub condition: String,
+    /// Where it was written, and then changed.
+    pub origins: Vec<RuleOrigin>,
+    /// Its keys.
+    pub definition: RuleDefinition,
+    #[serde(skip)]
+    threshold: f64,
+    #[serde(skip)]
+    pub(super) for_ms: i64,
+    #[serde(skip)]
+    pub(super) regular_only: bool,
+}
+
+impl Rule {
+    pub(super) fn new(
+        definition: RuleDefinition,
+        origins: Vec<RuleOrigin>,
+    ) -> Result<Self, RuleError> {
+        check_names(&definition)?;
+        let metric = definition.metric.ok_or(RuleError::NoMetric)?;
+        let (side, threshold) = match (&definition.above, &definition.below) {
+            (Some(above), None) => ("above", above),
+            (None, Some(below)) => ("below", below),
+            _ => return Err(RuleError::Threshold),
+        };
+        let hold = definition.hold.as_deref().unwrap_or("0s");
+        let for_ms = (quantity::parse(hold, Unit::Seconds)? * 1e3) as i64;
+        let regular_only = definition.regular_only.unwrap_or(false);
+        if regular_only && metric.kind() != SubjectKind::Topic {
+            return Err(RuleError::NotTopics);
+        }
+        Ok(Self {
+            name: definition.name.clone(),
+            metric,
+            severity: definition.severity.unwrap_or_default(),
+            enabled: definition.enabled.unwrap_or(true),
+            condition: match for_ms {
+                0 => format!("{side} {threshold}"),
+                _ => format!("{side} {threshold} for {hold}"),
+            },
+            origins,
+            threshold: quantity::parse(threshold, metric.unit())?,
+            for_ms,
+            regular_only,
+            definition,
+        })
+    }
+
+    /// How far the value is past the threshold.
+    pub(super) fn excess(&self, value: f64) -> f64 {
+        match self.definition.above {
+            Some(_) => value - self.threshold,
+            None => self.threshold - value,
+        }
+    }
+
+    pub(super) fn is_breached_by(&self, value: f64) -> bool {
+        self.excess(value) > 0.0
+    }
+
+    pub(super) fn watches(&self, subject: &str) -> bool {
+        let fits = |pattern: &String| matches(pattern, subject);
+        self.definition.subject.as_ref().is_none_or(fits)
+            && !self.definition.except.iter().flatten().any(fits)
+    }
+
+    /// Whether an alert still belongs to the rule, which may have been edited.
+    pub(super) fn covers(&self, alert: &Alert) -> bool {
+        alert.metric == self.metric && self.watches(&alert.subject)
+    }
+
+    /// A new pending alert.
+    pub(super) fn alert(&self, subject: &str, value: f64, now_ms: i64) -> Alert {
+        let shown = quantity::show(value, self.metric.unit());
+        let summary = match self.definition.summary.as_deref() {
+            None | Some("") if subject.is_empty() => format!("{} is {shown}.", self.metric.name()),
+            None | Some("") => format!("{} of {subject} is {shown}.", self.metric.name()),
+            Some(summary) => summary
+                .replace("{value}", &shown)
+                .replace("{subject}", subject),
+        };
+        let remedy = self.definition.remedy.as_deref().unwrap_or_default();
+        Alert {
+            rule: self.name.clone(),
+            metric: self.metric,
+            severity: self.severity,
+            state: AlertState::Pending,
+            kind: self.metric.kind(),
+            subject: subject.to_owned(),
+            summary,
+            remedy: remedy.replace("{subject}", &shell_word(subject)),
+            value,
+            labels: self.definition.labels.clone().unwrap_or_default(),
+            since_ms: now_ms,
+            fired_ms: None,
+            resolved_ms: None,
+            deadline_ms: (self.metric == Metric::LostInSeconds)
+                .then(|| now_ms.saturating_add((value * 1e3) as i64)),
+            silenced_until_ms: None,
+            notified: Vec::new(),
+        }
+    }
+}
+
+fn check_names(definition: &RuleDefinition) -> Result<(), RuleError> {
+    let is_name = |name: &str, marks: &str| {
+        name.len() <= NAME_BYTES
+            && name.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && name
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || marks.contains(c))
+    };
+    if !is_name(&definition.name, "-_.") {
+        return Err(RuleError::Name);
+    }
+    let mut labels = definition.labels.iter().flatten().map(|(name, _)| name);
+    match labels.find(|name| !is_name(name, "_") || RESERVED_LABELS.contains(&name.as_str())) {
+        Some(name) => Err(RuleError::Label(name.clone())),
+        None => Ok(()),
+    }
+}
+
+/// People paste the commands in remedies, and any client can name a group `$(reboot)`. A backtick would end the command early.
+fn shell_word(name: &str) -> String {
+    match name
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+    {
+        true => name.to_owned(),
+        false => format!(
+            "'{}'",
+            name.replace('\'', r"'\''").replace('`', r"'$'\x60''")
+        ),
+    }
+}

@@ -1,0 +1,131 @@
+//! Rules and silences that all monitors of a cluster share, in a compacted topic. Only a write creates the topic.
+
+use mainstem_client::{Cluster, LogTable, TableError};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::limits::{ENTRY_BYTES, STORED};
+use super::{RuleDefinition, Silence};
+
+/// The topic of stored rules and silences, and the transactional id of its writers.
+pub const RULES_TOPIC: &str = "__mainstem_alerts";
+
+const RULE: &str = "rule/";
+const SILENCE: &str = "silence/";
+
+/// Why a rule or silence can't be stored.
+#[derive(Debug, thiserror::Error)]
+pub enum StoreError {
+    /// The entry is too large.
+    #[error("a rule or silence may have {ENTRY_BYTES} bytes; shorten its texts")]
+    TooLarge,
+    /// There are too many entries.
+    #[error(
+        "a cluster stores at most {STORED} rules and {STORED} silences; delete some, or use patterns"
+    )]
+    Full,
+    /// The topic can't be read or written.
+    #[error(transparent)]
+    Table(#[from] TableError),
+}
+
+/// The stored rules and silences. It follows the writes of other processes.
+#[derive(Clone, Debug)]
+pub struct RuleStore(LogTable);
+
+impl RuleStore {
+    /// Opens the store for reading. `None` if nothing was ever stored.
+    pub async fn open(cluster: &Cluster) -> Result<Option<Self>, TableError> {
+        match LogTable::open(cluster, RULES_TOPIC).await {
+            Err(TableError::Missing { .. }) => Ok(None),
+            opened => opened.map(Self).map(Some),
+        }
+    }
+
+    /// Opens the store before a write, and creates its topic if necessary.
+    pub async fn create(cluster: &Cluster) -> Result<Self, TableError> {
+        match Self::open(cluster).await? {
+            Some(store) => Ok(store),
+            None => LogTable::create(cluster, RULES_TOPIC, &[]).await.map(Self),
+        }
+    }
+
+    /// Waits until the store has everything that is committed now.
+    pub async fn refresh(&self) -> Result<(), TableError> {
+        self.0.refresh().await
+    }
+
+    /// The rules, by name.
+    pub fn rules(&self) -> Vec<RuleDefinition> {
+        self.entries(RULE)
+    }
+
+    /// The silences. Some may have ended.
+    pub fn silences(&self) -> Vec<Silence> {
+        self.entries(SILENCE)
+    }
+
+    /// Adds or replaces a rule. Monitors skip a rule that [`super::RuleSet::add`] rejects, so try that first.
+    pub async fn put_rule(&self, rule: &RuleDefinition) -> Result<(), StoreError> {
+        let others = self
+            .rules()
+            .iter()
+            .filter(|other| other.name != rule.name)
+            .count();
+        let (key, value) = (format!("{RULE}{}", rule.name), encode(rule, others)?);
+        let mut writer = self.0.claim(RULES_TOPIC).await?;
+        Ok(writer.write(&[(key.as_bytes(), Some(&value))]).await?)
+    }
+
+    /// Removes a rule.
+    pub async fn delete_rule(&self, name: &str) -> Result<(), StoreError> {
+        let mut writer = self.0.claim(RULES_TOPIC).await?;
+        Ok(writer
+            .write(&[(format!("{RULE}{name}").as_bytes(), None)])
+            .await?)
+    }
+
+    /// Replaces the silence of the same rule and subject, and drops those that have ended.
+    pub async fn put_silence(&self, silence: &Silence, now_ms: i64) -> Result<(), StoreError> {
+        let key_of = |silence: &Silence| format!("{SILENCE}{:?}/{}", silence.rule, silence.subject);
+        let mut writer = self.0.claim(RULES_TOPIC).await?;
+        let (key, mut others) = (key_of(silence), self.silences());
+        others.retain(|other| key_of(other) != key);
+        let ended: Vec<_> = others
+            .iter()
+            .filter(|other| other.until_ms <= now_ms)
+            .map(key_of)
+            .collect();
+        let value = encode(silence, others.len() - ended.len())?;
+        let mut changes: Vec<_> = ended.iter().map(|key| (key.as_bytes(), None)).collect();
+        changes.push((
+            key.as_bytes(),
+            (silence.until_ms > now_ms).then_some(&*value),
+        ));
+        Ok(writer.write(&changes).await?)
+    }
+
+    /// Skips malformed entries, because any client can write to the topic.
+    fn entries<T: DeserializeOwned>(&self, prefix: &str) -> Vec<T> {
+        self.0.read(|entries| {
+            let chosen = entries.iter().filter(|(key, value)| {
+                key.starts_with(prefix.as_bytes()) && value.len() <= ENTRY_BYTES
+            });
+            chosen
+                .filter_map(|(_, value)| serde_json::from_slice(value).ok())
+                .take(STORED)
+                .collect()
+        })
+    }
+}
+
+fn encode(entry: &impl Serialize, others: usize) -> Result<Vec<u8>, StoreError> {
+    if others >= STORED {
+        return Err(StoreError::Full);
+    }
+    let value = serde_json::to_vec(entry).expect("rules and silences have only string keys");
+    if value.len() > ENTRY_BYTES {
+        return Err(StoreError::TooLarge);
+    }
+    Ok(value)
+}

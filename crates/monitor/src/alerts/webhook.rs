@@ -1,0 +1,75 @@
+//! Posts to a webhook. Its URL is a secret: only the host appears in names, errors and the log.
+
+use std::error::Error;
+use std::fmt;
+
+use reqwest::redirect::Policy;
+use reqwest::{Client, StatusCode, Url};
+use serde_json::Value;
+
+use super::limits::WEBHOOK_TIMEOUT;
+
+#[derive(Clone)]
+pub(super) struct Webhook {
+    pub(super) name: String,
+    url: Url,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PostError {
+    #[error("it responded with {0}")]
+    Status(StatusCode),
+    #[error("it can't be reached: {cause}")]
+    Unreachable { cause: String },
+}
+
+impl Webhook {
+    pub(super) fn new(number: usize, url: &str) -> Option<Self> {
+        let url = Url::parse(url)
+            .ok()
+            .filter(|url| matches!(url.scheme(), "http" | "https"))?;
+        Some(Self {
+            name: format!("webhook {number} ({})", url.host_str()?),
+            url,
+        })
+    }
+
+    pub(super) async fn post(&self, body: &Value) -> Result<(), PostError> {
+        // Notifications are rare, so no client is kept. A redirect would turn the request into a GET without a body.
+        let client = Client::builder()
+            .timeout(WEBHOOK_TIMEOUT)
+            .redirect(Policy::none())
+            .tls_built_in_root_certs(self.url.scheme() == "https")
+            .user_agent(concat!("Mainstem/", env!("CARGO_PKG_VERSION")))
+            .build()?;
+        match client
+            .post(self.url.clone())
+            .json(body)
+            .send()
+            .await?
+            .status()
+        {
+            status if status.is_success() => Ok(()),
+            status => Err(PostError::Status(status)),
+        }
+    }
+}
+
+impl fmt::Debug for Webhook {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.name)
+    }
+}
+
+impl From<reqwest::Error> for PostError {
+    fn from(error: reqwest::Error) -> Self {
+        let error = error.without_url();
+        let mut cause: &dyn Error = &error;
+        while let Some(source) = cause.source() {
+            cause = source;
+        }
+        Self::Unreachable {
+            cause: cause.to_string(),
+        }
+    }
+}

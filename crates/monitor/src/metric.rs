@@ -1,0 +1,88 @@
+//! The figures that the monitor watches. Rules files contain their names, so the names must not change.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The kind of thing that a metric describes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum SubjectKind {
+    Cluster,
+    Node,
+    Topic,
+    Group,
+    Job,
+    Connector,
+}
+
+impl SubjectKind {
+    /// The name in labels.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Cluster => "cluster",
+            Self::Node => "node",
+            Self::Topic => "topic",
+            Self::Group => "group",
+            Self::Job => "job",
+            Self::Connector => "connector",
+        }
+    }
+}
+
+/// The unit of a metric. A share is between 0 and 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unit {
+    Count,
+    PerSecond,
+    Seconds,
+    Bytes,
+    Share,
+}
+
+macro_rules! metrics {
+    ($($variant:ident $name:literal $kind:ident $unit:ident $doc:literal;)*) => {
+        /// A watched figure.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+        pub enum Metric {
+            $(#[doc = $doc] #[serde(rename = $name)] $variant,)*
+        }
+
+        impl Metric {
+            /// All metrics.
+            pub const ALL: &[Self] = &[$(Self::$variant),*];
+
+            /// The name in rules and in the API.
+            pub fn name(self) -> &'static str {
+                match self { $(Self::$variant => $name,)* }
+            }
+
+            /// The kind of its subjects.
+            pub fn kind(self) -> SubjectKind {
+                match self { $(Self::$variant => SubjectKind::$kind,)* }
+            }
+
+            /// The unit of its values.
+            pub fn unit(self) -> Unit {
+                match self { $(Self::$variant => Unit::$unit,)* }
+            }
+        }
+    };
+}
+
+metrics! {
+    ClusterUp "cluster_up" Cluster Count "1 if the cluster responds, else 0.";
+    RequestErrors "request_errors" Cluster PerSecond "Requests that fail.";
+    DiskUsed "disk_used" Node Share "How full the disk is.";
+    RecordsIn "records_in" Topic PerSecond "Records that arrive.";
+    TopicBytes "topic_bytes" Topic Bytes "The size on disk.";
+    IdleSeconds "idle_seconds" Topic Seconds "The time since the last record arrived.";
+    Violations "violations" Topic PerSecond "Violations of the topic's contract.";
+    OfflinePartitions "offline_partitions" Topic Count "Partitions without a leader.";
+    UnderReplicated "under_replicated" Topic Count "Partitions with a replica outside the ISR.";
+    BehindSeconds "behind_seconds" Group Seconds "The age of the oldest unread record.";
+    LostInSeconds "lost_in_seconds" Group Seconds "The time until retention deletes unread records.";
+    JobUp "job_up" Job Count "0 if the job should run and doesn't, else 1.";
+    JobDeadLetters "job_dead_letters" Job PerSecond "New dead letters of a job.";
+    ConnectorUp "connector_up" Connector Count "0 if the connector should run and doesn't, else 1.";
+    ConnectorDeadLetters "connector_dead_letters" Connector PerSecond "New dead letters of a connector.";
+}
