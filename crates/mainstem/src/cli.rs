@@ -1,6 +1,8 @@
 //! The grammar of the command line: `mainstem <noun> <verb> [NAME] [--options]`. Everyday commands have no noun.
 
 #[cfg(feature = "products")]
+mod alert;
+#[cfg(feature = "products")]
 mod connector;
 #[cfg(feature = "products")]
 mod demo;
@@ -24,6 +26,8 @@ use clap_complete::engine::ArgValueCandidates;
 use crate::address::Listen;
 use crate::complete;
 
+#[cfg(feature = "products")]
+pub(crate) use alert::{AlertCommand, AlertOptions, DoctorOptions};
 #[cfg(feature = "products")]
 pub(crate) use connector::{
     ConnectorCommand, ConnectorConfig, ConnectorOptions, Named, ServiceOptions,
@@ -162,6 +166,12 @@ pub(crate) enum Command {
   mainstem cluster
   mainstem cluster --bootstrap 127.0.0.1:9092 --json")]
     Cluster,
+    #[cfg(feature = "products")]
+    /// Say what is wrong with a cluster, and what to do.
+    Doctor(DoctorOptions),
+    #[cfg(feature = "products")]
+    /// Show alerts and their rules, and check rules files.
+    Alert(AlertOptions),
     /// Format and inspect data directories. Needs no node.
     #[command(subcommand)]
     Storage(StorageCommand),

@@ -120,7 +120,7 @@ impl Failure {
     }
 
     /// The message, the hint and the exit code. Without a message, nothing is printed.
-    fn parts(self) -> (Option<String>, Option<String>, ExitCode) {
+    pub(crate) fn parts(self) -> (Option<String>, Option<String>, ExitCode) {
         match self {
             Self::No { message, hint } => (Some(message), hint, ExitCode::from(1)),
             Self::Use { message, hint } => (Some(message), hint, ExitCode::from(2)),

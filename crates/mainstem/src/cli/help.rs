@@ -8,7 +8,8 @@ use super::Cli;
 fn used(path: &str) -> &'static [&'static str] {
     match path {
         "server" | "completions" => &[],
-        "man" => &["quiet"],
+        "man" | "alert check" => &["quiet"],
+        _ if path.starts_with("alert") => &["timeout", "json", "quiet"],
         "demo" => &["bootstrap"],
         "schema" | "schema delete" => &["timeout", "json", "quiet", "yes"],
         _ if path.starts_with("schema ") => &["timeout", "json", "quiet"],

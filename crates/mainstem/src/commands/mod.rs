@@ -1,5 +1,7 @@
 //! The commands, with one file for each noun or everyday verb.
 
+#[cfg(feature = "products")]
+mod alert;
 mod cluster;
 mod config;
 #[cfg(feature = "products")]
@@ -7,6 +9,8 @@ mod connector;
 mod consume;
 #[cfg(feature = "products")]
 mod demo;
+#[cfg(feature = "products")]
+mod doctor;
 mod group;
 mod log;
 mod man;
@@ -57,6 +61,10 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Failure
         Command::Txn(command) => txn::run(global, command).await,
         Command::Config(command) => config::run(global, command).await,
         Command::Cluster => cluster::run(global).await,
+        #[cfg(feature = "products")]
+        Command::Doctor(options) => doctor::run(global, &options).await,
+        #[cfg(feature = "products")]
+        Command::Alert(options) => alert::run(global, options).await,
         Command::Storage(command) => storage::run(global, command),
         Command::Log(command) => log::run(global, command),
         Command::Man { dir } => man::run(global, &dir),

@@ -1,6 +1,6 @@
 //! `mainstem txn …`
 
-mod hanging;
+pub(super) mod hanging;
 
 use clap::ValueEnum;
 use mainstem_client::{Cluster, TransactionDetail, TransactionFilter};

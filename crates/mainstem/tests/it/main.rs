@@ -10,6 +10,8 @@ mod connect;
 #[cfg(feature = "products")]
 mod demo;
 mod directories;
+#[cfg(feature = "products")]
+mod doctor;
 mod end_to_end;
 mod errors;
 #[cfg(feature = "products")]

@@ -18,10 +18,10 @@ use crate::output::{Column, rows, say};
 use crate::when::{now_ms, rfc3339, span};
 
 /// An open transaction in a partition.
-struct Open {
-    place: (Str, i32),
+pub(crate) struct Open {
+    pub(crate) place: (Str, i32),
     /// Its first offset.
-    since: i64,
+    pub(crate) since: i64,
     producer: ProducerDetail,
 }
 
@@ -89,11 +89,11 @@ async fn owners(
     Ok(owners)
 }
 
-pub(super) async fn find(
-    global: &Global,
+/// The transactions that hang.
+pub(crate) async fn search(
     cluster: &Cluster,
     options: &HangingOptions,
-) -> Result<(), Failure> {
+) -> Result<Vec<Open>, Failure> {
     let places = places(cluster, options).await?;
     let idle_ms = i64::try_from(options.idle.as_millis()).unwrap_or(i64::MAX);
     let now_ms = now_ms();
@@ -108,7 +108,15 @@ pub(super) async fn find(
     let key = |one: &Open| (one.place.clone(), one.since, one.producer.id);
     let still: BTreeSet<_> = still.iter().map(key).collect();
     found.retain(|one| still.contains(&key(one)));
+    Ok(found)
+}
 
+pub(super) async fn find(
+    global: &Global,
+    cluster: &Cluster,
+    options: &HangingOptions,
+) -> Result<(), Failure> {
+    let found = search(cluster, options).await?;
     let columns = [
         Column("TOPIC", "topic", false),
         Column("PART", "partition", true),

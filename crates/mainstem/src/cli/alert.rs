@@ -1,0 +1,44 @@
+//! The grammar of `mainstem alert` and `mainstem doctor`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+#[derive(Debug, Args)]
+#[command(before_help = "Examples:
+  mainstem alert list
+  mainstem alert rules
+  mainstem alert check alerts.yaml")]
+pub(crate) struct AlertOptions {
+    /// The address of the console, which evaluates the rules.
+    #[arg(long, global = true, value_name = "URL", env = "MAINSTEM_CONSOLE_URL", default_value = "http://127.0.0.1:8080", help_heading = super::CONNECTION)]
+    pub(crate) console_url: reqwest::Url,
+    #[command(subcommand)]
+    pub(crate) command: AlertCommand,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AlertCommand {
+    /// List the firing and pending alerts, worst first.
+    List,
+    /// List the resolved alerts, newest first.
+    History,
+    /// List the rules in effect.
+    Rules,
+    /// Check rules files. Needs no node.
+    Check {
+        /// The files.
+        #[arg(required = true, value_name = "FILE")]
+        files: Vec<PathBuf>,
+    },
+}
+
+#[derive(Debug, Args)]
+#[command(before_help = "Examples:
+  mainstem doctor
+  mainstem doctor --bootstrap kafka-1:9092 --json")]
+pub(crate) struct DoctorOptions {
+    /// A rules file that adds to the default alert rules, or changes them.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) alerts: Option<PathBuf>,
+}

@@ -1,0 +1,87 @@
+//! `mainstem doctor` and `mainstem alert check`.
+
+use mainstem_client::{Cluster, ClusterOptions};
+use mainstem_monitor::alerts::{RuleStore, Silence};
+
+use crate::node::Node;
+
+#[test]
+fn doctor_reports_the_rules_that_hold() {
+    let (dir, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let node = Node::start(dir.path());
+    let file = files.path().join("alerts.yaml");
+    // The default rules would depend on this machine's disk.
+    for (rules, command, code, expected) in [
+        ("", "doctor --alerts", 0, "found no problems"),
+        (
+            "{name: cluster-unreachable, enabled: true, above: 0}",
+            "doctor --json --alerts",
+            1,
+            r#""check":"cluster-unreachable""#,
+        ),
+        ("", "alert check", 0, "is valid"),
+        (
+            "{name: a, abov: 1}",
+            "alert check",
+            1,
+            "line 2: unknown key",
+        ),
+    ] {
+        std::fs::write(&file, format!("defaults: false\nrules: [{rules}]")).unwrap();
+        let done = node.run(&format!("{command} {}", file.display()));
+        let output = done.out + &done.err;
+        assert_eq!(done.code, Some(code), "{output}");
+        assert!(output.contains(expected), "{output}");
+    }
+}
+
+#[test]
+fn doctor_tells_a_wrong_advertised_address_from_a_stopped_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start_with(
+        dir.path(),
+        "127.0.0.1:0",
+        &["advertised.listeners=PLAINTEXT://127.0.0.1:1"],
+    );
+    let done = node.run("doctor");
+    assert_eq!(done.code, Some(1), "{}", done.err);
+    assert!(done.out.contains("advertised.listeners"), "{}", done.out);
+    let command = node.command(&["doctor"]);
+    node.kill();
+    assert_eq!(crate::node::run(command, "").code, Some(3));
+}
+
+#[tokio::test]
+async fn doctor_applies_stored_rules_and_silences() {
+    let (dir, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let node = Node::start(dir.path());
+    let file = files.path().join("alerts.yaml");
+    std::fs::write(&file, "defaults: false").unwrap();
+    let doctor = || {
+        node.run(&format!("doctor --alerts {}", file.display()))
+            .code
+    };
+    let options = ClusterOptions {
+        bootstrap: node.address.clone(),
+        ..ClusterOptions::default()
+    };
+    let cluster = Cluster::connect(options).await.unwrap();
+    assert_eq!(doctor(), Some(0));
+    assert!(RuleStore::open(&cluster).await.unwrap().is_none());
+
+    let store = RuleStore::create(&cluster).await.unwrap();
+    let rule = mainstem_monitor::yaml::parse("{name: always, metric: cluster_up, above: 0}");
+    store.put_rule(&rule.unwrap()).await.unwrap();
+    for (until_ms, code) in [(i64::MAX, 0), (0, 1)] {
+        let silence = Silence {
+            rule: "always".into(),
+            subject: "*".into(),
+            until_ms,
+            comment: String::new(),
+        };
+        store.put_silence(&silence, 1).await.unwrap();
+        assert_eq!(doctor(), Some(code));
+    }
+    store.delete_rule("always").await.unwrap();
+    assert_eq!(doctor(), Some(0));
+}
