@@ -9,7 +9,7 @@ tests:
       - { series: 'mainstem_offline_partitions{instance="well"}', values: 0+0x30 }
       - { series: 'mainstem_disk_full{instance="sick"}', values: 1+0x30 }
       - { series: 'mainstem_disk_full{instance="well"}', values: 0+0x30 }
-      - { series: 'mainstem_disk_free_bytes{instance="sick"}', values: 5+0x30 }
+      - { series: 'mainstem_disk_free_bytes{instance="sick"}', values: 2+0x30 }
       - { series: 'mainstem_disk_free_bytes{instance="well"}', values: 50+0x30 }
       - { series: 'mainstem_disk_size_bytes{instance="sick"}', values: 100+0x30 }
       - { series: 'mainstem_disk_size_bytes{instance="well"}', values: 100+0x30 }
@@ -40,7 +40,7 @@ tests:
           - { labels: '{alertname="NodeDown",instance="sick"}', value: 1 }
           - { labels: '{alertname="PartitionsOffline",instance="sick"}', value: 1 }
           - { labels: '{alertname="DiskFull",instance="sick"}', value: 1 }
-          - { labels: '{alertname="DiskAlmostFull",instance="sick"}', value: 1 }
+          - { labels: '{alertname="DiskFilling",instance="sick"}', value: 1 }
           - { labels: '{alertname="DescriptorsLow",instance="sick"}', value: 1 }
           - { labels: '{alertname="RequestErrors",instance="sick"}', value: 1 }
           - { labels: '{alertname="GroupBehind",instance="sick"}', value: 1 }
@@ -48,4 +48,4 @@ tests:
           - { labels: '{alertname="JobDown",instance="sick"}', value: 1 }
           - { labels: '{alertname="JobDeadLetters",instance="sick"}', value: 1 }
           - { labels: '{alertname="ConnectorDown",instance="sick"}', value: 1 }
-          - { labels: '{alertname="ConnectorBadRecords",instance="sick"}', value: 1 }
+          - { labels: '{alertname="ConnectorDeadLetters",instance="sick"}', value: 1 }

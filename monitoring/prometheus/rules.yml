@@ -1,26 +1,29 @@
-# Alert rules for Prometheus. A node evaluates alerts itself, but only Prometheus can report that the node is down.
+# Alert rules for Prometheus, with the thresholds of the built-in rules. Only Prometheus can report that a node is down.
+# Retention danger and stale topics have no rule here: /metrics lacks their figures.
 groups:
   - name: mainstem
     rules:
       - alert: NodeDown
         expr: up{job="mainstem"} == 0
-        for: 1m
+        for: 30s
         labels: { severity: critical }
         annotations:
           summary: "Node {{ $labels.instance }} is down."
       - alert: PartitionsOffline
         expr: mainstem_offline_partitions > 0
+        for: 30s
         labels: { severity: critical }
         annotations:
           summary: "A write failed on {{ $labels.instance }}. Check its disk, then restart it."
       - alert: DiskFull
-        expr: mainstem_disk_full == 1
+        expr: 1 - mainstem_disk_free_bytes / mainstem_disk_size_bytes > 0.95 or mainstem_disk_full == 1
+        for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "Node {{ $labels.instance }} rejects producers, because its disk is full."
-      - alert: DiskAlmostFull
+          summary: "Node {{ $labels.instance }} has a full disk, and rejects producers now or soon."
+      - alert: DiskFilling
         expr: 1 - mainstem_disk_free_bytes / mainstem_disk_size_bytes > 0.85
-        for: 1m
+        for: 5m
         labels: { severity: warning }
         annotations:
           summary: "The disk of {{ $labels.instance }} is almost full."
@@ -32,19 +35,18 @@ groups:
           summary: "Node {{ $labels.instance }} runs out of file descriptors."
       - alert: RequestErrors
         expr: sum by (instance) (rate(mainstem_errors_total{routine="false"}[2m])) > 1
-        for: 2m
+        for: 5m
         labels: { severity: warning }
         annotations:
           summary: "Node {{ $labels.instance }} returns errors to its clients."
       - alert: GroupBehind
         expr: max by (instance, group) (mainstem_group_lag_seconds) > 300
-        for: 1m
+        for: 2m
         labels: { severity: warning }
         annotations:
           summary: "Group {{ $labels.group }} is behind."
       - alert: ContractViolations
         expr: rate(mainstem_contract_violations_total[2m]) > 0
-        for: 1m
         labels: { severity: warning }
         annotations:
           summary: "Records break the contract of {{ $labels.topic }}."
@@ -56,7 +58,6 @@ groups:
           summary: "Job {{ $labels.exported_job }} has failed or is paused."
       - alert: JobDeadLetters
         expr: rate(mainstem_job_dead_letters_total[2m]) > 0
-        for: 1m
         labels: { severity: warning }
         annotations:
           summary: "Job {{ $labels.exported_job }} writes dead letters."
@@ -66,9 +67,8 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A task of {{ $labels.connector }} has failed, retries or is paused."
-      - alert: ConnectorBadRecords
+      - alert: ConnectorDeadLetters
         expr: sum by (instance, connector) (rate(mainstem_connector_bad_records_total[2m])) > 0
-        for: 1m
         labels: { severity: warning }
         annotations:
           summary: "Connector {{ $labels.connector }} has bad records."
