@@ -1,7 +1,11 @@
 //! Watches a cluster: lag, rates, time series and alerts.
 
 pub mod alerts;
+mod limits;
 mod metric;
+pub mod model;
+mod scrape;
 pub mod yaml;
 
 pub use metric::{Metric, SubjectKind, Unit};
+pub use scrape::{ScrapeError, Scraper};

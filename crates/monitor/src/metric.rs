@@ -72,6 +72,14 @@ macro_rules! metrics {
 metrics! {
     ClusterUp "cluster_up" Cluster Count "1 if the cluster responds, else 0.";
     RequestErrors "request_errors" Cluster PerSecond "Requests that fail.";
+    Requests "requests" Cluster PerSecond "Requests of all APIs.";
+    ProduceP99 "produce_p99" Cluster Seconds "The 99th percentile of the time to respond to a producer.";
+    SyncP99 "sync_p99" Cluster Seconds "The 99th percentile of the time to sync a log.";
+    EndToEndP99 "end_to_end_p99" Cluster Seconds "The 99th percentile of the age of delivered records.";
+    MemoryBytes "memory_bytes" Cluster Bytes "The node's resident memory.";
+    CpuCores "cpu_cores" Cluster Count "The node's busy cores.";
+    DescriptorsUsed "descriptors_used" Cluster Share "Open file descriptors, as a share of their limit.";
+    Connections "connections" Cluster Count "Open connections.";
     DiskUsed "disk_used" Node Share "How full the disk is.";
     RecordsIn "records_in" Topic PerSecond "Records that arrive.";
     TopicBytes "topic_bytes" Topic Bytes "The size on disk.";

@@ -1,0 +1,10 @@
+//! The limits of the monitor.
+
+use std::time::Duration;
+
+/// Size of a node's summary of metrics.
+pub(crate) const SCRAPE_BYTES_MAX: usize = 32 << 20;
+/// Time to download that summary.
+pub(crate) const SCRAPE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time that a node's rates and percentiles cover, roughly.
+pub(crate) const SCRAPE_WINDOW_SECONDS: f64 = 10.0;
