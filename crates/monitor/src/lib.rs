@@ -1,6 +1,7 @@
 //! Watches a cluster: lag, rates, time series and alerts.
 
 pub mod alerts;
+pub mod connect;
 mod limits;
 mod metric;
 pub mod model;

@@ -12,6 +12,7 @@ use super::{Reply, Shared, VERSION, existing, find, find_or, kind};
 use crate::error::RequestError;
 use crate::plan::{Plan, check};
 use crate::service::Service;
+use crate::task::lock;
 use crate::topics::configs::{self, Definition, Restart};
 use crate::topics::statuses::{self, Report};
 use crate::topics::{TaskId, Topics};
@@ -121,6 +122,7 @@ pub(super) async fn reset_topics(
 pub(super) async fn summary(State(service): Shared, Path(name): Path<String>) -> Reply {
     let (topics, definition) = find(&service, &name).await?;
     let mut summary = describe(&service, &topics, &name, &definition);
+    add_counters(&mut summary, &service, &name, definition.tasks());
     let checked = check(&service.environment, &definition.properties);
     summary["warnings"] = json!(checked.warnings);
     if let Ok(plan) = checked.plan {
@@ -140,6 +142,18 @@ pub(super) async fn summary(State(service): Shared, Path(name): Path<String>) ->
         }
     }
     Ok(Json(summary))
+}
+
+/// A worker has only the counters of its own tasks. It adds none if another worker runs a part of the connector.
+fn add_counters(summary: &mut Value, service: &Service, name: &str, tasks: usize) {
+    let metrics = lock(&service.metrics);
+    let own = || metrics.iter().filter(|task| task.connector == name);
+    if own().count() == tasks {
+        summary["read"] = own().map(|task| task.read).sum::<u64>().into();
+        summary["written"] = own().map(|task| task.written).sum::<u64>().into();
+        summary["bad_records"] = own().map(|task| task.bad_records).sum::<u64>().into();
+        summary["committed_at"] = own().filter_map(|task| task.committed_at).max().into();
+    }
 }
 
 /// The lag of a sink, and the topics that it waits for.

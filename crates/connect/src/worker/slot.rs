@@ -28,6 +28,8 @@ pub struct TaskMetrics {
     pub bad_records: u64,
     /// Records that a sink hasn't stored yet.
     pub lag: u64,
+    /// The time of the last commit, in milliseconds since 1970.
+    pub committed_at: Option<i64>,
 }
 
 enum Activity {
@@ -175,6 +177,7 @@ impl Slot {
             written: status.map_or(0, Status::written),
             bad_records: lock(&self.notes).bad_records,
             lag: status.map_or(0, Status::lag),
+            committed_at: status.and_then(Status::committed_at),
         }
     }
 }

@@ -5,6 +5,7 @@ mod config;
 
 use std::time::{Duration, Instant};
 
+use mainstem_monitor::connect::{ConnectClient, items, text};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -12,13 +13,12 @@ use crate::cli::{ConnectorCommand, ConnectorConfig, ConnectorOptions, Global, Na
 use crate::confirm::confirm;
 use crate::failure::Failure;
 use crate::output::{Column, counted, print, rows, say, thousands, warn};
-use api::Api;
 
 /// How often a command looks at the status while it waits.
 const LOOK: Duration = Duration::from_millis(50);
 
 pub(crate) async fn run(global: &Global, options: ConnectorOptions) -> Result<(), Failure> {
-    let api = &Api::new(global, &options.connect_url)?;
+    let api = &ConnectClient::new(&options.connect_url, global.timeout)?;
     let change = async |name: &str, verb, state| {
         api.ask(Method::PUT, name, verb).await?;
         settle(global, api, name, state).await
@@ -66,14 +66,6 @@ pub(crate) async fn run(global: &Global, options: ConnectorOptions) -> Result<()
     }
 }
 
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-fn items(value: &Value) -> impl Iterator<Item = &Value> + Clone {
-    value.as_array().into_iter().flatten()
-}
-
 /// The statuses of a connector and of its tasks.
 fn parts(status: &Value) -> impl Iterator<Item = &Value> + Clone {
     items(&status["tasks"]).chain([&status["connector"]])
@@ -88,7 +80,7 @@ fn state(status: &Value) -> &str {
     text(&failed(status).unwrap_or(&status["connector"])["state"])
 }
 
-async fn list(global: &Global, api: &Api) -> Result<(), Failure> {
+async fn list(global: &Global, api: &ConnectClient) -> Result<(), Failure> {
     let all = api
         .call(
             Method::GET,
@@ -136,7 +128,7 @@ async fn list(global: &Global, api: &Api) -> Result<(), Failure> {
 
 async fn create(
     global: &Global,
-    api: &Api,
+    api: &ConnectClient,
     given: &ConnectorConfig,
     replace: bool,
 ) -> Result<(), Failure> {
@@ -184,7 +176,12 @@ fn target(status: &Value) -> &'static str {
 }
 
 /// Waits until a connector and its tasks are in a state.
-async fn settle(global: &Global, api: &Api, name: &str, state: &str) -> Result<(), Failure> {
+async fn settle(
+    global: &Global,
+    api: &ConnectClient,
+    name: &str,
+    state: &str,
+) -> Result<(), Failure> {
     let status = watch(global, api, name, |status| {
         parts(status).all(|part| part["state"] == state)
     })
@@ -199,7 +196,7 @@ async fn settle(global: &Global, api: &Api, name: &str, state: &str) -> Result<(
 /// Returns the status once it is as wanted, or shows a failure.
 async fn watch(
     global: &Global,
-    api: &Api,
+    api: &ConnectClient,
     name: &str,
     is_wanted: impl Fn(&Value) -> bool,
 ) -> Result<Value, Failure> {
@@ -267,7 +264,12 @@ fn report_problems(status: &Value) -> Result<(), Failure> {
     })
 }
 
-async fn status(global: &Global, api: &Api, name: &str, wait: bool) -> Result<(), Failure> {
+async fn status(
+    global: &Global,
+    api: &ConnectClient,
+    name: &str,
+    wait: bool,
+) -> Result<(), Failure> {
     api.ask(Method::GET, name, "status").await?;
     let has_caught_up = |status: &Value| {
         status["lag"].as_i64().unwrap_or(0) == 0
@@ -306,7 +308,7 @@ async fn status(global: &Global, api: &Api, name: &str, wait: bool) -> Result<()
     report_problems(&status)
 }
 
-async fn offsets(global: &Global, api: &Api, name: &str) -> Result<(), Failure> {
+async fn offsets(global: &Global, api: &ConnectClient, name: &str) -> Result<(), Failure> {
     let found = api.ask(Method::GET, name, "offsets").await?;
     let cell = |value: &Value| {
         if global.json {
@@ -334,7 +336,7 @@ async fn offsets(global: &Global, api: &Api, name: &str) -> Result<(), Failure> 
 /// Without new offsets, it removes all.
 async fn alter_offsets(
     global: &Global,
-    api: &Api,
+    api: &ConnectClient,
     name: &str,
     new: Vec<Value>,
 ) -> Result<(), Failure> {
@@ -355,11 +357,11 @@ async fn alter_offsets(
         (Method::PATCH, Some(json!({"offsets": new})))
     };
     api.call(method, &["connectors", name, "offsets"], "", body.as_ref())
-        .await
-        .map(drop)
+        .await?;
+    Ok(())
 }
 
-async fn redrive(global: &Global, api: &Api, name: &str) -> Result<(), Failure> {
+async fn redrive(global: &Global, api: &ConnectClient, name: &str) -> Result<(), Failure> {
     api.ask(Method::GET, name, "config").await?;
     confirm(
         global,
@@ -386,7 +388,7 @@ async fn redrive(global: &Global, api: &Api, name: &str) -> Result<(), Failure> 
     Ok(())
 }
 
-async fn delete(global: &Global, api: &Api, name: &str) -> Result<(), Failure> {
+async fn delete(global: &Global, api: &ConnectClient, name: &str) -> Result<(), Failure> {
     let config = api.ask(Method::GET, name, "config").await?;
     confirm(global, &format!("delete connector {name}")).await?;
     api.call(Method::DELETE, &["connectors", name], "", None)

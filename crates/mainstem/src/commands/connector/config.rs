@@ -2,11 +2,9 @@
 
 use std::path::Path;
 
-use reqwest::Method;
+use mainstem_monitor::connect::{ConnectClient, items, text};
 use serde_json::{Map, Value};
 
-use super::api::Api;
-use super::{items, text};
 use crate::cli::ConnectorConfig;
 use crate::failure::Failure;
 use crate::output::warn;
@@ -97,16 +95,8 @@ fn parse(text: &str) -> Result<Map<String, Value>, String> {
 }
 
 /// Prints the warnings, and fails with all problems.
-pub(super) async fn validate(api: &Api, config: &Value) -> Result<(), Failure> {
-    let path = [
-        "connector-plugins",
-        text(&config["connector.class"]),
-        "config",
-        "validate",
-    ];
-    let result = api
-        .call(Method::PUT, &path, "warnings=true", Some(config))
-        .await?;
+pub(super) async fn validate(api: &ConnectClient, config: &Value) -> Result<(), Failure> {
+    let result = api.validate(config).await?;
     items(&result["warnings"]).map(text).for_each(warn);
     let mut problems = String::new();
     for value in items(&result["configs"]).map(|row| &row["value"]) {

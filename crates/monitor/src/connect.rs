@@ -1,0 +1,10 @@
+//! Talks to Mainstem's or Apache Kafka's Connect through its REST API.
+
+mod client;
+mod collector;
+mod limits;
+pub mod secrets;
+mod status;
+
+pub use client::{ConnectClient, ConnectError, items, text};
+pub use collector::ConnectorCollector;

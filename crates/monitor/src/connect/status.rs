@@ -1,0 +1,110 @@
+//! Turns Connect's responses into a [`Connector`].
+
+use std::collections::BTreeSet;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::limits::ERROR_CHARS_MAX;
+use super::secrets::{HIDDEN, SecretConfig};
+use super::{items, text};
+use crate::model::{Connector, ConnectorKind, ConnectorState, ConnectorTask};
+
+/// The options that name the external system, best first.
+const TARGETS: &str = "connection.url connection.uri database.hostname s3.bucket.name iceberg.tables http.api.url http.url redis.host url file";
+
+/// `status` is a summary or a standard status. `used` lists the topics that Connect has tracked.
+pub(super) fn describe(
+    name: &str,
+    config: &SecretConfig,
+    status: &Value,
+    used: &Value,
+) -> Connector {
+    let option = |name: &str| {
+        config
+            .shown()
+            .get(name)
+            .filter(|value| !["", HIDDEN].contains(&value.as_str()))
+            .cloned()
+    };
+    let field = |name: &str| status[name].as_str().map(str::to_owned);
+    let own = task(&status["connector"], config);
+    let tasks: Vec<_> = items(&status["tasks"])
+        .map(|status| task(status, config))
+        .collect();
+    let kind = ConnectorKind::deserialize(&status["type"]).unwrap_or_default();
+    let named = ["topics", "topic", "kafka.topic"]
+        .into_iter()
+        .find_map(option)
+        .unwrap_or_default();
+    // Connect keeps tracking a topic that a sink no longer reads.
+    let used = items(used).map(text).filter(|_| option("topics").is_none());
+    let topics: BTreeSet<_> = named
+        .split(',')
+        .map(str::trim)
+        .chain(used)
+        .filter(|topic| !topic.is_empty())
+        .collect();
+    let missing = items(&status["missing_topics"])
+        .map(|topic| format!("The topic {} doesn't exist yet.", text(topic)));
+    Connector {
+        name: name.to_owned(),
+        class: field("class")
+            .or_else(|| option("connector.class"))
+            .unwrap_or_default(),
+        kind,
+        state: overall(own.state, &tasks),
+        error: own
+            .error
+            .or_else(|| tasks.iter().find_map(|task| task.error.clone())),
+        tasks,
+        topics: topics.into_iter().map(str::to_owned).collect(),
+        target: TARGETS.split(' ').find_map(option),
+        group: (kind == ConnectorKind::Sink).then(|| {
+            option("consumer.override.group.id").unwrap_or_else(|| format!("connect-{name}"))
+        }),
+        lag: status["lag"].as_u64(),
+        guarantee: field("guarantee"),
+        committed_at_ms: status["committed_at"].as_i64(),
+        dead_letters: status["bad_records"].as_u64(),
+        dead_letter_topic: field("dead_letter_topic")
+            .or_else(|| option("errors.deadletterqueue.topic.name")),
+        warnings: items(&status["warnings"])
+            .map(|warning| config.hide(text(warning)))
+            .chain(missing)
+            .collect(),
+        ..Connector::default()
+    }
+}
+
+fn task(status: &Value, config: &SecretConfig) -> ConnectorTask {
+    let error = status["trace"]
+        .as_str()
+        .map(|trace| config.hide(trace).chars().take(ERROR_CHARS_MAX).collect());
+    ConnectorTask {
+        id: status["id"].as_u64().unwrap_or_default(),
+        state: match text(&status["state"]) {
+            "RUNNING" if error.is_some() => ConnectorState::Retrying,
+            "RUNNING" => ConnectorState::Running,
+            "RESTARTING" => ConnectorState::Restarting,
+            "PAUSED" => ConnectorState::Paused,
+            "STOPPED" => ConnectorState::Stopped,
+            "FAILED" => ConnectorState::Failed,
+            _ => ConnectorState::Unassigned,
+        },
+        worker: status["worker_id"]
+            .as_str()
+            .filter(|worker| !worker.is_empty())
+            .map(str::to_owned),
+        error,
+    }
+}
+
+/// Connect calls a connector running even if all its tasks have failed.
+fn overall(own: ConnectorState, tasks: &[ConnectorTask]) -> ConnectorState {
+    use ConnectorState::{Failed, Restarting, Retrying, Running, Unassigned};
+    let worst = [Failed, Retrying, Unassigned, Restarting]
+        .into_iter()
+        .find(|state| tasks.iter().any(|task| task.state == *state));
+    worst.filter(|_| own == Running).unwrap_or(own)
+}

@@ -1,0 +1,77 @@
+//! A connector and its tasks. No text here contains a secret of its configuration.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Figures are null where Connect doesn't report them. Apache Kafka Connect reports none.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]
+pub struct Connector {
+    pub name: String,
+    pub class: String,
+    pub kind: ConnectorKind,
+    /// Failed or retrying as soon as one task is.
+    pub state: ConnectorState,
+    /// The connector's own error, or else the first error of a task.
+    pub error: Option<String>,
+    pub tasks: Vec<ConnectorTask>,
+    /// The topics that a sink reads or a source writes.
+    pub topics: Vec<String>,
+    /// The external system, such as a file or the URL of a database.
+    pub target: Option<String>,
+    /// The consumer group of a sink.
+    pub group: Option<String>,
+    /// Records read per second.
+    pub in_rate: Option<f64>,
+    /// Records written per second.
+    pub out_rate: Option<f64>,
+    /// Records that a sink hasn't stored yet.
+    pub lag: Option<u64>,
+    pub guarantee: Option<String>,
+    /// The time of the last commit of any task.
+    pub committed_at_ms: Option<i64>,
+    /// Bad records since the tasks started.
+    pub dead_letters: Option<u64>,
+    /// Bad records per second.
+    pub dead_letter_rate: Option<f64>,
+    pub dead_letter_topic: Option<String>,
+    pub warnings: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]
+pub struct ConnectorTask {
+    pub id: u64,
+    pub state: ConnectorState,
+    pub worker: Option<String>,
+    pub error: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ConnectorKind {
+    Source,
+    Sink,
+    #[default]
+    Unknown,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ConnectorState {
+    Running,
+    /// It runs, but its last attempt failed.
+    Retrying,
+    Restarting,
+    Paused,
+    Stopped,
+    Failed,
+    /// No worker runs it.
+    #[default]
+    Unassigned,
+}
+
+impl ConnectorState {
+    /// `None` if it rests on purpose.
+    pub fn is_up(self) -> Option<bool> {
+        (!matches!(self, Self::Paused | Self::Stopped)).then_some(self == Self::Running)
+    }
+}
