@@ -108,3 +108,27 @@ fn overall(own: ConnectorState, tasks: &[ConnectorTask]) -> ConnectorState {
         .find(|state| tasks.iter().any(|task| task.state == *state));
     worst.filter(|_| own == Running).unwrap_or(own)
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_standard_status_shows_the_worst_task_without_secrets() {
+        let config = SecretConfig::new(&json!({"password": "s3cr3t"}), &[]);
+        for (own, task, state, up) in [
+            ("RUNNING", "FAILED", ConnectorState::Failed, 0.0),
+            ("RUNNING", "RUNNING", ConnectorState::Retrying, 0.0),
+            ("PAUSED", "FAILED", ConnectorState::Paused, 1.0),
+        ] {
+            let tasks = json!([{"state": "RUNNING"}, {"state": task, "trace": "bad s3cr3t"}]);
+            let status = json!({"connector": {"state": own}, "tasks": tasks});
+            let found = describe("a", &config, &status, &Value::Null);
+            assert_eq!((found.state, found.lag), (state, None));
+            assert_eq!(found.error.as_deref(), Some("bad [hidden]"));
+            assert_eq!(Vec::from_iter(found.samples().map(|sample| sample.2)), [up]);
+        }
+    }
+}

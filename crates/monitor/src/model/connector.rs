@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::Metric;
+
 /// Figures are null where Connect doesn't report them. Apache Kafka Connect reports none.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]
 pub struct Connector {
@@ -73,5 +75,18 @@ impl ConnectorState {
     /// `None` if it rests on purpose.
     pub fn is_up(self) -> Option<bool> {
         (!matches!(self, Self::Paused | Self::Stopped)).then_some(self == Self::Running)
+    }
+}
+
+impl Connector {
+    /// The figures for time series and alerts. A paused connector counts as up.
+    pub fn samples(&self) -> impl Iterator<Item = (Metric, &str, f64)> {
+        let up = f64::from(self.state.is_up().unwrap_or(true));
+        [
+            (Metric::ConnectorUp, Some(up)),
+            (Metric::ConnectorDeadLetters, self.dead_letter_rate),
+        ]
+        .into_iter()
+        .filter_map(|(metric, value)| Some((metric, self.name.as_str(), value?)))
     }
 }
