@@ -1,0 +1,115 @@
+//! SQL views and sinks. No field may contain a secret.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::Metric;
+
+/// A view, an `INSERT` or a sink that a worker keeps running.
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+pub struct Job {
+    pub name: String,
+    pub kind: JobKind,
+    pub inputs: Vec<JobInput>,
+    pub output: JobOutput,
+    pub state: JobState,
+    /// Where it runs.
+    pub worker: Option<String>,
+    /// Records read per second.
+    pub read_rate: Option<f64>,
+    /// Records written per second.
+    pub write_rate: Option<f64>,
+    /// How old a record was when its result was committed.
+    pub delay_seconds: Option<f64>,
+    /// The time since the last commit.
+    pub commit_age_seconds: Option<f64>,
+    /// The memory that its state uses.
+    pub state_bytes: Option<u64>,
+    pub guarantee: JobGuarantee,
+    pub dead_letters: JobDeadLetters,
+    /// Why it failed, or the last problem that needs attention.
+    pub problem: Option<String>,
+    /// Its statement, without passwords.
+    pub sql: String,
+}
+
+/// The statement that created a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum JobKind {
+    View,
+    Insert,
+    Sink,
+}
+
+/// What a job does now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum JobState {
+    /// No live worker runs it. The last report of a dead worker doesn't count.
+    Unassigned,
+    /// It reads its state, or waits for the system that it writes to.
+    Starting,
+    Running,
+    Paused,
+    Failed,
+}
+
+/// A topic that a job reads.
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+pub struct JobInput {
+    pub topic: String,
+    /// Records read per second.
+    pub rate: Option<f64>,
+    /// Records that the job hasn't processed yet.
+    pub lag: Option<u64>,
+    /// The age of the oldest of them.
+    pub behind_seconds: Option<f64>,
+}
+
+/// Where a job writes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum JobOutput {
+    Topic {
+        topic: String,
+    },
+    /// Another system, such as `iceberg` with the target `demo.orders`.
+    External {
+        system: String,
+        target: String,
+    },
+}
+
+/// What a crash does to a job's output.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct JobGuarantee {
+    /// False if a record can take effect twice.
+    pub is_exactly_once: bool,
+    pub reason: String,
+}
+
+/// The records that a job couldn't process.
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+pub struct JobDeadLetters {
+    pub topic: String,
+    /// Counts since the job was created.
+    pub by_cause: BTreeMap<String, u64>,
+    /// New dead letters per second.
+    pub rate: Option<f64>,
+}
+
+impl Job {
+    /// The figures for time series and alerts. A starting job is down, because it may wait for its target for ever.
+    pub fn samples(&self) -> impl Iterator<Item = (Metric, &str, f64)> {
+        let is_up = matches!(self.state, JobState::Running | JobState::Paused);
+        [
+            (Metric::JobUp, Some(f64::from(is_up))),
+            (Metric::JobDeadLetters, self.dead_letters.rate),
+        ]
+        .into_iter()
+        .filter_map(|(metric, value)| Some((metric, self.name.as_str(), value?)))
+    }
+}
