@@ -75,6 +75,17 @@ impl SecretConfig {
         &self.shown
     }
 
+    /// The system that an option names. A secret URL shows only its scheme and host.
+    pub(super) fn place(&self, option: &str) -> Option<String> {
+        let shown = self.shown.get(option).filter(|shown| !shown.is_empty())?;
+        if shown != HIDDEN {
+            return Some(shown.clone());
+        }
+        let masked = mask_urls(self.plain.get(option)?, &mut Vec::new());
+        let url = reqwest::Url::parse(masked.trim_start_matches("jdbc:")).ok()?;
+        Some(format!("{}://{}", url.scheme(), url.host_str()?))
+    }
+
     /// Removes the secrets from a message.
     pub fn hide(&self, text: &str) -> String {
         let (mut shown, mut rest) = (String::new(), text);
@@ -242,6 +253,14 @@ mod tests {
             let config = SecretConfig::new(&json!({ option: value }), &["declared".to_owned()]);
             assert_eq!(config.shown()[option], shown);
             assert_eq!(config.hide("bad s3cr3t!"), "bad [hidden]!", "{value}");
+        }
+    }
+
+    #[test]
+    fn a_secret_url_names_only_its_host() {
+        for url in ["jdbc:x://db/app?password=p", "x://a:p@db:1/app"] {
+            let config = SecretConfig::new(&json!({ "url": url }), &["url".to_owned()]);
+            assert_eq!(config.place("url").as_deref(), Some("x://db"));
         }
     }
 

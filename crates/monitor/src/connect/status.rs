@@ -11,7 +11,7 @@ use super::{items, text};
 use crate::model::{Connector, ConnectorKind, ConnectorState, ConnectorTask};
 
 /// The options that name the external system, best first.
-const TARGETS: &str = "connection.url connection.uri database.hostname s3.bucket.name iceberg.tables http.api.url http.url redis.host url file";
+const TARGETS: &str = "connection.url connection.uri database.hostname s3.bucket.name iceberg.tables http.api.url http.url redis.uri redis.host url file";
 
 /// `status` is a summary or a standard status. `used` lists the topics that Connect has tracked.
 pub(super) fn describe(
@@ -59,7 +59,7 @@ pub(super) fn describe(
             .or_else(|| tasks.iter().find_map(|task| task.error.clone())),
         tasks,
         topics: topics.into_iter().map(str::to_owned).collect(),
-        target: TARGETS.split(' ').find_map(option),
+        target: TARGETS.split(' ').find_map(|name| config.place(name)),
         group: (kind == ConnectorKind::Sink).then(|| {
             option("consumer.override.group.id").unwrap_or_else(|| format!("connect-{name}"))
         }),
