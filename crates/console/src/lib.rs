@@ -1,1 +1,3 @@
 //! The web console and its API.
+
+pub mod record;
