@@ -2,11 +2,13 @@
 
 pub mod alerts;
 pub mod connect;
+mod jobs;
 mod limits;
 mod metric;
 pub mod model;
 mod scrape;
 pub mod yaml;
 
+pub use jobs::JobCollector;
 pub use metric::{Metric, SubjectKind, Unit};
 pub use scrape::{ScrapeError, Scraper};

@@ -32,6 +32,7 @@ mod stage;
 mod statement;
 mod topics;
 mod view;
+mod watch;
 mod worker;
 
 pub use abilities::Files;
@@ -51,4 +52,5 @@ pub use report::{JobState, Report};
 pub use secret::hide_passwords;
 pub use session::{JobListing, Outcome, Session};
 pub use statement::{Control, Kind, Parsed, Statement, parse};
+pub use watch::{Destination, JobWatch, WatchedJob};
 pub use worker::{Reports, Worker, WorkerOptions};

@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_client::{ClientError, Cluster, Deliveries, NewRecord, Producer, ProducerOptions};
+use mainstem_client::{
+    ClientError, Cluster, Deliveries, LogTable, NewRecord, Producer, ProducerOptions,
+};
 use mainstem_jobs::Status;
 use mainstem_protocol::Str;
 use serde::{Deserialize, Serialize};
 
 use crate::definitions::Definition;
+use crate::error::SqlError;
 use crate::topics::create_topic;
 
 /// The topic with the newest report of each job.
@@ -60,6 +63,8 @@ pub struct Report {
     pub lag: u64,
     /// How old a record was when its result was committed, in milliseconds.
     pub delay_ms: u64,
+    /// When its last step was committed, in milliseconds since 1970.
+    pub committed_at_ms: Option<i64>,
     /// The memory that its state uses.
     pub state_bytes: u64,
     /// Dead letters by cause, since the job was created.
@@ -97,11 +102,33 @@ impl Report {
             processed: status.processed(),
             lag: status.lag(),
             delay_ms: u64::try_from(status.delay().as_millis()).unwrap_or(u64::MAX),
+            committed_at_ms: status.committed_at(),
             state_bytes: status.state_bytes(),
             dead_letters: status.dead_letters(),
             problem: failure.or_else(|| status.open_problem()),
         }
     }
+}
+
+/// The newest reports of all jobs. Opens `table` as soon as the topic exists.
+pub(crate) async fn read_reports(
+    cluster: &Cluster,
+    table: &mut Option<LogTable>,
+) -> Result<BTreeMap<String, Report>, SqlError> {
+    if table.is_none() && cluster.find_topic(REPORTS).await?.is_some() {
+        let opened = LogTable::open(cluster, REPORTS).await;
+        *table = Some(opened.map_err(|error| SqlError::new(error.to_string()))?);
+    }
+    let Some(table) = table else {
+        return Ok(BTreeMap::new());
+    };
+    Ok(table.read(|entries| {
+        let reports = entries.iter().filter_map(|(name, report)| {
+            let name = std::str::from_utf8(name).ok()?.to_owned();
+            Some((name, serde_json::from_slice(report).ok()?))
+        });
+        reports.collect()
+    }))
 }
 
 /// Publishes the reports of a worker.

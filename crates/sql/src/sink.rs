@@ -26,6 +26,7 @@ use crate::registry::job_error;
 use crate::schema::TopicSchema;
 use crate::secret::{Reference, SecretUrl};
 use crate::statement::{self, Name, Options, Statement};
+use crate::watch::Destination;
 
 /// How often a lake gets new files by default. A few large files are faster to read than many small ones.
 const LAKE_INTERVAL_MS: u64 = 10_000;
@@ -151,6 +152,16 @@ impl SinkJob {
             Target::Iceberg(options) => Some(options),
             Target::Sqlite(_) | Target::Postgres { .. } => None,
         }
+    }
+
+    /// The table that it writes to. The URL is left out, because it may contain a password.
+    pub(crate) fn destination(&self) -> Destination {
+        let (system, table) = match &self.target {
+            Target::Sqlite(options) => ("sqlite", options.table.clone()),
+            Target::Postgres { table, .. } => ("postgres", table.clone()),
+            Target::Iceberg(lake) => ("iceberg", format!("{}.{}", lake.namespace, lake.table)),
+        };
+        Destination::Table { system, table }
     }
 
     /// The file or directory that it writes.

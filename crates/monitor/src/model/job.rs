@@ -13,7 +13,12 @@ pub struct Job {
     pub name: String,
     pub kind: JobKind,
     pub inputs: Vec<JobInput>,
-    pub output: JobOutput,
+    /// Null if this version can't read the definition.
+    pub output: Option<JobOutput>,
+    /// The consumer group that has its offsets.
+    pub group: String,
+    /// Records of all inputs that it hasn't processed yet.
+    pub lag: Option<u64>,
     pub state: JobState,
     /// Where it runs.
     pub worker: Option<String>,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use mainstem_client::{ClientError, Cluster, LogTable, OffsetSpec};
+use mainstem_client::{ClientError, Cluster, OffsetSpec};
 use mainstem_jobs::Job;
 use mainstem_protocol::{ErrorCode, Str};
 
@@ -11,7 +11,7 @@ use super::{GLANCE, JobListing, Outcome, Session, missing, places};
 use crate::abilities::Files;
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
-use crate::report::{JobState, REPORTS, Report, Reporter};
+use crate::report::{JobState, Report, Reporter, read_reports};
 use crate::statement::{Control, Kind, Name};
 use crate::worker::{Worker, WorkerOptions};
 
@@ -58,20 +58,7 @@ impl Session {
     /// The newest reports of all jobs.
     pub(super) async fn reports(&mut self) -> Result<BTreeMap<String, Report>, SqlError> {
         let connected = self.connected().await?;
-        if connected.reports.is_none() && connected.cluster.find_topic(REPORTS).await?.is_some() {
-            let table = LogTable::open(&connected.cluster, REPORTS).await;
-            connected.reports = Some(table.map_err(|error| SqlError::new(error.to_string()))?);
-        }
-        let Some(table) = &connected.reports else {
-            return Ok(BTreeMap::new());
-        };
-        Ok(table.read(|entries| {
-            let reports = entries.iter().filter_map(|(name, report)| {
-                let name = std::str::from_utf8(name).ok()?.to_owned();
-                Some((name, serde_json::from_slice(report).ok()?))
-            });
-            reports.collect()
-        }))
+        read_reports(&connected.cluster, &mut connected.reports).await
     }
 
     /// The views and sinks that this session uses, in the order of their creation.

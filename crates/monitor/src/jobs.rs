@@ -1,0 +1,181 @@
+//! Collects SQL jobs, and computes rates from the counters in their reports.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use mainstem_client::Cluster;
+use mainstem_sql::{self as sql, Destination, JobWatch, Kind, Report, SqlError, WatchedJob};
+
+use crate::limits::{JOB_RATE_WINDOW_MS, JOB_READINGS_MAX};
+use crate::model::{Job, JobDeadLetters, JobGuarantee, JobInput, JobKind, JobOutput, JobState};
+
+/// Collects the jobs of one cluster.
+#[derive(Debug)]
+pub struct JobCollector {
+    watch: JobWatch,
+    readings: BTreeMap<String, Readings>,
+}
+
+impl JobCollector {
+    pub fn new(cluster: &Cluster) -> Self {
+        Self {
+            watch: JobWatch::new(cluster),
+            readings: BTreeMap::new(),
+        }
+    }
+
+    /// Rates are known from the second call on. The figures of each input belong to the job's group, and stay `None` here.
+    pub async fn collect(&mut self, at_ms: i64) -> Result<Vec<Job>, SqlError> {
+        let watched = self.watch.jobs().await?;
+        let mut before = std::mem::take(&mut self.readings);
+        let jobs = watched.into_iter().map(|job| {
+            let rates = job.report.as_ref().and_then(|report| {
+                let readings = before.remove(&job.name).unwrap_or_default();
+                self.readings
+                    .entry(job.name.clone())
+                    .or_insert(readings)
+                    .add(at_ms, report)
+            });
+            describe(job, rates, at_ms)
+        });
+        Ok(jobs.collect())
+    }
+}
+
+/// Recent counters of one run of a job: read, written and dead letters.
+#[derive(Debug, Default)]
+struct Readings {
+    run: (String, (u64, u64)),
+    recent: VecDeque<(i64, [u64; 3])>,
+}
+
+impl Readings {
+    /// Returns the rate of each counter.
+    #[allow(clippy::cast_precision_loss, reason = "rates are estimates")]
+    fn add(&mut self, at_ms: i64, report: &Report) -> Option<[f64; 3]> {
+        let letters = report
+            .dead_letters
+            .values()
+            .copied()
+            .fold(0, u64::saturating_add);
+        let now = [report.read, report.written, letters];
+        let run = (report.worker_id.clone(), report.run);
+        let went_back = self
+            .recent
+            .back()
+            .is_some_and(|(_, last)| last.iter().zip(&now).any(|(last, now)| last > now));
+        if went_back || run != self.run {
+            self.run = run;
+            self.recent.clear();
+        }
+        // A starting job restores its count of dead letters. Those aren't new.
+        if report.state == sql::JobState::Starting {
+            return None;
+        }
+        self.recent.push_back((at_ms, now));
+        while self.recent.len() > JOB_READINGS_MAX
+            || self
+                .recent
+                .get(1)
+                .is_some_and(|(time, _)| at_ms - time >= JOB_RATE_WINDOW_MS)
+        {
+            self.recent.pop_front();
+        }
+        let (since, then) = self.recent.front().filter(|(since, _)| *since < at_ms)?;
+        Some(std::array::from_fn(|at| {
+            (now[at] - then[at]) as f64 / seconds(at_ms.abs_diff(*since))
+        }))
+    }
+}
+
+fn seconds(millis: u64) -> f64 {
+    Duration::from_millis(millis).as_secs_f64()
+}
+
+fn describe(job: WatchedJob, rates: Option<[f64; 3]>, at_ms: i64) -> Job {
+    let report = job.report.as_ref();
+    let committed = report.and_then(|report| report.committed_at_ms);
+    let input = |topic| JobInput {
+        topic,
+        rate: None,
+        lag: None,
+        behind_seconds: None,
+    };
+    let reason = match job.kind {
+        Kind::Sink => "The target stores the rows and their offsets in one commit.",
+        _ => "Results, state and offsets are committed in one transaction.",
+    };
+    Job {
+        group: mainstem_jobs::Job::new(&job.name, &[]).id().to_string(),
+        name: job.name,
+        kind: match job.kind {
+            Kind::Sink => JobKind::Sink,
+            Kind::Insert => JobKind::Insert,
+            _ => JobKind::View,
+        },
+        inputs: job.inputs.into_iter().map(input).collect(),
+        output: job.destination.map(|destination| match destination {
+            Destination::Topic(topic) => JobOutput::Topic { topic },
+            Destination::Table { system, table } => JobOutput::External {
+                system: system.to_owned(),
+                target: table,
+            },
+        }),
+        state: match report.map(|report| report.state) {
+            Some(sql::JobState::Starting) => JobState::Starting,
+            Some(sql::JobState::Running) => JobState::Running,
+            Some(sql::JobState::Paused) => JobState::Paused,
+            Some(sql::JobState::Failed) => JobState::Failed,
+            None if job.is_paused => JobState::Paused,
+            None => JobState::Unassigned,
+        },
+        worker: report.map(|report| report.worker.clone()),
+        read_rate: rates.map(|[read, ..]| read),
+        write_rate: rates.map(|[_, written, _]| written),
+        lag: report.map(|report| report.lag),
+        delay_seconds: committed.and(report).map(|report| seconds(report.delay_ms)),
+        commit_age_seconds: committed.map(|time| seconds(at_ms.abs_diff(time.min(at_ms)))),
+        state_bytes: report.map(|report| report.state_bytes),
+        guarantee: JobGuarantee {
+            is_exactly_once: true,
+            reason: reason.to_owned(),
+        },
+        dead_letters: JobDeadLetters {
+            topic: job.dead_letters,
+            by_cause: job.causes,
+            rate: rates.map(|[.., letters]| letters),
+        },
+        problem: report.and_then(|report| report.problem.clone()),
+        sql: job.sql,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_cover_a_window_of_one_run() {
+        let mut readings = Readings::default();
+        for (at_ms, restarts, read, expected) in [
+            (0, 0, 100, None),
+            (2_000, 0, 300, Some(100.0)),
+            (60_000, 0, 300, Some(0.0)),
+            (61_000, 0, 5, None),
+            (62_000, 1, 900, None),
+            (63_000, 1, 910, Some(10.0)),
+        ] {
+            let report = Report {
+                read,
+                run: (1, restarts),
+                state: sql::JobState::Running,
+                ..Report::default()
+            };
+            assert_eq!(
+                readings.add(at_ms, &report).map(|[read, ..]| read),
+                expected,
+                "at {at_ms}"
+            );
+        }
+    }
+}
