@@ -2,6 +2,7 @@
 
 pub mod alerts;
 pub mod connect;
+pub mod flow;
 mod jobs;
 mod limits;
 mod metric;

@@ -1,0 +1,179 @@
+//! The flow of records as a graph, and its connected parts: the pipelines.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::model::{Connector, ConnectorKind, Job, JobKind, JobOutput};
+
+/// The kinds of nodes. Earlier ones make better names for a pipeline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum FlowKind {
+    View,
+    Connector,
+    Sink,
+    Topic,
+    Group,
+    Producer,
+    External,
+}
+
+/// Something that records pass through.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+pub struct FlowNode {
+    pub kind: FlowKind,
+    pub name: String,
+}
+
+/// Records that move from one node to another.
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+pub struct FlowEdge {
+    pub from: FlowNode,
+    pub to: FlowNode,
+    /// Records per second.
+    pub rate: Option<f64>,
+    /// Records that wait.
+    pub lag: Option<u64>,
+    /// The age of the oldest of them.
+    pub behind_seconds: Option<f64>,
+}
+
+/// A connected part of the flow.
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+pub struct Pipeline {
+    pub name: String,
+    pub edges: Vec<FlowEdge>,
+}
+
+impl FlowKind {
+    pub fn node(self, name: &str) -> FlowNode {
+        FlowNode {
+            kind: self,
+            name: name.to_owned(),
+        }
+    }
+}
+
+impl FlowEdge {
+    pub fn new(from: FlowNode, to: FlowNode, rate: Option<f64>) -> Self {
+        Self {
+            from,
+            to,
+            rate,
+            lag: None,
+            behind_seconds: None,
+        }
+    }
+
+    /// The edges into and out of a job.
+    pub fn of_job(job: &Job) -> Vec<Self> {
+        let node = match job.kind {
+            JobKind::Sink => FlowKind::Sink.node(&job.name),
+            JobKind::View | JobKind::Insert => FlowKind::View.node(&job.name),
+        };
+        let inputs = job.inputs.iter().map(|input| Self {
+            lag: input.lag,
+            behind_seconds: input.behind_seconds,
+            ..Self::new(FlowKind::Topic.node(&input.topic), node.clone(), input.rate)
+        });
+        let output = job.output.as_ref().map(|output| match output {
+            JobOutput::Topic { topic } => FlowKind::Topic.node(topic),
+            JobOutput::External { system, target } => {
+                FlowKind::External.node(&format!("{system} {target}"))
+            }
+        });
+        inputs
+            .chain(output.map(|to| Self::new(node.clone(), to, job.write_rate)))
+            .collect()
+    }
+
+    /// The edges into and out of a connector. Its figures are totals, so they describe a topic only if there is just one.
+    pub fn of_connector(connector: &Connector) -> Vec<Self> {
+        let node = || FlowKind::Connector.node(&connector.name);
+        let topics = connector
+            .topics
+            .iter()
+            .map(|topic| (FlowKind::Topic.node(topic), connector.topics.len() == 1));
+        let target = connector
+            .target
+            .iter()
+            .map(|target| (FlowKind::External.node(target), true));
+        let read = |(from, is_only)| Self {
+            lag: connector.lag.filter(|_| is_only),
+            ..Self::new(from, node(), connector.in_rate.filter(|_| is_only))
+        };
+        let write = |(to, is_only)| Self::new(node(), to, connector.out_rate.filter(|_| is_only));
+        match connector.kind {
+            ConnectorKind::Source => target.map(read).chain(topics.map(write)).collect(),
+            ConnectorKind::Sink => topics.map(read).chain(target.map(write)).collect(),
+            ConnectorKind::Unknown => Vec::new(),
+        }
+    }
+}
+
+/// Splits a flow into pipelines. Producers and external systems don't connect them: unrelated programs share client ids and databases.
+pub fn pipelines(edges: &[FlowEdge]) -> Vec<Pipeline> {
+    let mut unvisited: BTreeMap<&FlowNode, Vec<usize>> = BTreeMap::new();
+    for (at, edge) in edges.iter().enumerate() {
+        for node in [&edge.from, &edge.to] {
+            if !matches!(node.kind, FlowKind::Producer | FlowKind::External) {
+                unvisited.entry(node).or_default().push(at);
+            }
+        }
+    }
+    let (mut found, mut taken) = (Vec::new(), BTreeSet::new());
+    while let Some((first, mut queue)) = unvisited.pop_first() {
+        let mut part = BTreeSet::new();
+        while let Some(at) = queue.pop() {
+            part.insert(at);
+            for node in [&edges[at].from, &edges[at].to] {
+                queue.extend(unvisited.remove(node).unwrap_or_default());
+            }
+        }
+        found.push(Pipeline {
+            name: name(first, &mut taken),
+            edges: part.into_iter().map(|at| edges[at].clone()).collect(),
+        });
+    }
+    found
+}
+
+/// Names a pipeline after its first node by kind and name, so the name doesn't depend on traffic.
+fn name(first: &FlowNode, taken: &mut BTreeSet<String>) -> String {
+    let (mut name, mut number) = (first.name.clone(), 1);
+    while !taken.insert(name.clone()) {
+        number += 1;
+        name = format!("{}-{number}", first.name);
+    }
+    name
+}
+
+#[cfg(test)]
+mod tests {
+    use super::FlowKind::{Producer, Sink, Topic, View};
+    use super::*;
+
+    #[test]
+    fn connected_parts_get_unique_names() {
+        let status = "order_payment_status";
+        let edges = [
+            (Producer, "rdkafka", Topic, "payments"),
+            (Topic, "payments", View, "payment_counts"),
+            (Topic, "payments", View, status),
+            (View, status, Topic, status),
+            (Topic, status, Sink, "lake"),
+            (Topic, "loop", View, "retry"),
+            (View, "retry", Topic, "loop"),
+            (Producer, "rdkafka", Topic, "retry"),
+        ];
+        let found =
+            pipelines(&edges.map(|(a, from, b, to)| FlowEdge::new(a.node(from), b.node(to), None)));
+        let found: Vec<_> = found
+            .iter()
+            .map(|part| (part.name.as_str(), part.edges.len()))
+            .collect();
+        assert_eq!(found, [(status, 5), ("retry", 2), ("retry-2", 1)]);
+    }
+}
