@@ -104,7 +104,7 @@ pub(crate) struct Global {
         global = true,
         default_value = "30s",
         value_name = "TIME",
-        value_parser = crate::when::duration,
+        value_parser = mainstem_monitor::when::duration,
         help_heading = CONNECTION
     )]
     pub(crate) timeout: std::time::Duration,

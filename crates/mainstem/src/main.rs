@@ -22,7 +22,6 @@ mod logging;
 mod output;
 mod paste;
 mod spelling;
-mod when;
 
 use std::io::IsTerminal;
 

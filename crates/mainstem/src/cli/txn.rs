@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use clap_complete::engine::ArgValueCandidates;
+use mainstem_monitor::when::duration;
 
 use crate::complete;
-use crate::when::duration;
 
 #[derive(Debug, Subcommand)]
 #[command(before_help = "Examples:

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use mainstem_monitor::alerts::RuleSet;
+use mainstem_monitor::when::rfc3339;
 use reqwest::Url;
 use serde_json::Value;
 
 use crate::cli::{AlertCommand, AlertOptions, Global};
 use crate::failure::Failure;
 use crate::output::{Column, print, rows, say};
-use crate::when::rfc3339;
 
 const ACTIVE: &[Column] = &[
     Column("STATE", "state", false),

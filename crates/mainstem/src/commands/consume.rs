@@ -9,13 +9,13 @@ mod source;
 use std::time::{Duration, Instant};
 
 use mainstem_client::{Consumer, GroupConsumer, GroupOptions, Record, Start};
+use mainstem_monitor::when::rfc3339;
 
 use super::connect;
 use crate::cli::{ConsumeOptions, Global};
 use crate::failure::Failure;
 use crate::output::say;
 use crate::spelling::Place;
-use crate::when::rfc3339;
 use printer::Printer;
 use source::{Offsets, Source};
 

@@ -7,6 +7,7 @@ use mainstem_client::{
     ClientError, Cluster, Consumer, ConsumerOptions, GroupDetail, Member, OffsetMove, OffsetSpec,
     ResetTo, Start,
 };
+use mainstem_monitor::when::{now_ms, span};
 use mainstem_protocol::Str;
 use mainstem_stdx::nearest;
 use serde_json::{Value, json};
@@ -16,7 +17,6 @@ use crate::cli::{Global, GroupCommand, ResetOptions, ResetTarget};
 use crate::confirm::confirm;
 use crate::failure::Failure;
 use crate::output::{Column, counted, rows, say};
-use crate::when::{now_ms, span};
 
 /// How long to wait for the record that says how old the lag is.
 const RECORD_WAIT: Duration = Duration::from_millis(500);

@@ -4,6 +4,7 @@ pub(super) mod hanging;
 
 use clap::ValueEnum;
 use mainstem_client::{Cluster, TransactionDetail, TransactionFilter};
+use mainstem_monitor::when::{now_ms, rfc3339, span};
 use mainstem_stdx::nearest;
 use serde_json::{Value, json};
 
@@ -12,7 +13,6 @@ use crate::cli::{Global, ListOptions, TransactionState, TxnCommand};
 use crate::confirm::confirm;
 use crate::failure::Failure;
 use crate::output::{Column, counted, print, rows, say};
-use crate::when::{now_ms, rfc3339, span};
 
 /// The states of transactions that haven't ended.
 const OPEN: [TransactionState; 3] = [

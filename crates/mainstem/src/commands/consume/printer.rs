@@ -3,13 +3,13 @@
 use std::io::{BufWriter, Write};
 
 use mainstem_client::Record;
+use mainstem_monitor::when::rfc3339;
 use serde_json::{Value, json};
 
 use super::source::Offsets;
 use crate::cli::{ConsumeOptions, Global};
 use crate::failure::Failure;
 use crate::spelling::Layout;
-use crate::when::rfc3339;
 
 pub(super) struct Printer {
     /// `None` prints JSON.

@@ -5,6 +5,7 @@ use std::io::{self, BufReader, Read};
 use std::path::Path;
 
 use bytes::Bytes;
+use mainstem_monitor::when::rfc3339;
 use mainstem_protocol::DecodeError;
 use mainstem_protocol::batch::{
     BatchHeader, HEADER_BYTES, RecordRef, TimestampType, control_kind, records,
@@ -16,7 +17,6 @@ use serde_json::{Value, json};
 
 use super::Sink;
 use crate::cli::RecordKind;
-use crate::when::rfc3339;
 
 /// The maximum decompressed size of a batch.
 const UNPACK_BYTES_MAX: usize = 256 << 20;

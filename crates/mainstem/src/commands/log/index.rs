@@ -5,11 +5,11 @@ use std::io::{self, BufReader, Read};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use mainstem_monitor::when::rfc3339;
 use mainstem_protocol::batch::{BatchHeader, HEADER_BYTES};
 use serde_json::json;
 
 use super::Sink;
-use crate::when::rfc3339;
 
 /// The entries of an index with their positions. Each has `SIZE` bytes. Zeros are reserved space without entries, except for a single entry of zeros
 /// at the start of the file.

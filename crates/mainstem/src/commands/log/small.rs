@@ -3,10 +3,10 @@
 use std::io;
 use std::path::Path;
 
+use mainstem_monitor::when::rfc3339;
 use serde_json::json;
 
 use super::Sink;
-use crate::when::rfc3339;
 
 /// Larger files are rejected. Nodes never write files of this size.
 const FILE_BYTES_MAX: u64 = 64 * 1024 * 1024;

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_client::{Cluster, ProducerDetail, TransactionFilter};
+use mainstem_monitor::when::{now_ms, rfc3339, span};
 use mainstem_protocol::Str;
 use serde_json::{Value, json};
 
@@ -15,7 +16,6 @@ use crate::confirm::confirm;
 use crate::failure::Failure;
 use crate::limits::PARTITIONS_ASKED;
 use crate::output::{Column, rows, say};
-use crate::when::{now_ms, rfc3339, span};
 
 /// An open transaction in a partition.
 pub(crate) struct Open {

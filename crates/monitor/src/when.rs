@@ -7,7 +7,7 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
 
 /// Milliseconds since 1970.
-pub(crate) fn now_ms() -> i64 {
+pub fn now_ms() -> i64 {
     let since = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
@@ -15,7 +15,7 @@ pub(crate) fn now_ms() -> i64 {
 }
 
 /// Reads `10s`, `5m`, `1h`, `7d`, `250ms`.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+pub fn duration(text: &str) -> Result<Duration, String> {
     let split = text
         .find(|character: char| !character.is_ascii_digit())
         .unwrap_or(text.len());
@@ -43,7 +43,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 
 /// Reads a point in time as milliseconds since 1970: `-1h`, `now`, `today`, `yesterday`, `2026-01-01`, `2026-01-01T08:00`,
 /// `2026-01-01T08:00Z`, or the milliseconds themselves.
-pub(crate) fn time(text: &str) -> Result<i64, String> {
+pub fn time(text: &str) -> Result<i64, String> {
     at(text, &Zoned::now())
 }
 
@@ -98,7 +98,7 @@ fn local(civil: DateTime, zone: &TimeZone) -> Option<i64> {
 }
 
 /// RFC 3339 with milliseconds, in UTC.
-pub(crate) fn rfc3339(milliseconds: i64) -> String {
+pub fn rfc3339(milliseconds: i64) -> String {
     match Timestamp::from_millisecond(milliseconds) {
         Ok(timestamp) => format!("{timestamp:.3}"),
         Err(_) => milliseconds.to_string(),
@@ -106,7 +106,7 @@ pub(crate) fn rfc3339(milliseconds: i64) -> String {
 }
 
 /// Formats a duration for people: `0.3 s`, `12 s`, `5 min`, `3 h`, `2 d`.
-pub(crate) fn span(milliseconds: i64) -> String {
+pub fn span(milliseconds: i64) -> String {
     let seconds = milliseconds.max(0) / 1_000;
     match seconds {
         0..10 => format!("{}.{} s", seconds, (milliseconds.max(0) % 1_000) / 100),
