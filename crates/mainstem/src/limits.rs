@@ -20,9 +20,6 @@ pub(crate) const LAST_RECORDS_MAX: u64 = 100_000;
 /// The size of a file with a schema.
 #[cfg(feature = "products")]
 pub(crate) const SCHEMA_BYTES_MAX: u64 = 16 * 1024 * 1024;
-/// The pairs of lines that `schema diff` compares. Above this, it shows the whole changed part as removed and added.
-#[cfg(feature = "products")]
-pub(crate) const DIFF_CELLS_MAX: usize = 16 * 1024 * 1024;
 /// How many unknown schema ids `consume` stores, so that it requests each only once.
 #[cfg(feature = "products")]
 pub(crate) const UNUSABLE_SCHEMAS_MAX: usize = 10_000;

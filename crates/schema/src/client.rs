@@ -7,6 +7,7 @@ mod cache;
 mod error;
 pub mod limits;
 mod transport;
+mod verdict;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,6 +23,7 @@ pub use cache::SchemaCache;
 pub use error::ClientError;
 use limits::{IMPORTS_BYTES_MAX, IMPORTS_MAX, TIMEOUT};
 use transport::{Transport, escape};
+pub use verdict::{Reason, Verdict};
 
 /// A schema as the registry stores it.
 #[derive(Clone, Debug, Deserialize)]
@@ -37,6 +39,14 @@ pub struct Source {
     pub references: Vec<Reference>,
 }
 
+impl Source {
+    /// Registries store Avro and JSON Schema in one line. Protobuf is indented already.
+    pub fn indented(&self) -> String {
+        serde_json::from_str(&self.text)
+            .map_or_else(|_| self.text.clone(), |json: Value| format!("{json:#}"))
+    }
+}
+
 /// A version of a subject.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Registered {
@@ -49,16 +59,6 @@ pub struct Registered {
     /// The schema.
     #[serde(flatten)]
     pub source: Source,
-}
-
-/// The result of a compatibility check.
-#[derive(Clone, Debug, Deserialize)]
-pub struct Verdict {
-    /// True if the registry would accept the schema.
-    pub is_compatible: bool,
-    /// The reasons for a refusal.
-    #[serde(default)]
-    pub messages: Vec<String>,
 }
 
 /// A client. Clones are cheap; they share connections and the cache.
@@ -180,6 +180,20 @@ impl Client {
     pub async fn latest(&self, subject: &str) -> Result<Registered, ClientError> {
         self.get(&format!("{}/latest", versions_path(subject)))
             .await
+    }
+
+    /// The ids of the schemas that import a version.
+    pub async fn referrers(&self, subject: &str, version: i32) -> Result<Vec<i32>, ClientError> {
+        self.get(&format!(
+            "{}/{version}/referencedby",
+            versions_path(subject)
+        ))
+        .await
+    }
+
+    /// The subjects that have the schema with an id.
+    pub async fn subjects_of(&self, id: i32) -> Result<Vec<String>, ClientError> {
+        self.get(&format!("/schemas/ids/{id}/subjects")).await
     }
 
     /// Registers a schema unless the subject has it already, and returns its id.

@@ -6,6 +6,7 @@
 pub mod avro;
 pub mod client;
 mod comparison;
+mod diff;
 mod error;
 pub mod event;
 pub mod json_schema;
@@ -20,6 +21,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+pub use diff::diff;
 pub use error::{Incompatibility, SchemaError, Violation};
 
 #[derive(

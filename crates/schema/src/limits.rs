@@ -73,3 +73,6 @@ pub const PROTOBUF_DECIMAL_DIGITS_MAX: u32 = AVRO_DECIMAL_DIGITS_MAX;
 
 /// The JSON for one Protobuf payload. The names of absent fields inflate it.
 pub const PROTOBUF_JSON_BYTES_MAX: usize = 64 << 20;
+
+/// The pairs of lines that a diff compares. Above this, it shows the whole changed part as removed and added.
+pub const DIFF_CELLS_MAX: usize = 16 << 20;

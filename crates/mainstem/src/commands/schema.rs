@@ -181,16 +181,11 @@ fn show(global: &Global, mut identity: Value, source: &Source) -> Result<(), Fai
         identity["schema"] = json!(source.text);
         identity.to_string()
     } else if std::io::stdout().is_terminal() {
-        indented(&source.text)
+        source.indented()
     } else {
         source.text.clone()
     };
     print(&format!("{}\n", text.trim_end()))
-}
-
-/// Registries store Avro and JSON Schema in one line. Protobuf is indented already.
-fn indented(text: &str) -> String {
-    serde_json::from_str(text).map_or_else(|_| text.to_owned(), |json: Value| format!("{json:#}"))
 }
 
 async fn delete(

@@ -80,37 +80,16 @@ fn require_compatible(subject: &str, verdict: &Verdict) -> Result<(), Failure> {
     if verdict.is_compatible {
         return Ok(());
     }
-    let reasons: Vec<_> = verdict
-        .messages
-        .iter()
-        .filter_map(|message| readable(message))
-        .collect();
+    let mut reasons: Vec<_> = verdict.reasons().iter().map(ToString::to_string).collect();
+    reasons.extend(
+        verdict
+            .old_version()
+            .map(|version| format!("the old schema is version {version}")),
+    );
     Err(Failure::with_hint(
         format!("{subject} doesn't accept the schema"),
         reasons.join("\n  "),
     ))
-}
-
-/// Turns a message such as `{errorType:'X', description:'Y'}` into `Y [X]`, and drops the copy of the old schema.
-fn readable(message: &str) -> Option<String> {
-    let Some(inner) = message
-        .strip_prefix('{')
-        .and_then(|rest| rest.strip_suffix('}'))
-    else {
-        return Some(message.to_owned());
-    };
-    let reason = || {
-        let (code, rest) = inner
-            .strip_prefix("errorType:'")?
-            .split_once("', description:'")?;
-        let (description, path) = rest.strip_suffix('\'')?.rsplit_once("', path:'")?;
-        Some(format!("{path}: {description} [{code}]"))
-    };
-    match inner.split_once(": ") {
-        Some(("oldSchema" | "validateFields", _)) => None,
-        Some(("oldSchemaVersion", version)) => Some(format!("the old schema is version {version}")),
-        _ => reason().or_else(|| Some(inner.replace('\'', ""))),
-    }
 }
 
 fn schema_type(file: &SchemaFile, text: &str) -> SchemaType {
