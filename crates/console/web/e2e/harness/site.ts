@@ -85,7 +85,7 @@ export function useNode(...options: string[]): Site {
 /** The demo, with its pipeline running. Call it in a `describe`. */
 export function useDemo(rate = 50): Site {
   const site = new Site(() => ["demo", "--headless", "--seconds", "1800", "--rate", String(rate)]);
-  const firstResult = ["consume", "order_payment_status", "--from-beginning", "-n", "1"];
+  const firstResult = ["consume", "order_payment_status", "--from-beginning", "--max", "1"];
   before(() => until("the demo's first result", () => site.run(firstResult).catch(() => null)));
   return site;
 }
