@@ -11,6 +11,7 @@
 mod bench;
 mod codegen;
 mod connect;
+mod console;
 mod demo;
 mod flights;
 mod interop;
@@ -34,6 +35,8 @@ enum Task {
     Interop(interop::Options),
     /// Check the schema registry and the connectors with real databases and other people's clients.
     Connect(connect::Options),
+    /// Check and build the console's pages, and test them in a browser.
+    Console(console::Options),
     /// Run the test suites of other projects against Mainstem.
     Judges(judges::Options),
     /// Measure the performance of Mainstem and Apache Kafka.
@@ -50,6 +53,7 @@ fn main() -> Result<()> {
         Task::Tidy => tidy::run(),
         Task::Interop(options) => interop::run(&options),
         Task::Connect(options) => connect::run(&options),
+        Task::Console(options) => console::run(&options),
         Task::Judges(options) => judges::run(&options),
         Task::Bench(options) => bench::run(&options),
         Task::Demo(options) => demo::run(&options),

@@ -7,6 +7,7 @@
 //! | names | no file is called utils, common, helpers, impls, misc or types |
 //! | words | no unfinished code, no ignored tests, no fixed ports in tests |
 //! | sleeping | tests sleep on a simulated clock only |
+//! | markup | the console's pages never turn text into markup |
 //! | layers | crates depend on lower layers only; core crates use no clock, files, threads or randomness |
 //! | cycles | modules of a crate import each other in one direction |
 //! | dependencies | every external crate has a line in `docs/dependencies.md` |
@@ -15,6 +16,7 @@
 mod cycles;
 mod documents;
 mod layers;
+mod markup;
 mod sleeping;
 mod text;
 
@@ -63,6 +65,10 @@ fn check(root: &Path) -> Result<Vec<Finding>> {
         read.push((path, source));
     }
     found.extend(sleeping::check(&read));
+    for path in files(root, markup::FOLDER, &["js", "ts", "tsx"])? {
+        let source = std::fs::read_to_string(root.join(&path))?;
+        found.extend(markup::check(&path.to_string_lossy(), &source));
+    }
     found.extend(layers::check(root)?);
     found.extend(documents::check(root)?);
     Ok(found)
@@ -70,15 +76,22 @@ fn check(root: &Path) -> Result<Vec<Finding>> {
 
 /// Every Rust file of the crates, relative to the root.
 fn sources(root: &Path) -> Result<Vec<PathBuf>> {
+    files(root, "crates", &["rs"])
+}
+
+fn files(root: &Path, folder: &str, extensions: &[&str]) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
-    let mut folders = vec![PathBuf::from("crates")];
+    let mut folders = vec![PathBuf::from(folder)];
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(root.join(&folder))? {
             let entry = entry?;
             let path = folder.join(entry.file_name());
-            if entry.file_type()?.is_dir() {
+            if entry.file_type()?.is_dir() && entry.file_name() != "node_modules" {
                 folders.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "rs") {
+            } else if path
+                .extension()
+                .is_some_and(|extension| extensions.iter().any(|&wanted| extension == wanted))
+            {
                 found.push(path);
             }
         }

@@ -3,7 +3,7 @@
 use super::cycles;
 use super::documents::{links, paths};
 use super::layers::banned;
-use super::{sleeping, text};
+use super::{markup, sleeping, text};
 
 #[test]
 fn the_repository_is_tidy() {
@@ -54,6 +54,21 @@ fn every_rule_about_text_detects_a_violation() {
     for port in ["0", "1"] {
         let source = format!("//! b\nconnect(\"127.0.0.1:{port}\");\n");
         assert!(text::check("crates/a/tests/it/main.rs", &source).is_empty());
+    }
+}
+
+#[test]
+fn pages_never_turn_text_into_markup() {
+    for (source, findings) in [
+        ("<td>{value}</td>", 0),
+        ("cell.innerHTML = value;", 1),
+        ("<td dangerouslySetInnerHTML={{ __html: value }} />", 1),
+    ] {
+        assert_eq!(
+            markup::check("page.tsx", source).len(),
+            findings,
+            "{source}"
+        );
     }
 }
 
