@@ -8,6 +8,7 @@ mod limits;
 mod metric;
 pub mod model;
 mod scrape;
+pub mod series;
 pub mod when;
 pub mod yaml;
 
