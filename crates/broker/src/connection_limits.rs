@@ -10,11 +10,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
 use mainstem_storage::disk::BudgetDisk;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::Notify;
 
 use crate::config::Properties;
 use crate::limits::{
-    CONNECTIONS_MIN, DESCRIPTORS_KEPT, HTTP_CONNECTIONS_MAX, OPEN_FILES_MAX, OPEN_FILES_MIN,
+    CONNECTIONS_MIN, DESCRIPTORS_KEPT, HTTP_CONNECTIONS_MAX, HTTP_CONNECTIONS_MIN, OPEN_FILES_MAX,
+    OPEN_FILES_MIN,
 };
 use crate::warnings::Warnings;
 
@@ -172,7 +174,13 @@ impl Drop for OpenConnection {
 /// How many descriptors are reserved for anything but Kafka connections.
 fn kept(descriptors: u64) -> usize {
     let files = BudgetDisk::descriptors(open_files_max(descriptors));
-    DESCRIPTORS_KEPT + HTTP_CONNECTIONS_MAX + files
+    DESCRIPTORS_KEPT + http_connections_max(descriptors) + files
+}
+
+/// How many HTTP connections may be open at a time.
+pub(crate) fn http_connections_max(descriptors: u64) -> usize {
+    let share = usize::try_from(descriptors / 32).unwrap_or(usize::MAX);
+    share.clamp(HTTP_CONNECTIONS_MIN, HTTP_CONNECTIONS_MAX)
 }
 
 /// How many log files may be open at a time.
@@ -183,7 +191,6 @@ pub(crate) fn open_files_max(descriptors: u64) -> usize {
 
 /// Raises the limit on open files as far as the system allows, and returns the new limit.
 pub(crate) fn raise_descriptor_limit() -> u64 {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);
     let wanted = Rlimit {
         current: limit.maximum,
@@ -194,6 +201,10 @@ pub(crate) fn raise_descriptor_limit() -> u64 {
     {
         tracing::warn!(%error, "can't raise the limit on open files");
     }
+    descriptor_limit()
+}
+
+pub(crate) fn descriptor_limit() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 

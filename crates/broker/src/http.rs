@@ -20,7 +20,8 @@ use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use mainstem_web::LimitedListener;
 
-use crate::limits::{HTTP_CONNECTIONS_MAX, HTTP_TIMEOUT};
+use crate::connection_limits::{descriptor_limit, http_connections_max};
+use crate::limits::HTTP_TIMEOUT;
 use crate::pages::Pages;
 pub(crate) use metrics_page::MetricsPage;
 
@@ -55,15 +56,19 @@ pub(crate) async fn serve(
             }
         }
     };
-    let index = [PATHS, more.index].concat();
+    let index = || Router::new().route("/", get(async || PATHS));
     let router = Router::new()
-        .route("/", get(async || index))
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(ready))
         .route("/metrics", get(metrics))
-        .merge(more.router);
-    let listener = LimitedListener::new(listener, HTTP_CONNECTIONS_MAX, HTTP_TIMEOUT);
-    axum::serve(listener, router).await
+        .merge(more.router.unwrap_or_else(index));
+    LimitedListener::new(
+        listener,
+        http_connections_max(descriptor_limit()),
+        HTTP_TIMEOUT,
+    )
+    .serve(router)
+    .await
 }
 
 pub(crate) fn bind(address: SocketAddr) -> std::io::Result<std::net::TcpListener> {

@@ -49,7 +49,9 @@ pub const DESCRIPTOR_RETRY: Duration = Duration::from_millis(20);
 /// How often the node's own logs try to get a file descriptor before their role ends.
 pub const DESCRIPTOR_TRIES: u32 = 100;
 /// Connections to the HTTP endpoint. More of them wait to be accepted.
-pub const HTTP_CONNECTIONS_MAX: usize = 32;
+pub const HTTP_CONNECTIONS_MAX: usize = 256;
+/// The same, if file descriptors are scarce.
+pub const HTTP_CONNECTIONS_MIN: usize = 32;
 /// How long an HTTP connection may take to send a request, and to accept the response.
 pub const HTTP_TIMEOUT: Duration = Duration::from_secs(15);
 /// File descriptors reserved for the node itself. Connections and log files can't use them.

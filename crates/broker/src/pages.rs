@@ -19,8 +19,7 @@ impl std::fmt::Debug for MoreMetrics {
 /// Pages of other parts of the binary.
 #[derive(Clone, Debug, Default)]
 pub struct Pages {
-    pub router: Router,
-    /// Lines for the list at `/`.
-    pub index: &'static str,
+    /// Serves all other paths. Without it, `/` lists the node's own.
+    pub router: Option<Router>,
     pub metrics: Option<MoreMetrics>,
 }

@@ -1,3 +1,19 @@
-//! The web console and its API.
+//! The web console: its pages, and the API under `/api`. See `docs/adr/0015-console.md`.
+//!
+//! `gateway` admits a request and hands it to the console's thread. `api` has one module per resource, written with the types of `http`.
+//! `assets` serves the pages, whose sources are in `web/`.
+//!
+//! Invariant: the console is a client. It reaches the cluster only through the Kafka protocol and public REST APIs.
 
+mod api;
+mod assets;
+mod console;
+mod gateway;
+mod http;
+pub mod limits;
 pub mod record;
+mod tokens;
+
+pub use api::openapi;
+pub use console::{Console, ConsoleOptions};
+pub use gateway::{Requests, gateway};

@@ -5,6 +5,8 @@ mod alert;
 #[cfg(feature = "products")]
 mod connector;
 #[cfg(feature = "products")]
+mod console;
+#[cfg(feature = "products")]
 mod demo;
 mod group;
 mod help;
@@ -32,6 +34,8 @@ pub(crate) use alert::{AlertCommand, AlertOptions, DoctorOptions};
 pub(crate) use connector::{
     ConnectorCommand, ConnectorConfig, ConnectorOptions, Named, ServiceOptions,
 };
+#[cfg(feature = "products")]
+pub(crate) use console::{AlertSources, ConsoleOptions};
 #[cfg(feature = "products")]
 pub(crate) use demo::DemoOptions;
 pub(crate) use group::{GroupCommand, ResetOptions, ResetTarget};
@@ -150,6 +154,9 @@ pub(crate) enum Command {
   mainstem worker --bootstrap kafka-1:9092
   mainstem worker --bootstrap kafka-1:9092 --registry 127.0.0.1:8081 --connect 127.0.0.1:8083")]
     Worker(WorkerOptions),
+#[cfg(feature = "products")]
+/// Serve the web console and alerts for a cluster. Every Mainstem node does so already.
+Console(ConsoleOptions),
     /// Check that a cluster loses, doubles and mixes up nothing.
     Verify(VerifyOptions),
     /// List, describe, reset and delete consumer groups.
@@ -208,12 +215,15 @@ pub(crate) struct ServerOptions {
     /// The address for Kafka clients [default: 127.0.0.1:9092]
     #[arg(long, value_name = "HOST:PORT", env = "MAINSTEM_LISTEN")]
     pub(crate) listen: Option<String>,
-    /// The address for HTTP: /healthz, /readyz, /metrics and /sql [default: 127.0.0.1:8080]
+    /// The address for /healthz, /readyz and /metrics. On loopback, it also serves the console and /sql [default: 127.0.0.1:8080]
     #[arg(long, value_name = "HOST:PORT|off", env = "MAINSTEM_HTTP", value_parser = crate::address::listen)]
     pub(crate) http: Option<Listen>,
     #[cfg(feature = "products")]
     #[command(flatten)]
     pub(crate) services: ServiceOptions,
+#[cfg(feature = "products")]
+#[command(flatten)]
+pub(crate) alerts: AlertSources,
     /// Where sinks and connectors may use files; may be repeated. By default anywhere, but nowhere if the node serves other machines.
     #[cfg(feature = "products")]
     #[arg(long, value_name = "DIR")]

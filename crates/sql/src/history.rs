@@ -18,6 +18,7 @@ use crate::decode::{Cause, Decoder};
 use crate::latest::Latest;
 use crate::limits::{BATCH_ROWS, BATCHES_AHEAD};
 use crate::reader::Reader;
+use crate::scanned::Scanned;
 use crate::schema::TopicSchema;
 
 /// Reads a topic for one statement.
@@ -28,6 +29,7 @@ pub(crate) struct History {
     /// The columns that the query can use: all, or only the declared ones.
     pub(crate) visible: SchemaRef,
     pub(crate) broken: Arc<Broken>,
+    pub(crate) scanned: Arc<Scanned>,
 }
 
 type Batches = Sender<Result<RecordBatch>>;
@@ -43,6 +45,7 @@ impl PartitionStream for History {
             schema: self.schema.clone(),
             visible: self.visible.clone(),
             broken: self.broken.clone(),
+            scanned: self.scanned.clone(),
             registry: Registry::new(self.cluster.clone()),
             batches: stream.tx(),
         };
@@ -57,6 +60,7 @@ struct Rows {
     schema: TopicSchema,
     visible: SchemaRef,
     broken: Arc<Broken>,
+    scanned: Arc<Scanned>,
     registry: Registry,
     batches: Batches,
 }
@@ -81,6 +85,7 @@ impl Rows {
         let mut decoder = Decoder::new(self.schema.clone());
         while !reader.has_caught_up() {
             let records = reader.poll().await.map_err(failed)?;
+            self.scanned.add(&records);
             decoder
                 .prepare(&self.registry, &records)
                 .await
@@ -101,6 +106,7 @@ impl Rows {
         let mut latest = Latest::new(self.schema.clone())?;
         while !reader.has_caught_up() {
             let records = reader.poll().await.map_err(failed)?;
+            self.scanned.add(&records);
             let prepared = latest.decoder().prepare(&self.registry, &records);
             prepared.await.map_err(failed)?;
             for record in records.iter().filter(|record| reader.is_old(record)) {

@@ -29,6 +29,7 @@ use crate::json;
 use crate::lake::LakeRows;
 use crate::limits::{BATCH_ROWS, BATCHES_AHEAD};
 use crate::memory;
+use crate::scanned::Scanned;
 use crate::schema::{SYSTEM_COLUMNS, TopicSchema};
 
 /// The result of a query, batch by batch.
@@ -36,6 +37,7 @@ pub struct Rows {
     pub batches: SendableRecordBatchStream,
     /// Records that the query couldn't use. Complete after the last batch.
     pub broken: Arc<Broken>,
+    pub scanned: Arc<Scanned>,
     /// Why the rows may be old.
     pub warnings: Vec<String>,
 }
@@ -48,6 +50,7 @@ pub(crate) async fn start(
     cluster: &ClusterOptions,
 ) -> Result<Rows> {
     let broken = Arc::new(Broken::default());
+    let scanned = Arc::new(Scanned::default());
     let with_system_columns = names_system_column(&query);
     let context = planner_with(memory::for_query()?);
     for (name, schema) in topics {
@@ -62,6 +65,7 @@ pub(crate) async fn start(
             schema: schema.clone(),
             visible: visible.clone(),
             broken: broken.clone(),
+            scanned: scanned.clone(),
         };
         let table = StreamingTable::try_new(visible, vec![Arc::new(history)])?;
         context.register_table(quoted(name), Arc::new(table))?;
@@ -90,6 +94,7 @@ pub(crate) async fn start(
     Ok(Rows {
         batches: batches.build(),
         broken,
+        scanned,
         warnings: Vec::new(),
     })
 }

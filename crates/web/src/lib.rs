@@ -16,4 +16,4 @@ pub use error::ApiError;
 pub use extract::{Json, Path, Query};
 pub use limits::Limits;
 pub use listener::LimitedListener;
-pub use server::serve;
+pub use server::{admit, serve};

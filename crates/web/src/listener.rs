@@ -66,6 +66,15 @@ impl LimitedListener {
             timeout,
         }
     }
+
+    /// Serves a router until the runtime ends.
+    pub async fn serve(self, router: axum::Router) -> io::Result<()> {
+        axum::serve(
+            self,
+            router.into_make_service_with_connect_info::<Activity>(),
+        )
+        .await
+    }
 }
 
 impl axum::serve::Listener for LimitedListener {
@@ -80,6 +89,8 @@ impl axum::serve::Listener for LimitedListener {
             };
             match accepted {
                 Ok(((stream, peer), permit)) => {
+                    // The parts of a stream must not wait for each other. Without this, they are only later.
+                    let _ = stream.set_nodelay(true);
                     let connection = TimedConnection {
                         stream,
                         timeout: self.timeout,

@@ -7,9 +7,9 @@ use std::io;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::{ConnectInfo, DefaultBodyLimit, Request, State};
+use axum::extract::{ConnectInfo, DefaultBodyLimit, Request};
 use axum::http::{StatusCode, Uri};
-use axum::middleware::map_request_with_state;
+use axum::middleware::map_request;
 use futures::StreamExt;
 use tokio::net::TcpListener;
 
@@ -26,24 +26,25 @@ pub async fn serve(listener: TcpListener, router: Router, limits: Limits) -> io:
     let service = Router::new()
         .fallback_service(routes)
         .layer(DefaultBodyLimit::disable())
-        .layer(map_request_with_state(limits, admit))
-        .into_make_service_with_connect_info::<Activity>();
-    let listener = LimitedListener::new(listener, limits.connections_max, limits.timeout);
-    axum::serve(listener, service).await
+        .layer(map_request(move |request| {
+            admit(request, limits.body_bytes_max)
+        }));
+    LimitedListener::new(listener, limits.connections_max, limits.timeout)
+        .serve(service)
+        .await
 }
 
-async fn admit(
-    State(limits): State<Limits>,
-    ConnectInfo(activity): ConnectInfo<Activity>,
-    request: Request,
-) -> Result<Request, ApiError> {
+/// Reads a whole request and checks that no other web site sent it. From then on, its connection waits for the response without a deadline.
+pub async fn admit(request: Request, body_bytes_max: usize) -> Result<Request, ApiError> {
     let (mut parts, body) = request.into_parts();
-    let body = read(body, limits.body_bytes_max).await?;
+    let body = read(body, body_bytes_max).await?;
     guard::check(&parts.headers, !body.is_empty())?;
     if let Some(uri) = without_outer_slashes(&parts.uri) {
         parts.uri = uri;
     }
-    activity.work();
+    if let Some(ConnectInfo(activity)) = parts.extensions.get::<ConnectInfo<Activity>>() {
+        activity.work();
+    }
     Ok(Request::from_parts(parts, body.into()))
 }
 

@@ -68,7 +68,7 @@ impl Text {
         first
     }
 
-    pub(crate) fn finish(self) -> String {
+    pub fn finish(self) -> String {
         self.page
     }
 }

@@ -25,6 +25,9 @@ pub(crate) struct DemoOptions {
     /// Kill the node and the worker again and again with kill -9, and disturb the database.
     #[arg(long)]
     pub(crate) chaos: bool,
+    /// The console's address [default: a free port on 127.0.0.1]
+    #[arg(long, value_name = "HOST:PORT", value_parser = crate::address::local_socket)]
+    pub(crate) http: Option<std::net::SocketAddr>,
     /// Keep the data, and say where it is.
     #[arg(long)]
     pub(crate) keep: bool,

@@ -6,6 +6,7 @@ mod live;
 mod reconcile;
 mod screen;
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,7 @@ use mainstem_client::{
 use mainstem_protocol::Str;
 use mainstem_sql::{Session, SqlError};
 
-use super::own_process::{Node, OwnProcess, Scratch};
+use super::own_process::{Node, OwnProcess, Scratch, free_address};
 use crate::cli::{DemoOptions, Global};
 use crate::failure::Failure;
 use chaos::Chaos;
@@ -41,6 +42,9 @@ struct Run {
     node: Option<Node>,
     /// Runs views and sinks beside the node's own worker. With `--bootstrap`, it may be the only one.
     worker: Option<OwnProcess>,
+    /// With `--bootstrap`, the console is a process of its own.
+    _console: Option<OwnProcess>,
+    http: SocketAddr,
     live: Live,
     cluster: Cluster,
     bootstrap: String,
@@ -61,12 +65,13 @@ pub(crate) async fn run(global: &Global, options: &DemoOptions) -> Result<(), Fa
 impl Run {
     async fn begin(global: &Global, options: &DemoOptions) -> Result<Self, Failure> {
         let dir = Scratch::new("demo", options.keep)?;
+let http = free_address(options.http)?;
         let (node, bootstrap, prefix) = if global.names_cluster() {
             crate::address::check_bootstrap(&global.bootstrap)?;
             let prefix = format!("demo-{}.", std::process::id());
             (None, global.bootstrap.clone(), prefix)
         } else {
-            let node = Node::start(&dir.path)?;
+            let node = Node::start(&dir.path, Some(http))?;
             let address = node.address.clone();
             (Some(node), address, String::new())
         };
@@ -76,7 +81,9 @@ impl Run {
         };
         let needs_worker = options.chaos || node.is_none();
         let worker = needs_worker.then(|| OwnProcess::worker(&dir.path, &bootstrap));
+let console = node.is_none().then(|| OwnProcess::console(&dir.path, &bootstrap, http));
         let run = Self {
+_console: console.transpose()?, http,
             live: Live::new(&dir.path, options.postgres.as_deref()),
             worker: worker.transpose()?,
             dir,
@@ -110,6 +117,7 @@ impl Run {
                 self.prefix, self.bootstrap
             ),
         }
+        println!("console http://{} until the demo ends   ·   more time to look: mainstem demo --seconds 600", self.http);
     }
 
     /// Sends events through the pipeline, and checks the results.

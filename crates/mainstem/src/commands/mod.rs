@@ -6,6 +6,8 @@ mod cluster;
 mod config;
 #[cfg(feature = "products")]
 mod connector;
+#[cfg(feature = "products")]
+mod console;
 mod consume;
 #[cfg(feature = "products")]
 mod demo;
@@ -14,11 +16,15 @@ mod doctor;
 mod group;
 mod log;
 mod man;
+#[cfg(feature = "products")]
+mod monitoring;
 mod own_process;
 mod produce;
 #[cfg(feature = "products")]
 mod schema;
 pub(crate) mod server;
+#[cfg(feature = "products")]
+mod service_thread;
 #[cfg(feature = "products")]
 mod services;
 #[cfg(feature = "products")]
@@ -56,6 +62,8 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Failure
         Command::Worker(options) => worker::run(global, &options).await,
         #[cfg(feature = "products")]
         Command::Connector(options) => connector::run(global, options).await,
+#[cfg(feature = "products")]
+Command::Console(options) => console::run(global, options).await,
         Command::Verify(options) => verify::run(global, &options).await,
         Command::Group(command) => group::run(global, command).await,
         Command::Txn(command) => txn::run(global, command).await,

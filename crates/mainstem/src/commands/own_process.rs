@@ -1,7 +1,7 @@
-//! Processes that belong to a command: nodes and workers. They are restarted when they're killed, and end with the command.
+//! Processes that belong to a command: nodes, workers and consoles. They are restarted when they're killed, and end with the command.
 
 use std::ffi::OsString;
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -83,6 +83,12 @@ impl OwnProcess {
         Self::start(arguments, dir.join("worker.log"))
     }
 
+    #[cfg(feature = "products")]
+    pub(super) fn console(dir: &Path, bootstrap: &str, http: SocketAddr) -> Result<Self, Failure> {
+        let arguments = ["console", "--with-parent", "--bootstrap", bootstrap, "--http", &http.to_string()];
+        Self::start(arguments.map(OsString::from).into(), dir.join("console.log"))
+    }
+
     pub(super) fn id(&self) -> u32 {
         lock(&self.0).child.id()
     }
@@ -136,10 +142,19 @@ fn spawn(program: &Path, arguments: &[OsString], log: &Path) -> Result<Child, Fa
     command
         .args(arguments)
         .envs([("MAINSTEM_REGISTRY", "off"), ("MAINSTEM_CONNECT", "off")])
+// Nobody should be paged for a demo.
+.env_remove("MAINSTEM_ALERTS").env_remove("MAINSTEM_WEBHOOK")
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(log);
     Ok(command.spawn()?)
+}
+
+/// Checks that an address is free, or finds one. A process that restarts must come back on the same port.
+pub(super) fn free_address(wanted: Option<SocketAddr>) -> Result<SocketAddr, Failure> {
+    let wanted = wanted.unwrap_or((Ipv4Addr::LOCALHOST, 0).into());
+    let bound = TcpListener::bind(wanted).and_then(|listener| listener.local_addr());
+    bound.map_err(|error| Failure::no(format!("cannot listen on {wanted}: {error}")))
 }
 
 /// A node with its data in a directory.
@@ -149,10 +164,14 @@ pub(super) struct Node {
 }
 
 impl Node {
-    pub(super) fn start(dir: &Path) -> Result<Self, Failure> {
-        let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
-        let address = format!("127.0.0.1:{port}");
-        let arguments = ["server", "--with-parent", "--http", "127.0.0.1:0"];
+    /// With an address for the console, the node also runs the services that the console shows.
+    pub(super) fn start(dir: &Path, console: Option<SocketAddr>) -> Result<Self, Failure> {
+        let address = free_address(None)?.to_string();
+        let http = console.map_or_else(|| "off".to_owned(), |http| http.to_string());
+        let mut arguments = vec!["server", "--with-parent", "--http", &http];
+        if console.is_some() {
+            arguments.extend(["--registry=127.0.0.1:0", "--connect=127.0.0.1:0"]);
+        }
         let arguments = arguments.into_iter().chain(["--listen", &address]);
         // Chaos kills the node every three seconds. With Kafka's default delay, no group would ever form.
         let arguments = arguments.chain(["-o", "group.initial.rebalance.delay.ms=0"]);

@@ -4,8 +4,6 @@ mod banner;
 #[cfg(feature = "products")]
 mod contracts;
 #[cfg(feature = "products")]
-mod http_sql;
-#[cfg(feature = "products")]
 mod products;
 
 use std::path::{Path, PathBuf};
@@ -58,9 +56,9 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
     }
     let config = configure(options)?;
     #[cfg(feature = "products")]
-    let products = products::Products::new(options)?;
+    let mut products = products::Products::new(options)?;
     #[cfg(feature = "products")]
-    let config = products.with_pages(config);
+    let config = products.add_pages(config);
     let wanted = Wanted {
         durability: config.properties.durability(),
         http: config.http,

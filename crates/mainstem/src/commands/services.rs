@@ -2,13 +2,12 @@
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::thread::JoinHandle;
 
 use mainstem_connect::{Connect, ConnectOptions};
 use mainstem_registry::Registry;
-use mainstem_sql::{Files, WorkerOptions, background};
-use tokio::sync::oneshot;
+use mainstem_sql::{Files, WorkerOptions};
 
+use super::service_thread::{Priority, ServiceThread};
 use crate::address::Listen;
 use crate::cli::ServiceOptions;
 use crate::failure::Failure;
@@ -101,16 +100,19 @@ impl Sockets {
         let (registry, registry_url) = (Registry::new(worker.cluster.clone()), self.registry.url());
         let mut services = Services {
             registry: registry.clone(),
-            connect: None,
+registry_url: registry_url.clone(),
+connect: None,
+connect_url: self.connect.url(),
             threads: Vec::new(),
         };
-        services.spawn("registry", async move |stop| {
+        let thread = ServiceThread::spawn("registry", Priority::Normal, async move |stop| {
             let listener = self.registry.listener.map(asynchronous).transpose()?;
             tokio::select! {
                 served = registry.serve(listener) => served,
                 _ = stop => Ok(()),
             }
         })?;
+services.threads.push(thread);
         let Some(listener) = self.connect.listener else {
             return Ok(services);
         };
@@ -130,11 +132,12 @@ impl Sockets {
             set_log_filter: crate::logging::set_filter,
         });
         services.connect = Some(connect.clone());
-        services.spawn("connect", async move |stop| {
+        let thread = ServiceThread::spawn("connect", Priority::Normal, async move |stop| {
             connect
                 .serve(asynchronous(listener)?, async { stop.await.unwrap_or(()) })
                 .await
         })?;
+services.threads.insert(0, thread);
         Ok(services)
     }
 }
@@ -148,37 +151,9 @@ fn asynchronous(listener: TcpListener) -> io::Result<tokio::net::TcpListener> {
 pub(super) struct Services {
     /// Exists without a socket, too: contracts use it.
     pub(super) registry: Registry,
+pub(super) registry_url: Option<String>,
     pub(super) connect: Option<Connect>,
-    /// A thread stops when its sender is dropped.
-    threads: Vec<(oneshot::Sender<()>, JoinHandle<()>)>,
-}
-
-impl Services {
-    fn spawn(
-        &mut self,
-        name: &'static str,
-        serve: impl AsyncFnOnce(oneshot::Receiver<()>) -> io::Result<()> + Send + 'static,
-    ) -> io::Result<()> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
-        let (stop, stopped) = oneshot::channel();
-        let thread = background::spawn(name, move || {
-            if let Err(error) = runtime.block_on(serve(stopped)) {
-                tracing::error!(%error, "{name} has stopped");
-            }
-        })?;
-        self.threads.push((stop, thread));
-        Ok(())
-    }
-}
-
-impl Drop for Services {
-    /// Connect ends first, because its last commits may need the registry.
-    fn drop(&mut self) {
-        while let Some((stop, thread)) = self.threads.pop() {
-            drop(stop);
-            let _ = thread.join(); // a panic is in the log already
-        }
-    }
+pub(super) connect_url: Option<String>,
+    /// They stop in this order. Connect is first, because its last commits may need the registry.
+    threads: Vec<ServiceThread>,
 }

@@ -38,7 +38,7 @@ pub(super) fn show(
     let mut warnings = node.report.warnings.clone();
     if let (None, Some(taken)) = (node.http_address, wanted.http) {
         warnings.push(format!(
-            "/metrics and /readyz are off, because another program uses {taken}; choose another address: --http 127.0.0.1:{}",
+            "the console, /metrics and /readyz are off, because another program uses {taken}; choose another address: --http 127.0.0.1:{}",
             taken.port().saturating_add(10)
         ));
     }

@@ -1,30 +1,37 @@
-//! What runs on the node besides the log: views, sinks, connectors, their metrics, the schema registry, and SQL over HTTP.
+//! What runs on the node besides the log: views, sinks, connectors, their metrics, the schema registry, alerts and the console.
 
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, OnceLock, PoisonError};
 
 use mainstem_broker::{MetricsText, MoreMetrics, NodeConfig, Pages, RunningNode};
 use mainstem_client::ClusterOptions;
 use mainstem_connect::{Connect, TaskMetrics};
+use mainstem_console::Requests;
+use mainstem_monitor::alerts::AlertOptions;
+use mainstem_monitor::{Monitor, MonitorOptions};
 use mainstem_sql::{DEFINITIONS, Files, JobState, Report, Reports, Worker, WorkerOptions};
 
 use super::banner::Apis;
 use super::contracts::RegistryChecker;
-use super::http_sql;
+use crate::commands::monitoring::{self, Monitoring};
 use crate::cli::ServerOptions;
 use crate::commands::services::{Services, Sockets};
 use crate::failure::Failure;
 
 /// The parts of the products that exist before the node starts.
 pub(super) struct Products {
-    /// How to reach the node, once it runs.
-    cluster: Arc<OnceLock<ClusterOptions>>,
+    alerts: AlertOptions,
+    /// `None` if the node doesn't serve the console.
+    requests: Option<Requests>,
     reports: Reports,
     sockets: Sockets,
-    connect: Arc<OnceLock<Option<Connect>>>,
+/// What else has metrics, once the node runs.
+started: Arc<OnceLock<(Option<Connect>, Monitor)>>,
 }
 
 /// The running products. They end when this is dropped.
 pub(super) struct Running {
+_monitoring: Monitoring,
     _worker: Worker,
     _services: Services,
 }
@@ -32,43 +39,30 @@ pub(super) struct Running {
 impl Products {
     pub(super) fn new(options: &ServerOptions) -> Result<Self, Failure> {
         Ok(Self {
-            cluster: Arc::default(),
+            alerts: monitoring::read_alerts(&options.alerts)?,
+requests: None,
             reports: Reports::default(),
             sockets: Sockets::bind(&options.services)?,
-            connect: Arc::default(),
+            started: Arc::default(),
         })
     }
 
     /// Adds pages to the node's HTTP server. Only this machine gets more than metrics, because there is no login yet.
-    pub(super) fn with_pages(&self, config: NodeConfig) -> NodeConfig {
+    pub(super) fn add_pages(&mut self, config: NodeConfig) -> NodeConfig {
         let is_local = config.http.is_some_and(|http| http.ip().is_loopback());
-        NodeConfig {
-            pages: self.pages(is_local),
-            ..config
-        }
-    }
-
-    fn pages(&self, is_local: bool) -> Pages {
-        let (reports, connect) = (self.reports.clone(), self.connect.clone());
+        let (router, requests) = is_local.then(mainstem_console::gateway).unzip();
+        self.requests = requests;
+        let (reports, started) = (self.reports.clone(), self.started.clone());
         let metrics = move |text: &mut MetricsText| {
-            let reports = reports.lock().unwrap_or_else(PoisonError::into_inner);
-            write_metrics(text, reports.iter());
-            if let Some(Some(connect)) = connect.get() {
+            write_metrics(text, reports.lock().unwrap_or_else(PoisonError::into_inner).iter());
+            let Some((connect, monitor)) = started.get() else { return };
+            if let Some(connect) = connect {
                 write_task_metrics(text, &connect.metrics());
             }
+            monitoring::write_metrics(text, monitor);
         };
-        let pages = Pages {
-            metrics: Some(MoreMetrics(Arc::new(metrics))),
-            ..Pages::default()
-        };
-        match is_local {
-            true => Pages {
-                router: http_sql::router(self.cluster.clone()),
-                index: http_sql::INDEX,
-                ..pages
-            },
-            false => pages,
-        }
+        let metrics = Some(MoreMetrics(Arc::new(metrics)));
+        NodeConfig { pages: Pages { router, metrics }, ..config }
     }
 
     /// Starts the products. Until they are used, they cost nothing.
@@ -77,16 +71,11 @@ impl Products {
         node: &RunningNode,
         options: &ServerOptions,
     ) -> std::io::Result<(Running, Apis)> {
-        let mut address = node.kafka_address;
-        let is_local = address.ip().is_loopback();
-        if address.ip().is_unspecified() {
-            address.set_ip(std::net::Ipv4Addr::LOCALHOST.into());
-        }
+let is_local = node.kafka_address.ip().is_loopback();
         let cluster = ClusterOptions {
-            bootstrap: address.to_string(),
+            bootstrap: reachable(node.kafka_address).to_string(),
             ..ClusterOptions::default()
         };
-        let cluster = self.cluster.get_or_init(|| cluster).clone();
         let directories = options.files.iter().map(std::path::absolute);
         let files = match directories.collect::<Result<Vec<_>, _>>()? {
             all if all.is_empty() && is_local => Files::Anywhere,
@@ -107,21 +96,35 @@ impl Products {
         };
         // Only now, because the user may have given one of their ports to the node.
         let warnings = self.sockets.bind_defaults();
+let http = node.http_address.map(|http| format!("http://{}", reachable(http)));
+let requests = self.requests.filter(|_| http.is_some());
+self.alerts.console_url = http.clone().filter(|_| requests.is_some());
+let console = self.alerts.console_url.iter().map(|url| ("console", url.clone()));
         let apis = Apis {
-            urls: self.sockets.urls(),
+ urls: console.chain(self.sockets.urls()).collect(),
             warnings,
         };
         let services = self.sockets.start(&worker, node.topic_check())?;
         node.check_contracts_with(Arc::new(RegistryChecker(services.registry.clone())));
-        self.connect.get_or_init(|| services.connect.clone());
+let watched = MonitorOptions {
+cluster: worker.cluster.clone(), directory: Some(node.report.data_dir.clone()), connect_url: services.connect_url.clone(), metrics_url: http.map(|url| url + "/metrics"), alerts: self.alerts };
+let monitoring = Monitoring::start(watched, services.registry_url.clone(), requests)?;
+self.started.get_or_init(|| (services.connect.clone(), monitoring.monitor.clone()));
         Ok((
             Running {
-                _worker: Worker::start(worker)?,
+                _monitoring: monitoring,
+_worker: Worker::start(worker)?,
                 _services: services,
             },
             apis,
         ))
     }
+}
+
+/// How this process reaches one of its own sockets.
+fn reachable(mut address: SocketAddr) -> SocketAddr {
+    if address.ip().is_unspecified() { address.set_ip(Ipv4Addr::LOCALHOST.into()); }
+    address
 }
 
 fn write_metrics<'a>(

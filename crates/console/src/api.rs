@@ -1,0 +1,55 @@
+//! The API, one module per resource.
+
+mod live;
+mod me;
+mod sql;
+
+use axum::Router;
+use axum::http::{Method, StatusCode, Uri};
+use axum::routing::{any, get};
+use serde_json::Value;
+
+use crate::http::{ApiError, Json, Routes};
+use crate::{Console, assets};
+
+const RESOURCES: &[fn(Routes) -> Routes] = &[me::routes, sql::routes];
+
+fn resources() -> Routes {
+    RESOURCES
+        .iter()
+        .map(|add| add(Routes::default()))
+        .fold(Routes::default(), Routes::merge)
+}
+
+/// The description of the API in OpenAPI 3.1.
+pub fn openapi() -> Value {
+    resources().merge(live::routes(Router::new())).openapi()
+}
+
+pub(crate) fn router(console: Console) -> Router {
+    let resources = resources()
+        .router()
+        .route("/api/{*rest}", any(no_such_call));
+    let live = live::routes(resources.clone().with_state(console.clone()));
+    resources
+        .merge(live.router())
+        .route("/api", any(no_such_call))
+        .route("/api/openapi.json", get(async || Json(openapi())))
+        .route("/sql", get(assets::serve).post(sql::objects::run))
+        .method_not_allowed_fallback(no_such_method)
+        .fallback_service(get(assets::serve).fallback(no_such_call))
+        .with_state(console)
+}
+
+async fn no_such_call(method: Method, uri: Uri) -> ApiError {
+    ApiError::not_found(format!("There is no call {method} {}.", uri.path()))
+        .remedy("/api/openapi.json lists all calls.")
+}
+
+async fn no_such_method(method: Method, uri: Uri) -> ApiError {
+    ApiError::new(
+        StatusCode::METHOD_NOT_ALLOWED,
+        format!("{} doesn't support {method}.", uri.path()),
+    )
+    .remedy("/api/openapi.json lists all calls.")
+}

@@ -1,0 +1,151 @@
+//! SQL for the editor: cells are text, so that a browser keeps every digit. [`objects`] has the form for programs.
+
+pub(super) mod objects;
+mod run;
+
+use axum::extract::State;
+use mainstem_sql::arrow::array::RecordBatch;
+use mainstem_sql::arrow::error::ArrowError;
+use mainstem_sql::{Cells, Place};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::Console;
+use crate::http::{ApiError, Json, Lines, Routes};
+use run::{SqlRequest, Step};
+
+pub(super) fn routes(routes: Routes) -> Routes {
+    routes.post("/api/sql", "Run statements. Disconnect to cancel.", run)
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(tag = "type", rename_all = "lowercase")]
+enum SqlLine {
+    /// Starts a result.
+    Columns {
+        columns: Vec<SqlColumn>,
+    },
+    Rows {
+        rows: Vec<Vec<Option<String>>>,
+    },
+    /// What the query has read from topics so far.
+    Progress {
+        records: u64,
+        bytes: u64,
+    },
+    /// Why the rows may be incomplete or stale.
+    Warning {
+        message: String,
+    },
+    /// Ends a statement. The message is null after a result.
+    Done {
+        message: Option<String>,
+    },
+    /// Ends the response.
+    Error {
+        error: ApiError,
+        place: Option<SqlPlace>,
+    },
+}
+
+#[derive(Serialize, JsonSchema)]
+struct SqlColumn {
+    name: String,
+    numeric: bool,
+}
+
+/// A range of characters in one line. Lines and columns count from 1.
+#[derive(Serialize, JsonSchema)]
+struct SqlPlace {
+    line: usize,
+    column: usize,
+    width: usize,
+}
+
+async fn run(
+    State(console): State<Console>,
+    Json(request): Json<SqlRequest>,
+) -> Result<Lines<SqlLine>, ApiError> {
+    Ok(Lines::new(run::start(&console, request, lines)?))
+}
+
+fn lines(step: Step) -> Result<Vec<SqlLine>, ArrowError> {
+    Ok(vec![match step {
+        Step::Listing(names, rows) => return Ok(listing(names, rows)),
+        Step::Columns(schema) => {
+            let columns = schema.fields().iter().map(|field| SqlColumn {
+                name: field.name().clone(),
+                numeric: field.data_type().is_numeric(),
+            });
+            SqlLine::Columns {
+                columns: columns.collect(),
+            }
+        }
+        Step::Rows(batch) => SqlLine::Rows {
+            rows: cells(&batch)?,
+        },
+        Step::Progress { records, bytes } => SqlLine::Progress { records, bytes },
+        Step::Warning(message) => SqlLine::Warning { message },
+        Step::Done(message) => SqlLine::Done { message },
+        Step::Failed(error) => SqlLine::Error {
+            place: error.place.map(
+                |Place {
+                     line,
+                     column,
+                     width,
+                 }| SqlPlace {
+                    line,
+                    column,
+                    width,
+                },
+            ),
+            error: error.into(),
+        },
+    }])
+}
+
+fn cells(batch: &RecordBatch) -> Result<Vec<Vec<Option<String>>>, ArrowError> {
+    let cells = Cells::new(batch)?;
+    let nulls: Vec<_> = batch
+        .columns()
+        .iter()
+        .map(|column| column.logical_nulls())
+        .collect();
+    let row = |row| {
+        let texts = cells.row(row)?.into_iter().zip(&nulls);
+        Ok(texts
+            .map(|(text, nulls)| {
+                nulls
+                    .as_ref()
+                    .is_none_or(|nulls| nulls.is_valid(row))
+                    .then_some(text)
+            })
+            .collect())
+    };
+    (0..batch.num_rows()).map(row).collect()
+}
+
+fn listing(names: &[&str], rows: Vec<Vec<Value>>) -> Vec<SqlLine> {
+    let columns = names.iter().enumerate().map(|(at, &name)| SqlColumn {
+        name: name.to_owned(),
+        numeric: rows
+            .iter()
+            .any(|row| row.get(at).is_some_and(Value::is_number)),
+    });
+    let columns = columns.collect();
+    let text = |cell| match cell {
+        Value::Null => None,
+        Value::String(text) => Some(text),
+        other => Some(other.to_string()),
+    };
+    let rows = rows
+        .into_iter()
+        .map(|row| row.into_iter().map(text).collect());
+    vec![
+        SqlLine::Columns { columns },
+        SqlLine::Rows {
+            rows: rows.collect(),
+        },
+    ]
+}

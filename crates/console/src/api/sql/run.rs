@@ -1,0 +1,193 @@
+//! Runs the statements of one request. They get a thread, because planning blocks and needs a large stack.
+
+use futures::{Stream, StreamExt, stream};
+use mainstem_sql::arrow::array::RecordBatch;
+use mainstem_sql::arrow::datatypes::SchemaRef;
+use mainstem_sql::arrow::error::ArrowError;
+use mainstem_sql::{Outcome, Rows, Session, SqlError, Statement, background};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::Value;
+use tokio::sync::{Semaphore, mpsc};
+
+use crate::Console;
+use crate::http::ApiError;
+use crate::limits::{PARTS_AHEAD, QUERY_PROGRESS, ROWS_PART_BYTES, STATEMENTS_MAX};
+
+static THREADS: Semaphore = Semaphore::const_new(STATEMENTS_MAX);
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SqlRequest {
+    /// Statements, separated by semicolons.
+    sql: String,
+    /// Whether queries wait until their views have processed everything.
+    #[serde(default)]
+    wait: bool,
+    /// Refuse the request if a statement would change something.
+    #[serde(default)]
+    read_only: bool,
+}
+
+/// What happens while statements run.
+pub(super) enum Step {
+    Listing(&'static [&'static str], Vec<Vec<Value>>),
+    Columns(SchemaRef),
+    Rows(RecordBatch),
+    Progress { records: u64, bytes: u64 },
+    Warning(String),
+    Done(Option<String>),
+    Failed(SqlError),
+}
+
+/// Turns a step into parts of the response.
+type Format<Part> = fn(Step) -> Result<Vec<Part>, ArrowError>;
+
+/// Dropping the stream cancels the statements.
+pub(super) fn start<Part: Send + 'static>(
+    console: &Console,
+    request: SqlRequest,
+    format: Format<Part>,
+) -> Result<impl Stream<Item = Part> + use<Part>, ApiError> {
+    let permit = THREADS.try_acquire().map_err(|_| {
+        ApiError::busy(format!(
+            "{STATEMENTS_MAX} SQL requests are running already."
+        ))
+        .remedy("Try again when one has ended.")
+    })?;
+    let cluster = console.options().cluster.clone();
+    let (parts, mut receiver) = mpsc::channel(PARTS_AHEAD);
+    let run = move || {
+        let mut session = Session::new(cluster, std::env::current_dir().unwrap_or_default());
+        session.waits = request.wait;
+        session.may_work = false; // its jobs would end with the request
+        let run = Run {
+            session,
+            format,
+            parts,
+        };
+        match tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+        {
+            Ok(runtime) => runtime.block_on(run.until_cancelled(&request)),
+            Err(error) => run.fail_to_start(&error),
+        }
+        drop(permit);
+    };
+    // The thread inherits the low priority of the console's.
+    background::spawn("http-sql", run).map_err(ApiError::unavailable)?;
+    Ok(stream::poll_fn(move |context| receiver.poll_recv(context)))
+}
+
+struct Run<Part> {
+    session: Session,
+    format: Format<Part>,
+    parts: mpsc::Sender<Part>,
+}
+
+impl<Part> Run<Part> {
+    fn fail_to_start(&self, error: &std::io::Error) {
+        for part in (self.format)(Step::Failed(SqlError::new(error.to_string())))
+            .into_iter()
+            .flatten()
+        {
+            drop(self.parts.blocking_send(part));
+        }
+    }
+
+    async fn until_cancelled(mut self, request: &SqlRequest) {
+        let client = self.parts.clone();
+        let done = tokio::select! {
+            done = self.statements(request) => done,
+            () = client.closed() => Ok(()),
+        };
+        if let Err(error) = done {
+            drop(self.send(Step::Failed(error)).await);
+        }
+    }
+
+    async fn send(&self, step: Step) -> Result<(), SqlError> {
+        for part in (self.format)(step).map_err(|error| SqlError::new(error.to_string()))? {
+            self.parts
+                .send(part)
+                .await
+                .map_err(|_| SqlError::new("the client has disconnected"))?;
+        }
+        Ok(())
+    }
+
+    async fn statements(&mut self, request: &SqlRequest) -> Result<(), SqlError> {
+        let statements = mainstem_sql::parse(&request.sql)?;
+        if let Some(write) = statements
+            .iter()
+            .find(|parsed| request.read_only && !is_read(&parsed.statement))
+        {
+            return Err(SqlError::new(
+                "this statement makes a change, but the request is read-only",
+            )
+            .at(write.place));
+        }
+        for statement in statements {
+            let mut confirmation = None;
+            match self.session.run(statement).await? {
+                Outcome::Done(message) => confirmation = Some(message),
+                Outcome::Listing(names, rows) => self.send(Step::Listing(names, rows)).await?,
+                Outcome::Rows(rows) => self.rows(rows).await?,
+            }
+            self.send(Step::Done(confirmation)).await?;
+        }
+        Ok(())
+    }
+
+    async fn rows(&self, mut rows: Rows) -> Result<(), SqlError> {
+        self.send(Step::Columns(rows.batches.schema())).await?;
+        loop {
+            let next = tokio::time::timeout(QUERY_PROGRESS, rows.batches.next()).await;
+            let (records, bytes) = rows.scanned.records_and_bytes();
+            self.send(Step::Progress { records, bytes }).await?;
+            let Ok(next) = next else { continue };
+            let Some(batch) = next else { break };
+            for part in split(&batch.map_err(|error| self.session.explain(&error))?) {
+                self.send(Step::Rows(part)).await?;
+            }
+        }
+        for broken in rows.broken.report() {
+            let noun = if broken.count == 1 {
+                "record"
+            } else {
+                "records"
+            };
+            let cause = broken
+                .cause
+                .map_or_else(|| "other reasons".to_owned(), |cause| cause.to_string());
+            self.send(Step::Warning(format!(
+                "{} {noun} of {} left out: {cause}",
+                broken.count, broken.topic
+            )))
+            .await?;
+        }
+        for warning in rows.warnings {
+            self.send(Step::Warning(warning)).await?;
+        }
+        Ok(())
+    }
+}
+
+fn is_read(statement: &Statement) -> bool {
+    use Statement::{Describe, Explain, Query, ShowCreate, ShowJobs, ShowTables};
+    matches!(
+        statement,
+        Query(_) | Explain(_) | ShowTables | ShowJobs | ShowCreate(_) | Describe(_)
+    )
+}
+
+fn split(batch: &RecordBatch) -> impl Iterator<Item = RecordBatch> {
+    let rows = batch.num_rows();
+    let step = rows
+        .div_ceil(1 + batch.get_array_memory_size() / ROWS_PART_BYTES)
+        .max(1);
+    (0..rows)
+        .step_by(step)
+        .map(move |from| batch.slice(from, step.min(rows - from)))
+}

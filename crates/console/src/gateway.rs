@@ -1,0 +1,129 @@
+//! Admits requests, and passes them from the HTTP server's thread to the console's.
+//!
+//! Invariants:
+//! - Handlers and their streams run only on the console's thread. So a scan never delays `/readyz` or a group coordinator.
+//! - When a client disconnects, its read stops. Its write completes.
+
+use std::cell::LazyCell;
+
+use axum::Router;
+use axum::body::{Body, HttpBody};
+use axum::extract::{Request, State};
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
+use futures::{StreamExt, stream};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+
+use crate::http::{ApiError, call};
+use crate::limits::{BODY_BYTES_MAX, REQUESTS_AHEAD};
+use crate::{Console, api};
+
+/// Other sites can't make a browser send this header, because the console doesn't support CORS.
+pub(crate) const WRITE_HEADER: &str = "x-mainstem";
+
+const DEFAULT_HEADERS: [(&str, &str); 5] = [
+    (
+        "content-security-policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; \
+         form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
+    ),
+    ("x-content-type-options", "nosniff"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("referrer-policy", "same-origin"),
+    ("cache-control", "no-store"),
+];
+
+type Exchange = (Request, oneshot::Sender<Response>);
+
+/// The console's end of a gateway.
+pub struct Requests(mpsc::Receiver<Exchange>);
+
+/// Returns a router for the HTTP server. Its requests wait until a console serves them.
+pub fn gateway() -> (Router, Requests) {
+    let (sender, receiver) = mpsc::channel(REQUESTS_AHEAD);
+    (
+        Router::new().fallback(enter).with_state(sender),
+        Requests(receiver),
+    )
+}
+
+async fn enter(State(console): State<mpsc::Sender<Exchange>>, request: Request) -> Response {
+    let mut response = forward(&console, request).await.into_response();
+    for (name, value) in DEFAULT_HEADERS {
+        response
+            .headers_mut()
+            .entry(name)
+            .or_insert(HeaderValue::from_static(value));
+    }
+    response
+}
+
+async fn forward(console: &mpsc::Sender<Exchange>, request: Request) -> Result<Response, ApiError> {
+    let request = mainstem_web::admit(request, BODY_BYTES_MAX).await?;
+    if request.uri().path().starts_with("/api/") {
+        check_sender(&request)?;
+    }
+    let stopped = || ApiError::unavailable("The console has stopped.");
+    let (reply, response) = oneshot::channel();
+    console
+        .send((request, reply))
+        .await
+        .map_err(|_| stopped())?;
+    response.await.map_err(|_| stopped())
+}
+
+fn check_sender(request: &Request) -> Result<(), ApiError> {
+    let forbidden = |what| ApiError::new(StatusCode::FORBIDDEN, what);
+    // An image on another site sends no `Origin`, but it could start a scan.
+    let site = request.headers().get("sec-fetch-site");
+    if site.is_some_and(|site| site != "same-origin" && site != "none") {
+        return Err(forbidden("Requests from other sites are not allowed."));
+    }
+    if !request.method().is_safe() && !request.headers().contains_key(WRITE_HEADER) {
+        return Err(
+            forbidden("A write needs a header that other sites can't send.")
+                .remedy(format!("Add this header: {WRITE_HEADER}: 1")),
+        );
+    }
+    Ok(())
+}
+
+impl Requests {
+    /// Responds on this runtime, until the HTTP server ends.
+    pub async fn serve(mut self, console: Console) {
+        let router = LazyCell::new(|| api::router(console));
+        let mut running = JoinSet::new();
+        while let Some(exchange) = self.0.recv().await {
+            while running.try_join_next().is_some() {}
+            running.spawn(respond(router.clone(), exchange));
+        }
+    }
+}
+
+async fn respond(router: Router, (request, mut reply): Exchange) {
+    let is_read = request.method().is_safe() || request.uri().path() == "/sql";
+    let response = tokio::select! {
+        response = call(router, request) => response,
+        () = reply.closed(), if is_read => return,
+    };
+    if response.body().size_hint().exact().is_some() {
+        return drop(reply.send(response));
+    }
+    let (head, body) = response.into_parts();
+    let (sender, mut receiver) = mpsc::channel(1);
+    let relayed = Body::from_stream(stream::poll_fn(move |context| receiver.poll_recv(context)));
+    drop(reply.send(Response::from_parts(head, relayed)));
+    let mut chunks = body.into_data_stream();
+    let relay = async {
+        while let Ok(room) = sender.reserve().await
+            && let Some(chunk) = chunks.next().await
+        {
+            room.send(chunk);
+        }
+    };
+    tokio::select! {
+        () = relay => {}
+        () = sender.closed() => {}
+    }
+}

@@ -1,0 +1,14 @@
+//! What handlers are written with: extractors, responses, errors and the table of routes.
+//!
+//! Invariant: a route can only use types that describe themselves, so `/api/openapi.json` can't drift from the handlers.
+
+mod error;
+mod extract;
+mod openapi;
+mod respond;
+mod routes;
+
+pub(crate) use error::ApiError;
+pub(crate) use extract::{Json, Path, Query};
+pub(crate) use respond::{Download, Events, Lines, ndjson};
+pub(crate) use routes::{Routes, call};

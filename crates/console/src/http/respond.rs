@@ -1,0 +1,81 @@
+//! The kinds of responses. A stream is polled only as fast as its client reads, and is dropped when the client disconnects.
+
+use std::convert::Infallible;
+
+use axum::body::{Body, Bytes};
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
+use futures::stream::{self, BoxStream, Stream, StreamExt};
+use serde::Serialize;
+
+use super::Json;
+use crate::limits::KEEP_ALIVE;
+
+/// One JSON value per line. Readers must skip empty lines.
+pub(crate) struct Lines<T>(BoxStream<'static, T>);
+
+/// Server-sent events. Each has a name, and JSON as its data.
+pub(crate) struct Events<T>(BoxStream<'static, (&'static str, T)>);
+
+/// Bytes that a browser saves and never renders.
+pub(crate) struct Download(pub(crate) Bytes);
+
+impl<T> Lines<T> {
+    pub(crate) fn new(lines: impl Stream<Item = T> + Send + 'static) -> Self {
+        Self(lines.boxed())
+    }
+}
+
+impl<T> Events<T> {
+    pub(crate) fn new(events: impl Stream<Item = (&'static str, T)> + Send + 'static) -> Self {
+        Self(events.boxed())
+    }
+}
+
+impl<T: Serialize> IntoResponse for Json<T> {
+    fn into_response(self) -> Response {
+        axum::Json(self.0).into_response()
+    }
+}
+
+impl<T: Serialize + 'static> IntoResponse for Lines<T> {
+    fn into_response(self) -> Response {
+        ndjson(
+            self.0
+                .map(|line| serde_json::to_string(&line).unwrap_or_default() + "\n")
+                .boxed(),
+        )
+    }
+}
+
+/// Streams finished lines, and an empty one whenever the stream is quiet.
+pub(crate) fn ndjson(parts: BoxStream<'static, String>) -> Response {
+    let parts = stream::unfold(parts, |mut parts| async {
+        let part = tokio::time::timeout(KEEP_ALIVE, parts.next()).await;
+        let part = part.unwrap_or_else(|_| Some("\n".to_owned()))?;
+        Some((Ok::<_, Infallible>(part), parts))
+    });
+    (
+        [(CONTENT_TYPE, "application/x-ndjson")],
+        Body::from_stream(parts),
+    )
+        .into_response()
+}
+
+impl<T: Serialize + 'static> IntoResponse for Events<T> {
+    fn into_response(self) -> Response {
+        let events = self
+            .0
+            .map(|(name, data)| Event::default().event(name).json_data(data));
+        Sse::new(events)
+            .keep_alive(KeepAlive::new().interval(KEEP_ALIVE))
+            .into_response()
+    }
+}
+
+impl IntoResponse for Download {
+    fn into_response(self) -> Response {
+        ([(CONTENT_DISPOSITION, "attachment")], self.0).into_response()
+    }
+}

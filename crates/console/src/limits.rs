@@ -1,0 +1,36 @@
+//! The bounds of the console's queues, buffers and waits.
+
+use std::time::Duration;
+
+/// Requests that wait for the console's thread.
+pub const REQUESTS_AHEAD: usize = 64;
+/// Enough for the largest record that a topic accepts by default, as Base64.
+pub const BODY_BYTES_MAX: usize = 2 << 20;
+/// How long the cluster may take to respond.
+pub const CLUSTER_TIMEOUT: Duration = Duration::from_secs(10);
+/// A quiet stream sends something this often. Otherwise the server would close its connection.
+pub const KEEP_ALIVE: Duration = Duration::from_secs(5);
+
+/// Browser tabs with live updates.
+pub const TABS_MAX: usize = 64;
+/// The URLs that one tab watches.
+pub const WATCHES_MAX: usize = 64;
+pub const WATCH_URL_BYTES_MAX: usize = 32 << 10;
+/// All responses in one live update.
+pub const TICK_BYTES_MAX: usize = 8 << 20;
+pub const TICK: Duration = Duration::from_secs(1);
+/// How long a tick waits for its responses. A slower one gets a tick of its own.
+pub const TICK_PATIENCE: Duration = Duration::from_millis(50);
+
+/// Previews that wait to be confirmed. A new one evicts the oldest.
+pub const TOKENS_MAX: usize = 64;
+pub const TOKEN_LIFETIME: Duration = Duration::from_secs(600);
+
+/// SQL requests that run at once. Each has a thread.
+pub const STATEMENTS_MAX: usize = 16;
+/// Rows are sent in parts of about this size.
+pub const ROWS_PART_BYTES: usize = 64 << 10;
+/// Parts that may wait for a slow client.
+pub const PARTS_AHEAD: usize = 4;
+/// How often a query reports its progress.
+pub const QUERY_PROGRESS: Duration = Duration::from_millis(500);

@@ -1,0 +1,256 @@
+//! A node with all its products and a console, in this process. The services run on the test's runtime.
+
+use std::time::{Duration, Instant};
+
+use mainstem_broker::{NodeConfig, Pages, RunningNode};
+use mainstem_client::{Cluster, ClusterOptions, NewTopic};
+use mainstem_connect::{Connect, ConnectOptions};
+use mainstem_console::{Console, ConsoleOptions};
+use mainstem_monitor::{Monitor, MonitorOptions};
+use mainstem_registry::Registry;
+use mainstem_sql::{DEFINITIONS, Files, Worker, WorkerOptions};
+use reqwest::{Method, RequestBuilder, Response};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::net::TcpListener;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+pub(crate) struct Site {
+    /// Such as `http://127.0.0.1:41234`.
+    pub(crate) url: String,
+    pub(crate) options: ConsoleOptions,
+    pub(crate) cluster: Cluster,
+    pub(crate) monitor: Monitor,
+    pub(crate) http: reqwest::Client,
+    running: Option<(Worker, RunningNode)>,
+    pub(crate) dir: TempDir,
+}
+
+impl Site {
+    pub(crate) async fn start() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let (router, requests) = mainstem_console::gateway();
+        let mut config = NodeConfig {
+            http: Some(([127, 0, 0, 1], 0).into()),
+            pages: Pages {
+                router: Some(router),
+                ..Pages::default()
+            },
+            ..NodeConfig::for_tests(dir.path().join("node"))
+        };
+        for property in [
+            "group.initial.rebalance.delay.ms=0",
+            "offsets.topic.num.partitions=1",
+            "transaction.state.log.num.partitions=1",
+        ] {
+            config.properties.set(property).unwrap();
+        }
+        let node = std::thread::spawn(|| mainstem_broker::start(config))
+            .join()
+            .unwrap()
+            .unwrap();
+        let url = format!("http://{}", node.http_address.unwrap());
+        let cluster = ClusterOptions {
+            bootstrap: node.kafka_address.to_string(),
+            ..ClusterOptions::default()
+        };
+        let options = start_services(&node, cluster.clone()).await;
+        let monitor = Monitor::new(MonitorOptions {
+            cluster: cluster.clone(),
+            connect_url: options.connect_url.clone(),
+            metrics_url: Some(format!("{url}/metrics")),
+            ..MonitorOptions::default()
+        });
+        let watching = monitor.clone();
+        tokio::spawn(async move { watching.run(std::future::pending::<()>()).await });
+        tokio::spawn(requests.serve(Console::new(options.clone(), monitor.clone())));
+        let exists = node.topic_check();
+        let worker = WorkerOptions {
+            may_have_work: Box::new(move || exists(DEFINITIONS)),
+            ..WorkerOptions::of_process(cluster.clone(), Files::Anywhere)
+        };
+        Self {
+            url,
+            options,
+            cluster: Cluster::connect(cluster).await.unwrap(),
+            monitor,
+            http: reqwest::Client::builder()
+                .no_proxy()
+                .tls_built_in_root_certs(false)
+                .timeout(PATIENCE)
+                .build()
+                .unwrap(),
+            running: Some((Worker::start(worker).unwrap(), node)),
+            dir,
+        }
+    }
+
+    pub(crate) async fn create_topic(&self, name: &str, partitions: i32) {
+        let topic = NewTopic {
+            name: name.to_owned(),
+            partitions: Some(partitions),
+            replication_factor: None,
+            configs: Vec::new(),
+        };
+        self.cluster.create_topic(&topic, false).await.unwrap();
+    }
+
+    pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
+        self.http
+            .request(method, format!("{}{path}", self.url))
+            .header("x-mainstem", "1")
+    }
+
+    /// Returns the status and the body. A null `body` sends none.
+    pub(crate) async fn call(&self, method: Method, path: &str, body: Value) -> (u16, Value) {
+        let request = self.request(method, path);
+        let request = if body.is_null() {
+            request
+        } else {
+            request.json(&body)
+        };
+        let response = request.send().await.unwrap();
+        (response.status().as_u16(), response.json().await.unwrap())
+    }
+
+    /// Reads from a fresh snapshot, and expects success.
+    pub(crate) async fn get(&self, path: &str) -> Value {
+        let _ = self.monitor.refresh().await;
+        let (status, body) = self.call(Method::GET, path, Value::Null).await;
+        assert_eq!(status, 200, "{path}: {body}");
+        body
+    }
+
+    /// Expects success.
+    pub(crate) async fn post(&self, path: &str, body: Value) -> Value {
+        let (status, body) = self.call(Method::POST, path, body).await;
+        assert_eq!(status, 200, "{path}: {body}");
+        body
+    }
+
+    /// Watches a URL as a browser does, until its body passes the check.
+    pub(crate) async fn until(&self, path: &str, check: impl Fn(&Value) -> bool) -> Value {
+        let (mut live, began, mut last) = (self.watch(&[path]).await, Instant::now(), Value::Null);
+        while began.elapsed() < PATIENCE / 2 {
+            if let Some(answer) = live.next().await.unwrap()["changed"].get(path) {
+                last = answer["body"].clone();
+                if answer["status"] == 200 && check(&last) {
+                    return last;
+                }
+            }
+        }
+        panic!("{path} never passed the check: {last}");
+    }
+
+    pub(crate) async fn watch(&self, paths: &[&str]) -> Feed {
+        let mut live = self.stream("/api/live").await;
+        let hello = live.next().await.unwrap();
+        self.post(
+            &format!("/api/live/{}", hello["id"].as_str().unwrap()),
+            json!({ "watch": paths }),
+        )
+        .await;
+        live
+    }
+
+    pub(crate) async fn stream(&self, path: &str) -> Feed {
+        Feed::open(self.request(Method::GET, path)).await
+    }
+
+    /// Runs statements, and expects success.
+    pub(crate) async fn sql(&self, sql: &str) -> Vec<Value> {
+        let request = self
+            .request(Method::POST, "/api/sql")
+            .json(&json!({ "sql": sql, "wait": true }));
+        let lines = Feed::open(request).await.rest().await;
+        assert!(
+            lines.iter().all(|line| line["type"] != "error"),
+            "{lines:?}"
+        );
+        lines
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        let (worker, node) = self.running.take().unwrap();
+        let stop = || {
+            drop(worker);
+            node.stop()
+        };
+        std::thread::spawn(stop).join().unwrap().unwrap();
+    }
+}
+
+async fn listen() -> (String, TcpListener) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    (listener.local_addr().unwrap().to_string(), listener)
+}
+
+async fn start_services(node: &RunningNode, cluster: ClusterOptions) -> ConsoleOptions {
+    let (address, listener) = listen().await;
+    let (registry, registry_url) = (
+        Registry::new(cluster.clone()),
+        Some(format!("http://{address}")),
+    );
+    tokio::spawn(async move { registry.serve(Some(listener)).await });
+    let (address, listener) = listen().await;
+    let connect = Connect::new(ConnectOptions {
+        cluster: cluster.clone(),
+        topic_prefix: "connect".to_owned(),
+        id: "test".to_owned(),
+        keeps_seat: true,
+        address: address.clone(),
+        connectors: mainstem_connectors::CONNECTORS,
+        files: mainstem_plugin::Files::Anywhere,
+        registry_url: registry_url.clone(),
+        may_exist: Box::new(node.topic_check()),
+        set_log_filter: |_| (),
+    });
+    tokio::spawn(async move { connect.serve(listener, std::future::pending()).await });
+    ConsoleOptions {
+        cluster,
+        registry_url,
+        connect_url: Some(format!("http://{address}")),
+    }
+}
+
+/// The JSON values of a streamed response: its lines, or the data of its events.
+pub(crate) struct Feed {
+    response: Response,
+    buffer: Vec<u8>,
+}
+
+impl Feed {
+    pub(crate) async fn open(request: RequestBuilder) -> Self {
+        let response = request.send().await.unwrap();
+        assert!(response.status() == 200, "{:?}", response.text().await);
+        Self {
+            response,
+            buffer: Vec::new(),
+        }
+    }
+
+    pub(crate) async fn next(&mut self) -> Option<Value> {
+        loop {
+            while let Some(end) = memchr::memchr(b'\n', &self.buffer) {
+                let line: Vec<u8> = self.buffer.drain(..=end).collect();
+                let json = line.strip_prefix(b"data: ").unwrap_or(&line);
+                if json.starts_with(b"{") {
+                    return Some(serde_json::from_slice(json).unwrap());
+                }
+            }
+            self.buffer
+                .extend_from_slice(&self.response.chunk().await.unwrap()?);
+        }
+    }
+
+    pub(crate) async fn rest(mut self) -> Vec<Value> {
+        let mut values = Vec::new();
+        while let Some(value) = self.next().await {
+            values.push(value);
+        }
+        values
+    }
+}
