@@ -2,6 +2,8 @@
 //!
 //! What a broker refuses comes back with its own words. A broker's own configuration is asked of that broker.
 
+use std::collections::BTreeMap;
+
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use mainstem_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
@@ -161,6 +163,39 @@ impl Cluster {
         let message = result.error_message.as_ref();
         check(&target.words(), result.error_code, message)?;
         Ok(result.configs.into_iter().map(entry).collect())
+    }
+
+    /// The configurations of several topics, in one request. Topics that fail are left out.
+    pub async fn topic_configs(
+        &self,
+        names: &[&str],
+    ) -> Result<BTreeMap<String, Vec<ConfigEntry>>, ClientError> {
+        let resources = names.iter().map(|&name| {
+            let (resource_type, resource_name) = ConfigTarget::Topic(name.to_owned()).wire();
+            DescribeConfigsResource {
+                resource_type,
+                resource_name,
+                configuration_keys: None,
+            }
+        });
+        let request = DescribeConfigsRequest {
+            resources: resources.collect(),
+            ..DescribeConfigsRequest::default()
+        };
+        let results = self
+            .ask_any(|_| request)
+            .await?
+            .results
+            .into_iter()
+            .filter(|result| result.error_code == 0);
+        Ok(results
+            .map(|result| {
+                (
+                    result.resource_name.to_string(),
+                    result.configs.into_iter().map(entry).collect(),
+                )
+            })
+            .collect())
     }
 
     /// Changes a configuration.

@@ -38,6 +38,7 @@ pub use consumer::{Consumer, ConsumerOptions, Isolation, ReadError, Record, Star
 pub use error::ClientError;
 pub use group_admin::{GroupDetail, GroupListing, Member};
 pub use group_consumer::{GroupConsumer, GroupOptions, GroupReadError};
+pub use log_dirs::{DiskUsage, LogUsage};
 pub use membership::{
     Assigning, Assignments, Assignor, GroupError, GroupEvent, GroupIdentity, GroupMember,
     GroupProtocol, MemberOptions, Membership,

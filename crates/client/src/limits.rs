@@ -35,3 +35,7 @@ pub const GROUP_EVENTS: usize = 4;
 pub const LEAVE_WAIT: Duration = Duration::from_secs(5);
 /// Bytes of keys and values that a table holds back until their transactions end. Also the limit of one write.
 pub const TABLE_UNFINISHED_BYTES: usize = 64 * 1024 * 1024;
+/// The size of a fetch that looks for one record. A larger batch still arrives whole.
+pub const PEEK_BYTES: i32 = 4 << 10;
+/// How many such fetches may find only markers and aborted records.
+pub const PEEK_FETCHES_MAX: usize = 16;

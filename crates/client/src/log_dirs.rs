@@ -10,10 +10,35 @@ use mainstem_protocol::messages::DescribeLogDirsRequest;
 use crate::admin::check;
 use crate::{ClientError, Cluster};
 
+/// What the logs of a cluster take on disk.
+#[derive(Debug, Default)]
+pub struct LogUsage {
+    /// The bytes of each partition's largest replica.
+    pub partitions: BTreeMap<(Str, i32), i64>,
+    /// One entry per log directory. Old brokers report none.
+    pub disks: Vec<DiskUsage>,
+}
+
+/// The volume of a log directory.
+#[derive(Debug)]
+pub struct DiskUsage {
+    /// The broker's id.
+    pub node: i32,
+    /// Its size.
+    pub total_bytes: u64,
+    /// What the broker can still use.
+    pub free_bytes: u64,
+}
+
 impl Cluster {
-    /// Bytes of every partition on disk: those of its largest replica, since the others follow it.
+    /// The bytes of each partition's largest replica.
     pub async fn partition_sizes(&self) -> Result<BTreeMap<(Str, i32), i64>, ClientError> {
-        let mut sizes = BTreeMap::new();
+        Ok(self.log_usage().await?.partitions)
+    }
+
+    /// The sizes of partitions and disks.
+    pub async fn log_usage(&self) -> Result<LogUsage, ClientError> {
+        let mut usage = LogUsage::default();
         for id in self.broker_ids().await? {
             let broker = self.broker(id).await?;
             let described = broker
@@ -23,6 +48,15 @@ impl Cluster {
             check(&what, described.error_code, None)?;
             for dir in described.results {
                 check(&what, dir.error_code, None)?;
+                if let (Ok(total_bytes @ 1..), Ok(free_bytes)) =
+                    (u64::try_from(dir.total_bytes), dir.usable_bytes.try_into())
+                {
+                    usage.disks.push(DiskUsage {
+                        node: id,
+                        total_bytes,
+                        free_bytes,
+                    });
+                }
                 for topic in dir.topics {
                     let name = topic.name.detached();
                     // A replica that moves between directories is counted once it has arrived.
@@ -32,12 +66,12 @@ impl Cluster {
                         .filter(|replica| !replica.is_future_key);
                     for replica in settled {
                         let place = (name.clone(), replica.partition_index);
-                        let largest = sizes.entry(place).or_insert(0);
+                        let largest = usage.partitions.entry(place).or_insert(0);
                         *largest = replica.partition_size.max(*largest);
                     }
                 }
             }
         }
-        Ok(sizes)
+        Ok(usage)
     }
 }

@@ -11,7 +11,7 @@ use mainstem_protocol::{ErrorCode, Str};
 use crate::admin::check;
 use crate::cluster::retry;
 use crate::connection::Connection;
-use crate::{ClientError, Cluster};
+use crate::{ClientError, Cluster, TopicDetail};
 
 /// Which offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,6 +75,49 @@ impl Cluster {
         retry(self.deadline(), attempt).await
     }
 
+    /// Offsets of all partitions of these topics, without retries. Partitions that fail are left out. Fails only if no leader responds.
+    pub async fn available_offsets(
+        &self,
+        topics: &[TopicDetail],
+        spec: OffsetSpec,
+    ) -> Result<BTreeMap<(Str, i32), i64>, ClientError> {
+        let mut by_leader: BTreeMap<i32, Vec<(Str, i32)>> = BTreeMap::new();
+        for topic in topics {
+            let name = Str::from(&topic.name);
+            for partition in &topic.partitions {
+                by_leader
+                    .entry(partition.leader)
+                    .or_default()
+                    .push((name.clone(), partition.index));
+            }
+        }
+        let (mut offsets, mut failure) = (BTreeMap::new(), None);
+        for (&leader, places) in by_leader.range(0..) {
+            let response = async {
+                self.broker(leader)
+                    .await?
+                    .ask(|_| request(places, spec))
+                    .await
+            };
+            let Ok(response) = response.await.map_err(|error| failure = Some(error)) else {
+                continue;
+            };
+            for topic in response.topics {
+                let name = topic.name.detached();
+                let found = topic
+                    .partitions
+                    .iter()
+                    .filter(|found| found.error_code == 0 && found.offset >= 0);
+                offsets.extend(
+                    found.map(|found| ((name.clone(), found.partition_index), found.offset)),
+                );
+            }
+        }
+        failure
+            .filter(|_| offsets.is_empty())
+            .map_or(Ok(offsets), Err)
+    }
+
     /// One ListOffsets request; `places` stand in the order of their topics. Offset -1 where there is none.
     async fn list_offsets(
         &self,
@@ -82,35 +125,11 @@ impl Cluster {
         places: &[(Str, i32)],
         spec: OffsetSpec,
     ) -> Result<Vec<((Str, i32), i64, i64)>, ClientError> {
-        let timestamp = match spec {
-            OffsetSpec::Earliest => -2,
-            OffsetSpec::Latest | OffsetSpec::LastStable => -1,
-            OffsetSpec::Time(timestamp) => timestamp,
-        };
-        let mut topics: Vec<ListOffsetsTopic> = Vec::new();
-        for (topic, partition_index) in places {
-            if topics.last().is_none_or(|last| last.name != *topic) {
-                topics.push(ListOffsetsTopic {
-                    name: topic.clone(),
-                    ..ListOffsetsTopic::default()
-                });
-            }
-            if let Some(last) = topics.last_mut() {
-                last.partitions.push(ListOffsetsPartition {
-                    partition_index: *partition_index,
-                    timestamp,
-                    ..ListOffsetsPartition::default()
-                });
-            }
-        }
-        let request = |_| ListOffsetsRequest {
-            replica_id: -1,
-            isolation_level: i8::from(spec == OffsetSpec::LastStable),
-            topics,
-            ..ListOffsetsRequest::default()
-        };
         let forget = |_: &ClientError| places.iter().for_each(|(topic, _)| self.forget(topic));
-        let response = connection.ask(request).await.inspect_err(forget)?;
+        let response = connection
+            .ask(|_| request(places, spec))
+            .await
+            .inspect_err(forget)?;
         let mut offsets = Vec::with_capacity(places.len());
         for topic in response.topics {
             let name = topic.name.detached();
@@ -122,5 +141,35 @@ impl Cluster {
             }
         }
         Ok(offsets)
+    }
+}
+
+fn request(places: &[(Str, i32)], spec: OffsetSpec) -> ListOffsetsRequest {
+    let timestamp = match spec {
+        OffsetSpec::Earliest => -2,
+        OffsetSpec::Latest | OffsetSpec::LastStable => -1,
+        OffsetSpec::Time(timestamp) => timestamp,
+    };
+    let mut topics: Vec<ListOffsetsTopic> = Vec::new();
+    for (topic, partition_index) in places {
+        if topics.last().is_none_or(|last| last.name != *topic) {
+            topics.push(ListOffsetsTopic {
+                name: topic.clone(),
+                ..ListOffsetsTopic::default()
+            });
+        }
+        if let Some(last) = topics.last_mut() {
+            last.partitions.push(ListOffsetsPartition {
+                partition_index: *partition_index,
+                timestamp,
+                ..ListOffsetsPartition::default()
+            });
+        }
+    }
+    ListOffsetsRequest {
+        replica_id: -1,
+        isolation_level: i8::from(spec == OffsetSpec::LastStable),
+        topics,
+        ..ListOffsetsRequest::default()
     }
 }

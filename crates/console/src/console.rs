@@ -1,9 +1,11 @@
 //! The state that all handlers share.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use mainstem_client::{Cluster, ClusterOptions};
+use mainstem_monitor::connect::ConnectClient;
 use mainstem_monitor::{Monitor, Snapshot};
+use mainstem_schema::client::Client as Registry;
 use tokio::sync::OnceCell;
 
 use crate::http::ApiError;
@@ -22,6 +24,8 @@ struct Shared {
     options: ConsoleOptions,
     monitor: Monitor,
     cluster: OnceCell<Cluster>,
+    registry: OnceLock<Result<Registry, ApiError>>,
+    connect: OnceLock<Result<ConnectClient, ApiError>>,
     tokens: Tokens,
 }
 
@@ -38,6 +42,8 @@ impl Console {
             options,
             monitor,
             cluster: OnceCell::new(),
+            registry: OnceLock::new(),
+            connect: OnceLock::new(),
             tokens: Tokens::default(),
         }))
     }
@@ -61,8 +67,30 @@ impl Console {
             .map_err(ApiError::unreachable)
     }
 
+    pub(crate) fn registry(&self) -> Result<Registry, ApiError> {
+        let client = || match &self.options().registry_url {
+            Some(url) => Registry::new(url).map_err(ApiError::unavailable),
+            None => Err(off("The schema registry", "registry")),
+        };
+        self.0.registry.get_or_init(client).clone()
+    }
+
+    pub(crate) fn connect(&self) -> Result<ConnectClient, ApiError> {
+        let client = || match &self.options().connect_url {
+            Some(url) => ConnectClient::new(url, CLUSTER_TIMEOUT).map_err(ApiError::unavailable),
+            None => Err(off("Connect", "connect")),
+        };
+        self.0.connect.get_or_init(client).clone()
+    }
+
     pub(crate) async fn cluster(&self) -> Result<Cluster, ApiError> {
         let connect = || Cluster::connect(self.options().cluster.clone());
         Ok(self.0.cluster.get_or_try_init(connect).await?.clone())
     }
+}
+
+fn off(service: &str, option: &str) -> ApiError {
+    ApiError::not_found(format!("{service} is off.")).remedy(format!(
+        "Start the node with --{option} HOST:PORT, or the console with --{option}-url URL."
+    ))
 }

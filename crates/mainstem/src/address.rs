@@ -84,6 +84,12 @@ pub(crate) fn listen_locally(text: &str) -> Result<Listen, String> {
     }
 }
 
+/// Like [`listen_locally`], without `off`.
+#[cfg(feature = "products")]
+pub(crate) fn local_socket(text: &str) -> Result<SocketAddr, String> {
+    listen_locally(text).and_then(|_| socket(text))
+}
+
 /// The socket address of `host:port`. If a name has several, IPv4 comes first: `localhost` is 127.0.0.1.
 fn socket(text: &str) -> Result<SocketAddr, String> {
     let wrong = || format!("{text:?} is not HOST:PORT, for example 127.0.0.1:8080");

@@ -154,9 +154,9 @@ pub(crate) enum Command {
   mainstem worker --bootstrap kafka-1:9092
   mainstem worker --bootstrap kafka-1:9092 --registry 127.0.0.1:8081 --connect 127.0.0.1:8083")]
     Worker(WorkerOptions),
-#[cfg(feature = "products")]
-/// Serve the web console and alerts for a cluster. Every Mainstem node does so already.
-Console(ConsoleOptions),
+    #[cfg(feature = "products")]
+    /// Serve the web console and alerts for a cluster. Every Mainstem node does so already.
+    Console(ConsoleOptions),
     /// Check that a cluster loses, doubles and mixes up nothing.
     Verify(VerifyOptions),
     /// List, describe, reset and delete consumer groups.
@@ -221,9 +221,9 @@ pub(crate) struct ServerOptions {
     #[cfg(feature = "products")]
     #[command(flatten)]
     pub(crate) services: ServiceOptions,
-#[cfg(feature = "products")]
-#[command(flatten)]
-pub(crate) alerts: AlertSources,
+    #[cfg(feature = "products")]
+    #[command(flatten)]
+    pub(crate) alerts: AlertSources,
     /// Where sinks and connectors may use files; may be repeated. By default anywhere, but nowhere if the node serves other machines.
     #[cfg(feature = "products")]
     #[arg(long, value_name = "DIR")]

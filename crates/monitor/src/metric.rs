@@ -56,6 +56,11 @@ macro_rules! metrics {
                 match self { $(Self::$variant => $name,)* }
             }
 
+            /// What it measures, as a sentence.
+            pub fn description(self) -> &'static str {
+                match self { $(Self::$variant => $doc,)* }
+            }
+
             /// The kind of its subjects.
             pub fn kind(self) -> SubjectKind {
                 match self { $(Self::$variant => SubjectKind::$kind,)* }
@@ -71,6 +76,11 @@ macro_rules! metrics {
 
 metrics! {
     ClusterUp "cluster_up" Cluster Count "1 if the cluster responds, else 0.";
+    TotalIn "total_in" Cluster PerSecond "Records that arrive in all topics, except internal ones.";
+    TotalOut "total_out" Cluster PerSecond "Records that are read from those topics.";
+    TotalDeadLetters "total_dead_letters" Cluster PerSecond "New dead letters of all jobs and connectors.";
+    MaxBehindSeconds "max_behind_seconds" Cluster Seconds "How far the slowest group is behind.";
+    MaxDiskUsed "max_disk_used" Cluster Share "How full the fullest disk is.";
     RequestErrors "request_errors" Cluster PerSecond "Requests that fail.";
     Requests "requests" Cluster PerSecond "Requests of all APIs.";
     ProduceP99 "produce_p99" Cluster Seconds "The 99th percentile of the time to respond to a producer.";
@@ -81,13 +91,18 @@ metrics! {
     DescriptorsUsed "descriptors_used" Cluster Share "Open file descriptors, as a share of their limit.";
     Connections "connections" Cluster Count "Open connections.";
     DiskUsed "disk_used" Node Share "How full the disk is.";
+    DiskFullInSeconds "disk_full_in_seconds" Node Seconds "The time until the disk is full.";
     RecordsIn "records_in" Topic PerSecond "Records that arrive.";
+    RecordsOut "records_out" Topic PerSecond "Records that are read.";
     TopicBytes "topic_bytes" Topic Bytes "The size on disk.";
     IdleSeconds "idle_seconds" Topic Seconds "The time since the last record arrived.";
     Violations "violations" Topic PerSecond "Violations of the topic's contract.";
     OfflinePartitions "offline_partitions" Topic Count "Partitions without a leader.";
     UnderReplicated "under_replicated" Topic Count "Partitions with a replica outside the ISR.";
     BehindSeconds "behind_seconds" Group Seconds "The age of the oldest unread record.";
+    LagRecords "lag_records" Group Count "Unread records.";
+    ReadRate "read_rate" Group PerSecond "Records that the group commits.";
+    CatchUpSeconds "catch_up_seconds" Group Seconds "The time until the group has read everything.";
     LostInSeconds "lost_in_seconds" Group Seconds "The time until retention deletes unread records.";
     JobUp "job_up" Job Count "0 if the job should run and doesn't, else 1.";
     JobDeadLetters "job_dead_letters" Job PerSecond "New dead letters of a job.";

@@ -1,11 +1,35 @@
 //! What the monitor has found in a cluster.
 
 mod connector;
+mod group;
 mod health;
+mod int64;
 mod job;
+mod node;
+mod snapshot;
+mod topic;
 
 pub use connector::{Connector, ConnectorKind, ConnectorState, ConnectorTask};
+pub use group::{Group, GroupMember, GroupPartition, GroupTopic, Lag};
 pub use health::{
     ApiLoad, ClientTraffic, ErrorCount, Latency, NodeHealth, Throughput, TopicTraffic,
 };
+pub use int64::Int64;
 pub use job::{Job, JobDeadLetters, JobGuarantee, JobInput, JobKind, JobOutput, JobState};
+pub use node::{Disk, Node};
+pub use snapshot::{Part, Snapshot};
+pub use topic::{Partition, Topic, TopicSettings};
+
+use crate::Metric;
+
+/// A metric, its subject and its value. The subject of a whole cluster is empty.
+pub type Sample<'a> = (Metric, &'a str, f64);
+
+fn known<const N: usize>(
+    subject: &str,
+    values: [(Metric, Option<f64>); N],
+) -> impl Iterator<Item = Sample<'_>> {
+    values
+        .into_iter()
+        .filter_map(move |(metric, value)| Some((metric, subject, value?)))
+}

@@ -7,6 +7,7 @@ mod boundary;
 mod chunk;
 mod error;
 mod fetcher;
+mod peek;
 mod state;
 
 use std::collections::{BTreeMap, VecDeque};

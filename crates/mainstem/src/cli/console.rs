@@ -9,11 +9,16 @@ use crate::address::local_socket;
 
 #[derive(Debug, Args)]
 pub(crate) struct AlertSources {
-    /// A YAML file with more alert rules and webhooks.
+    /// A YAML file with more alert rules.
     #[arg(long, value_name = "FILE", env = "MAINSTEM_ALERTS")]
     pub(crate) alerts: Option<PathBuf>,
     /// Send alerts to this URL, in Alertmanager's webhook format; may be repeated.
-    #[arg(long, value_name = "URL", env = "MAINSTEM_WEBHOOK", hide_env_values = true)]
+    #[arg(
+        long,
+        value_name = "URL",
+        env = "MAINSTEM_WEBHOOK",
+        hide_env_values = true
+    )]
     pub(crate) webhook: Vec<String>,
 }
 
@@ -26,10 +31,20 @@ pub(crate) struct ConsoleOptions {
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8080", value_parser = local_socket)]
     pub(crate) http: SocketAddr,
     /// A schema registry: Mainstem's, or Confluent's. May contain USER:PASSWORD@
-    #[arg(long, value_name = "URL", env = "MAINSTEM_REGISTRY_URL", hide_env_values = true)]
+    #[arg(
+        long,
+        value_name = "URL",
+        env = "MAINSTEM_REGISTRY_URL",
+        hide_env_values = true
+    )]
     pub(crate) registry_url: Option<String>,
     /// Kafka Connect's API: Mainstem's, or Apache's.
-    #[arg(long, value_name = "URL", env = "MAINSTEM_CONNECT_URL", hide_env_values = true)]
+    #[arg(
+        long,
+        value_name = "URL",
+        env = "MAINSTEM_CONNECT_URL",
+        hide_env_values = true
+    )]
     pub(crate) connect_url: Option<String>,
     /// The /metrics page of a Mainstem node, for request rates and latencies.
     #[arg(long, value_name = "URL")]

@@ -1,8 +1,8 @@
 //! `mainstem console`: the console and its alerts for Apache Kafka, or for a node on another machine.
 
 use axum::routing::get;
-use mainstem_broker::limits::{HTTP_CONNECTIONS_MAX, HTTP_TIMEOUT};
 use mainstem_broker::MetricsText;
+use mainstem_broker::limits::{HTTP_CONNECTIONS_MAX, HTTP_TIMEOUT};
 use mainstem_client::ClusterOptions;
 use mainstem_monitor::{Monitor, MonitorOptions};
 use mainstem_web::LimitedListener;
@@ -22,17 +22,28 @@ pub(crate) async fn run(global: &Global, options: ConsoleOptions) -> Result<(), 
     let mut alerts = monitoring::read_alerts(&options.alerts)?;
     // Fail at once if the address is wrong.
     super::connect(global).await?;
-    let listener = tokio::net::TcpListener::bind(options.http).await.map_err(|error| {
-        Failure::with_hint(format!("cannot listen on {}: {error}", options.http), "choose another address: --http 127.0.0.1:PORT")
-    })?;
+    let listener = tokio::net::TcpListener::bind(options.http)
+        .await
+        .map_err(|error| {
+            Failure::with_hint(
+                format!("cannot listen on {}: {error}", options.http),
+                "choose another address: --http 127.0.0.1:PORT",
+            )
+        })?;
     if let Some(directory) = &options.data_dir {
-        std::fs::create_dir_all(directory).map_err(|error| Failure::no(format!("cannot create {}: {error}", directory.display())))?;
+        std::fs::create_dir_all(directory).map_err(|error| {
+            Failure::no(format!("cannot create {}: {error}", directory.display()))
+        })?;
     }
     let url = format!("http://{}", listener.local_addr()?);
     alerts.console_url = Some(url.clone());
     crate::logging::start(LogFormat::Text);
     let watched = MonitorOptions {
-        cluster: ClusterOptions { bootstrap: global.bootstrap.clone(), timeout: global.timeout, ..ClusterOptions::default() },
+        cluster: ClusterOptions {
+            bootstrap: global.bootstrap.clone(),
+            timeout: global.timeout,
+            ..ClusterOptions::default()
+        },
         directory: options.data_dir,
         connect_url: options.connect_url,
         metrics_url: options.metrics_url,
@@ -41,10 +52,19 @@ pub(crate) async fn run(global: &Global, options: ConsoleOptions) -> Result<(), 
     let (router, requests) = mainstem_console::gateway();
     let monitoring = Monitoring::start(watched, options.registry_url, Some(requests))?;
     let monitor = monitoring.monitor.clone();
-    let router = router.route("/healthz", get("ok\n")).route("/metrics", get(async move || metrics(&monitor)));
+    let router = router
+        .route("/healthz", get("ok\n"))
+        .route("/metrics", get(async move || metrics(&monitor)));
     say(global, &format!("console    {url}"));
-    say(global, &format!("watching {}   ·   Ctrl-C stops", global.bootstrap));
-    Ok(LimitedListener::new(listener, HTTP_CONNECTIONS_MAX, HTTP_TIMEOUT).serve(router).await?)
+    say(
+        global,
+        &format!("watching {}   ·   Ctrl-C stops", global.bootstrap),
+    );
+    Ok(
+        LimitedListener::new(listener, HTTP_CONNECTIONS_MAX, HTTP_TIMEOUT)
+            .serve(router)
+            .await?,
+    )
 }
 
 fn metrics(monitor: &Monitor) -> String {

@@ -65,7 +65,7 @@ pub(crate) async fn run(global: &Global, options: &DemoOptions) -> Result<(), Fa
 impl Run {
     async fn begin(global: &Global, options: &DemoOptions) -> Result<Self, Failure> {
         let dir = Scratch::new("demo", options.keep)?;
-let http = free_address(options.http)?;
+        let http = free_address(options.http)?;
         let (node, bootstrap, prefix) = if global.names_cluster() {
             crate::address::check_bootstrap(&global.bootstrap)?;
             let prefix = format!("demo-{}.", std::process::id());
@@ -81,9 +81,12 @@ let http = free_address(options.http)?;
         };
         let needs_worker = options.chaos || node.is_none();
         let worker = needs_worker.then(|| OwnProcess::worker(&dir.path, &bootstrap));
-let console = node.is_none().then(|| OwnProcess::console(&dir.path, &bootstrap, http));
+        let console = node
+            .is_none()
+            .then(|| OwnProcess::console(&dir.path, &bootstrap, http));
         let run = Self {
-_console: console.transpose()?, http,
+            _console: console.transpose()?,
+            http,
             live: Live::new(&dir.path, options.postgres.as_deref()),
             worker: worker.transpose()?,
             dir,
@@ -117,7 +120,10 @@ _console: console.transpose()?, http,
                 self.prefix, self.bootstrap
             ),
         }
-        println!("console http://{} until the demo ends   ·   more time to look: mainstem demo --seconds 600", self.http);
+        println!(
+            "console http://{} until the demo ends   ·   more time to look: mainstem demo --seconds 600",
+            self.http
+        );
     }
 
     /// Sends events through the pipeline, and checks the results.

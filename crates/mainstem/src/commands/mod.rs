@@ -62,8 +62,8 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Failure
         Command::Worker(options) => worker::run(global, &options).await,
         #[cfg(feature = "products")]
         Command::Connector(options) => connector::run(global, options).await,
-#[cfg(feature = "products")]
-Command::Console(options) => console::run(global, options).await,
+        #[cfg(feature = "products")]
+        Command::Console(options) => console::run(global, options).await,
         Command::Verify(options) => verify::run(global, &options).await,
         Command::Group(command) => group::run(global, command).await,
         Command::Txn(command) => txn::run(global, command).await,

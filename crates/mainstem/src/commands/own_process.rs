@@ -85,8 +85,18 @@ impl OwnProcess {
 
     #[cfg(feature = "products")]
     pub(super) fn console(dir: &Path, bootstrap: &str, http: SocketAddr) -> Result<Self, Failure> {
-        let arguments = ["console", "--with-parent", "--bootstrap", bootstrap, "--http", &http.to_string()];
-        Self::start(arguments.map(OsString::from).into(), dir.join("console.log"))
+        let arguments = [
+            "console",
+            "--with-parent",
+            "--bootstrap",
+            bootstrap,
+            "--http",
+            &http.to_string(),
+        ];
+        Self::start(
+            arguments.map(OsString::from).into(),
+            dir.join("console.log"),
+        )
     }
 
     pub(super) fn id(&self) -> u32 {
@@ -142,8 +152,9 @@ fn spawn(program: &Path, arguments: &[OsString], log: &Path) -> Result<Child, Fa
     command
         .args(arguments)
         .envs([("MAINSTEM_REGISTRY", "off"), ("MAINSTEM_CONNECT", "off")])
-// Nobody should be paged for a demo.
-.env_remove("MAINSTEM_ALERTS").env_remove("MAINSTEM_WEBHOOK")
+        // Nobody should be paged for a demo.
+        .env_remove("MAINSTEM_ALERTS")
+        .env_remove("MAINSTEM_WEBHOOK")
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(log);

@@ -22,7 +22,9 @@ impl ServiceThread {
         priority: Priority,
         serve: impl AsyncFnOnce(oneshot::Receiver<()>) -> io::Result<()> + Send + 'static,
     ) -> io::Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
         let (stop, stopped) = oneshot::channel();
         let work = move || {
             if let Err(error) = runtime.block_on(serve(stopped)) {

@@ -100,9 +100,9 @@ impl Sockets {
         let (registry, registry_url) = (Registry::new(worker.cluster.clone()), self.registry.url());
         let mut services = Services {
             registry: registry.clone(),
-registry_url: registry_url.clone(),
-connect: None,
-connect_url: self.connect.url(),
+            registry_url: registry_url.clone(),
+            connect: None,
+            connect_url: self.connect.url(),
             threads: Vec::new(),
         };
         let thread = ServiceThread::spawn("registry", Priority::Normal, async move |stop| {
@@ -112,7 +112,7 @@ connect_url: self.connect.url(),
                 _ = stop => Ok(()),
             }
         })?;
-services.threads.push(thread);
+        services.threads.push(thread);
         let Some(listener) = self.connect.listener else {
             return Ok(services);
         };
@@ -137,7 +137,7 @@ services.threads.push(thread);
                 .serve(asynchronous(listener)?, async { stop.await.unwrap_or(()) })
                 .await
         })?;
-services.threads.insert(0, thread);
+        services.threads.insert(0, thread);
         Ok(services)
     }
 }
@@ -151,9 +151,9 @@ fn asynchronous(listener: TcpListener) -> io::Result<tokio::net::TcpListener> {
 pub(super) struct Services {
     /// Exists without a socket, too: contracts use it.
     pub(super) registry: Registry,
-pub(super) registry_url: Option<String>,
+    pub(super) registry_url: Option<String>,
     pub(super) connect: Option<Connect>,
-pub(super) connect_url: Option<String>,
+    pub(super) connect_url: Option<String>,
     /// They stop in this order. Connect is first, because its last commits may need the registry.
     threads: Vec<ServiceThread>,
 }

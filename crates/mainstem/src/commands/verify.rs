@@ -32,7 +32,7 @@ impl Subject {
     async fn find(global: &Global, options: &VerifyOptions) -> Result<Self, Failure> {
         if !global.names_cluster() {
             let dir = Scratch::new("verify", false)?;
-            let node = Node::start(&dir.path)?;
+            let node = Node::start(&dir.path, None)?;
             return Ok(Self {
                 cluster: node.connect().await?,
                 node: Some(node),

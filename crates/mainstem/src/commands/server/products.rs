@@ -13,8 +13,8 @@ use mainstem_sql::{DEFINITIONS, Files, JobState, Report, Reports, Worker, Worker
 
 use super::banner::Apis;
 use super::contracts::RegistryChecker;
-use crate::commands::monitoring::{self, Monitoring};
 use crate::cli::ServerOptions;
+use crate::commands::monitoring::{self, Monitoring};
 use crate::commands::services::{Services, Sockets};
 use crate::failure::Failure;
 
@@ -25,13 +25,13 @@ pub(super) struct Products {
     requests: Option<Requests>,
     reports: Reports,
     sockets: Sockets,
-/// What else has metrics, once the node runs.
-started: Arc<OnceLock<(Option<Connect>, Monitor)>>,
+    /// What else has metrics, once the node runs.
+    started: Arc<OnceLock<(Option<Connect>, Monitor)>>,
 }
 
 /// The running products. They end when this is dropped.
 pub(super) struct Running {
-_monitoring: Monitoring,
+    _monitoring: Monitoring,
     _worker: Worker,
     _services: Services,
 }
@@ -40,7 +40,7 @@ impl Products {
     pub(super) fn new(options: &ServerOptions) -> Result<Self, Failure> {
         Ok(Self {
             alerts: monitoring::read_alerts(&options.alerts)?,
-requests: None,
+            requests: None,
             reports: Reports::default(),
             sockets: Sockets::bind(&options.services)?,
             started: Arc::default(),
@@ -54,15 +54,26 @@ requests: None,
         self.requests = requests;
         let (reports, started) = (self.reports.clone(), self.started.clone());
         let metrics = move |text: &mut MetricsText| {
-            write_metrics(text, reports.lock().unwrap_or_else(PoisonError::into_inner).iter());
-            let Some((connect, monitor)) = started.get() else { return };
+            write_metrics(
+                text,
+                reports
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .iter(),
+            );
+            let Some((connect, monitor)) = started.get() else {
+                return;
+            };
             if let Some(connect) = connect {
                 write_task_metrics(text, &connect.metrics());
             }
             monitoring::write_metrics(text, monitor);
         };
         let metrics = Some(MoreMetrics(Arc::new(metrics)));
-        NodeConfig { pages: Pages { router, metrics }, ..config }
+        NodeConfig {
+            pages: Pages { router, metrics },
+            ..config
+        }
     }
 
     /// Starts the products. Until they are used, they cost nothing.
@@ -71,7 +82,7 @@ requests: None,
         node: &RunningNode,
         options: &ServerOptions,
     ) -> std::io::Result<(Running, Apis)> {
-let is_local = node.kafka_address.ip().is_loopback();
+        let is_local = node.kafka_address.ip().is_loopback();
         let cluster = ClusterOptions {
             bootstrap: reachable(node.kafka_address).to_string(),
             ..ClusterOptions::default()
@@ -96,24 +107,36 @@ let is_local = node.kafka_address.ip().is_loopback();
         };
         // Only now, because the user may have given one of their ports to the node.
         let warnings = self.sockets.bind_defaults();
-let http = node.http_address.map(|http| format!("http://{}", reachable(http)));
-let requests = self.requests.filter(|_| http.is_some());
-self.alerts.console_url = http.clone().filter(|_| requests.is_some());
-let console = self.alerts.console_url.iter().map(|url| ("console", url.clone()));
+        let http = node
+            .http_address
+            .map(|http| format!("http://{}", reachable(http)));
+        let requests = self.requests.filter(|_| http.is_some());
+        self.alerts.console_url = http.clone().filter(|_| requests.is_some());
+        let console = self
+            .alerts
+            .console_url
+            .iter()
+            .map(|url| ("console", url.clone()));
         let apis = Apis {
- urls: console.chain(self.sockets.urls()).collect(),
+            urls: console.chain(self.sockets.urls()).collect(),
             warnings,
         };
         let services = self.sockets.start(&worker, node.topic_check())?;
         node.check_contracts_with(Arc::new(RegistryChecker(services.registry.clone())));
-let watched = MonitorOptions {
-cluster: worker.cluster.clone(), directory: Some(node.report.data_dir.clone()), connect_url: services.connect_url.clone(), metrics_url: http.map(|url| url + "/metrics"), alerts: self.alerts };
-let monitoring = Monitoring::start(watched, services.registry_url.clone(), requests)?;
-self.started.get_or_init(|| (services.connect.clone(), monitoring.monitor.clone()));
+        let watched = MonitorOptions {
+            cluster: worker.cluster.clone(),
+            directory: Some(node.report.data_dir.clone()),
+            connect_url: services.connect_url.clone(),
+            metrics_url: http.map(|url| url + "/metrics"),
+            alerts: self.alerts,
+        };
+        let monitoring = Monitoring::start(watched, services.registry_url.clone(), requests)?;
+        self.started
+            .get_or_init(|| (services.connect.clone(), monitoring.monitor.clone()));
         Ok((
             Running {
                 _monitoring: monitoring,
-_worker: Worker::start(worker)?,
+                _worker: Worker::start(worker)?,
                 _services: services,
             },
             apis,
@@ -123,7 +146,9 @@ _worker: Worker::start(worker)?,
 
 /// How this process reaches one of its own sockets.
 fn reachable(mut address: SocketAddr) -> SocketAddr {
-    if address.ip().is_unspecified() { address.set_ip(Ipv4Addr::LOCALHOST.into()); }
+    if address.ip().is_unspecified() {
+        address.set_ip(Ipv4Addr::LOCALHOST.into());
+    }
     address
 }
 

@@ -1,0 +1,205 @@
+//! Takes snapshots of a cluster. It remembers enough of earlier ones to compute rates.
+//!
+//! Invariants:
+//! - It only reads. It creates no topic and no group.
+//! - Only missing metadata fails a snapshot. Any other part fails by itself.
+
+mod groups;
+mod timestamps;
+mod topics;
+
+use std::collections::HashMap;
+use std::fmt::Display;
+
+use mainstem_client::{ClientError, Cluster, ClusterDetail, ClusterOptions, LogUsage};
+
+use crate::MonitorOptions;
+use crate::connect::{ConnectClient, ConnectError, ConnectorCollector};
+use crate::jobs::JobCollector;
+use crate::lag::time_to_cover;
+use crate::limits::{DISK_WINDOW_MS, PART_TIMEOUT, REQUEST_TIMEOUT};
+use crate::model::{Disk, Node, Part, Snapshot};
+use crate::scrape::Scraper;
+use crate::slope::Slope;
+use crate::when::now_ms;
+use groups::GroupCollector;
+use topics::TopicCollector;
+
+pub struct Collector {
+    pub(crate) cluster: Cluster,
+    topics: TopicCollector,
+    groups: GroupCollector,
+    jobs: JobCollector,
+    connectors: Option<Result<ConnectorCollector, ConnectError>>,
+    scraper: Option<Scraper>,
+    free_bytes: HashMap<i32, Slope<DISK_WINDOW_MS>>,
+}
+
+#[derive(Default)]
+struct Failures(Vec<(Part, String)>);
+
+impl Failures {
+    async fn attempt<T>(
+        &mut self,
+        part: Part,
+        work: impl Future<Output = Result<T, impl Display>>,
+    ) -> Option<T> {
+        let cause = match tokio::time::timeout(PART_TIMEOUT, work).await {
+            Ok(Ok(found)) => return Some(found),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!("no response within {} s", PART_TIMEOUT.as_secs()),
+        };
+        self.0.push((part, cause));
+        None
+    }
+}
+
+impl Collector {
+    pub async fn connect(options: &MonitorOptions) -> Result<Self, ClientError> {
+        let cluster = Cluster::connect(ClusterOptions {
+            client_id: "mainstem-monitor".to_owned(),
+            timeout: options.cluster.timeout.min(REQUEST_TIMEOUT),
+            ..options.cluster.clone()
+        })
+        .await?;
+        let connectors =
+            |url| ConnectClient::new(url, REQUEST_TIMEOUT).map(ConnectorCollector::new);
+        Ok(Self {
+            topics: TopicCollector::default(),
+            groups: GroupCollector::default(),
+            jobs: JobCollector::new(&cluster),
+            connectors: options.connect_url.as_deref().map(connectors),
+            scraper: options.metrics_url.clone().map(Scraper::new),
+            free_bytes: HashMap::new(),
+            cluster,
+        })
+    }
+
+    /// Rates need an earlier snapshot that is a second old. Trends need three seconds.
+    pub async fn collect(&mut self) -> Result<Snapshot, ClientError> {
+        let (cluster, mut failures) = (self.cluster.clone(), Failures::default());
+        let (detail, topics) = (cluster.describe().await?, cluster.topics().await?);
+        let usage = failures
+            .attempt(Part::Disks, cluster.log_usage())
+            .await
+            .unwrap_or_default();
+        let at_ms = now_ms();
+        let mut snapshot = Snapshot {
+            at_ms,
+            nodes: self.nodes(at_ms, &detail, &usage),
+            cluster_id: detail.id,
+            topics: self
+                .topics
+                .collect(&cluster, topics, &usage, &mut failures)
+                .await,
+            ..Snapshot::default()
+        };
+        snapshot.groups = self
+            .groups
+            .collect(&cluster, &snapshot, &mut failures)
+            .await;
+        if snapshot.topic(mainstem_sql::DEFINITIONS).is_some() {
+            snapshot.jobs = failures
+                .attempt(Part::Jobs, self.jobs.collect(at_ms))
+                .await
+                .unwrap_or_default();
+        }
+        if let Some(connectors) = &mut self.connectors {
+            let found = async {
+                connectors
+                    .as_mut()
+                    .map_err(|error| error.clone())?
+                    .collect(at_ms)
+                    .await
+            };
+            snapshot.connectors = failures
+                .attempt(Part::Connectors, found)
+                .await
+                .unwrap_or_default();
+        }
+        if let Some(scraper) = &mut self.scraper {
+            snapshot.health = failures.attempt(Part::Health, scraper.scrape()).await;
+        }
+        snapshot.failures = failures.0;
+        add_readers(&mut snapshot);
+        add_lag_of_jobs(&mut snapshot);
+        Ok(snapshot)
+    }
+
+    fn nodes(&mut self, at_ms: i64, cluster: &ClusterDetail, usage: &LogUsage) -> Vec<Node> {
+        self.free_bytes
+            .retain(|id, _| cluster.nodes.iter().any(|node| node.id == *id));
+        let mut fullest_disk = |id| {
+            let disks = usage
+                .disks
+                .iter()
+                .filter(|disk| disk.node == id)
+                .map(|disk| Disk {
+                    total_bytes: disk.total_bytes,
+                    free_bytes: disk.free_bytes,
+                    used: 1.0 - disk.free_bytes as f64 / disk.total_bytes as f64,
+                    full_in_seconds: None,
+                });
+            let disk = disks.max_by(|a, b| a.used.total_cmp(&b.used))?;
+            let free = disk.free_bytes as f64;
+            let change = self.free_bytes.entry(id).or_default().add(at_ms, free);
+            Some(Disk {
+                full_in_seconds: change.and_then(|change| time_to_cover(free, -change)),
+                ..disk
+            })
+        };
+        let nodes = cluster.nodes.iter().map(|node| Node {
+            id: node.id,
+            name: node.id.to_string(),
+            address: node.address.clone(),
+            rack: node.rack.clone(),
+            is_controller: node.id == cluster.controller,
+            disk: fullest_disk(node.id),
+        });
+        nodes.collect()
+    }
+}
+
+fn add_readers(snapshot: &mut Snapshot) {
+    let mut topics: HashMap<_, _> = snapshot
+        .topics
+        .iter_mut()
+        .map(|topic| (topic.name.clone(), topic))
+        .collect();
+    for group in &snapshot.groups {
+        for read in &group.topics {
+            let Some(topic) = topics.get_mut(&read.topic) else {
+                continue;
+            };
+            topic.readers.push(group.name.clone());
+            topic.out_rate = topic
+                .out_rate
+                .map(|rate| rate + read.lag.read_rate.unwrap_or(0.0));
+        }
+    }
+    // A node also knows the readers that commit nothing.
+    for traffic in snapshot.health.iter().flat_map(|health| &health.topics) {
+        if let Some(topic) = topics.get_mut(&traffic.topic) {
+            topic.out_rate = topic.out_rate.and(Some(traffic.rates.records_out));
+        }
+    }
+}
+
+fn add_lag_of_jobs(snapshot: &mut Snapshot) {
+    let mut jobs = std::mem::take(&mut snapshot.jobs);
+    for job in &mut jobs {
+        for input in &mut job.inputs {
+            if let Some(read) = snapshot
+                .group(&job.group)
+                .and_then(|group| group.topic(&input.topic))
+            {
+                (input.rate, input.lag, input.behind_seconds) = (
+                    read.lag.read_rate,
+                    read.lag.records,
+                    read.lag.behind_seconds,
+                );
+            }
+        }
+    }
+    snapshot.jobs = jobs;
+}

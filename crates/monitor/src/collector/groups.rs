@@ -1,0 +1,156 @@
+//! Collects consumer groups: their members, their positions and their lag.
+
+use std::collections::{BTreeMap, HashMap};
+
+use futures::{StreamExt, stream};
+use mainstem_client::{ClientError, Cluster, GroupListing, Member};
+use mainstem_protocol::Str;
+
+use super::Failures;
+use super::timestamps::Timestamps;
+use crate::lag::{self, LagHistory};
+use crate::limits::REQUESTS_IN_FLIGHT;
+use crate::model::{
+    Group, GroupMember, GroupPartition, GroupTopic, Int64, Lag, Part, Partition, Snapshot,
+};
+
+#[derive(Default)]
+pub(super) struct GroupCollector {
+    timestamps: Timestamps,
+    /// By group and topic.
+    histories: HashMap<(String, String), LagHistory>,
+}
+
+impl GroupCollector {
+    /// The snapshot has the topics already.
+    pub(super) async fn collect(
+        &mut self,
+        cluster: &Cluster,
+        snapshot: &Snapshot,
+        failures: &mut Failures,
+    ) -> Vec<Group> {
+        let mut groups = Vec::new();
+        failures
+            .attempt(Part::Groups, read_all(cluster, snapshot, &mut groups))
+            .await;
+        groups.sort_by(|a, b| a.name.cmp(&b.name));
+        self.timestamps
+            .add_ages(cluster, snapshot, &mut groups)
+            .await;
+        let mut before = std::mem::take(&mut self.histories);
+        for group in &mut groups {
+            for read in &mut group.topics {
+                let Some(topic) = snapshot.topic(&read.topic) else {
+                    continue;
+                };
+                let key = (group.name.clone(), read.topic.clone());
+                let mut history = before.remove(&key).unwrap_or_default();
+                read.lag = history.add(snapshot.at_ms, &read.partitions, topic);
+                self.histories.insert(key, history);
+            }
+            group.lag = lag::total(&group.topics);
+        }
+        groups
+    }
+}
+
+/// A group that fails doesn't stop the others.
+async fn read_all(
+    cluster: &Cluster,
+    snapshot: &Snapshot,
+    groups: &mut Vec<Group>,
+) -> Result<(), ClientError> {
+    let mut listings = cluster.groups().await?;
+    // Workers use groups to share their tasks. Those read no topics.
+    listings
+        .retain(|listing| matches!(listing.protocol_type.as_str(), "" | "consumer" | "streams"));
+    let mut results = stream::iter(listings)
+        .map(|listing| read(cluster, snapshot, listing))
+        .buffer_unordered(REQUESTS_IN_FLIGHT);
+    let mut outcome = Ok(());
+    while let Some(result) = results.next().await {
+        outcome = outcome.and(result.map(|group| groups.push(group)));
+    }
+    outcome
+}
+
+async fn read(
+    cluster: &Cluster,
+    snapshot: &Snapshot,
+    listing: GroupListing,
+) -> Result<Group, ClientError> {
+    let committed = cluster.committed(&listing.group).await?;
+    let members = match listing.state.as_str() {
+        "Empty" => Vec::new(),
+        _ => cluster
+            .describe_group(&listing.group)
+            .await?
+            .map(|group| group.members)
+            .unwrap_or_default(),
+    };
+    let member = |member: Member| GroupMember {
+        id: member.id,
+        client_id: member.client_id,
+        host: member.host,
+        partitions: member.partitions.len(),
+    };
+    Ok(Group {
+        name: listing.group,
+        state: listing.state,
+        topics: positions(snapshot, &committed, &members),
+        members: members.into_iter().map(member).collect(),
+        lag: Lag::default(),
+    })
+}
+
+fn positions(
+    snapshot: &Snapshot,
+    committed: &BTreeMap<(Str, i32), i64>,
+    members: &[Member],
+) -> Vec<GroupTopic> {
+    let mut topics: BTreeMap<&str, BTreeMap<i32, GroupPartition>> = BTreeMap::new();
+    for ((topic, index), offset) in committed {
+        topics
+            .entry(topic)
+            .or_default()
+            .entry(*index)
+            .or_default()
+            .committed = Some(Int64(*offset));
+    }
+    for member in members {
+        for (topic, index) in &member.partitions {
+            topics
+                .entry(topic)
+                .or_default()
+                .entry(*index)
+                .or_default()
+                .member = Some(member.id.clone());
+        }
+    }
+    let existing = topics.into_iter().filter_map(|(name, partitions)| {
+        let topic = snapshot.topic(name)?;
+        let partitions = partitions
+            .into_iter()
+            .filter_map(|(index, read)| Some(with_lag(read, topic.partition(index)?)));
+        Some(GroupTopic {
+            topic: name.to_owned(),
+            lag: Lag::default(),
+            partitions: partitions.collect(),
+        })
+    });
+    existing.collect()
+}
+
+fn with_lag(mut read: GroupPartition, log: &Partition) -> GroupPartition {
+    (read.index, read.end) = (log.index, log.end);
+    if let (Some(Int64(committed)), Some(Int64(start)), Some(Int64(end))) =
+        (read.committed, log.start, log.end)
+    {
+        let next = committed.max(start);
+        // The end was read first, so a busy group can be past it.
+        read.lag = Some(end.max(next).abs_diff(next));
+        read.lost = next.abs_diff(committed);
+        read.behind_seconds = (next >= end).then_some(0.0);
+    }
+    read
+}

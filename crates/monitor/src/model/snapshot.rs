@@ -1,0 +1,107 @@
+//! A cluster at one moment. Its samples feed both the time series and the alert rules.
+
+use super::{Connector, Group, Job, Node, NodeHealth, Sample, Topic, known};
+use crate::Metric;
+
+/// Topics and groups are sorted by name.
+#[derive(Clone, Debug, Default)]
+pub struct Snapshot {
+    pub at_ms: i64,
+    pub cluster_id: String,
+    pub nodes: Vec<Node>,
+    pub topics: Vec<Topic>,
+    pub groups: Vec<Group>,
+    pub jobs: Vec<Job>,
+    pub connectors: Vec<Connector>,
+    /// `None` without a node's metrics, as on Apache Kafka.
+    pub health: Option<NodeHealth>,
+    /// The parts that couldn't be read, and why. They are empty or unknown above.
+    pub failures: Vec<(Part, String)>,
+}
+
+/// A part of a snapshot that can fail by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    Offsets,
+    Disks,
+    Configs,
+    Groups,
+    Jobs,
+    Connectors,
+    Health,
+}
+
+impl Snapshot {
+    pub fn topic(&self, name: &str) -> Option<&Topic> {
+        self.topics.get(
+            self.topics
+                .binary_search_by_key(&name, |topic| &topic.name)
+                .ok()?,
+        )
+    }
+
+    pub fn group(&self, name: &str) -> Option<&Group> {
+        self.groups.get(
+            self.groups
+                .binary_search_by_key(&name, |group| &group.name)
+                .ok()?,
+        )
+    }
+
+    pub fn failure(&self, part: Part) -> Option<&str> {
+        self.failures
+            .iter()
+            .find(|(failed, _)| *failed == part)
+            .map(|(_, cause)| cause.as_str())
+    }
+
+    pub fn samples(&self) -> impl Iterator<Item = Sample<'_>> {
+        self.totals()
+            .chain(self.health.iter().flat_map(NodeHealth::samples))
+            .chain(self.nodes.iter().flat_map(Node::samples))
+            .chain(self.jobs.iter().flat_map(Job::samples))
+            .chain(self.connectors.iter().flat_map(Connector::samples))
+            .chain(self.groups.iter().flat_map(Group::samples))
+            .chain(self.topics.iter().flat_map(Topic::samples))
+    }
+
+    fn totals(&self) -> impl Iterator<Item = Sample<'_>> {
+        let add = |sum, value| sum + value;
+        let topics = || self.topics.iter().filter(|topic| !topic.is_internal);
+        let letters = self.jobs.iter().filter_map(|job| job.dead_letters.rate);
+        let letters = letters.chain(
+            self.connectors
+                .iter()
+                .filter_map(|connector| connector.dead_letter_rate),
+        );
+        known(
+            "",
+            [
+                (Metric::ClusterUp, Some(1.0)),
+                (
+                    Metric::TotalIn,
+                    topics().filter_map(|topic| topic.in_rate).reduce(add),
+                ),
+                (
+                    Metric::TotalOut,
+                    topics().filter_map(|topic| topic.out_rate).reduce(add),
+                ),
+                (Metric::TotalDeadLetters, letters.reduce(add)),
+                (
+                    Metric::MaxBehindSeconds,
+                    self.groups
+                        .iter()
+                        .filter_map(|group| group.lag.behind_seconds)
+                        .reduce(f64::max),
+                ),
+                (
+                    Metric::MaxDiskUsed,
+                    self.nodes
+                        .iter()
+                        .filter_map(|node| Some(node.disk?.used))
+                        .reduce(f64::max),
+                ),
+            ],
+        )
+    }
+}
