@@ -34,7 +34,9 @@ impl Cluster {
             let mut chunk = Chunk::new(
                 place.clone(),
                 offset,
-                data.records.and_then(RecordBatches::into_memory).unwrap_or_default(),
+                data.records
+                    .and_then(RecordBatches::into_memory)
+                    .unwrap_or_default(),
                 aborted,
                 isolation,
             );

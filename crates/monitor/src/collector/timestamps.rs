@@ -70,10 +70,10 @@ impl Timestamps {
         for Lagging { position, read, .. } in lagging {
             match self.0.get(&position) {
                 Some(Unread::Nothing { .. }) => {
-                    (read.lag, read.behind_seconds) = (Some(0), Some(0.0))
+                    (read.lag, read.behind_seconds) = (Some(0), Some(0.0));
                 }
                 Some(&Unread::Record { timestamp }) if timestamp >= 0 => {
-                    read.behind_seconds = Some((snapshot.at_ms - timestamp).max(0) as f64 / 1000.0)
+                    read.behind_seconds = Some((snapshot.at_ms - timestamp).max(0) as f64 / 1000.0);
                 }
                 _ => {}
             }
