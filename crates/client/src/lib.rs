@@ -29,6 +29,7 @@ mod table;
 mod transaction;
 mod transaction_admin;
 mod versions;
+pub mod when;
 
 pub use admin::{ConfigChange, NewTopic, PartitionDetail, TopicDetail};
 pub use assign::RangeAssignor;

@@ -140,7 +140,7 @@ pub(crate) fn in_unit_of(name: &str, value: &str) -> Option<String> {
     if value.parse::<i64>().is_ok() {
         return None; // The unit isn't the problem.
     }
-    let number = mainstem_monitor::when::duration(value).ok()?.as_millis() / milliseconds;
+    let number = mainstem_client::when::duration(value).ok()?.as_millis() / milliseconds;
     Some(format!("write it in {unit}: {name}={number}"))
 }
 

@@ -108,7 +108,7 @@ pub(crate) struct Global {
         global = true,
         default_value = "30s",
         value_name = "TIME",
-        value_parser = mainstem_monitor::when::duration,
+        value_parser = mainstem_client::when::duration,
         help_heading = CONNECTION
     )]
     pub(crate) timeout: std::time::Duration,

@@ -17,7 +17,7 @@ mod monitor;
 mod scrape;
 pub mod series;
 mod slope;
-pub mod when;
+pub use mainstem_client::when;
 pub mod yaml;
 
 pub use collector::Collector;

@@ -61,7 +61,7 @@ pub(crate) struct ResetTarget {
     #[arg(long, value_name = "N")]
     pub(crate) to_offset: Option<i64>,
     /// To the first record at or after this time: -1h, today, 2026-01-01.
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = mainstem_monitor::when::time)]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = mainstem_client::when::time)]
     pub(crate) to_time: Option<i64>,
     /// By this many records, forward or back (-10).
     #[arg(long, value_name = "N", allow_hyphen_values = true)]

@@ -131,7 +131,7 @@ pub(crate) struct ConsumeOptions {
         long,
         value_name = "TIME",
         allow_hyphen_values = true,
-        value_parser = mainstem_monitor::when::time,
+        value_parser = mainstem_client::when::time,
         conflicts_with = "last"
     )]
     pub(crate) from_time: Option<i64>,

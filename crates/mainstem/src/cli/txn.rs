@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use clap_complete::engine::ArgValueCandidates;
-use mainstem_monitor::when::duration;
+use mainstem_client::when::duration;
 
 use crate::complete;
 

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
+use mainstem_client::when::rfc3339;
 use mainstem_monitor::alerts::RuleSet;
-use mainstem_monitor::when::rfc3339;
 use reqwest::Url;
 use serde_json::Value;
 

@@ -8,8 +8,8 @@ mod source;
 
 use std::time::{Duration, Instant};
 
+use mainstem_client::when::rfc3339;
 use mainstem_client::{Consumer, GroupConsumer, GroupOptions, Record, Start};
-use mainstem_monitor::when::rfc3339;
 
 use super::connect;
 use crate::cli::{ConsumeOptions, Global};

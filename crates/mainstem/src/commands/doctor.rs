@@ -112,7 +112,7 @@ async fn alerts(cluster: &Cluster, rules: RuleSet) -> Result<Vec<Finding>, Failu
         .iter()
         .flat_map(replication)
         .chain([(Metric::ClusterUp, "", 1.0)]);
-    let seen = Observation::new(mainstem_monitor::when::now_ms(), samples);
+    let seen = Observation::new(mainstem_client::when::now_ms(), samples);
     let findings = rules
         .with_stored(stored)
         .check(&seen, &silences)

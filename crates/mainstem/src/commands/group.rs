@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use mainstem_client::when::{now_ms, span};
 use mainstem_client::{
     ClientError, Cluster, Consumer, ConsumerOptions, GroupDetail, Member, OffsetMove, OffsetSpec,
     ResetTo, Start,
 };
-use mainstem_monitor::when::{now_ms, span};
 use mainstem_protocol::Str;
 use mainstem_stdx::nearest;
 use serde_json::{Value, json};

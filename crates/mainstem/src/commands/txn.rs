@@ -3,8 +3,8 @@
 pub(super) mod hanging;
 
 use clap::ValueEnum;
+use mainstem_client::when::{now_ms, rfc3339, span};
 use mainstem_client::{Cluster, TransactionDetail, TransactionFilter};
-use mainstem_monitor::when::{now_ms, rfc3339, span};
 use mainstem_stdx::nearest;
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 use std::io::{BufWriter, Write};
 
 use mainstem_client::Record;
-use mainstem_monitor::when::rfc3339;
+use mainstem_client::when::rfc3339;
 use serde_json::{Value, json};
 
 use super::source::Offsets;

@@ -5,7 +5,7 @@ use std::io::{self, BufReader, Read};
 use std::path::Path;
 
 use bytes::Bytes;
-use mainstem_monitor::when::rfc3339;
+use mainstem_client::when::rfc3339;
 use mainstem_protocol::DecodeError;
 use mainstem_protocol::batch::{
     BatchHeader, HEADER_BYTES, RecordRef, TimestampType, control_kind, records,

@@ -5,7 +5,7 @@ use std::io::{self, BufReader, Read};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use mainstem_monitor::when::rfc3339;
+use mainstem_client::when::rfc3339;
 use mainstem_protocol::batch::{BatchHeader, HEADER_BYTES};
 use serde_json::json;
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use mainstem_monitor::when::rfc3339;
+use mainstem_client::when::rfc3339;
 use serde_json::json;
 
 use super::Sink;

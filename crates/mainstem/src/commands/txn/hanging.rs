@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mainstem_client::when::{now_ms, rfc3339, span};
 use mainstem_client::{Cluster, ProducerDetail, TransactionFilter};
-use mainstem_monitor::when::{now_ms, rfc3339, span};
 use mainstem_protocol::Str;
 use serde_json::{Value, json};
 
