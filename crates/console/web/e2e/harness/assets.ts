@@ -9,7 +9,12 @@ import { pipeline } from "node:stream";
 import { until } from "./until";
 
 const POLICY = "content-security-policy";
-const MEDIA_TYPES: Record<string, string> = { ".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml" };
+const MEDIA_TYPES: Record<string, string> = {
+  ".html": "text/html",
+  ".js": "text/javascript",
+  ".css": "text/css",
+  ".svg": "image/svg+xml",
+};
 
 /** Returns the URL. The pages get the real console's content security policy. */
 export async function serveAssets(folder: string, consoleUrl: string): Promise<string> {

@@ -7,7 +7,10 @@ import { DESKTOP, PHONE, screenshot, settle } from "./browser";
 
 const RULES = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"];
 /** A theme changes only colours, so the second one needs only the rules about them. */
-const THEMES = [["light", RULES], ["dark", ["color-contrast", "link-in-text-block"]]] as const;
+const THEMES = [
+  ["light", RULES],
+  ["dark", ["color-contrast", "link-in-text-block"]],
+] as const;
 
 /** At both sizes and in both themes: no axe findings, no sideways scrolling. Saves NAME-SIZE-THEME.png. */
 export async function audit(page: Page, name = new URL(page.url()).pathname.slice(1) || "overview"): Promise<void> {
@@ -31,11 +34,21 @@ export async function audit(page: Page, name = new URL(page.url()).pathname.slic
 
 async function violations(page: Page, runOnly: string[]): Promise<string[]> {
   const options: axe.RunOptions = { runOnly, resultTypes: ["violations"], preload: false };
-  const found = await page.evaluate(async (options) => (await (window as unknown as { axe: typeof axe }).axe.run(options)).violations, options);
-  return found.map(({ id, nodes }) => `${id} (${nodes.length}): ${nodes[0]?.html.slice(0, 200)} ${nodes[0]?.failureSummary}`);
+  const found = await page.evaluate(
+    async (options) => (await (window as unknown as { axe: typeof axe }).axe.run(options)).violations,
+    options,
+  );
+  return found.map(
+    ({ id, nodes }) => `${id} (${nodes.length}): ${nodes[0]?.html.slice(0, 200)} ${nodes[0]?.failureSummary}`,
+  );
 }
 
 function sidewaysScrolling(page: Page): Promise<string[]> {
-  return page.locator("html, main").evaluateAll((elements) =>
-    elements.filter((element) => element.scrollWidth > element.clientWidth + 1).map((element) => `<${element.localName}> scrolls sideways`));
+  return page
+    .locator("html, main")
+    .evaluateAll((elements) =>
+      elements
+        .filter((element) => element.scrollWidth > element.clientWidth + 1)
+        .map((element) => `<${element.localName}> scrolls sideways`),
+    );
 }

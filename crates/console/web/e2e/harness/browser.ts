@@ -22,10 +22,22 @@ interface Options {
 }
 
 /** Runs `use` in a new tab. Fails on a dialog, a console error, a CSP violation or a foreign request. */
-export async function visit(site: Site, path: string, use: (page: Page) => Promise<unknown>, { allow, viewport = DESKTOP }: Options = {}): Promise<void> {
+export async function visit(
+  site: Site,
+  path: string,
+  use: (page: Page) => Promise<unknown>,
+  { allow, viewport = DESKTOP }: Options = {},
+): Promise<void> {
   browser ??= chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium", args: ["--disable-gpu"] });
   const launched = await browser;
-  const page = await launched.newPage({ baseURL: site.url, viewport, locale: "en-US", timezoneId: "UTC", reducedMotion: "reduce", permissions: ["clipboard-read", "clipboard-write"] });
+  const page = await launched.newPage({
+    baseURL: site.url,
+    viewport,
+    locale: "en-US",
+    timezoneId: "UTC",
+    reducedMotion: "reduce",
+    permissions: ["clipboard-read", "clipboard-write"],
+  });
   page.setDefaultTimeout(WAIT_MS);
   const problems = await watch(page, site.url, allow);
   try {
@@ -57,7 +69,11 @@ async function watch(page: Page, origin: string, allow: RegExp | undefined): Pro
     const url = new URL(request.url());
     if (url.origin !== origin && url.protocol !== "data:") problems.push(`foreign request: ${url}`);
   });
-  await page.addInitScript(() => addEventListener("securitypolicyviolation", (event) => console.error(`CSP: ${event.violatedDirective} ${event.blockedURI}`)));
+  await page.addInitScript(() =>
+    addEventListener("securitypolicyviolation", (event) =>
+      console.error(`CSP: ${event.violatedDirective} ${event.blockedURI}`),
+    ),
+  );
   return problems;
 }
 
@@ -70,7 +86,10 @@ export async function settle(page: Page): Promise<void> {
 
 /** Saves a picture in $SHOTS, and returns its path. */
 export async function screenshot(page: Page, name: string): Promise<string> {
-  const path = join(process.env.SHOTS ?? join(tmpdir(), "console-shots"), `${name.replace(/\W+/g, "-").slice(0, 100)}.png`);
+  const path = join(
+    process.env.SHOTS ?? join(tmpdir(), "console-shots"),
+    `${name.replace(/\W+/g, "-").slice(0, 100)}.png`,
+  );
   // Hiding the caret needs an inline style, which the policy forbids.
   await page.screenshot({ path, caret: "initial" });
   return path;

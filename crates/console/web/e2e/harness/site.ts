@@ -36,7 +36,10 @@ export class Site {
 
   /** After `stop`, a node comes back with its data and the same `url`. */
   async start(): Promise<void> {
-    const child = spawn(MAINSTEM, this.command(this.http), { cwd: this.dir, env: { ...process.env, TMPDIR: this.dir } });
+    const child = spawn(MAINSTEM, this.command(this.http), {
+      cwd: this.dir,
+      env: { ...process.env, TMPDIR: this.dir },
+    });
     this.child = child;
     let output = "";
     for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (output += text));
@@ -59,7 +62,12 @@ export class Site {
 
   /** Runs a `mainstem` command against the cluster, and returns its output. */
   async run(words: string[], input: string | Uint8Array = ""): Promise<string> {
-    const env = { ...process.env, MAINSTEM_BOOTSTRAP: this.bootstrap, MAINSTEM_REGISTRY_URL: this.registryUrl, MAINSTEM_CONNECT_URL: this.connectUrl };
+    const env = {
+      ...process.env,
+      MAINSTEM_BOOTSTRAP: this.bootstrap,
+      MAINSTEM_REGISTRY_URL: this.registryUrl,
+      MAINSTEM_CONNECT_URL: this.connectUrl,
+    };
     const running = promisify(execFile)(MAINSTEM, words, { cwd: this.dir, env, maxBuffer: 1 << 26 });
     // A command may end without reading its input.
     running.child.stdin?.on("error", () => {}).end(input);

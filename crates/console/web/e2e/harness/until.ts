@@ -8,7 +8,11 @@ export const WAIT_MS = Number(process.env.WAIT_MS ?? 30_000);
 type Falsy = false | null | undefined;
 
 /** Returns the first truthy result of `probe`. */
-export async function until<T>(what: string, probe: () => T | Falsy | Promise<T | Falsy>, waitMs = WAIT_MS): Promise<T> {
+export async function until<T>(
+  what: string,
+  probe: () => T | Falsy | Promise<T | Falsy>,
+  waitMs = WAIT_MS,
+): Promise<T> {
   const deadline = Date.now() + waitMs;
   for (;;) {
     const result = await probe();

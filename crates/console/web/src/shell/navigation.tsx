@@ -1,0 +1,59 @@
+// The list of sections. On a phone it is a menu.
+import { useLayoutEffect, useRef } from "preact/hooks";
+import { useLive } from "../api/hooks";
+import { me } from "../api/live";
+import type { Got } from "../api/types";
+import * as format from "../core/format";
+import { Icon } from "../kit/icon";
+import { Status, classes } from "../kit/parts";
+import { closeOverlay, isChording, overlay } from "./actions";
+import { SECTIONS, route, type Section } from "./routes";
+
+function Count({ id }: Pick<Section, "id">) {
+  const { data } = useLive<Got<"/api/counts">>("/api/counts");
+  const counts: Record<string, number | null | undefined> = { ...data, cluster: data?.nodes };
+  if (!counts[id]) return null;
+  const text = format.count(counts[id]);
+  return <span class="count">{id === "alerts" ? <Status level="bad">{text}</Status> : text}</span>;
+}
+
+export function Navigation() {
+  const isOpen = overlay.value === "menu";
+  const home = useRef<HTMLAnchorElement>(null);
+  useLayoutEffect(() => {
+    if (isOpen) home.current?.focus();
+  }, [isOpen]);
+  return (
+    <nav
+      class={classes("nav", isOpen && "open", isChording.value && "chording")}
+      aria-label="Main"
+      onClick={closeOverlay}
+    >
+      <div class="nav-top">
+        <a ref={home} class="brand" href="/">
+          <Icon name="logo" />
+          Mainstem
+        </a>
+      </div>
+      <ul>
+        {SECTIONS.map(({ id, href, title, key }) => (
+          <li key={id}>
+            <a href={href} aria-current={id === route.value.section?.id ? "page" : undefined}>
+              <Icon name={id} />
+              {title}
+              <Count id={id} />
+              <kbd class="chord" aria-hidden="true">
+                {key}
+              </kbd>
+            </a>
+          </li>
+        ))}
+      </ul>
+      {me.value && (
+        <div class="nav-end">
+          <b class="clip">{me.value.bootstrap}</b>mainstem {me.value.version}
+        </div>
+      )}
+    </nav>
+  );
+}
