@@ -17,7 +17,7 @@ use tokio::net::TcpListener;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(crate) struct Site {
-    /// Such as `http://127.0.0.1:41234`.
+    /// The scheme, host and port.
     pub(crate) url: String,
     pub(crate) options: ConsoleOptions,
     pub(crate) cluster: Cluster,
