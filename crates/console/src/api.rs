@@ -1,7 +1,11 @@
 //! The API, one module per resource.
 
+mod cluster;
+mod counts;
 mod live;
 mod me;
+mod search;
+mod series;
 mod sql;
 
 use axum::Router;
@@ -12,7 +16,14 @@ use serde_json::Value;
 use crate::http::{ApiError, Json, Routes};
 use crate::{Console, assets};
 
-const RESOURCES: &[fn(Routes) -> Routes] = &[me::routes, sql::routes];
+const RESOURCES: &[fn(Routes) -> Routes] = &[
+    cluster::routes,
+    counts::routes,
+    me::routes,
+    search::routes,
+    series::routes,
+    sql::routes,
+];
 
 fn resources() -> Routes {
     RESOURCES

@@ -22,6 +22,13 @@ pub const TICK: Duration = Duration::from_secs(1);
 /// How long a tick waits for its responses. A slower one gets a tick of its own.
 pub const TICK_PATIENCE: Duration = Duration::from_millis(50);
 
+/// Names that a search returns.
+pub const SEARCH_HITS_MAX: usize = 20;
+/// How long a search waits for the registry's subjects.
+pub const SEARCH_REGISTRY_TIMEOUT: Duration = Duration::from_millis(500);
+/// Partitions, topics and clients that the cluster's report lists, each.
+pub const CLUSTER_ROWS_MAX: usize = 200;
+
 /// Previews that wait to be confirmed. A new one evicts the oldest.
 pub const TOKENS_MAX: usize = 64;
 pub const TOKEN_LIFETIME: Duration = Duration::from_secs(600);

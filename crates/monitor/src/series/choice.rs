@@ -19,7 +19,10 @@ pub(super) struct Candidate<'a> {
 impl<'a> Candidate<'a> {
     pub fn new(metric: Metric, subject: &'a str, value: f32) -> Self {
         // These are largest where nothing happens.
-        let is_dull = matches!(metric, Metric::IdleSeconds | Metric::LostInSeconds);
+        let is_dull = matches!(
+            metric,
+            Metric::IdleSeconds | Metric::LostInSeconds | Metric::DiskFullInSeconds
+        );
         let weight = if is_dull { 0.0 } else { value.abs() };
         Self {
             metric,

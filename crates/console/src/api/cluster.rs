@@ -1,0 +1,147 @@
+//! Whether every partition is safe, and how the nodes are doing.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use axum::extract::State;
+use mainstem_monitor::Snapshot;
+use mainstem_monitor::model::{Node, NodeHealth, Part, Partition, Throughput};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::Console;
+use crate::http::{ApiError, Json, Routes};
+use crate::limits::CLUSTER_ROWS_MAX;
+
+pub(super) fn routes(routes: Routes) -> Routes {
+    routes.get(
+        "/api/cluster",
+        "Show the nodes, their health and the partitions at risk.",
+        cluster,
+    )
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ClusterReport {
+    id: String,
+    partitions: PartitionSafety,
+    /// The first 200 partitions that are offline or under-replicated, in that order.
+    at_risk: Vec<PartitionAtRisk>,
+    nodes: Vec<ClusterNode>,
+    /// Why the disks are unknown, if reading them failed.
+    disks_failure: Option<String>,
+    /// Null without a Mainstem node's metrics. It has only the 200 busiest topics and clients.
+    health: Option<NodeHealth>,
+    /// Why `health` is null, if reading the metrics failed.
+    health_failure: Option<String>,
+    /// The clients that `health` leaves out.
+    clients_omitted: usize,
+}
+
+/// Counts of partitions, with those of internal topics.
+#[derive(Default, Serialize, JsonSchema)]
+struct PartitionSafety {
+    total: usize,
+    /// Without a leader.
+    offline: usize,
+    /// With a leader, but with a replica outside the ISR.
+    under_replicated: usize,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct PartitionAtRisk {
+    topic: String,
+    partition: Partition,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ClusterNode {
+    #[serde(flatten)]
+    node: Node,
+    #[serde(flatten)]
+    duties: NodeDuties,
+}
+
+#[derive(Default, Serialize, JsonSchema)]
+struct NodeDuties {
+    /// The partitions that it leads.
+    leaders: usize,
+    /// The replicas that it stores.
+    replicas: usize,
+    /// The partitions that go offline if it stops, because no other replica is in sync.
+    sole_copies: usize,
+}
+
+async fn cluster(State(console): State<Console>) -> Result<Json<ClusterReport>, ApiError> {
+    Ok(Json(report(&*console.snapshot().await?)))
+}
+
+fn report(snapshot: &Snapshot) -> ClusterReport {
+    let offline = partitions(snapshot).filter(|(_, it)| it.leader.is_none());
+    let under_replicated =
+        partitions(snapshot).filter(|(_, it)| it.leader.is_some() && it.is_under_replicated());
+    let clients = snapshot.health.as_ref().map_or(0, |it| it.clients.len());
+    ClusterReport {
+        id: snapshot.cluster_id.clone(),
+        partitions: PartitionSafety {
+            total: partitions(snapshot).count(),
+            offline: offline.clone().count(),
+            under_replicated: under_replicated.clone().count(),
+        },
+        at_risk: offline
+            .chain(under_replicated)
+            .take(CLUSTER_ROWS_MAX)
+            .map(|(topic, partition)| PartitionAtRisk {
+                topic: topic.to_owned(),
+                partition: partition.clone(),
+            })
+            .collect(),
+        nodes: nodes(snapshot),
+        disks_failure: snapshot.failure(Part::Disks).map(str::to_owned),
+        health: snapshot.health.as_ref().map(|health| NodeHealth {
+            apis: health.apis.clone(),
+            errors: health.errors.clone(),
+            topics: busiest(&health.topics, |it| it.rates),
+            clients: busiest(&health.clients, |it| it.rates),
+            ..*health
+        }),
+        health_failure: snapshot.failure(Part::Health).map(str::to_owned),
+        clients_omitted: clients.saturating_sub(CLUSTER_ROWS_MAX),
+    }
+}
+
+fn partitions(snapshot: &Snapshot) -> impl Iterator<Item = (&str, &Partition)> + Clone {
+    let topics = snapshot.topics.iter();
+    topics.flat_map(|topic| topic.partitions.iter().map(|it| (&*topic.name, it)))
+}
+
+fn nodes(snapshot: &Snapshot) -> Vec<ClusterNode> {
+    let mut duties = BTreeMap::<i32, NodeDuties>::new();
+    for (_, partition) in partitions(snapshot) {
+        for replica in &partition.replicas {
+            duties.entry(*replica).or_default().replicas += 1;
+        }
+        if let Some(leader) = partition.leader {
+            let leader = duties.entry(leader).or_default();
+            leader.leaders += 1;
+            leader.sole_copies += usize::from(partition.isr.len() < 2);
+        }
+    }
+    let with_duties = |node: &Node| ClusterNode {
+        node: node.clone(),
+        duties: duties.remove(&node.id).unwrap_or_default(),
+    };
+    snapshot.nodes.iter().map(with_duties).collect()
+}
+
+/// The rows with the most bytes, in their original order.
+fn busiest<T: Clone>(rows: &[T], rates: fn(&T) -> Throughput) -> Vec<T> {
+    let bytes = |row| rates(row).bytes_in + rates(row).bytes_out;
+    let mut rows: Vec<_> = rows.iter().enumerate().collect();
+    rows.sort_by(|(_, a), (_, b)| bytes(b).total_cmp(&bytes(a)));
+    rows.truncate(CLUSTER_ROWS_MAX);
+    rows.sort_by_key(|(index, _)| *index);
+    rows.into_iter().map(|(_, row)| row.clone()).collect()
+}

@@ -1,0 +1,42 @@
+//! The numbers beside the entries of the navigation.
+
+use axum::extract::State;
+use mainstem_monitor::alerts::AlertState;
+use mainstem_monitor::model::Part;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::Console;
+use crate::http::{ApiError, Json, Routes};
+
+pub(super) fn routes(routes: Routes) -> Routes {
+    routes.get("/api/counts", "Count what the cluster has.", counts)
+}
+
+/// A count is null if its part of the cluster can't be read.
+#[derive(Serialize, JsonSchema)]
+struct Counts {
+    /// Without the internal topics.
+    topics: usize,
+    groups: Option<usize>,
+    jobs: Option<usize>,
+    connectors: Option<usize>,
+    nodes: usize,
+    /// The alerts that fire and aren't silenced.
+    alerts: usize,
+}
+
+async fn counts(State(console): State<Console>) -> Result<Json<Counts>, ApiError> {
+    let snapshot = console.snapshot().await?;
+    let known = |part, count| snapshot.failure(part).is_none().then_some(count);
+    let alerts = console.monitor().alerts().active();
+    let firing = alerts.iter().filter(|it| it.state == AlertState::Firing);
+    Ok(Json(Counts {
+        topics: snapshot.topics.iter().filter(|it| !it.is_internal).count(),
+        groups: known(Part::Groups, snapshot.groups.len()),
+        jobs: known(Part::Jobs, snapshot.jobs.len()),
+        connectors: known(Part::Connectors, snapshot.connectors.len()),
+        nodes: snapshot.nodes.len(),
+        alerts: firing.filter(|it| it.silenced_until_ms.is_none()).count(),
+    }))
+}
