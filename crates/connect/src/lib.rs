@@ -10,7 +10,6 @@ mod error;
 mod limits;
 mod loggers;
 mod plan;
-mod redrive;
 mod rest;
 mod service;
 mod task;

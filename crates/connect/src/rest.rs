@@ -5,6 +5,7 @@ mod body;
 mod connectors;
 mod offsets;
 mod plugins;
+mod redrive;
 mod status;
 
 use std::sync::Arc;
@@ -78,7 +79,10 @@ pub(crate) fn router(service: Arc<Service>) -> Router {
         )
         // Kafka Connect doesn't have these.
         .route("/connectors/{name}/summary", get(status::summary))
-        .route("/connectors/{name}/redrive", post(offsets::redrive))
+        .route(
+            "/connectors/{name}/redrive",
+            get(redrive::progress).post(redrive::run),
+        )
         .with_state(service)
 }
 

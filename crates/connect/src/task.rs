@@ -5,7 +5,7 @@
 
 pub(crate) mod alter;
 mod inputs;
-pub(crate) mod letters;
+mod letters;
 mod outbox;
 mod sink;
 mod source;

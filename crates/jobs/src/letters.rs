@@ -1,6 +1,8 @@
 //! Dead letters: what a job can't process, with its original bytes, its origin and the cause. The headers have the names that Kafka Connect
 //! uses.
 
+mod envelope;
+
 use std::collections::BTreeMap;
 
 use mainstem_client::{NewRecord, Record};
@@ -9,6 +11,7 @@ use mainstem_protocol::Str;
 use crate::job::Job;
 use crate::log::Topic;
 use crate::output::Rejected;
+pub use envelope::{Envelope, Owner};
 
 const JOB: &[u8] = b"__connect.errors.connector.name";
 const TOPIC: &[u8] = b"__connect.errors.topic";
@@ -56,8 +59,12 @@ impl<'a> Letter<'a> {
                     (OFFSET, Some(self.offset.as_bytes())),
                     (MESSAGE, Some(cause.as_bytes())),
                 ]);
+                // Ours come last, because readers take the last header of a name.
                 let theirs = record.headers.iter();
-                headers.extend(theirs.map(|(name, value)| (&name[..], value.as_deref())));
+                headers.splice(
+                    ..0,
+                    theirs.map(|(name, value)| (&name[..], value.as_deref())),
+                );
             }
             Rejected::Row { cause, .. } => headers.push((MESSAGE, Some(cause.as_bytes()))),
         }

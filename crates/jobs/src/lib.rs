@@ -18,6 +18,7 @@ mod output;
 mod packed;
 mod progress;
 mod query;
+pub mod redrive;
 mod running;
 mod session;
 mod sink;

@@ -42,3 +42,5 @@ pub const STACK_BYTES: usize = 128 * 1024 * 1024;
 pub const NICENESS: i32 = 10;
 /// The largest batch in the state topic and in the topic for dead letters. Both can hold more than the records that they come from.
 pub const RECORD_BYTES_MAX: usize = 100 * 1024 * 1024;
+/// How long a reader of dead letters waits before it checks whether it is at their end.
+pub const LETTERS_POLL: Duration = Duration::from_millis(50);

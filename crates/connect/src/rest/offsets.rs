@@ -1,4 +1,4 @@
-//! `/connectors/{name}/offsets` (KIP-875), and the other way to process records again: `redrive`.
+//! `/connectors/{name}/offsets` (KIP-875).
 
 use std::sync::Arc;
 
@@ -8,11 +8,10 @@ use mainstem_web::{Json, Path};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Reply, Shared, find, kind, plan};
+use super::{Reply, Shared, find, kind};
 use crate::error::RequestError;
 use crate::limits::REQUEST_TIME;
 use crate::plan::{GROUP, group};
-use crate::redrive::Redriven;
 use crate::service::Service;
 use crate::task::Task;
 use crate::task::alter::{self, Alteration, partition_key};
@@ -159,22 +158,4 @@ async fn alter(service: &Arc<Service>, connector: String, alteration: Alteration
     });
     let ended = ended.await.unwrap_or_else(|error| Err(error.to_string()));
     ended.map_err(|cause| RequestError::Offsets { connector, cause })
-}
-
-pub(super) async fn redrive(
-    State(service): Shared,
-    Path(name): Path<String>,
-) -> Reply<Json<Redriven>> {
-    let (topics, definition) = find(&service, &name).await?;
-    let is_sink = kind(&service, &definition.properties) == "sink";
-    let Some(letters) = plan(&service, &definition.properties)?
-        .dead_letters()
-        .filter(|_| is_sink)
-    else {
-        return Err(RequestError::NoLetters(name));
-    };
-    // It goes on if the client disconnects. An abandoned transaction would hold back all readers of the topics.
-    let interrupted = RequestError::Interrupted(letters.to_string());
-    let done = tokio::spawn(async move { crate::redrive::redrive(&topics, &name, &letters).await });
-    done.await.unwrap_or(Err(interrupted)).map(Json)
 }

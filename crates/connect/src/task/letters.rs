@@ -7,7 +7,7 @@ use super::outbox::{Encoded, Outbox};
 use super::{Task, TaskError, lock};
 
 /// How the names of the added headers start.
-pub(crate) const HEADER_PREFIX: &str = "__connect.errors.";
+const HEADER_PREFIX: &str = "__connect.errors.";
 
 /// Why a record is bad, and where that was found.
 pub(super) struct Rejection {

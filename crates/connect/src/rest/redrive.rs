@@ -1,0 +1,136 @@
+//! `/connectors/{name}/redrive` puts the dead letters of a sink back. Its progress is in the topic of offsets.
+
+use axum::body::Bytes;
+use axum::extract::State;
+use mainstem_client::OffsetSpec;
+use mainstem_jobs::redrive::{Mailbox, Marks, Owner, Progress, Redriven, redrive};
+use mainstem_plugin::SourceOffset;
+use mainstem_protocol::Str;
+use mainstem_web::{Json, Path};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{Reply, Shared, find, kind, plan};
+use crate::error::RequestError;
+use crate::service::Service;
+use crate::topics::Follower;
+use crate::topics::offsets::{Object, Offsets};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Bounds {
+    until: Option<Marks>,
+}
+
+pub(super) async fn progress(
+    State(service): Shared,
+    Path(name): Path<String>,
+) -> Reply<Json<Value>> {
+    let next = match open(&service, &name).await? {
+        Some((_, stored)) => stored.read().await?,
+        None => Marks::new(),
+    };
+    Ok(Json(json!({ "next": next })))
+}
+
+pub(super) async fn run(
+    State(service): Shared,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Reply<Json<Value>> {
+    let bounds: Bounds = serde_json::from_slice(if body.is_empty() { b"{}" } else { &body })
+        .map_err(|_| RequestError::Body(r#"The body must be empty, or like {"until":{"0":9}}"#))?;
+    let mut done = Redriven::default();
+    if let Some((mut mailbox, stored)) = open(&service, &name).await? {
+        if let Some(until) = &bounds.until {
+            mailbox.end_at(until);
+        }
+        let interrupted = RequestError::Interrupted(stored.topic.to_string());
+        // The task goes on if the client disconnects.
+        let task =
+            tokio::spawn(async move { redrive(&mailbox, Owner::Connector(&name), &stored).await });
+        done = task.await.unwrap_or(Err(interrupted))?;
+    }
+    Ok(Json(
+        json!({ "records": done.records, "skipped": done.skipped }),
+    ))
+}
+
+/// `None` before the first dead letter.
+async fn open(service: &Service, connector: &str) -> Reply<Option<(Mailbox, Stored)>> {
+    let (topics, definition) = find(service, connector).await?;
+    let is_sink = kind(service, &definition.properties) == "sink";
+    let letters = plan(service, &definition.properties)?
+        .dead_letters()
+        .filter(|_| is_sink);
+    let letters = letters.ok_or_else(|| RequestError::NoLetters(connector.to_owned()))?;
+    let Some(mailbox) = Mailbox::open(&topics.cluster, &letters).await? else {
+        return Ok(None);
+    };
+    // Not the connector's own name: a reset of its offsets must not bring old letters back.
+    let name = format!("{}-{connector}-redrive", topics.names.group);
+    let topic = topics.names.offsets.clone();
+    let stored = Stored {
+        offsets: Follower::open(&topics.cluster, &topic, Offsets::new(&name)).await?,
+        letters_id: mailbox.topic_id.clone(),
+        name,
+        topic,
+    };
+    Ok(Some((mailbox, stored)))
+}
+
+struct Stored {
+    name: String,
+    topic: Str,
+    letters_id: String,
+    offsets: Follower<Offsets>,
+}
+
+impl Stored {
+    fn key(&self, partition: i32) -> Object {
+        Object::from_iter([
+            ("topic_id".to_owned(), self.letters_id.as_str().into()),
+            ("partition".to_owned(), partition.into()),
+        ])
+    }
+}
+
+impl Progress for Stored {
+    type Error = RequestError;
+
+    fn transactional_id(&self) -> &str {
+        &self.name
+    }
+
+    fn topic(&self) -> &Str {
+        &self.topic
+    }
+
+    async fn read(&self) -> Reply<Marks> {
+        self.offsets.reach(OffsetSpec::Latest).await?;
+        let mark = |stored: &SourceOffset| {
+            let partition = stored
+                .partition
+                .get("partition")?
+                .as_i64()?
+                .try_into()
+                .ok()?;
+            (stored.partition == self.key(partition))
+                .then_some((partition, stored.offset.get("next")?.as_i64()?))
+        };
+        Ok(self
+            .offsets
+            .read(Offsets::all)
+            .iter()
+            .filter_map(mark)
+            .collect())
+    }
+
+    fn entry(&self, partition: i32, next: i64) -> (String, String) {
+        let offset = Object::from_iter([("next".to_owned(), next.into())]);
+        let entry = self
+            .offsets
+            .read(|stored| stored.entry(&self.key(partition), Some(offset)));
+        (entry.key, entry.value.unwrap_or_default())
+    }
+}

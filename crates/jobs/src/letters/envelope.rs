@@ -1,0 +1,58 @@
+//! Reads the headers of a dead letter. Jobs, connectors and contracts add theirs after those of the record.
+
+use bytes::Bytes;
+use mainstem_client::Record;
+
+use super::{JOB, MESSAGE, OFFSET, PARTITION, TOPIC, TOPIC_ID};
+
+const STAGE: &[u8] = b"__connect.errors.stage";
+const PREFIXES: [&[u8]; 2] = [b"__connect.errors.", b"mainstem.errors."];
+
+/// Who set a record aside. Several owners can share a topic of dead letters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Owner<'a> {
+    Job(&'a str),
+    Connector(&'a str),
+    /// The contract of this topic.
+    Contract(&'a str),
+}
+
+/// The origin and the cause of a dead letter, as far as its headers tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Envelope<'a> {
+    pub owner: Option<Owner<'a>>,
+    pub cause: Option<&'a str>,
+    pub topic: Option<&'a str>,
+    pub topic_id: Option<&'a str>,
+    pub partition: Option<i32>,
+    pub offset: Option<i64>,
+}
+
+impl<'a> Envelope<'a> {
+    pub fn of(letter: &'a Record) -> Self {
+        // The record may be a dead letter itself, so earlier headers don't count.
+        let start = letter.headers.iter().rposition(|(name, _)| name == TOPIC);
+        let added = |name| last(&letter.headers[start.unwrap_or(0)..], name);
+        Self {
+            owner: match added(STAGE) {
+                Some("CONTRACT") => added(TOPIC).map(Owner::Contract),
+                Some(_) => last(&letter.headers, JOB).map(Owner::Connector),
+                None => last(&letter.headers, JOB).map(Owner::Job),
+            },
+            cause: added(MESSAGE),
+            topic: added(TOPIC),
+            topic_id: added(TOPIC_ID).filter(|id| !id.is_empty()),
+            partition: added(PARTITION).and_then(|text| text.parse().ok()),
+            offset: added(OFFSET).and_then(|text| text.parse().ok()),
+        }
+    }
+
+    pub(crate) fn includes(header: &[u8]) -> bool {
+        PREFIXES.iter().any(|prefix| header.starts_with(prefix))
+    }
+}
+
+fn last<'a>(headers: &'a [(Bytes, Option<Bytes>)], wanted: &[u8]) -> Option<&'a str> {
+    let (_, value) = headers.iter().rfind(|(name, _)| name == wanted)?;
+    std::str::from_utf8(value.as_deref()?).ok()
+}

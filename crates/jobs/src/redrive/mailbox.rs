@@ -1,0 +1,130 @@
+//! Reads a fixed part of a topic of dead letters.
+
+use std::collections::BTreeMap;
+
+use mainstem_client::{
+    ClientError, Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, ReadError, Record,
+    Start, TopicDetail,
+};
+use mainstem_protocol::Str;
+
+use super::Envelope;
+use crate::limits::LETTERS_POLL;
+use crate::log::Place;
+
+/// An offset for each partition of a topic.
+pub type Marks = BTreeMap<i32, i64>;
+
+/// A topic of dead letters, as it was when it was opened.
+#[derive(Debug)]
+pub struct Mailbox {
+    pub topic_id: String,
+    pub starts: Marks,
+    pub ends: Marks,
+    pub(super) cluster: Cluster,
+    topic: Str,
+    existing: BTreeMap<String, TopicDetail>,
+}
+
+impl Mailbox {
+    /// `None` if the topic doesn't exist.
+    pub async fn open(cluster: &Cluster, topic: &str) -> Result<Option<Self>, ClientError> {
+        let all = cluster.topics().await?.into_iter();
+        let existing: BTreeMap<_, _> = all.map(|topic| (topic.name.clone(), topic)).collect();
+        let Some(found) = existing.get(topic) else {
+            return Ok(None);
+        };
+        let places: Vec<Place> = found
+            .partitions
+            .iter()
+            .map(|partition| (topic.into(), partition.index))
+            .collect();
+        Ok(Some(Self {
+            topic_id: found.id.clone(),
+            starts: marks(&cluster.offsets(&places, OffsetSpec::Earliest).await?),
+            ends: marks(&cluster.offsets(&places, OffsetSpec::LastStable).await?),
+            cluster: cluster.clone(),
+            topic: topic.into(),
+            existing,
+        }))
+    }
+
+    /// Leaves out the letters from these offsets on, and the partitions without an offset.
+    pub fn end_at(&mut self, until: &Marks) {
+        for (partition, end) in &mut self.ends {
+            *end = until.get(partition).map_or(0, |until| *until.min(end));
+        }
+    }
+
+    /// Where a letter goes back to. `None` if it names no partition, or its topic was deleted.
+    pub fn origin(&self, envelope: &Envelope) -> Option<Place> {
+        let (topic, index) = (self.existing.get(envelope.topic?)?, envelope.partition?);
+        let exists = envelope.topic_id.is_none_or(|id| id == topic.id)
+            && topic
+                .partitions
+                .iter()
+                .any(|partition| partition.index == index);
+        exists.then(|| (Str::from(&topic.name), index))
+    }
+
+    pub fn read(&self, from: &Marks) -> Reading<'_> {
+        let options = ConsumerOptions {
+            isolation: Isolation::ReadCommitted,
+            reset: Some(Start::Earliest),
+            ..ConsumerOptions::default()
+        };
+        let mut consumer = Consumer::new(&self.cluster, options);
+        for (partition, start) in &self.starts {
+            let start = from.get(partition).map_or(start, |from| from.max(start));
+            if Some(start) < self.ends.get(partition) {
+                consumer.seek(&self.topic, *partition, *start);
+            }
+        }
+        Reading {
+            consumer,
+            ends: &self.ends,
+        }
+    }
+}
+
+fn marks(offsets: &BTreeMap<Place, i64>) -> Marks {
+    offsets
+        .iter()
+        .map(|((_, partition), offset)| (*partition, *offset))
+        .collect()
+}
+
+/// One pass over a mailbox.
+#[derive(Debug)]
+pub struct Reading<'a> {
+    consumer: Consumer,
+    ends: &'a Marks,
+}
+
+impl Reading<'_> {
+    /// The next letters, or `None` at the end.
+    pub async fn next(&mut self) -> Result<Option<Vec<Record>>, ReadError> {
+        if self.has_ended() {
+            return Ok(None);
+        }
+        let mut letters = self.consumer.poll(LETTERS_POLL).await?;
+        letters.retain(|letter| Some(&letter.offset) < self.ends.get(&letter.partition));
+        Ok(Some(letters))
+    }
+
+    /// The next offsets, for the partitions that had something to read.
+    pub fn reached(&self) -> Marks {
+        let positions = self.consumer.positions().iter();
+        positions
+            .filter_map(|((_, partition), next)| {
+                Some((*partition, *next.min(self.ends.get(partition)?)))
+            })
+            .collect()
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.reached()
+            .iter()
+            .all(|(partition, next)| Some(next) == self.ends.get(partition))
+    }
+}
