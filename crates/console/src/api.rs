@@ -1,9 +1,11 @@
 //! The API, one module per resource.
 
 mod cluster;
+mod connectors;
 mod counts;
 mod live;
 mod me;
+mod schemas;
 mod search;
 mod series;
 mod sql;
@@ -18,8 +20,10 @@ use crate::{Console, assets};
 
 const RESOURCES: &[fn(Routes) -> Routes] = &[
     cluster::routes,
+    connectors::routes,
     counts::routes,
     me::routes,
+    schemas::routes,
     search::routes,
     series::routes,
     sql::routes,

@@ -29,6 +29,11 @@ pub const SEARCH_REGISTRY_TIMEOUT: Duration = Duration::from_millis(500);
 /// Partitions, topics and clients that the cluster's report lists, each.
 pub const CLUSTER_ROWS_MAX: usize = 200;
 
+/// Subjects in one response. Each costs two requests to the registry.
+pub const SUBJECTS_PER_PAGE: usize = 100;
+/// The importing schemas that are looked up for one version.
+pub const REFERRERS_MAX: usize = 100;
+
 /// Previews that wait to be confirmed. A new one evicts the oldest.
 pub const TOKENS_MAX: usize = 64;
 pub const TOKEN_LIFETIME: Duration = Duration::from_secs(600);

@@ -107,5 +107,7 @@ metrics! {
     JobUp "job_up" Job Count "0 if the job should run and doesn't, else 1.";
     JobDeadLetters "job_dead_letters" Job PerSecond "New dead letters of a job.";
     ConnectorUp "connector_up" Connector Count "0 if the connector should run and doesn't, else 1.";
+    ConnectorIn "connector_in" Connector PerSecond "Records that a connector reads.";
+    ConnectorOut "connector_out" Connector PerSecond "Records that a connector writes.";
     ConnectorDeadLetters "connector_dead_letters" Connector PerSecond "New dead letters of a connector.";
 }

@@ -4,6 +4,8 @@
 
 mod access;
 mod cluster;
+mod connectors;
 mod live;
+mod schemas;
 mod site;
 mod sql;

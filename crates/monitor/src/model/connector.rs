@@ -84,6 +84,8 @@ impl Connector {
         let up = f64::from(self.state.is_up().unwrap_or(true));
         [
             (Metric::ConnectorUp, Some(up)),
+            (Metric::ConnectorIn, self.in_rate),
+            (Metric::ConnectorOut, self.out_rate),
             (Metric::ConnectorDeadLetters, self.dead_letter_rate),
         ]
         .into_iter()
