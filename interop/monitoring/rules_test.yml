@@ -33,6 +33,13 @@ tests:
       - { series: 'mainstem_connector_up{instance="well"}', values: 1+0x30 }
       - { series: 'mainstem_connector_bad_records_total{instance="sick"}', values: 0+600x30 }
       - { series: 'mainstem_connector_bad_records_total{instance="well"}', values: 7+0x30 }
+      - { series: 'mainstem_group_lost_in_seconds{instance="sick"}', values: 7200-60x30 }
+      - { series: 'mainstem_group_lost_in_seconds{instance="well"}', values: 86400-60x30 }
+      - { series: 'mainstem_topic_under_replicated_partitions{instance="sick"}', values: 1+0x30 }
+      - { series: 'mainstem_topic_under_replicated_partitions{instance="well"}', values: 0+0x30 }
+      - { series: 'mainstem_topic_idle_seconds{instance="sick",topic="stopped"}', values: 0+0x19 60+60x10 }
+      - { series: 'mainstem_topic_idle_seconds{instance="well",topic="busy"}', values: 0+0x30 }
+      - { series: 'mainstem_topic_idle_seconds{instance="well",topic="rare"}', values: 0+60x30 }
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 30m
@@ -49,3 +56,6 @@ tests:
           - { labels: '{alertname="JobDeadLetters",instance="sick"}', value: 1 }
           - { labels: '{alertname="ConnectorDown",instance="sick"}', value: 1 }
           - { labels: '{alertname="ConnectorDeadLetters",instance="sick"}', value: 1 }
+          - { labels: '{alertname="RetentionDanger",instance="sick"}', value: 1 }
+          - { labels: '{alertname="TopicStale",instance="sick"}', value: 1 }
+          - { labels: '{alertname="PartitionsUnderReplicated",instance="sick"}', value: 1 }

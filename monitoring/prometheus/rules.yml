@@ -1,5 +1,4 @@
 # Alert rules for Prometheus, with the thresholds of the built-in rules. Only Prometheus can report that a node is down.
-# Retention danger and stale topics have no rule here: /metrics lacks their figures.
 groups:
   - name: mainstem
     rules:
@@ -15,6 +14,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A write failed on {{ $labels.instance }}. Check its disk, then restart it."
+      - alert: PartitionsUnderReplicated
+        expr: mainstem_topic_under_replicated_partitions > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Topic {{ $labels.topic }} has replicas out of sync."
       - alert: DiskFull
         expr: 1 - mainstem_disk_free_bytes / mainstem_disk_size_bytes > 0.95 or mainstem_disk_full == 1
         for: 30s
@@ -45,6 +50,20 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Group {{ $labels.group }} is behind."
+      - alert: RetentionDanger
+        expr: mainstem_group_lost_in_seconds < 6 * 3600
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Retention overtakes group {{ $labels.group }} in {{ $value | humanizeDuration }}."
+      # A topic is regular if it had a record every minute for a quarter of an hour. The alert remembers that for a day.
+      - record: topic:regular
+        expr: max_over_time(mainstem_topic_idle_seconds[15m]) <= 60 and mainstem_topic_idle_seconds offset 15m
+      - alert: TopicStale
+        expr: mainstem_topic_idle_seconds > 300 and present_over_time(topic:regular[1d])
+        labels: { severity: warning }
+        annotations:
+          summary: "Topic {{ $labels.topic }} was busy, but has had no record for {{ $value | humanizeDuration }}."
       - alert: ContractViolations
         expr: rate(mainstem_contract_violations_total[2m]) > 0
         labels: { severity: warning }

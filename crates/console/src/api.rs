@@ -1,10 +1,12 @@
 //! The API, one module per resource.
 
+mod alerts;
 mod cluster;
 mod connectors;
 mod counts;
 mod live;
 mod me;
+mod overview;
 mod schemas;
 mod search;
 mod series;
@@ -19,10 +21,12 @@ use crate::http::{ApiError, Json, Routes};
 use crate::{Console, assets};
 
 const RESOURCES: &[fn(Routes) -> Routes] = &[
+    alerts::routes,
     cluster::routes,
     connectors::routes,
     counts::routes,
     me::routes,
+    overview::routes,
     schemas::routes,
     search::routes,
     series::routes,

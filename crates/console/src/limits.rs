@@ -46,3 +46,5 @@ pub const ROWS_PART_BYTES: usize = 64 << 10;
 pub const PARTS_AHEAD: usize = 4;
 /// How often a query reports its progress.
 pub const QUERY_PROGRESS: Duration = Duration::from_millis(500);
+/// The problems, and the topics, that the overview lists.
+pub(crate) const OVERVIEW_ROWS: usize = 6;

@@ -1,6 +1,7 @@
 //! The grammar of `mainstem alert` and `mainstem doctor`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
@@ -41,4 +42,13 @@ pub(crate) struct DoctorOptions {
     /// A rules file that adds to the default alert rules, or changes them.
     #[arg(long, value_name = "FILE")]
     pub(crate) alerts: Option<PathBuf>,
+    /// How long to measure rates and trends.
+    #[arg(long, value_name = "TIME", default_value = "3s", value_parser = mainstem_client::when::duration)]
+    pub(crate) watch: Duration,
+    /// The address of Kafka Connect's API, to check connectors.
+    #[arg(long, value_name = "URL", env = "MAINSTEM_CONNECT_URL", help_heading = super::CONNECTION)]
+    pub(crate) connect_url: Option<String>,
+    /// The /metrics of a Mainstem node, to check errors and contracts.
+    #[arg(long, value_name = "URL", help_heading = super::CONNECTION)]
+    pub(crate) metrics_url: Option<String>,
 }

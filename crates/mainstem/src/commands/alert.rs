@@ -81,9 +81,10 @@ async fn get(global: &Global, url: Url) -> reqwest::Result<Value> {
 }
 
 fn cell(item: &Value, key: &str) -> Value {
-    match item[key].as_i64() {
-        Some(at_ms) if key.ends_with("_ms") => rfc3339(at_ms).into(),
-        _ => item[key].clone(),
+    match &item[key] {
+        at_ms if key.ends_with("_ms") => at_ms.as_i64().map(rfc3339).into(),
+        _ if key == "state" && !item["silenced_until_ms"].is_null() => "silenced".into(),
+        other => other.clone(),
     }
 }
 

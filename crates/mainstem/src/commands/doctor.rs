@@ -1,13 +1,13 @@
 //! `mainstem doctor`: says what is wrong with a cluster, and what to do. It only reads.
 
+mod rules;
 mod settings;
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use mainstem_client::{Cluster, ClusterDetail, ClusterOptions, TopicDetail};
-use mainstem_monitor::Metric;
-use mainstem_monitor::alerts::{Observation, RuleSet, RuleStore, Severity};
+use mainstem_client::{Cluster, ClusterDetail, ClusterOptions};
+use mainstem_monitor::alerts::{RuleSet, Severity};
 use serde_json::json;
 
 use super::{connect, txn};
@@ -37,7 +37,10 @@ pub(crate) async fn run(global: &Global, options: &DoctorOptions) -> Result<(), 
     let mut findings = addresses(global, &detail).await;
     if findings.is_empty() {
         for (check, result) in [
-            ("alert rules", alerts(&cluster, rules).await),
+            (
+                "alert rules",
+                rules::check(global, options, &cluster, rules).await,
+            ),
             ("settings", settings::check(&cluster, &detail).await),
             ("transactions", transactions(&cluster).await),
         ] {
@@ -59,10 +62,7 @@ pub(crate) async fn run(global: &Global, options: &DoctorOptions) -> Result<(), 
         .count()
     {
         0 => {
-            say(
-                global,
-                "found no problems in addresses, partitions, settings and transactions",
-            );
+            say(global, "found no problems");
             Ok(())
         }
         count => Err(Failure::no(format!(
@@ -100,52 +100,6 @@ async fn addresses(global: &Global, detail: &ClusterDetail) -> Vec<Finding> {
         });
     }
     findings
-}
-
-async fn alerts(cluster: &Cluster, rules: RuleSet) -> Result<Vec<Finding>, Failure> {
-    let store = RuleStore::open(cluster).await.map_err(failed)?;
-    let (stored, silences) = store
-        .map(|store| (store.rules(), store.silences()))
-        .unwrap_or_default();
-    let topics = cluster.topics().await?;
-    let samples = topics
-        .iter()
-        .flat_map(replication)
-        .chain([(Metric::ClusterUp, "", 1.0)]);
-    let seen = Observation::new(mainstem_client::when::now_ms(), samples);
-    let findings = rules
-        .with_stored(stored)
-        .check(&seen, &silences)
-        .into_iter()
-        .map(|alert| Finding {
-            severity: alert
-                .silenced_until_ms
-                .map_or(alert.severity, |_| Severity::Info),
-            check: alert.rule,
-            subject: alert.subject,
-            summary: alert.summary,
-            remedy: alert.remedy,
-        });
-    Ok(findings.collect())
-}
-
-fn replication(topic: &TopicDetail) -> [(Metric, &str, f64); 2] {
-    let offline = topic
-        .partitions
-        .iter()
-        .filter(|partition| partition.leader < 0);
-    let short = topic
-        .partitions
-        .iter()
-        .filter(|partition| partition.isr.len() < partition.replicas.len());
-    [
-        (
-            Metric::OfflinePartitions,
-            &topic.name,
-            offline.count() as f64,
-        ),
-        (Metric::UnderReplicated, &topic.name, short.count() as f64),
-    ]
 }
 
 async fn transactions(cluster: &Cluster) -> Result<Vec<Finding>, Failure> {
@@ -208,6 +162,7 @@ impl Finding {
         // A group's name may contain escape sequences.
         let [summary, remedy] =
             [summary, &remedy].map(|text| text.replace(char::is_control, "\u{fffd}"));
-        format!("{severity:<9} {summary} [{check}]\n{:<9} {remedy}\n", "")
+        let lines = format!("{severity:<9} {summary} [{check}]\n{:<9} {remedy}", "");
+        format!("{}\n", lines.trim_end())
     }
 }

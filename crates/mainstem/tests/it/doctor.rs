@@ -4,6 +4,7 @@ use mainstem_client::{Cluster, ClusterOptions};
 use mainstem_monitor::alerts::{RuleStore, Silence};
 
 use crate::node::Node;
+use crate::wire::Wire;
 
 #[test]
 fn doctor_reports_the_rules_that_hold() {
@@ -12,10 +13,10 @@ fn doctor_reports_the_rules_that_hold() {
     let file = files.path().join("alerts.yaml");
     // The default rules would depend on this machine's disk.
     for (rules, command, code, expected) in [
-        ("", "doctor --alerts", 0, "found no problems"),
+        ("", "doctor --watch 0s --alerts", 0, "found no problems"),
         (
             "{name: cluster-unreachable, enabled: true, above: 0}",
-            "doctor --json --alerts",
+            "doctor --watch 0s --json --alerts",
             1,
             r#""check":"cluster-unreachable""#,
         ),
@@ -58,7 +59,7 @@ async fn doctor_applies_stored_rules_and_silences() {
     let file = files.path().join("alerts.yaml");
     std::fs::write(&file, "defaults: false").unwrap();
     let doctor = || {
-        node.run(&format!("doctor --alerts {}", file.display()))
+        node.run(&format!("doctor --watch 0s --alerts {}", file.display()))
             .code
     };
     let options = ClusterOptions {
@@ -84,4 +85,56 @@ async fn doctor_applies_stored_rules_and_silences() {
     }
     store.delete_rule("always").await.unwrap();
     assert_eq!(doctor(), Some(0));
+}
+
+#[test]
+fn doctor_finds_lag_loss_a_full_disk_and_failed_jobs_and_connectors() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut server = Node::server(&dir.path().join("data"), "127.0.0.1:0");
+    server
+        .args(["--state-memory", "1", "--files"])
+        .arg(dir.path());
+    let node = Node::spawn(server);
+    let words: String = (0..2000).map(|word| format!("{word:01000}\n")).collect();
+    node.run_with(&["produce", "words"], &words);
+    node.must("group reset overtaken --topic words --to-earliest --yes");
+    crate::kill::delete_records(&mut Wire::to(&node), "words", 1);
+    node.must("group reset slow --topic words --to-earliest --yes");
+    node.must("group reset well --topic words --to-latest --yes");
+    node.run("connector create denied connector.class=file-source topic=t file=/etc/hosts");
+    let view = "CREATE SOURCE words (word TEXT) WITH (format = 'text');
+        CREATE MATERIALIZED VIEW large AS SELECT word, count(*) AS n FROM words GROUP BY word;";
+    node.run_with(&["sql"], view);
+    crate::sql_jobs::await_jobs(&node, "raise --state-memory");
+
+    let file = dir.path().join("alerts.yaml");
+    std::fs::write(
+        &file,
+        "rules: [{name: group-behind, above: 1ms}, {name: disk-full, above: 0}]",
+    )
+    .unwrap();
+    let done = node.run(&format!(
+        "doctor --watch 0s --metrics-url http://127.0.0.1:1 --alerts {}",
+        file.display()
+    ));
+    assert_eq!(done.code, Some(1), "{done:?}");
+    for expected in [
+        "critical  Retention overtakes group overtaken",
+        "critical  Job large isn't running",
+        "critical  Connector denied isn't running",
+        "is about to refuse writes",
+        "warning   Group slow is",
+        "warning   The node's metrics can't be checked",
+    ] {
+        assert!(
+            done.out.contains(expected),
+            "no {expected:?} in\n{}",
+            done.out
+        );
+    }
+    assert!(
+        done.out.starts_with("critical  Retention") && !done.out.contains("well"),
+        "{}",
+        done.out
+    );
 }

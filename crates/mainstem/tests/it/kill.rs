@@ -100,7 +100,7 @@ fn with_group(wire: &mut Wire, node: &Node, group: &str, topic: &str, offset: i6
 }
 
 /// Returns the new log start and the error code.
-fn delete_records(wire: &mut Wire, topic: &str, offset: i64) -> (i64, ErrorCode) {
+pub(crate) fn delete_records(wire: &mut Wire, topic: &str, offset: i64) -> (i64, ErrorCode) {
     let partition = delete_records_request::DeleteRecordsPartition {
         offset,
         ..Default::default()

@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
 
 mod administration;
+#[cfg(feature = "products")]
+mod alerts;
 mod committed;
 mod completions;
 #[cfg(feature = "products")]

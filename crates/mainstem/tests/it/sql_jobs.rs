@@ -6,7 +6,7 @@ use crate::node::Node;
 use crate::sql::{check, check_error, sql};
 
 /// Waits until `SHOW JOBS` contains a text.
-fn await_jobs(node: &Node, expected: &str) {
+pub(crate) fn await_jobs(node: &Node, expected: &str) {
     let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         let jobs = sql(node, &[], "SHOW JOBS").out;

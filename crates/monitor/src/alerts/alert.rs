@@ -99,6 +99,11 @@ impl Severity {
 }
 
 impl Alert {
+    /// False if it is silenced or only informs.
+    pub fn needs_attention(&self) -> bool {
+        self.severity > Severity::Info && self.silenced_until_ms.is_none()
+    }
+
     /// Sorts the worst alert first.
     pub(super) fn rank(&self) -> impl Ord + use<> {
         let deadline_ms = self.deadline_ms.unwrap_or(i64::MAX);

@@ -31,6 +31,21 @@ pub enum Part {
     Health,
 }
 
+impl Part {
+    /// Its name in a sentence, after "the".
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Offsets => "offsets",
+            Self::Disks => "disks",
+            Self::Configs => "settings of topics",
+            Self::Groups => "groups",
+            Self::Jobs => "jobs",
+            Self::Connectors => "connectors",
+            Self::Health => "node's metrics",
+        }
+    }
+}
+
 impl Snapshot {
     pub fn topic(&self, name: &str) -> Option<&Topic> {
         self.topics.get(

@@ -1,0 +1,103 @@
+//! Rules, silences, and their effect on the overview.
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::site::Site;
+
+const RULES: &str = "/api/alerts/rules";
+
+/// A site whose alerts don't depend on this machine's disk.
+async fn start() -> Site {
+    let site = Site::start().await;
+    for name in ["disk-filling", "disk-full"] {
+        site.post(RULES, json!({"name": name, "enabled": false}))
+            .await;
+    }
+    site
+}
+
+#[tokio::test]
+async fn a_stored_rule_is_pending_then_fires_and_resolves() {
+    let site = start().await;
+    site.create_topic("orders", 1).await;
+    let rule = json!({"name": "small", "metric": "topic_bytes", "subject": "ord*", "below": "1MiB", "for": "1h"});
+    for (change, path, state, receiver) in [
+        (rule, "/api/alerts", "pending", Value::Null),
+        (
+            json!({"name": "small", "for": "0s"}),
+            "/api/alerts",
+            "firing",
+            json!("log"),
+        ),
+        (
+            json!({"name": "small", "enabled": false}),
+            "/api/alerts/history",
+            "resolved",
+            json!("log"),
+        ),
+    ] {
+        site.post(RULES, change).await;
+        let alert = &site.get(path).await["alerts"][0];
+        assert_eq!([&alert["subject"], &alert["state"]], ["orders", state]);
+        assert_eq!(alert["notified"][0]["receiver"], receiver);
+    }
+    for (name, status) in [
+        ("small", 200),
+        ("small", 404),
+        ("disk-full", 200),
+        ("disk-full", 409),
+    ] {
+        let (found, body) = site
+            .call(Method::DELETE, &format!("{RULES}/{name}"), Value::Null)
+            .await;
+        assert_eq!(found, status, "{name}: {body}");
+    }
+}
+
+#[tokio::test]
+async fn an_invalid_rule_is_refused_with_its_cause() {
+    let site = Site::start().await;
+    for (rule, cause) in [
+        (json!({"name": "disk-ful", "above": "1%"}), "did you mean"),
+        (json!({"name": "disk-full", "above": "85"}), "85% or 0.85"),
+        (json!({"name": "new", "metric": "job_up"}), "either"),
+        (
+            json!({"name": "job-down", "summary": "x".repeat(5_000)}),
+            "can't be stored",
+        ),
+    ] {
+        let (status, body) = site.call(Method::POST, RULES, rule).await;
+        assert!(status == 400 && body.to_string().contains(cause), "{body}");
+    }
+}
+
+#[tokio::test]
+async fn the_overview_lists_the_worst_problems_that_are_not_silenced() {
+    let site = start().await;
+    for number in 0..8 {
+        site.create_topic(&format!("t{number}"), 1).await;
+    }
+    for (severity, subject) in [("warning", "t*"), ("critical", "t7"), ("info", "t1")] {
+        let rule = json!({"name": severity, "severity": severity, "subject": subject, "metric": "topic_bytes", "below": "1MiB"});
+        site.post(RULES, rule).await;
+    }
+    for (seconds, first, counts) in [(600, "t0", [7, 3]), (0, "t7", [9, 1])] {
+        site.post(
+            "/api/alerts/silences",
+            json!({"rule": "*", "subject": "t7", "seconds": seconds}),
+        )
+        .await;
+        let overview = site.get("/api/overview").await;
+        assert_eq!(
+            [&overview["problem_count"], &overview["quiet_count"]],
+            counts
+        );
+        assert_eq!(overview["problems"][0]["subject"], first);
+        assert_eq!(overview["problems"].as_array().unwrap().len(), 6);
+        assert_eq!(
+            overview["cluster"]["tallies"][0],
+            json!({"kind": "topic", "total": 8, "fine": 0})
+        );
+    }
+}

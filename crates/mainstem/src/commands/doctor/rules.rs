@@ -1,0 +1,82 @@
+//! Watches the cluster for a moment, and applies the alert rules to what it sees.
+
+use mainstem_client::{Cluster, ClusterOptions};
+use mainstem_monitor::alerts::{Alert, Observation, RuleSet, RuleStore, Severity};
+use mainstem_monitor::model::Part;
+use mainstem_monitor::{Collector, MonitorOptions, Snapshot};
+
+use super::{Finding, failed, unchecked};
+use crate::cli::{DoctorOptions, Global};
+use crate::failure::Failure;
+use crate::output::say;
+
+pub(super) async fn check(
+    global: &Global,
+    options: &DoctorOptions,
+    cluster: &Cluster,
+    rules: RuleSet,
+) -> Result<Vec<Finding>, Failure> {
+    let store = RuleStore::open(cluster).await.map_err(failed)?;
+    let (stored, silences) = store
+        .map(|store| (store.rules(), store.silences()))
+        .unwrap_or_default();
+    let snapshot = watch(global, options).await?;
+    let seen = Observation::new(snapshot.at_ms, snapshot.samples());
+    let alerts = rules.with_stored(stored).check(&seen, &silences);
+    let failures = snapshot
+        .failures
+        .iter()
+        .map(|(part, cause)| unchecked(part.name(), Failure::no(cause.clone())));
+    Ok(alerts.into_iter().map(finding).chain(failures).collect())
+}
+
+/// Rates and trends need two snapshots.
+async fn watch(global: &Global, options: &DoctorOptions) -> Result<Snapshot, Failure> {
+    // A node at the default address probably has its other services at theirs.
+    let is_default = global.bootstrap == ClusterOptions::default().bootstrap;
+    let or_guess = |url: &Option<String>, default: &str| {
+        url.clone().or(is_default.then(|| default.to_owned()))
+    };
+    let sources = MonitorOptions {
+        cluster: ClusterOptions {
+            bootstrap: global.bootstrap.clone(),
+            timeout: global.timeout,
+            ..ClusterOptions::default()
+        },
+        connect_url: or_guess(&options.connect_url, "http://127.0.0.1:8083"),
+        metrics_url: or_guess(&options.metrics_url, "http://127.0.0.1:8080/metrics"),
+        ..MonitorOptions::default()
+    };
+    let mut collector = Collector::connect(&sources).await?;
+    collector.collect().await?;
+    tokio::time::sleep(options.watch).await;
+    let mut snapshot = collector.collect().await?;
+    for (part, url, flag) in [
+        (Part::Connectors, &options.connect_url, "--connect-url"),
+        (Part::Health, &options.metrics_url, "--metrics-url"),
+    ] {
+        // A wrong guess isn't a problem of the cluster.
+        if url.is_none() && (!is_default || snapshot.failure(part).is_some()) {
+            snapshot.failures.retain(|(failed, _)| *failed != part);
+            say(
+                global,
+                &format!("skipped the {}; add {flag} to check them", part.name()),
+            );
+        }
+    }
+    Ok(snapshot)
+}
+
+fn finding(alert: Alert) -> Finding {
+    Finding {
+        severity: if alert.needs_attention() {
+            alert.severity
+        } else {
+            Severity::Info
+        },
+        check: alert.rule,
+        subject: alert.subject,
+        summary: alert.summary,
+        remedy: alert.remedy,
+    }
+}
