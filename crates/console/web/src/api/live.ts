@@ -43,7 +43,7 @@ export const now = signal(Date.now());
 export const staleSeconds = signal(0);
 
 export function watchOf(url: string) {
-  const watch = watches.get(url) ?? { resource: signal({}), users: 0, releasedAt: Date.now() };
+  const watch: Watch = watches.get(url) ?? { resource: signal({}), users: 0, releasedAt: Date.now() };
   watches.set(url, watch);
   return watch;
 }

@@ -1,4 +1,5 @@
 // The geometry of charts.
+import * as format from "./format";
 
 export type Values = readonly (number | null)[];
 export type Scale = (value: number) => number;
@@ -36,8 +37,13 @@ export function roundUp(value: number) {
   return power * ([1, 1.2, 1.5, 2, 3, 4, 5, 6, 8].find((step) => step * power >= value) ?? 10);
 }
 
-export const DAY_MS = 86_400_000;
-const STEPS_MS = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720].map((minutes) => minutes * 60_000);
+const DAY_MS = 86_400_000;
+const STEPS_MS = [
+  5000,
+  15_000,
+  30_000,
+  ...[1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720].map((minutes) => minutes * 60_000),
+];
 
 /** About `room` times that are round in the local zone. */
 export function timeTicks(from: number, to: number, room: number) {
@@ -46,4 +52,9 @@ export function timeTicks(from: number, to: number, room: number) {
   const west = new Date(from).getTimezoneOffset() * 60_000;
   const first = Math.ceil((from - west) / step) * step + west;
   return Array.from({ length: Math.floor((to - first) / step) + 1 }, (_, at) => first + at * step);
+}
+
+export function tickLabel(ms: number, ticks: readonly number[]) {
+  if (ticks.some((tick) => tick % 60_000 !== 0)) return format.time(ms);
+  return format.clock(ms) === "00:00" ? format.day(ms) : format.clock(ms);
 }

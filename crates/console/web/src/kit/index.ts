@@ -4,7 +4,7 @@ export { Failure, asFailure, get, send } from "../api/http";
 export { me, now, type Resource } from "../api/live";
 export * from "../api/streams";
 export type * from "../api/types";
-export { timeTicks } from "../core/chart";
+export { tickLabel, timeTicks } from "../core/chart";
 export { quote, type Command } from "../core/command";
 export * as format from "../core/format";
 export { clamp } from "../core/rows";

@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { useLiveAll } from "../api/hooks";
 import { now } from "../api/live";
 import type { Api } from "../api/types";
-import { timeTicks } from "../core/chart";
+import { tickLabel, timeTicks } from "../core/chart";
 import * as format from "../core/format";
 import { clamp } from "../core/rows";
 import { withQuery } from "../core/url";
@@ -14,7 +14,7 @@ import { ErrorNote } from "./states";
 
 const POINTS = 360;
 const TICK_PX = 84;
-const LABEL_MARGIN_PX = 16;
+const LABEL_MARGIN_PX = 26;
 /** A forecast extends the axis by at most this share. */
 const FUTURE_SHARE = 0.5;
 const KEY_STEPS: Record<string, number> = { ArrowLeft: -0.01, ArrowRight: 0.01, Home: -1, End: 1 };
@@ -34,11 +34,17 @@ function useSeries(plots: Plot[], subject: string | undefined) {
     const { mean = [], min = [], max = [] } = table?.series.find(({ metric }) => metric === plot.metric) ?? {};
     return { ...plot, mean, min, max, from: table?.from_ms ?? 0, step: table?.step_ms ?? 1 };
   }
-  return { curveOf, error: tables.find(({ error }) => error)?.error, isLoaded: tables.every(({ data }) => data) };
+  const starts = tables.flatMap(({ data }) => data?.from_ms ?? []);
+  return {
+    curveOf,
+    start: starts.length > 0 ? Math.min(...starts) : absoluteRange().from,
+    error: tables.find(({ error }) => error)?.error,
+    isLoaded: tables.every(({ data }) => data),
+  };
 }
 
-function axisOf(lanes: readonly Lane[], width: number): Axis {
-  const { from, to } = absoluteRange();
+function axisOf(lanes: readonly Lane[], from: number, width: number): Axis {
+  const { to } = absoluteRange();
   const isLive = to >= now.value;
   const foreseen = isLive ? Math.max(...lanes.map((lane) => lane.forecast?.at_ms ?? to)) : to;
   const end = clamp(foreseen, to, to + (to - from) * FUTURE_SHARE);
@@ -54,13 +60,13 @@ function axisOf(lanes: readonly Lane[], width: number): Axis {
 }
 
 export function Lanes({ label, lanes, subject }: { label: string; lanes: readonly Lane[]; subject?: string }) {
-  const { curveOf, error, isLoaded } = useSeries(
+  const { curveOf, start, error, isLoaded } = useSeries(
     lanes.flatMap((lane) => lane.plots),
     subject,
   );
   const { ref, width } = useSize();
   const [share, setShare] = useState<number>();
-  const axis = axisOf(lanes, width);
+  const axis = axisOf(lanes, start, width);
   const hair = share === undefined ? undefined : axis.from + share * (axis.end - axis.from);
 
   function point(event: PointerEvent) {
@@ -108,7 +114,7 @@ export function Lanes({ label, lanes, subject }: { label: string; lanes: readonl
                 y={14}
                 text-anchor="middle"
               >
-                {format.clock(ms) === "00:00" ? format.day(ms) : format.clock(ms)}
+                {tickLabel(ms, axis.ticks)}
               </text>
             ))}
           </svg>

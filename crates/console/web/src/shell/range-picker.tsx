@@ -22,17 +22,23 @@ export function RangePicker() {
   useKey("[", "earlier, later", () => shift(-1));
   useKey("]", "earlier, later", () => shift(1));
   const query = rangeQuery();
-  const relative = new Set("range" in query ? [...PRESETS, query.range] : PRESETS);
+  const relative = new Set("range" in query && query.range ? [...PRESETS, query.range] : PRESETS);
   const options = [...relative].map((range): [string, string] => [
     range,
     `last ${range.slice(0, -1)} ${range.slice(-1)}`,
   ]);
+  options.unshift(["", "recent"]);
   if ("from" in query) options.push(["fixed", `${format.clock(query.from)} to ${format.clock(query.to)}`]);
   options.push(["edit", "from … to …"]);
   const choose = (range: string) => (range === "edit" ? setEditing(true) : setParams({ range, from: null, to: null }));
   return (
     <>
-      <Select label="Range" value={"range" in query ? query.range : "fixed"} options={options} onChange={choose} />
+      <Select
+        label="Range"
+        value={"from" in query ? "fixed" : (query.range ?? "")}
+        options={options}
+        onChange={choose}
+      />
       {isEditing && <RangeForm onClose={() => setEditing(false)} />}
     </>
   );

@@ -1,0 +1,78 @@
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import type { Page } from "playwright-core";
+import { HOSTILE, audit, useNode, visit } from "./harness";
+
+const link = (q: string) => `/sql?${new URLSearchParams({ q })}`;
+const cell = (page: Page, name: string) => page.getByRole("cell", { name, exact: true });
+
+/** Selects from 10 to the power of `digits` rows. */
+function many(select: string, digits: number) {
+  const tables = Array.from({ length: digits }, (_, at) => `d d${at}`).join(" CROSS JOIN ");
+  return `WITH d(n) AS (VALUES (0),(1),(2),(3),(4),(5),(6),(7),(8),(9)) SELECT ${select} FROM ${tables}`;
+}
+
+async function runByKeys(page: Page, sql: string) {
+  await page.getByRole("textbox", { name: "SQL" }).waitFor();
+  for (const key of ["e", "Control+a"]) await page.keyboard.press(key);
+  await page.keyboard.type(sql);
+  await page.keyboard.press("Control+Enter");
+}
+
+describe("the SQL page", () => {
+  const site = useNode();
+
+  test("keeps a result live, with every digit, and explains it", async () => {
+    await site.run(["produce", "orders"], '{"id":9007199254740993}');
+    await site.run(["sql", "-e", "CREATE SOURCE orders (id BIGINT) WITH (topic='orders')"]);
+    await visit(site, "/sql", async (page) => {
+      await runByKeys(page, "SELECT id FROM orders;");
+      await cell(page, "9007199254740993").waitFor();
+      await page.waitForURL(/q=SELECT/);
+      await site.run(["produce", "orders"], '{"id":42}');
+      await cell(page, "42").waitFor();
+      await page.locator("summary", { hasText: "orders" }).click();
+      await page.getByText("_offset").waitFor();
+      await audit(page, "sql-result");
+      await page.keyboard.press("x");
+      await page.getByRole("list", { name: "Plan" }).waitFor();
+    });
+  });
+
+  test("a link changes nothing until somebody chooses Run", async () => {
+    await site.run(["topic", "create", "bait"]);
+    await visit(site, link("CREATE SOURCE bait (id BIGINT) WITH (topic='bait')"), async (page) => {
+      await page.getByRole("alert").getByText("read-only").waitFor();
+      assert.doesNotMatch(await site.run(["sql", "-e", "SHOW TABLES"]), /bait/);
+      await page.getByRole("button", { name: "Run" }).click();
+      await page.locator("summary", { hasText: "bait" }).waitFor();
+      assert.doesNotMatch(page.url(), /CREATE/);
+    });
+  });
+
+  test("marks the place of an error", () =>
+    visit(site, link("SELECT '🦀'\nFROM nowhere"), async (page) => {
+      assert.equal(await page.locator("mark").innerText(), "nowhere");
+      await audit(page, "sql-error");
+    }));
+
+  test("shows hostile names and values as text", () =>
+    visit(site, link(`SELECT '${HOSTILE.markup}' AS "${HOSTILE.markup.replaceAll('"', '""')}"`), async (page) => {
+      await cell(page, HOSTILE.markup).click();
+      await page.getByRole("heading", { name: HOSTILE.markup }).waitFor();
+    }));
+
+  test("stops a large result, and draws only the rows in view", () =>
+    visit(site, link(many("d0.n", 5)), async (page) => {
+      await page.getByText("too large").waitFor();
+      for (const key of ["j", "End", "Enter"]) await page.keyboard.press(key);
+      await page.getByRole("heading", { name: "Row 10,000" }).waitFor();
+      assert.ok((await page.getByRole("row").count()) < 60);
+    }));
+
+  test("cancels a query", () =>
+    visit(site, link(many("sum(random())", 11)), async (page) => {
+      await page.getByRole("button", { name: "Cancel" }).click();
+      await page.getByText("Cancelled").waitFor();
+    }));
+});

@@ -1,0 +1,23 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { CHARACTERS_MAX, ROWS_MAX, STARTED, fold, span } from "./outcome";
+
+test("a result is bounded in rows and in size", () => {
+  for (const [count, cell, kept, state] of [
+    [ROWS_MAX, "x", ROWS_MAX, "running"],
+    [ROWS_MAX + 1, "x", ROWS_MAX, "cut"],
+    [3, "x".repeat(CHARACTERS_MAX / 2), 2, "cut"],
+  ] as const) {
+    const outcome = fold(fold(STARTED, { type: "columns", columns: [] }), {
+      type: "rows",
+      rows: Array(count).fill([cell]),
+    });
+    assert.deepEqual([outcome.result?.rows.length, outcome.state], [kept, state]);
+  }
+});
+
+test("a place counts code points", () => {
+  const sql = "SELECT\n'🦀', nope";
+  const { from, to } = span(sql, { line: 2, column: 6, width: 4 });
+  assert.equal(sql.slice(from, to), "nope");
+});

@@ -1,0 +1,64 @@
+// Folds the lines of a response into what the page shows.
+import type { Api } from "../../api/types";
+
+export const ROWS_MAX = 10_000;
+export const CHARACTERS_MAX = 8 << 20;
+
+export interface Row {
+  index: number;
+  cells: (string | null)[];
+}
+
+export interface Outcome {
+  state: "running" | "done" | "cut" | "cancelled" | "failed";
+  /** Of the last statement that had one. */
+  result?: { columns: Api["SqlColumn"][]; rows: Row[]; characters: number };
+  read?: { records: number; bytes: number };
+  /** One for each statement that changed something. */
+  confirmations: string[];
+  warnings: string[];
+  error?: Api["ApiError"];
+  place?: Api["SqlPlace"] | null;
+}
+
+export const STARTED: Outcome = { state: "running", confirmations: [], warnings: [] };
+
+export function fold(outcome: Outcome, line: Api["SqlLine"]): Outcome {
+  switch (line.type) {
+    case "columns":
+      return { ...outcome, read: undefined, result: { columns: line.columns, rows: [], characters: 0 } };
+    case "rows":
+      return withRows(outcome, line.rows);
+    case "progress":
+      return { ...outcome, read: line };
+    case "warning":
+      return { ...outcome, warnings: [...outcome.warnings, line.message] };
+    case "done":
+      return line.message === null ? outcome : { ...outcome, confirmations: [...outcome.confirmations, line.message] };
+    case "error":
+      return { ...outcome, state: "failed", error: line.error, place: line.place };
+  }
+}
+
+function withRows(outcome: Outcome, more: Row["cells"][]): Outcome {
+  if (!outcome.result) return outcome;
+  const result = { ...outcome.result, rows: [...outcome.result.rows] };
+  for (const cells of more) {
+    if (result.rows.length >= ROWS_MAX || result.characters >= CHARACTERS_MAX)
+      return { ...outcome, result, state: "cut" };
+    result.rows.push({ index: result.rows.length, cells });
+    result.characters += cells.reduce((sum, cell) => sum + (cell?.length ?? 0), 0);
+  }
+  return { ...outcome, result };
+}
+
+/** Whether all statements ran, and none changed anything. */
+export const onlyRead = ({ state, confirmations }: Outcome) => state === "done" && confirmations.length === 0;
+
+/** The server counts code points in a line. The editor counts UTF-16 units in the whole text. */
+export function span(sql: string, { line, column, width }: Api["SqlPlace"]) {
+  const lines = sql.split("\n");
+  const start = lines.slice(0, line - 1).reduce((sum, text) => sum + text.length + 1, 0);
+  const offset = (points: number) => start + [...(lines[line - 1] ?? "")].slice(0, points).join("").length;
+  return { from: offset(column - 1), to: offset(column - 1 + width) };
+}

@@ -1,0 +1,124 @@
+// The SQL page: an editor, and a result that stays live.
+import { signal } from "@preact/signals";
+import { useLayoutEffect, useState } from "preact/hooks";
+import { Button, Empty, Page, param, safe, setParams } from "../../kit";
+import { Catalog, identifier, sampleHref } from "./catalog";
+import { Editor } from "./editor";
+import { onlyRead, span } from "./outcome";
+import { Result, Summary, Verdict } from "./result";
+import { useListing, useRun, type Run } from "./run";
+import "./sql.css";
+
+/** It has a line of its own, so the columns of an error stay right. */
+const EXPLAIN = "EXPLAIN\n";
+/** The server refuses very long addresses. */
+const LINKED_CHARACTERS_MAX = 4000;
+
+/** Survives a visit to another page. */
+const draft = signal("");
+
+/** The run in terms of what the editor holds. */
+function asWritten(run: Run | undefined) {
+  if (run?.origin !== "explain") return run;
+  return {
+    ...run,
+    sql: run.sql.slice(EXPLAIN.length),
+    place: run.place && { ...run.place, line: Math.max(1, run.place.line - 1) },
+  };
+}
+
+/** Runs what the address names. Only reads enter the address, because other statements may contain passwords. */
+function useLink({ run, start }: ReturnType<typeof useRun>) {
+  const linked = param("q");
+  useLayoutEffect(() => {
+    if (!linked || linked === run?.sql) return;
+    draft.value = linked;
+    void start(linked, "link");
+  }, [linked]);
+  useLayoutEffect(() => {
+    if (run?.origin !== "person" || run.state === "running") return;
+    setParams({ q: onlyRead(run) && run.sql.length <= LINKED_CHARACTERS_MAX && run.sql, row: null });
+  }, [run]);
+}
+
+function useTables(run: Run | undefined) {
+  const [changedAt, setChangedAt] = useState(0);
+  useLayoutEffect(() => {
+    if (run && run.state !== "running" && run.confirmations.length > 0) setChangedAt(run.startedAt);
+  }, [run]);
+  return useListing("SHOW TABLES", changedAt);
+}
+
+export default function Sql() {
+  const isLive = param("live") !== "off";
+  const runner = useRun(isLive);
+  useLink(runner);
+  const run = asWritten(runner.run);
+  const tables = useTables(run);
+  const names = tables.rows?.map(([name = ""]) => name);
+  const sql = draft.value;
+  const isRunning = run?.state === "running";
+  const cannotStart = isRunning || sql.trim() === "";
+  const actions = (
+    <>
+      {isRunning && (
+        <Button shortcut="Escape" onClick={runner.cancel}>
+          Cancel
+        </Button>
+      )}
+      <Button shortcut="l" pressed={isLive} onClick={() => setParams({ live: isLive && "off" }, { replace: true })}>
+        Live
+      </Button>
+      <Button shortcut="x" disabled={cannotStart} onClick={() => runner.start(EXPLAIN + sql, "explain")}>
+        Explain
+      </Button>
+      <Button primary shortcut="Ctrl Enter" disabled={cannotStart} onClick={() => runner.start(sql, "person")}>
+        Run
+      </Button>
+    </>
+  );
+  return (
+    <Page
+      title="SQL"
+      badges={run && <Verdict run={run} repeats={runner.repeats} />}
+      sentence={run ? <Summary run={run} /> : "Query sources and views, or create them."}
+      actions={actions}
+      command={commandFor(run?.sql === sql ? (runner.run?.sql ?? sql) : sql)}
+    >
+      <div class="sql">
+        <div class="sql-main">
+          <Editor
+            text={sql}
+            names={names?.map(identifier) ?? []}
+            mistake={run?.place && run.sql === sql ? span(sql, run.place) : undefined}
+            onChange={(text) => (draft.value = text)}
+          />
+          {run ? <Result run={run} /> : names && <Welcome table={names.at(-1)} />}
+        </div>
+        <Catalog {...tables} />
+      </div>
+    </Page>
+  );
+}
+
+function commandFor(sql: string) {
+  // A leading comment would look like an option.
+  return ["mainstem", "sql", ...(sql ? ["-e", sql.replace(/^-/, " -")] : [])];
+}
+
+function Welcome({ table }: { table: string | undefined }) {
+  if (table)
+    return (
+      <Empty title="The rows appear here">
+        Write a query, or start with <a href={sampleHref(table)}>the first rows of {safe(table)}</a>.
+      </Empty>
+    );
+  return (
+    <Empty
+      title="There are no sources yet"
+      command={commandFor("CREATE SOURCE orders (id BIGINT, amount BIGINT) WITH (topic='orders')")}
+    >
+      A source gives a topic columns, so that SQL can read it.
+    </Empty>
+  );
+}

@@ -1,0 +1,146 @@
+// What the statements returned.
+import { useMemo } from "preact/hooks";
+import {
+  Code,
+  Details,
+  ErrorNote,
+  Facts,
+  Note,
+  Status,
+  Table,
+  WithDetails,
+  clamp,
+  format,
+  param,
+  safe,
+  safeBlock,
+  setParams,
+  type Column,
+} from "../../kit";
+import type { Outcome, Row } from "./outcome";
+import type { Run } from "./run";
+
+type Rows = NonNullable<Outcome["result"]>;
+
+const CHARACTER_PX = 8;
+const ROWS_MEASURED = 100;
+const STATES = {
+  running: ["wait", "Running"],
+  done: ["ok", "Done"],
+  cut: ["warn", "Stopped early"],
+  cancelled: ["warn", "Cancelled"],
+  failed: ["bad", "Failed"],
+} as const;
+
+export function Verdict({ run, repeats }: { run: Run; repeats: boolean }) {
+  const [level, word] = STATES[run.state];
+  return (
+    <span role="status">
+      <Status level={level}>{repeats && run.state === "done" ? "Live" : word}</Status>
+    </span>
+  );
+}
+
+export function Summary({ run: { result, read, state, origin, place, tookMs, startedAt } }: { run: Run }) {
+  if (state === "failed") return <>The statement failed{place && ` in line ${place.line}, column ${place.column}`}.</>;
+  if (origin === "explain") return <>As a view, this query would run in these stages.</>;
+  if (!result)
+    return (
+      <>
+        Started at {format.time(startedAt)}, and ran for {format.duration(tookMs / 1000)}.
+      </>
+    );
+  return (
+    <>
+      <b>{format.plural(result.rows.length, "row")}</b> in {format.duration(tookMs / 1000)}, as of{" "}
+      {format.time(startedAt)}.
+      {read && ` The query read ${format.plural(read.records, "record")}, ${format.bytes(read.bytes)}.`}
+    </>
+  );
+}
+
+export function Result({ run }: { run: Run }) {
+  return (
+    <>
+      <div class="sql-notes">
+        {run.confirmations.map((text, at) => (
+          <Note key={at}>{safeBlock(text)}</Note>
+        ))}
+        {run.warnings.map((text, at) => (
+          <Note key={at} level="warn">
+            {safeBlock(text)}
+          </Note>
+        ))}
+        {run.state === "cut" && (
+          <Note level="warn">
+            <b>The result is too large for this page.</b> The rest of the request was cancelled. Add a LIMIT, or use the
+            command above.
+          </Note>
+        )}
+        <ErrorNote error={run.error} />
+        {run.origin === "link" && run.error && (
+          <Note>A link can only read. To make a change, check the statements and choose Run.</Note>
+        )}
+      </div>
+      {run.result && (run.origin === "explain" ? <Plan {...run.result} /> : <Grid key={run.sql} {...run.result} />)}
+    </>
+  );
+}
+
+function Plan({ columns, rows }: Rows) {
+  return (
+    <ol class="sql-plan" aria-label="Plan">
+      {rows.map(({ index, cells }) => (
+        <li key={index}>
+          <Facts
+            facts={columns.map(({ name }, at) => (cells[at] ? [name, <code>{safeBlock(cells[at])}</code>] : null))}
+          />
+        </li>
+      ))}
+    </ol>
+  );
+}
+
+const NULL = <span class="dim">NULL</span>;
+
+function measure({ columns, rows }: Pick<Rows, "columns" | "rows">) {
+  return columns.map(({ name, numeric }, at): Column<Row> => {
+    const longest = Math.max(name.length, ...rows.slice(0, ROWS_MEASURED).map(({ cells }) => cells[at]?.length ?? 0));
+    return {
+      id: `column ${at + 1}`,
+      title: name,
+      numeric,
+      width: clamp(longest + 4, 12, 48) * CHARACTER_PX,
+      cell: ({ cells }) => cells[at] ?? NULL,
+    };
+  });
+}
+
+function Grid({ columns, rows }: Rows) {
+  const measured = useMemo(() => measure({ columns, rows }), [rows]);
+  const open = rows[Number(param("row")) - 1];
+  const details = open && (
+    <Details title={`Row ${format.count(open.index + 1)}`} onClose={() => setParams({ row: null })}>
+      {columns.map(({ name }, at) => (
+        <div key={at} class="stack">
+          <h3>{safe(name)}</h3>
+          {open.cells[at] == null ? NULL : <Code label={safe(name)} text={open.cells[at]} />}
+        </div>
+      ))}
+    </Details>
+  );
+  return (
+    <WithDetails details={details}>
+      <Table
+        fill
+        label="Result"
+        rows={rows}
+        rowKey={(row) => row.index}
+        columns={measured}
+        selected={open?.index}
+        onOpen={(row) => setParams({ row: row.index + 1 })}
+        empty="No rows."
+      />
+    </WithDetails>
+  );
+}
