@@ -4,6 +4,8 @@ mod alerts;
 mod cluster;
 mod connectors;
 mod counts;
+mod groups;
+mod list;
 mod live;
 mod me;
 mod overview;
@@ -11,6 +13,7 @@ mod schemas;
 mod search;
 mod series;
 mod sql;
+mod topics;
 
 use axum::Router;
 use axum::http::{Method, StatusCode, Uri};
@@ -25,12 +28,14 @@ const RESOURCES: &[fn(Routes) -> Routes] = &[
     cluster::routes,
     connectors::routes,
     counts::routes,
+    groups::routes,
     me::routes,
     overview::routes,
     schemas::routes,
     search::routes,
     series::routes,
     sql::routes,
+    topics::routes,
 ];
 
 fn resources() -> Routes {

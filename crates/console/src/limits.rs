@@ -34,6 +34,12 @@ pub const SUBJECTS_PER_PAGE: usize = 100;
 /// The importing schemas that are looked up for one version.
 pub const REFERRERS_MAX: usize = 100;
 
+/// The rows in one response of a list.
+pub const LIST_ROWS_MAX: usize = 1000;
+pub const LIST_FILTER_BYTES_MAX: usize = 512;
+/// The prefixes beside the list of topics.
+pub const FACETS_MAX: usize = 40;
+
 /// Previews that wait to be confirmed. A new one evicts the oldest.
 pub const TOKENS_MAX: usize = 64;
 pub const TOKEN_LIFETIME: Duration = Duration::from_secs(600);

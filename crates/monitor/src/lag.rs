@@ -43,10 +43,10 @@ impl LagHistory {
         let lag = Lag {
             records,
             behind_seconds: behind,
-            is_lower_bound: lost > 0
-                || partitions.iter().any(|partition| {
-                    partition.committed.is_some() && partition.behind_seconds.is_none()
-                }),
+            is_lower_bound: partitions.iter().any(|partition| {
+                partition.is_lower_bound
+                    || (partition.committed.is_some() && partition.behind_seconds.is_none())
+            }),
             lost,
             read_rate: records.and_then(|_| self.committed.count(at_ms, offsets().sum())),
             // A steeper rise comes from a reset, or from old timestamps. It won't continue.

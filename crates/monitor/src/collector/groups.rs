@@ -150,6 +150,7 @@ fn with_lag(mut read: GroupPartition, log: &Partition) -> GroupPartition {
         // The end was read first, so a busy group can be past it.
         read.lag = Some(end.max(next).abs_diff(next));
         read.lost = next.abs_diff(committed);
+        read.is_lower_bound = read.lost > 0;
         read.behind_seconds = (next >= end).then_some(0.0);
     }
     read

@@ -11,6 +11,7 @@ use mainstem_client::Cluster;
 
 use crate::limits::{LOOKUPS_MAX, REQUEST_TIMEOUT, REQUESTS_IN_FLIGHT};
 use crate::model::{Group, GroupPartition, Snapshot, Topic};
+use crate::when::now_ms;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Position {
@@ -24,11 +25,11 @@ struct Position {
 enum Unread {
     Record {
         timestamp: i64,
+        /// When the monitor first saw it. It is at least that old, whatever its timestamp claims.
+        seen_ms: i64,
     },
     /// Only markers and aborted records follow, up to this end offset.
-    Nothing {
-        end: i64,
-    },
+    Nothing { end: i64 },
 }
 
 /// A partition with lag.
@@ -72,10 +73,13 @@ impl Timestamps {
                 Some(Unread::Nothing { .. }) => {
                     (read.lag, read.behind_seconds) = (Some(0), Some(0.0));
                 }
-                Some(&Unread::Record { timestamp }) if timestamp >= 0 => {
-                    read.behind_seconds = Some((snapshot.at_ms - timestamp).max(0) as f64 / 1000.0);
+                Some(&Unread::Record { timestamp, seen_ms }) => {
+                    let is_credible = (0..=seen_ms).contains(&timestamp);
+                    let since_ms = if is_credible { timestamp } else { seen_ms };
+                    read.behind_seconds = Some((snapshot.at_ms - since_ms).max(0) as f64 / 1000.0);
+                    read.is_lower_bound |= !is_credible;
                 }
-                _ => {}
+                None => {}
             }
         }
     }
@@ -90,6 +94,7 @@ async fn look_up(cluster: &Cluster, position: Position, end: i64) -> Option<(Pos
         position,
         found.map_or(Unread::Nothing { end }, |timestamp| Unread::Record {
             timestamp,
+            seen_ms: now_ms(),
         }),
     ))
 }

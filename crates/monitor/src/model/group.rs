@@ -42,6 +42,8 @@ pub struct GroupPartition {
     pub lag: Option<u64>,
     /// The age of the oldest unread record.
     pub behind_seconds: Option<f64>,
+    /// True if the real age may be higher: that record is gone, or its timestamp is missing or in the future.
+    pub is_lower_bound: bool,
     /// Offsets that were deleted unread.
     pub lost: u64,
     /// The id of the member that reads it.

@@ -1,0 +1,161 @@
+//! Consumer groups: how far they are behind, and where that leads.
+
+mod reset;
+mod row;
+
+use std::collections::BTreeMap;
+
+use axum::extract::State;
+use mainstem_monitor::alerts::Severity;
+use mainstem_monitor::model::{Group, GroupTopic, Part, TopicSettings};
+use mainstem_monitor::{Snapshot, SubjectKind};
+use mainstem_stdx::nearest;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::list::{cut, problems, select};
+use crate::Console;
+use crate::http::{ApiError, Json, Path, Query, Routes};
+use row::{GroupRow, urgency};
+
+pub(super) fn routes(routes: Routes) -> Routes {
+    routes
+        .get("/api/groups", "Lists groups with their lag.", list)
+        .get(
+            "/api/groups/{group}",
+            "Describes a group's lag, partitions and members.",
+            describe,
+        )
+        .post(
+            "/api/groups/{group}/reset/preview",
+            "Plans a reset of offsets. It changes nothing.",
+            reset::preview,
+        )
+        .post(
+            "/api/groups/{group}/reset",
+            "Applies a planned reset, or undoes one.",
+            reset::apply,
+        )
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+struct GroupListQuery {
+    /// Parts of names and comparisons, such as `billing lag>1m members=0`.
+    q: String,
+    /// `name` or a field of the filter, with `-` for descending order. By default, the most urgent group comes first.
+    sort: Option<String>,
+    /// The rows to leave out at the start.
+    skip: usize,
+    /// At most 1,000.
+    limit: Option<usize>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct GroupList {
+    /// Forecasts count from this time.
+    at_ms: i64,
+    total: usize,
+    matching: usize,
+    /// The matching group that loses data first, or else the one that is furthest behind.
+    worst: Option<GroupRow>,
+    /// The position of the first row among the matching groups.
+    skip: usize,
+    rows: Vec<GroupRow>,
+    /// Why groups are missing.
+    failure: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct GroupView {
+    /// Forecasts count from this time.
+    at_ms: i64,
+    group: Group,
+    /// Its worst alert.
+    problem: Option<Severity>,
+    /// The topic where it loses data first, or else is furthest behind.
+    worst_topic: Option<String>,
+    /// The retention and the kind of timestamps, by topic.
+    settings: BTreeMap<String, TopicSettings>,
+}
+
+async fn list(
+    State(console): State<Console>,
+    Query(query): Query<GroupListQuery>,
+) -> Result<Json<GroupList>, ApiError> {
+    let snapshot = console.snapshot().await?;
+    if snapshot.groups.is_empty() {
+        check_complete(&snapshot)?;
+    }
+    let alerts = console.monitor().alerts().active();
+    let troubled = problems(&alerts, SubjectKind::Group);
+    let rows = snapshot
+        .groups
+        .iter()
+        .map(|group| GroupRow::new(group, troubled.get(group.name.as_str()).copied()));
+    let rows = select(rows.collect(), &query.q, query.sort.as_deref())?;
+    let known = rows.iter().filter(|row| row.lag.behind_seconds.is_some());
+    Ok(Json(GroupList {
+        at_ms: snapshot.at_ms,
+        total: snapshot.groups.len(),
+        matching: rows.len(),
+        worst: known.min_by_key(|row| urgency(&row.lag, 0.001)).cloned(),
+        skip: query.skip.min(rows.len()),
+        rows: cut(rows, query.skip, query.limit),
+        failure: snapshot.failure(Part::Groups).map(str::to_owned),
+    }))
+}
+
+async fn describe(
+    State(console): State<Console>,
+    Path(name): Path<String>,
+) -> Result<Json<GroupView>, ApiError> {
+    let snapshot = console.snapshot().await?;
+    let group = find(&snapshot, &name)?;
+    let alerts = console.monitor().alerts().active();
+    let settings = |read: &GroupTopic| {
+        Some((
+            read.topic.clone(),
+            snapshot.topic(&read.topic)?.config.clone()?,
+        ))
+    };
+    Ok(Json(GroupView {
+        at_ms: snapshot.at_ms,
+        problem: problems(&alerts, SubjectKind::Group).remove(name.as_str()),
+        worst_topic: worst_topic(group).map(|read| read.topic.clone()),
+        settings: group.topics.iter().filter_map(settings).collect(),
+        group: group.clone(),
+    }))
+}
+
+pub(super) fn worst_topic(group: &Group) -> Option<&GroupTopic> {
+    group
+        .topics
+        .iter()
+        .min_by_key(|read| urgency(&read.lag, 1.0))
+}
+
+fn find<'a>(snapshot: &'a Snapshot, name: &str) -> Result<&'a Group, ApiError> {
+    if let Some(group) = snapshot.group(name) {
+        return Ok(group);
+    }
+    check_complete(snapshot)?;
+    let error = ApiError::not_found(format!("There is no group \"{name}\"."));
+    Err(
+        match nearest(
+            name,
+            snapshot.groups.iter().map(|group| group.name.as_str()),
+        ) {
+            Some(near) => error.remedy(format!("Did you mean \"{near}\"?")),
+            None => error.remedy("A group appears when a consumer joins it."),
+        },
+    )
+}
+
+fn check_complete(snapshot: &Snapshot) -> Result<(), ApiError> {
+    snapshot.failure(Part::Groups).map_or(Ok(()), |cause| {
+        Err(ApiError::unavailable("The groups can't be read.")
+            .why(cause)
+            .remedy("Find the cause: mainstem doctor"))
+    })
+}
