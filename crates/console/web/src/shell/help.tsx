@@ -20,7 +20,7 @@ const EVERYWHERE: Hint[] = [
 
 function pageHints(): Hint[] {
   const labels = new Map(bindings.value.map(({ key, label }) => [key, label]));
-  return [...Map.groupBy(labels.keys(), (key) => labels.get(key) ?? "")].filter(([label]) => label);
+  return [...Map.groupBy([...labels.keys()].sort(), (key) => labels.get(key) ?? "")].filter(([label]) => label);
 }
 
 const keycaps = (keys: string[]) => keys.map((key, at) => <kbd key={at}>{key === "Escape" ? "Esc" : key}</kbd>);

@@ -78,7 +78,7 @@ export function Result({ run }: { run: Run }) {
           </Note>
         )}
         <ErrorNote error={run.error} />
-        {run.origin === "link" && run.error && (
+        {run.origin === "link" && run.error?.what.includes("read-only") && (
           <Note>A link can only read. To make a change, check the statements and choose Run.</Note>
         )}
       </div>
