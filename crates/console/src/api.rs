@@ -4,11 +4,13 @@ mod alerts;
 mod cluster;
 mod connectors;
 mod counts;
+mod dead_letters;
 mod groups;
 mod list;
 mod live;
 mod me;
 mod overview;
+mod pipelines;
 mod schemas;
 mod search;
 mod series;
@@ -28,9 +30,11 @@ const RESOURCES: &[fn(Routes) -> Routes] = &[
     cluster::routes,
     connectors::routes,
     counts::routes,
+    dead_letters::routes,
     groups::routes,
     me::routes,
     overview::routes,
+    pipelines::routes,
     schemas::routes,
     search::routes,
     series::routes,

@@ -40,6 +40,19 @@ pub const LIST_FILTER_BYTES_MAX: usize = 512;
 /// The prefixes beside the list of topics.
 pub const FACETS_MAX: usize = 40;
 
+/// The sources, and the sinks, that the summary of a pipeline names.
+pub const PIPELINE_ENDS_MAX: usize = 8;
+/// Requests that read dead letters at once. Others wait.
+pub const LETTER_SCANS_MAX: usize = 2;
+/// How long one request reads dead letters.
+pub const LETTER_SCAN_TIME: Duration = Duration::from_secs(3);
+/// The newest offsets that are grouped by cause.
+pub const LETTERS_GROUPED_MAX: usize = 20_000;
+/// Examples of each cause.
+pub const LETTER_EXAMPLES: usize = 3;
+pub const LETTER_EXAMPLE_BYTES: usize = 2 << 10;
+pub const LETTER_HISTORY_STEPS: usize = 24;
+
 /// Previews that wait to be confirmed. A new one evicts the oldest.
 pub const TOKENS_MAX: usize = 64;
 pub const TOKEN_LIFETIME: Duration = Duration::from_secs(600);

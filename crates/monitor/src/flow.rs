@@ -1,11 +1,14 @@
 //! The flow of records as a graph, and its connected parts: the pipelines.
 
+mod edges;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::model::{Connector, ConnectorKind, Job, JobKind, JobOutput};
+pub use edges::edges;
 
 /// The kinds of nodes. Earlier ones make better names for a pipeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
@@ -47,6 +50,13 @@ pub struct Pipeline {
     pub edges: Vec<FlowEdge>,
 }
 
+impl Pipeline {
+    /// Both ends of each edge, so nodes repeat.
+    pub fn nodes(&self) -> impl Iterator<Item = &FlowNode> {
+        self.edges.iter().flat_map(|edge| [&edge.from, &edge.to])
+    }
+}
+
 impl FlowKind {
     pub fn node(self, name: &str) -> FlowNode {
         FlowNode {
@@ -57,7 +67,7 @@ impl FlowKind {
 }
 
 impl FlowEdge {
-    pub fn new(from: FlowNode, to: FlowNode, rate: Option<f64>) -> Self {
+    fn new(from: FlowNode, to: FlowNode, rate: Option<f64>) -> Self {
         Self {
             from,
             to,
@@ -68,7 +78,7 @@ impl FlowEdge {
     }
 
     /// The edges into and out of a job.
-    pub fn of_job(job: &Job) -> Vec<Self> {
+    fn of_job(job: &Job) -> Vec<Self> {
         let node = match job.kind {
             JobKind::Sink => FlowKind::Sink.node(&job.name),
             JobKind::View | JobKind::Insert => FlowKind::View.node(&job.name),
@@ -90,7 +100,7 @@ impl FlowEdge {
     }
 
     /// The edges into and out of a connector. Its figures are totals, so they describe a topic only if there is just one.
-    pub fn of_connector(connector: &Connector) -> Vec<Self> {
+    fn of_connector(connector: &Connector) -> Vec<Self> {
         let node = || FlowKind::Connector.node(&connector.name);
         let topics = connector
             .topics

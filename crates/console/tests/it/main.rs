@@ -8,6 +8,7 @@ mod cluster;
 mod connectors;
 mod groups;
 mod live;
+mod pipelines;
 mod schemas;
 mod site;
 mod sql;

@@ -23,7 +23,7 @@ pub(crate) struct Site {
     pub(crate) cluster: Cluster,
     pub(crate) monitor: Monitor,
     pub(crate) http: reqwest::Client,
-    running: Option<(Worker, RunningNode)>,
+    running: Option<(Option<Worker>, RunningNode)>,
     pub(crate) dir: TempDir,
 }
 
@@ -81,9 +81,14 @@ impl Site {
                 .timeout(PATIENCE)
                 .build()
                 .unwrap(),
-            running: Some((Worker::start(worker).unwrap(), node)),
+            running: Some((Some(Worker::start(worker).unwrap()), node)),
             dir,
         }
+    }
+
+    pub(crate) fn stop_worker(&mut self) {
+        let worker = self.running.as_mut().unwrap().0.take();
+        std::thread::spawn(|| drop(worker)).join().unwrap();
     }
 
     pub(crate) async fn create_topic(&self, name: &str, partitions: i32) {

@@ -277,6 +277,7 @@ impl Run {
 fn cluster_options(bootstrap: &str) -> ClusterOptions {
     ClusterOptions {
         bootstrap: bootstrap.to_owned(),
+        client_id: "demo-shop".to_owned(),
         ..ClusterOptions::default()
     }
 }

@@ -55,6 +55,15 @@ impl Snapshot {
         )
     }
 
+    /// The topic with the dead letters of a topic's contract, if it exists.
+    pub fn diverted(&self, topic: &str) -> Option<&Topic> {
+        let config = self.topic(topic)?.config.as_ref();
+        match config.and_then(|config| config.changed.get("mainstem.contract.divert.topic")) {
+            Some(chosen) if !chosen.is_empty() => self.topic(chosen),
+            _ => self.topic(&format!("dlq.contract.{topic}")),
+        }
+    }
+
     pub fn group(&self, name: &str) -> Option<&Group> {
         self.groups.get(
             self.groups

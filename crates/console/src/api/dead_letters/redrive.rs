@@ -1,0 +1,198 @@
+//! A redrive in two steps. The dry run counts the waiting letters, and its token puts back those and no newer ones.
+
+use std::collections::BTreeMap;
+
+use axum::Extension;
+use axum::extract::State;
+use axum::http::Method;
+use mainstem_jobs::redrive::{Envelope, Mailbox, Marks, Progress, redrive};
+use mainstem_monitor::flow::{self, FlowKind, FlowNode};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::progress::StoredProgress;
+use super::{OwnerKind, OwnerPath, Scans, scan};
+use crate::Console;
+use crate::http::{ApiError, Json, Path};
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RedriveRequest {
+    /// Write nothing, and return a token.
+    #[serde(default)]
+    dry_run: bool,
+    /// Applies a dry run.
+    token: Option<String>,
+}
+
+#[derive(Debug, Default, Serialize, JsonSchema)]
+pub(super) struct RedriveReport {
+    /// The records that go back, or went back.
+    records: u64,
+    /// Letters that stay: those of others, computed rows, and records of deleted topics.
+    skipped: u64,
+    /// Where the records go. Only a dry run lists that.
+    targets: Vec<RedriveTarget>,
+    /// True if more letters wait than one dry run reads.
+    has_more: bool,
+    /// Set by a dry run that has something to apply.
+    token: Option<String>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct RedriveTarget {
+    topic: String,
+    records: u64,
+    /// The other jobs, connectors and groups that will get the records. Consumers without a group aren't known.
+    other_readers: Vec<FlowNode>,
+}
+
+struct Plan {
+    owner: OwnerPath,
+    topic_id: String,
+    until: Marks,
+}
+
+pub(super) async fn run(
+    State(console): State<Console>,
+    Extension(scans): Extension<Scans>,
+    Path(path): Path<OwnerPath>,
+    Json(request): Json<RedriveRequest>,
+) -> Result<Json<RedriveReport>, ApiError> {
+    let turn = scans.0.acquire_owned().await;
+    match (request.dry_run, request.token) {
+        (true, None) => preview(&console, path).await.map(Json),
+        (false, Some(token)) => {
+            let plan = console.tokens().redeem(&token)?;
+            // The task goes on if the browser disconnects.
+            let task = tokio::spawn(async move {
+                let _turn = turn;
+                apply(&console, &path, plan).await
+            });
+            task.await.map_err(ApiError::unavailable)?.map(Json)
+        }
+        _ => Err(
+            ApiError::bad_request("A redrive needs either dry_run or token.")
+                .remedy(r#"Send {"dry_run":true} first, then the token from its response."#),
+        ),
+    }
+}
+
+async fn preview(console: &Console, path: OwnerPath) -> Result<RedriveReport, ApiError> {
+    let Some((_, mailbox)) = path.open(console).await? else {
+        return Ok(RedriveReport::default());
+    };
+    let mut reading = mailbox.read(&progress(console, &path, &mailbox).await?);
+    let (mut by_topic, mut skipped) = (BTreeMap::new(), 0);
+    scan(&mut reading, |letter| {
+        let envelope = Envelope::of(letter);
+        match mailbox.origin(&envelope) {
+            Some((topic, _)) if envelope.owner == Some(path.owner()) => {
+                *by_topic.entry(topic).or_default() += 1
+            }
+            _ => skipped += 1,
+        }
+    })
+    .await?;
+    let edges = flow::edges(&*console.snapshot().await?);
+    let targets = by_topic.iter().map(|(topic, records)| {
+        let topic = FlowKind::Topic.node(topic);
+        let reads = edges
+            .iter()
+            .filter(|edge| edge.from == topic && !is_owner(&path, &edge.to));
+        RedriveTarget {
+            other_readers: reads.map(|edge| edge.to.clone()).collect(),
+            topic: topic.name,
+            records: *records,
+        }
+    });
+    let (records, has_more) = (by_topic.values().sum(), !reading.has_ended());
+    let plan = Plan {
+        owner: path.clone(),
+        topic_id: mailbox.topic_id.clone(),
+        until: reading.reached(),
+    };
+    Ok(RedriveReport {
+        records,
+        skipped,
+        targets: targets.collect(),
+        has_more,
+        token: (records > 0 || has_more).then(|| console.tokens().issue(plan)),
+    })
+}
+
+fn is_owner(path: &OwnerPath, node: &FlowNode) -> bool {
+    path.name == node.name
+        && matches!(
+            (path.kind, node.kind),
+            (OwnerKind::Job, FlowKind::View | FlowKind::Sink)
+                | (OwnerKind::Connector, FlowKind::Connector)
+        )
+}
+
+async fn progress(
+    console: &Console,
+    path: &OwnerPath,
+    mailbox: &Mailbox,
+) -> Result<Marks, ApiError> {
+    if path.kind != OwnerKind::Connector {
+        return Ok(StoredProgress::new(console.cluster().await?, path, mailbox)
+            .read()
+            .await?);
+    }
+    let stored = console
+        .connect()?
+        .send(
+            Method::GET,
+            &["connectors", &path.name, "redrive"],
+            "",
+            None,
+        )
+        .await?;
+    stored
+        .and_then(|stored| Marks::deserialize(&stored["next"]).ok())
+        .ok_or_else(|| {
+            ApiError::conflict(format!(
+                "Connect can't redrive the dead letters of {}.",
+                path.name
+            ))
+            .why("Only connectors that run in Mainstem support it.")
+        })
+}
+
+async fn apply(console: &Console, path: &OwnerPath, plan: Plan) -> Result<RedriveReport, ApiError> {
+    let opened = path.open(console).await?;
+    let Some((_, mut mailbox)) =
+        opened.filter(|(_, mailbox)| plan.owner == *path && plan.topic_id == mailbox.topic_id)
+    else {
+        return Err(
+            ApiError::conflict("The preview was for other dead letters.")
+                .remedy("Request a new preview."),
+        );
+    };
+    let [records, skipped] = if path.kind == OwnerKind::Connector {
+        let bounds = json!({ "until": plan.until });
+        let done = console
+            .connect()?
+            .call(
+                Method::POST,
+                &["connectors", &path.name, "redrive"],
+                "",
+                Some(&bounds),
+            )
+            .await?;
+        ["records", "skipped"].map(|count| done[count].as_u64().unwrap_or(0))
+    } else {
+        mailbox.end_at(&plan.until);
+        let progress = StoredProgress::new(console.cluster().await?, path, &mailbox);
+        progress.create().await?;
+        let done = redrive(&mailbox, path.owner(), &progress).await?;
+        [done.records, done.skipped]
+    };
+    Ok(RedriveReport {
+        records,
+        skipped,
+        ..RedriveReport::default()
+    })
+}
