@@ -75,10 +75,10 @@ impl Run {
             let address = node.address.clone();
             (Some(node), address, String::new())
         };
-        let cluster = match &node {
-            Some(node) => node.connect().await?,
-            None => Cluster::connect(cluster_options(&bootstrap)).await?,
-        };
+        if let Some(node) = &node {
+            node.connect().await?; // waits until it listens
+        }
+        let cluster = Cluster::connect(cluster_options(&bootstrap)).await?;
         let needs_worker = options.chaos || node.is_none();
         let worker = needs_worker.then(|| OwnProcess::worker(&dir.path, &bootstrap));
         let console = node

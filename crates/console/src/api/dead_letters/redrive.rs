@@ -89,7 +89,7 @@ async fn preview(console: &Console, path: OwnerPath) -> Result<RedriveReport, Ap
         let envelope = Envelope::of(letter);
         match mailbox.origin(&envelope) {
             Some((topic, _)) if envelope.owner == Some(path.owner()) => {
-                *by_topic.entry(topic).or_default() += 1
+                *by_topic.entry(topic).or_default() += 1;
             }
             _ => skipped += 1,
         }
