@@ -15,6 +15,7 @@ mod schemas;
 mod search;
 mod series;
 mod sql;
+mod topic;
 mod topics;
 
 use axum::Router;
@@ -40,6 +41,7 @@ const RESOURCES: &[fn(Routes) -> Routes] = &[
     series::routes,
     sql::routes,
     topics::routes,
+    topic::routes,
 ];
 
 fn resources() -> Routes {

@@ -11,7 +11,8 @@ mod console;
 mod gateway;
 mod http;
 pub mod limits;
-pub mod record;
+mod record;
+mod scan;
 mod tokens;
 
 pub use api::openapi;

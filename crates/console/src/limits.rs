@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::record::ViewLimits;
+
 /// Requests that wait for the console's thread.
 pub const REQUESTS_AHEAD: usize = 64;
 /// Enough for the largest record that a topic accepts by default, as Base64.
@@ -67,3 +69,44 @@ pub const PARTS_AHEAD: usize = 4;
 pub const QUERY_PROGRESS: Duration = Duration::from_millis(500);
 /// The problems, and the topics, that the overview lists.
 pub(crate) const OVERVIEW_ROWS: usize = 6;
+
+/// Consumers that fetch at once, for all searches and tails together.
+pub const READERS_MAX: usize = 4;
+/// One fetch of a reader. A larger batch still comes whole.
+pub const FETCH_BYTES: i32 = 256 << 10;
+/// Searches and downloads that run at once.
+pub const SCANS_MAX: usize = 32;
+/// How often a search reports its progress.
+pub const SCAN_PROGRESS: Duration = Duration::from_millis(200);
+pub const PAGE_RECORDS: usize = 100;
+pub const PAGE_RECORDS_MAX: usize = 500;
+pub const FILTER_BYTES_MAX: usize = 1024;
+/// A search reads a partition in windows. They grow until they hold about this much.
+pub const WINDOW_BYTES: usize = 2 << 20;
+pub const WINDOW_OFFSETS_FIRST: i64 = 16;
+pub const WINDOW_OFFSETS_MAX: i64 = 1 << 15;
+
+pub const TAILS_MAX: usize = 128;
+/// Records that a tail sends per tick.
+pub const TAIL_RECORDS: usize = 200;
+/// After this many bytes or checked records in one tick, a tail skips the rest.
+pub const TAIL_BYTES: usize = 16 << 20;
+pub const TAIL_CHECKS: u64 = 50_000;
+
+pub const VOLUME_BUCKETS_MAX: usize = 90;
+/// Buckets times partitions. Each is a lookup in a time index.
+pub const VOLUME_LOOKUPS_MAX: usize = 6000;
+
+/// Schema ids whose lookup may fail in one search, per `SCHEMA_RETRY`.
+pub const FAILED_SCHEMAS_MAX: usize = 32;
+pub const SCHEMA_RETRY: Duration = Duration::from_secs(30);
+pub(crate) const LIST_VIEW: ViewLimits = ViewLimits {
+    payload_bytes: 512,
+    header_bytes: 64,
+    headers: 4,
+};
+pub(crate) const DETAIL_VIEW: ViewLimits = ViewLimits {
+    payload_bytes: 64 << 10,
+    header_bytes: 4 << 10,
+    headers: 64,
+};

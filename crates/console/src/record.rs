@@ -1,62 +1,65 @@
 //! A record as the pages show it. Payloads and offsets travel as text, so 64-bit numbers stay exact.
 
+mod decoder;
 mod payload;
 #[cfg(test)]
 mod tests;
 
 use mainstem_client::Record;
+use mainstem_monitor::Int64;
 use mainstem_schema::event::{Attribute, Fields};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-pub use payload::{Decoded, Payload, PayloadFormat};
+pub(crate) use decoder::Decoder;
+pub(crate) use payload::{Decoded, Payload};
 
 #[derive(Debug, Clone, Serialize, JsonSchema)]
-pub struct RecordView {
-    pub partition: i32,
-    pub offset: String,
-    pub timestamp_ms: i64,
-    pub key: Option<Payload>,
+pub(crate) struct RecordView {
+    pub(crate) partition: i32,
+    pub(crate) offset: Int64,
+    pub(crate) timestamp_ms: i64,
+    pub(crate) key: Option<Payload>,
     /// Null for a tombstone.
-    pub value: Option<Payload>,
+    pub(crate) value: Option<Payload>,
     /// The first headers, in their stored order.
-    pub headers: Vec<RecordHeader>,
+    pub(crate) headers: Vec<RecordHeader>,
     /// Includes the headers that are left out.
-    pub header_count: usize,
-    pub event: Vec<EventAttribute>,
+    pub(crate) header_count: usize,
+    pub(crate) event: Vec<EventAttribute>,
 }
 
 #[derive(Debug, Clone, Serialize, JsonSchema)]
-pub struct RecordHeader {
-    pub name: Payload,
-    pub value: Option<Payload>,
+pub(crate) struct RecordHeader {
+    pub(crate) name: Payload,
+    pub(crate) value: Option<Payload>,
 }
 
 /// Comes from a field of the value, or else from a CloudEvents header.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
-pub struct EventAttribute {
+pub(crate) struct EventAttribute {
     /// For example `event_id`.
-    pub name: &'static str,
-    pub value: Payload,
+    pub(crate) name: &'static str,
+    pub(crate) value: Payload,
 }
 
 /// Bounds the size of a view.
 #[derive(Debug, Clone, Copy)]
-pub struct ViewLimits {
-    pub payload_bytes: usize,
-    pub header_bytes: usize,
-    pub headers: usize,
+pub(crate) struct ViewLimits {
+    pub(crate) payload_bytes: usize,
+    pub(crate) header_bytes: usize,
+    pub(crate) headers: usize,
 }
 
 /// A whole record with its key and value decoded.
-pub struct DecodedRecord<'a> {
-    pub record: &'a Record,
-    pub key: Option<Decoded<'a>>,
-    pub value: Option<Decoded<'a>>,
+pub(crate) struct DecodedRecord<'a> {
+    pub(crate) record: &'a Record,
+    pub(crate) key: Option<Decoded<'a>>,
+    pub(crate) value: Option<Decoded<'a>>,
 }
 
 impl DecodedRecord<'_> {
-    pub fn view(&self, limits: ViewLimits) -> RecordView {
+    pub(crate) fn view(&self, limits: ViewLimits) -> RecordView {
         let record = self.record;
         let payload = |decoded: &Decoded| decoded.view(limits.payload_bytes);
         let plain = |bytes: &[u8]| Decoded::plain(bytes).view(limits.header_bytes);
@@ -67,7 +70,7 @@ impl DecodedRecord<'_> {
         });
         RecordView {
             partition: record.partition,
-            offset: record.offset.to_string(),
+            offset: Int64(record.offset),
             timestamp_ms: record.timestamp,
             key: self.key.as_ref().map(payload),
             value: self.value.as_ref().map(payload),
@@ -90,7 +93,7 @@ impl DecodedRecord<'_> {
         Attribute::ALL.into_iter().filter_map(find).collect()
     }
 
-    fn last_header(&self, name: &str) -> Option<&[u8]> {
+    pub(crate) fn last_header(&self, name: &str) -> Option<&[u8]> {
         let (_, value) = self.record.headers.iter().rfind(|(key, _)| key == name)?;
         value.as_deref()
     }

@@ -1,6 +1,6 @@
 //! Formats and truncation of payloads.
 
-use super::PayloadFormat::{Base64, Json, Text};
+use super::payload::PayloadFormat::{Base64, Json, Text};
 use super::*;
 
 #[test]

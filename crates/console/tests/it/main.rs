@@ -12,4 +12,6 @@ mod pipelines;
 mod schemas;
 mod site;
 mod sql;
+mod topic;
+mod topic_load;
 mod topics;

@@ -1,0 +1,191 @@
+//! One topic: its state, its config and its records.
+
+mod config;
+mod produce;
+mod record;
+mod search;
+mod state;
+mod tail;
+mod volume;
+
+use std::sync::Arc;
+
+use mainstem_client::{Isolation, TopicDetail};
+use mainstem_monitor::when;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::Console;
+use crate::http::{ApiError, Routes};
+use crate::limits::{SCANS_MAX, TAILS_MAX};
+use crate::record::Decoder;
+use crate::scan::{Filter, Readers, Search, Source, Spans};
+
+pub(super) fn routes(routes: Routes) -> Routes {
+    routes
+        .get(
+            "/api/topics/{topic}",
+            "A topic with its partitions, readers and writers.",
+            state::get,
+        )
+        .get(
+            "/api/topics/{topic}/config",
+            "The config of a topic, changed values first.",
+            config::get,
+        )
+        .get(
+            "/api/topics/{topic}/schemas",
+            "The latest schemas of a topic's keys and values.",
+            produce::schemas,
+        )
+        .get(
+            "/api/topics/{topic}/messages",
+            "Searches records. Disconnect to cancel.",
+            search::get,
+        )
+        .post(
+            "/api/topics/{topic}/messages",
+            "Produces a record.",
+            produce::post,
+        )
+        .get(
+            "/api/topics/{topic}/messages/{partition}/{offset}",
+            "One record.",
+            record::get,
+        )
+        .get(
+            "/api/topics/{topic}/messages/{partition}/{offset}/{part}",
+            "Downloads a whole key, value or record.",
+            record::download,
+        )
+        .get(
+            "/api/topics/{topic}/tail",
+            "Follows new records. A busy topic is sampled.",
+            tail::get,
+        )
+        .get(
+            "/api/topics/{topic}/volume",
+            "Counts offsets by time.",
+            volume::get,
+        )
+        .with(Budget {
+            readers: Arc::new(Readers::new()),
+            scans: Arc::new(Semaphore::new(SCANS_MAX)),
+            tails: Arc::new(Semaphore::new(TAILS_MAX)),
+        })
+}
+
+/// Bounds the reading of all topics together.
+#[derive(Clone)]
+struct Budget {
+    readers: Arc<Readers>,
+    scans: Arc<Semaphore>,
+    tails: Arc<Semaphore>,
+}
+
+impl Budget {
+    fn admit_scan(&self) -> Result<OwnedSemaphorePermit, ApiError> {
+        self.scans.clone().try_acquire_owned().map_err(|_| {
+            ApiError::busy(format!(
+                "The console already runs {SCANS_MAX} searches and downloads."
+            ))
+            .remedy("Cancel one, or try again when one has finished.")
+        })
+    }
+
+    fn admit_tail(&self) -> Result<OwnedSemaphorePermit, ApiError> {
+        self.tails.clone().try_acquire_owned().map_err(|_| {
+            ApiError::busy(format!("The console already runs {TAILS_MAX} live tails."))
+                .remedy("Stop one, or follow the topic with mainstem consume.")
+        })
+    }
+
+    /// One partition of a topic, or all.
+    async fn source(
+        &self,
+        console: &Console,
+        topic: &str,
+        partition: Option<i32>,
+        uncommitted: bool,
+    ) -> Result<Source, ApiError> {
+        let all = find(console, topic, partition)
+            .await?
+            .partitions
+            .into_iter()
+            .map(|it| it.index);
+        Ok(Source {
+            readers: self.readers.clone(),
+            cluster: console.cluster().await?,
+            topic: topic.into(),
+            partitions: partition.map_or_else(|| all.collect(), |one| vec![one]),
+            isolation: if uncommitted {
+                Isolation::ReadUncommitted
+            } else {
+                Isolation::ReadCommitted
+            },
+        })
+    }
+}
+
+/// Fails at once for an unknown topic or partition. The client would retry until its timeout.
+async fn find(
+    console: &Console,
+    name: &str,
+    partition: Option<i32>,
+) -> Result<TopicDetail, ApiError> {
+    let topic = console
+        .cluster()
+        .await?
+        .find_topic(name)
+        .await?
+        .ok_or_else(|| no_such_topic(name))?;
+    match partition {
+        Some(index) if topic.partitions.iter().all(|it| it.index != index) => {
+            let last = topic.partitions.len().saturating_sub(1);
+            Err(
+                ApiError::not_found(format!("Topic {name} has no partition {index}."))
+                    .remedy(format!("Choose one from 0 to {last}.")),
+            )
+        }
+        _ => Ok(topic),
+    }
+}
+
+fn no_such_topic(name: &str) -> ApiError {
+    ApiError::not_found(format!("There is no topic {name}."))
+        .remedy("List the topics: mainstem topic list")
+}
+
+fn decoder(console: &Console) -> Decoder {
+    Decoder::new(console.registry().ok())
+}
+
+fn new_search(
+    console: &Console,
+    source: Source,
+    key: Option<String>,
+    filter: &str,
+) -> Result<Search, ApiError> {
+    let filter = Filter::new(key, filter).map_err(|error| {
+        ApiError::bad_request(error).remedy(
+            "Write words, 'quoted text', or conditions such as: status = PAID and amount > 10",
+        )
+    })?;
+    Ok(Search {
+        source,
+        decoder: decoder(console),
+        filter,
+    })
+}
+
+fn parse_time(text: Option<&str>) -> Result<Option<i64>, ApiError> {
+    text.map(when::time)
+        .transpose()
+        .map_err(ApiError::bad_request)
+}
+
+fn parse_cursor(text: &str) -> Result<Spans, ApiError> {
+    Spans::parse(text).ok_or_else(|| {
+        ApiError::bad_request("The cursor is invalid.")
+            .remedy("Pass it exactly as an earlier response returned it.")
+    })
+}

@@ -1,0 +1,79 @@
+//! Decodes records by their registered schemas.
+//!
+//! Binary data can look like a schema id, even like a different one in each record. So failed lookups are remembered and limited.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use mainstem_client::Record;
+use mainstem_schema::client::Client;
+use mainstem_schema::{Schema, wire};
+use tokio::time::Instant;
+
+use super::{Decoded, DecodedRecord};
+use crate::limits::{FAILED_SCHEMAS_MAX, SCHEMA_RETRY};
+
+pub(crate) struct Decoder {
+    registry: Option<Client>,
+    /// When and why the lookup of an id failed.
+    failed: BTreeMap<i32, (Instant, String)>,
+}
+
+impl Decoder {
+    /// Without a registry, all bytes stay as they are.
+    pub(crate) fn new(registry: Option<Client>) -> Self {
+        Self {
+            registry,
+            failed: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) async fn decode<'a>(&mut self, record: &'a Record) -> DecodedRecord<'a> {
+        DecodedRecord {
+            record,
+            key: self.payload(record.key.as_deref()).await,
+            value: self.payload(record.value.as_deref()).await,
+        }
+    }
+
+    async fn payload<'a>(&mut self, bytes: Option<&'a [u8]>) -> Option<Decoded<'a>> {
+        let mut decoded = Decoded::plain(bytes?);
+        if let Ok((id @ 1.., body)) = wire::split(bytes?)
+            && let Some(schema) = self.schema(id).await
+        {
+            let mut json = Vec::new();
+            decoded.schema_id = Some(id);
+            match schema.map(|schema| schema.to_json(body, &mut json)) {
+                Ok(Ok(())) => decoded.content = json.into(),
+                Ok(Err(violation)) => decoded.error = Some(violation.to_string()),
+                Err(reason) => decoded.error = Some(reason),
+            }
+        }
+        Some(decoded)
+    }
+
+    async fn schema(&mut self, id: i32) -> Option<Result<Arc<Schema>, String>> {
+        let registry = self.registry.as_ref()?;
+        if let Some(schema) = registry.cached(id) {
+            return Some(Ok(schema));
+        }
+        let now = Instant::now();
+        self.failed.retain(|_, (at, _)| now - *at < SCHEMA_RETRY);
+        if let Some((_, reason)) = self.failed.get(&id) {
+            return Some(Err(reason.clone()));
+        }
+        if self.failed.len() >= FAILED_SCHEMAS_MAX {
+            return Some(Err(format!(
+                "schema {id} wasn't looked up, because too many other ids failed"
+            )));
+        }
+        Some(registry.schema(id).await.map_err(|error| {
+            let reason = match error.is_not_found() {
+                true => format!("schema {id} is not in the registry"),
+                false => error.to_string(),
+            };
+            self.failed.insert(id, (Instant::now(), reason.clone()));
+            reason
+        }))
+    }
+}

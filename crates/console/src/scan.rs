@@ -1,0 +1,77 @@
+//! Searches ranges of a topic, one window of one partition at a time.
+//!
+//! Invariant: between two steps a scan holds at most a page of truncated records. Whole records exist only during a step, which borrows
+//! one of the few [`Readers`]. So a client that stops reading holds little memory and delays nobody.
+
+mod filter;
+mod merge;
+mod readers;
+mod spans;
+
+use mainstem_client::Record;
+
+use crate::http::ApiError;
+use crate::limits::LIST_VIEW;
+use crate::record::{Decoder, RecordView};
+use merge::{Merge, Window};
+
+pub(crate) use filter::Filter;
+pub(crate) use merge::RecordOrder;
+pub(crate) use readers::{Readers, Source};
+pub(crate) use spans::Spans;
+
+/// A topic, and the records to look for in it.
+pub(crate) struct Search {
+    pub(crate) source: Source,
+    pub(crate) decoder: Decoder,
+    pub(crate) filter: Filter,
+}
+
+/// Collects one page of a search.
+pub(crate) struct Scan {
+    pub(crate) page: Merge<RecordView>,
+    pub(crate) records_read: u64,
+    pub(crate) bytes_read: usize,
+}
+
+impl Scan {
+    pub(crate) fn new(spans: Spans, order: RecordOrder, limit: usize) -> Self {
+        Self {
+            page: Merge::new(spans, order, limit),
+            records_read: 0,
+            bytes_read: 0,
+        }
+    }
+
+    /// Reads one window. Returns false if the page is complete.
+    pub(crate) async fn step(&mut self, search: &mut Search) -> Result<bool, ApiError> {
+        let Some((partition, offsets)) = self.page.next_window() else {
+            return Ok(false);
+        };
+        let mut window = Window::new(partition, offsets.clone());
+        let mut reading = search.source.read(partition, offsets).await?;
+        while let Some(record) = reading.next().await? {
+            let decoded = search.decoder.decode(&record).await;
+            let found = search
+                .filter
+                .matches(&decoded)
+                .then_some(|| decoded.view(LIST_VIEW));
+            self.page
+                .note(&mut window, (record.offset, record.timestamp), found);
+            window.bytes += size(&record);
+            self.records_read += 1;
+        }
+        self.bytes_read += window.bytes;
+        self.page.add(window);
+        Ok(true)
+    }
+}
+
+fn size(record: &Record) -> usize {
+    let headers = record.headers.iter().map(|(_, value)| value);
+    headers
+        .chain([&record.key, &record.value])
+        .flatten()
+        .map(|bytes| bytes.len())
+        .sum()
+}

@@ -1,0 +1,186 @@
+//! Searching, decoding and producing the records of one topic.
+
+use mainstem_client::{
+    ConfigChange, Deliveries, NewRecord, Producer, ProducerOptions, TransactionalWriter,
+    WriterOptions,
+};
+use mainstem_protocol::Str;
+use mainstem_schema::SchemaType;
+use mainstem_schema::client::Client;
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::site::Site;
+
+pub(crate) const MESSAGES: &str = "/api/topics/orders/messages";
+
+pub(crate) async fn site_with_topic() -> Site {
+    let site = Site::start().await;
+    site.create_topic("orders", 2).await;
+    let keep = ConfigChange::Set("retention.ms".to_owned(), "-1".to_owned());
+    site.cluster.alter_topic("orders", &[keep]).await.unwrap();
+    site
+}
+
+/// Record `n` has the key `n` and the time `1000 + n`, and goes to partition `n % 2`.
+pub(crate) async fn fill(site: &Site, count: i32, value: impl Fn(i32) -> Vec<u8>) {
+    let producer = Producer::new(&site.cluster, ProducerOptions::default());
+    let (topic, mut sent) = (Str::from("orders"), Deliveries::default());
+    for n in 0..count {
+        let (key, value) = (n.to_string(), value(n));
+        let record = NewRecord {
+            partition: Some(n % 2),
+            timestamp: 1000 + i64::from(n),
+            ..NewRecord::new(&topic, Some(key.as_bytes()), Some(&value))
+        };
+        sent.push(producer.send(record).await.unwrap());
+    }
+    sent.settle().await.unwrap();
+}
+
+/// Returns the records and the last line.
+pub(crate) async fn search(site: &Site, query: &str) -> (Vec<Value>, Value) {
+    let lines = site
+        .stream(&format!("{MESSAGES}?{query}"))
+        .await
+        .rest()
+        .await;
+    let last = lines.last().unwrap().clone();
+    assert!(last["is_done"] == true && last["error"].is_null(), "{last}");
+    let records = lines
+        .iter()
+        .flat_map(|line| line["records"].as_array().unwrap());
+    (records.cloned().collect(), last)
+}
+
+async fn keys(site: &Site, query: &str) -> String {
+    let (records, _) = search(site, query).await;
+    Vec::from_iter(records.iter().map(|it| it["key"]["text"].as_str().unwrap())).join(" ")
+}
+
+#[tokio::test]
+async fn searches_cover_the_whole_history() {
+    let site = site_with_topic().await;
+    assert_eq!(keys(&site, "").await, "");
+    fill(&site, 1000, |n| json!({ "n": n }).to_string().into()).await;
+    let (_, first) = search(&site, "limit=3").await;
+    for (query, expected) in [
+        ("limit=3", "999 998 997"),
+        (
+            &format!("limit=2&cursor={}", first["cursor"].as_str().unwrap()),
+            "996 995",
+        ),
+        ("limit=3&order=oldest", "0 1 2"),
+        ("part=1&offset=1", "3 1"),
+        ("part=0&offset=498&order=oldest", "996 998"),
+        ("from=1500&to=1503", "502 501 500"),
+        ("from=-1h", ""),
+        ("key=7", "7"),
+        ("where=n<2 or n=600", "600 1 0"),
+        ("offset=-9223372036854775808", ""),
+    ] {
+        assert_eq!(keys(&site, query).await, expected, "{query}");
+    }
+    for (rest, status) in [
+        ("?part=2", 404),
+        ("?where=n<", 400),
+        ("?from=soon", 400),
+        ("?cursor=x", 400),
+        ("/0/500", 404),
+    ] {
+        assert_eq!(
+            site.call(Method::GET, &format!("{MESSAGES}{rest}"), Value::Null)
+                .await
+                .0,
+            status,
+            "{rest}"
+        );
+    }
+    let volume = site
+        .get("/api/topics/orders/volume?to=2600&buckets=4")
+        .await;
+    assert_eq!(
+        volume,
+        json!({ "from_ms": 1000, "step_ms": 400, "counts": [400, 400, 200, 0] })
+    );
+    assert_eq!(
+        site.get("/api/topics/orders").await["topic"]["records"],
+        1000
+    );
+    assert_eq!(
+        site.get("/api/topics/orders/config").await[0]["is_default"],
+        false
+    );
+}
+
+#[tokio::test]
+async fn open_and_aborted_transactions_show_only_on_request() {
+    let (site, topic) = (site_with_topic().await, Str::from("orders"));
+    let mut writer = TransactionalWriter::claim(&site.cluster, "writer", WriterOptions::default())
+        .await
+        .unwrap();
+    for key in ["committed", "aborted", "open"] {
+        let record = NewRecord {
+            partition: Some(0),
+            ..NewRecord::new(&topic, Some(key.as_bytes()), None)
+        };
+        writer.append(record).await.unwrap().await.unwrap();
+        match key {
+            "committed" => drop(writer.commit().await),
+            "aborted" => writer.abort().await.unwrap(),
+            _ => {}
+        }
+    }
+    assert_eq!(keys(&site, "").await, "committed");
+    assert_eq!(
+        keys(&site, "uncommitted=true").await,
+        "open aborted committed"
+    );
+    let marker = format!("{MESSAGES}/0/1");
+    assert_eq!(site.call(Method::GET, &marker, Value::Null).await.0, 404);
+}
+
+#[tokio::test]
+async fn schemas_encode_and_decode_exactly() {
+    let site = site_with_topic().await;
+    let schema = r#"{"type":"record","name":"Order","fields":[{"name":"event_id","type":"long"}]}"#;
+    let registry = Client::new(site.options.registry_url.as_ref().unwrap()).unwrap();
+    registry
+        .register("orders-value", SchemaType::Avro, schema, &[])
+        .await
+        .unwrap();
+    let draft = |text, encoding| {
+        json!({
+            "partition": 0,
+            "value": { "text": text, "encoding": encoding },
+            "headers": [{ "name": "ce_source", "value": "shop" }],
+        })
+    };
+    let order = r#"{"event_id":9007199254740993}"#;
+    site.post(MESSAGES, draft(order, "schema")).await;
+    let (found, _) = search(&site, "where=event_id=9007199254740993").await;
+    assert_eq!(found[0]["value"]["text"], order);
+    let event = found[0]["event"].as_array().unwrap().iter();
+    let event = Value::from_iter(event.map(|it| json!([it["name"], it["value"]["text"]])));
+    assert_eq!(
+        event,
+        json!([["event_id", "9007199254740993"], ["source", "shop"]])
+    );
+
+    let (status, body) = site
+        .call(Method::POST, MESSAGES, draft("{}", "schema"))
+        .await;
+    assert_eq!(status, 400);
+    assert!(
+        body["error"]["why"].to_string().contains("field event_id"),
+        "{body}"
+    );
+
+    site.post(MESSAGES, draft("AAAAAGMC", "base64")).await;
+    let unknown = site.get(&format!("{MESSAGES}/0/1")).await;
+    assert_eq!(
+        unknown["value"]["error"],
+        "schema 99 is not in the registry"
+    );
+    assert_eq!(unknown["value"]["text"], "AAAAAGMC");
+}
