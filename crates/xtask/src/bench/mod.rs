@@ -1,12 +1,14 @@
 //! `cargo xtask bench`: compares Mainstem with Apache Kafka, and prints a table of medians, spreads and ratios. `beside` covers plain
 //! producing and consuming, `transactions` covers exactly-once producing, and `load` covers the offsets of groups after a start. `sql`
-//! compares views with Flink, and `connect` compares connectors with Apache Kafka Connect.
+//! compares views with Flink, and `connect` compares connectors with Apache Kafka Connect. `console` measures what the
+//! console costs producers.
 //!
 //! All contenders run at the same time and take turns with each load. Compare CPU seconds: on shared cores they vary by less than a
 //! tenth, but wall-clock times vary more. `docs/performance.md` says how to read the table.
 
 mod apache;
 mod connect;
+mod console;
 mod lean;
 mod load;
 mod loads;
@@ -47,6 +49,8 @@ enum Bench {
     Sql(sql::Options),
     /// Compare connectors with Apache Kafka Connect and Debezium on the same node.
     Connect(connect::Options),
+    /// Compare the latency of producers with and without the console in use.
+    Console(console::Options),
 }
 
 /// Options of a comparison.
@@ -146,6 +150,7 @@ pub fn run(options: &Options) -> Result<()> {
             }
         }
         Bench::Connect(options) => return connect::run(options),
+        Bench::Console(options) => return console::run(options),
         Bench::Sql(options) => return sql::run(options),
     }
     run.print_table();
