@@ -1,4 +1,5 @@
 // Everything that a page imports. README.md describes it.
+export { useCheck } from "../api/check";
 export * from "../api/hooks";
 export { Failure, asFailure, get, send } from "../api/http";
 export { me, now, type Resource } from "../api/live";

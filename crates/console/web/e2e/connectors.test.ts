@@ -1,0 +1,68 @@
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { HOSTILE, audit, tabTo, useNode, visit } from "./harness";
+
+describe("connectors", () => {
+  const site = useNode();
+
+  test("the form creates and edits a connector, and no secret comes back", async () => {
+    await visit(site, "/connectors", async (page) => {
+      const field = (name: string) => page.getByLabel(name, { exact: true });
+      const click = (name: string) => page.getByRole("button", { name, exact: true }).click();
+      await page.getByRole("link", { name: "New connector" }).click();
+      await page.getByRole("link", { name: "io.confluent.connect.jdbc.JdbcSinkConnector" }).click();
+      await field("name").fill("warehouse");
+      await click("Create");
+      await page.locator("[aria-invalid=true]:focus").waitFor();
+      await audit(page, "connector-form");
+      await field("topics").fill("orders");
+      await field("connection.url").fill("jdbc:postgresql://127.0.0.1:1/app?user=app&password=s3cr3t");
+      await page.getByText("Extra properties").click();
+      await field("Property").fill("owner");
+      await field("Property").press("Enter");
+      await field("owner").fill("billing");
+      await click("Create");
+      await page.locator("dd", { hasText: "billing" }).waitFor();
+
+      await page.getByRole("link", { name: "Edit" }).click();
+      assert.match(await field("connection.url").inputValue(), /\[hidden\]/);
+      await field("topics").fill("refunds");
+      await click("Save");
+      await page.locator("dd", { hasText: "refunds" }).waitFor();
+      assert.doesNotMatch(await page.content(), /s3cr3t/);
+      assert.match(JSON.stringify(await site.api(`${site.connectUrl}/connectors/warehouse/config`)), /password=s3cr3t/);
+
+      await click("Pause");
+      await page.getByText("warehouse is paused").waitFor();
+      await click("Resume");
+      await page.getByRole("button", { name: "Pause", exact: true }).waitFor();
+    });
+  });
+
+  test("a hostile connector fails, restarts and is deleted, by keyboard", async () => {
+    const name = HOSTILE.markup + HOSTILE.path;
+    await site.run(["produce", "notes"], "a note");
+    const config = { name, "connector.class": "file-sink", topics: "notes", file: `${site.dir}/${HOSTILE.markup}/out` };
+    await site.api("/api/connectors", { config });
+    await visit(site, "/connectors", async (page) => {
+      const press = async (role: "button" | "link", name: string) => {
+        await tabTo(page.getByRole(role, { name }));
+        await page.keyboard.press("Enter");
+      };
+      await page.getByText(`Task 0 of ${name} has failed`).waitFor();
+      await audit(page, "connectors-failed");
+      for (const key of ["j", "Enter"]) await page.keyboard.press(key);
+      await page.locator("pre", { hasText: HOSTILE.markup }).waitFor();
+      await audit(page, "connector-failed");
+      await press("button", "Restart failed tasks");
+      await page.getByText("The tasks restart.").waitFor();
+      await press("link", "Delete");
+      assert(await page.getByRole("button", { name: "Delete connector" }).isDisabled());
+      await tabTo(page.getByRole("dialog").getByRole("textbox"));
+      await page.keyboard.insertText(name);
+      await press("button", "Delete connector");
+      await page.waitForURL("**/connectors");
+      assert.doesNotMatch(JSON.stringify(await site.api("/api/connectors")), /onerror/);
+    });
+  });
+});

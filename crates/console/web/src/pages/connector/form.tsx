@@ -1,0 +1,132 @@
+// Creates or edits a connector. Connect's validation says which fields there are.
+
+import { useEffect, useState } from "preact/hooks";
+import {
+  Button,
+  CommandBlock,
+  ErrorNote,
+  Loading,
+  Note,
+  Panel,
+  format,
+  navigate,
+  path,
+  safeBlock,
+  send,
+  subjectHref,
+  toast,
+  useAction,
+  useCheck,
+  type Api,
+} from "../../kit";
+import { AddProperty, Field, Group } from "./field";
+import { EXTRA, REQUIRED, arrange, withoutBlanks, type Config, type Option } from "./options";
+import "./connector.css";
+
+type Props = { title: string; initial: Config; existing?: string; onClose: () => void };
+
+export function Form({ title, initial, existing, onClose }: Props) {
+  const [values, setValues] = useState(initial);
+  // A plugin may log in to validate, so it never gets a half-typed host or password.
+  const [finished, setFinished] = useState(initial);
+  const [wasSubmitted, setSubmitted] = useState(false);
+  const form = useCheck<Api["ConnectorForm"]>("/api/connector-plugins/validate", {
+    config: withoutBlanks(finished, initial),
+    existing,
+  });
+  const save = useAction(() => store(withoutBlanks(values, initial), existing));
+  const options = form.data?.options ?? [];
+  const errorsOf = (option: Option) => (existing || wasSubmitted || option.name in finished ? option.errors : []);
+  const problems = options.flatMap(errorsOf).length;
+  const submit = useSubmit(form.isCurrent, () => (problems > 0 ? focusProblem() : save.run()));
+  const field = (option: Option) => (
+    <Field
+      key={option.name}
+      option={option}
+      value={values[option.name] ?? ""}
+      errors={errorsOf(option)}
+      isFixed={option.name === "connector.class" || (option.name === "name" && !!existing)}
+      onInput={(value) => setValues((old) => ({ ...old, [option.name]: value }))}
+      onFinish={(value) => setFinished((old) => ({ ...old, [option.name]: value }))}
+    />
+  );
+  const footer = (
+    <>
+      <Button
+        primary
+        disabled={save.busy}
+        onClick={() => {
+          setFinished(values);
+          setSubmitted(true);
+          submit();
+        }}
+      >
+        {existing ? "Save" : "Create"}
+      </Button>
+      <span role="status" class="failed">
+        {problems > 0 && format.plural(problems, "problem")}
+      </span>
+    </>
+  );
+  useEffect(() => void document.querySelector(".connector-failure")?.scrollIntoView(), [save.error]);
+  return (
+    <Panel title={title} onClose={onClose} footer={footer}>
+      <div class="connector-failure">
+        <ErrorNote error={form.error ?? save.error} />
+      </div>
+      {!form.data && !form.error && <Loading />}
+      {form.data &&
+        arrange(options, Object.keys(values)).map(([group, members]) => (
+          <Group
+            key={group}
+            title={group}
+            set={members.filter(({ name }) => values[name]).length}
+            opens={group === REQUIRED || members.flatMap(errorsOf).length > 0}
+          >
+            {members.map(field)}
+            {group === EXTRA && <AddProperty onAdd={(name) => setValues({ ...values, [name]: values[name] ?? "" })} />}
+          </Group>
+        ))}
+      <div class="stack">
+        {form.data?.warnings.map((warning) => (
+          <Note level="warn">{safeBlock(warning)}</Note>
+        ))}
+        <CommandBlock
+          command={[
+            "mainstem",
+            "connector",
+            "create",
+            values["name"] || "NAME",
+            "--file",
+            "FILE",
+            !!existing && "--replace",
+          ]}
+        />
+      </div>
+    </Panel>
+  );
+}
+
+async function store(config: Config, existing?: string) {
+  const url = existing ? path`/api/connectors/${existing}/config` : "/api/connectors";
+  const { name } = await send<Api["ChangedConnector"]>(existing ? "PUT" : "POST", url, { config });
+  toast(existing ? "The configuration is saved." : "The connector is created.");
+  navigate(subjectHref("connector", name));
+}
+
+/** Delays a click until the last change is validated. */
+function useSubmit(isValidated: boolean, act: () => void) {
+  const [isWaiting, setWaiting] = useState(false);
+  useEffect(() => {
+    if (!isWaiting || !isValidated) return;
+    setWaiting(false);
+    act();
+  }, [isWaiting, isValidated]);
+  return () => setWaiting(true);
+}
+
+function focusProblem() {
+  const input = document.querySelector<HTMLElement>(".connector-option [aria-invalid=true]");
+  input?.closest("details")?.setAttribute("open", "");
+  input?.focus();
+}

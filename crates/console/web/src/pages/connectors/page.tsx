@@ -1,0 +1,141 @@
+// All connectors, worst first.
+
+import {
+  Button,
+  Empty,
+  Filter,
+  Loaded,
+  Page,
+  Table,
+  format,
+  hrefWith,
+  param,
+  subjectHref,
+  useLive,
+  type Api,
+} from "../../kit";
+import { Diagnosis, StateWord, rank, shortClass, trouble } from "../connector/state";
+import { Create } from "./create";
+
+type Props = Api["ConnectorList"];
+
+const EXAMPLE = "mainstem connector create orders connector.class=datagen kafka.topic=orders quickstart=orders".split(
+  " ",
+);
+
+export default function Connectors() {
+  const list = useLive<Props>("/api/connectors");
+  return (
+    <Page
+      title="Connectors"
+      sentence={list.data && <Sentence {...list.data} />}
+      command={["mainstem", "connector", "list"]}
+      actions={
+        !list.error && (
+          <Button primary shortcut="n" href={hrefWith({ new: "1" })}>
+            New connector
+          </Button>
+        )
+      }
+    >
+      <Loaded resource={list}>{(list) => <List {...list} />}</Loaded>
+      {param("new") && <Create />}
+    </Page>
+  );
+}
+
+function Sentence({ connectors }: Props) {
+  const [worst, ...others] = connectors.filter(trouble).sort((one, other) => rank(one) - rank(other));
+  if (worst)
+    return (
+      <>
+        {others.length > 0 && `${others.length + 1} connectors need attention. `}
+        <Diagnosis connector={worst} />
+      </>
+    );
+  if (connectors.length === 0) return <>Connect is ready.</>;
+  const running = connectors.filter(({ state }) => state === "running").length;
+  return (
+    <>
+      <b>No task has failed.</b> {running} of {format.plural(connectors.length, "connector")}{" "}
+      {running === 1 ? "is" : "are"} running.
+    </>
+  );
+}
+
+function List({ connectors }: Props) {
+  if (connectors.length === 0) {
+    return (
+      <Empty title="No connectors yet" command={EXAMPLE}>
+        A connector copies records between topics and another system, such as PostgreSQL or S3.
+      </Empty>
+    );
+  }
+  const part = param("q").toLowerCase();
+  const rows = connectors.filter((row) =>
+    [row.name, row.class, row.kind, row.state, ...row.topics].some((text) => text.toLowerCase().includes(part)),
+  );
+  return (
+    <>
+      <div class="bar">
+        <Filter label="Filter" placeholder="name, class, state or topic" />
+      </div>
+      <Table
+        fill
+        label="Connectors"
+        rows={rows}
+        rowKey={(row) => row.name}
+        href={(row) => subjectHref("connector", row.name)}
+        level={trouble}
+        sort="state"
+        empty="No connector matches."
+        columns={[
+          { id: "name", title: "Connector", cell: (row) => row.name, sortBy: (row) => row.name },
+          { id: "state", title: "State", width: 110, cell: (row) => <StateWord state={row.state} />, sortBy: rank },
+          {
+            id: "class",
+            title: "Class",
+            wide: true,
+            cell: (row) => shortClass(row.class),
+            sortBy: (row) => shortClass(row.class),
+          },
+          { id: "topics", title: "Topics", wide: true, cell: (row) => row.topics.join(", ") || "–" },
+          {
+            id: "tasks",
+            title: "Tasks up",
+            width: 90,
+            wide: true,
+            numeric: true,
+            cell: ({ tasks }) => `${tasks.filter(({ state }) => state === "running").length} of ${tasks.length}`,
+          },
+          {
+            id: "out",
+            title: "Out",
+            width: 90,
+            numeric: true,
+            cell: (row) => format.rate(row.out_rate),
+            sortBy: (row) => row.out_rate,
+          },
+          {
+            id: "lag",
+            title: "Lag",
+            width: 90,
+            wide: true,
+            numeric: true,
+            cell: (row) => format.count(row.lag),
+            sortBy: (row) => row.lag,
+          },
+          {
+            id: "dead",
+            title: "Dead letters",
+            width: 120,
+            wide: true,
+            numeric: true,
+            cell: (row) => format.count(row.dead_letters),
+            sortBy: (row) => row.dead_letters,
+          },
+        ]}
+      />
+    </>
+  );
+}
