@@ -16,6 +16,8 @@ export interface Lane {
   name: string;
   format: (value: number) => string;
   plots: readonly Plot[];
+  /** In pixels. */
+  height?: number;
   limit?: { at: number; text: string } | null;
   /** Continues the first plot as a dashed line. */
   forecast?: { at_ms: number; value: number } | null;
@@ -44,7 +46,7 @@ interface LaneProps {
 
 const HEIGHT = 64;
 const TOP = 8;
-const BOTTOM = HEIGHT - 5;
+const FOOT = 5;
 /** A limit that is this many times above the data would flatten it, and isn't drawn. */
 const LIMIT_REACH = 10;
 
@@ -101,12 +103,13 @@ function Drawing(props: LaneProps) {
   const peak = highest(curves.flatMap((curve) => curve.max));
   const limit = lane.limit && lane.limit.at <= peak * LIMIT_REACH ? lane.limit : undefined;
   const top = roundUp(Math.max(peak, limit?.at ?? 0, forecast?.value ?? 0));
-  const y = (value: number) => BOTTOM - (value / top) * (BOTTOM - TOP);
-  const upright = (ms: number) => `M${axis.x(ms).toFixed(1)} 0v${HEIGHT}`;
+  const height = lane.height ?? HEIGHT;
+  const y = (value: number) => height - FOOT - (value / top) * (height - FOOT - TOP);
+  const upright = (ms: number) => `M${axis.x(ms).toFixed(1)} 0v${height}`;
   const hasSamples = curves.some((curve) => curve.mean.some((value) => value !== null));
   return (
     <svg
-      height={HEIGHT}
+      height={height}
       role="img"
       aria-label={`${safe(lane.name)}: ${hasSamples ? `at most ${lane.format(peak)}` : "no samples"}`}
     >

@@ -1,0 +1,38 @@
+// How an alert reads, on the Alerts page and on the Overview.
+
+import { Status, format, now, safe, subjectHref, withQuery, type Api } from "../../kit";
+
+export type Alert = Api["Alert"];
+
+export const SEVERITIES = {
+  critical: { level: "bad", word: "Critical" },
+  warning: { level: "warn", word: "Warning" },
+  info: { level: "wait", word: "Info" },
+} as const;
+
+export function Severity({ of }: { of: Api["Severity"] }) {
+  return <Status level={SEVERITIES[of].level}>{SEVERITIES[of].word}</Status>;
+}
+
+/** Tells an alert from earlier ones of the same rule and subject. */
+export function alertKey(alert: Alert): string {
+  return `${alert.rule}:${alert.since_ms}:${alert.subject}`;
+}
+
+/** The page that shows the cause. */
+export function causeHref({ kind, subject, metric }: Alert): string {
+  if (kind === "cluster" || kind === "node") return "/cluster";
+  if (metric.endsWith("_dead_letters")) return withQuery("/pipelines", { [kind]: subject, view: "dead" });
+  return subjectHref(kind, subject);
+}
+
+/** The time of day, with the date unless it is today. */
+export function moment(ms: number): string {
+  const day = format.day(ms);
+  return day === format.day(now.value) ? format.clock(ms) : `${day} ${format.clock(ms)}`;
+}
+
+/** A remedy has its commands in backticks. */
+export function Remedy({ text }: { text: string }) {
+  return <>{text.split("`").map((part, index) => (index % 2 ? <code>{safe(part)}</code> : safe(part)))}</>;
+}
