@@ -5,11 +5,11 @@ import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { after, before } from "node:test";
 import { promisify } from "node:util";
 import { serveAssets } from "./assets";
-import { until } from "./until";
+import { WAIT_MS, until } from "./until";
 
 const MAINSTEM = resolve(process.env.MAINSTEM ?? "../../../target/release/mainstem");
 const ANY_PORT = "127.0.0.1:0";
@@ -71,6 +71,15 @@ export class Site {
     const running = promisify(execFile)(MAINSTEM, words, { cwd: this.dir, env, maxBuffer: 1 << 26 });
     // A command may end without reading its input.
     running.child.stdin?.on("error", () => {}).end(input);
+    return (await running).stdout;
+  }
+
+  /** Runs a line as if somebody pasted it into a terminal. The line itself must name the cluster. */
+  async paste(line: string): Promise<string> {
+    const env = { PATH: `${dirname(MAINSTEM)}:${process.env.PATH}` };
+    const script = `curl() { command curl --fail "$@"; }\n${line}`;
+    const running = promisify(execFile)("bash", ["-c", script], { cwd: this.dir, env, timeout: WAIT_MS });
+    running.child.stdin?.end();
     return (await running).stdout;
   }
 
