@@ -11,6 +11,7 @@ Every process ends with the script. Their logs are printed if a check fails.
 
 import atexit
 import hashlib
+import json
 import os
 import random
 import shutil
@@ -240,6 +241,30 @@ class Worker(Server, ConnectApi):
         self.url, self.registry_url = f"http://127.0.0.1:{port}", f"http://127.0.0.1:{registry}"
         command = [MAINSTEM, "worker", "--bootstrap", cluster.bootstrap, "--name", port, "--files", DIR]
         super().__init__("worker", [*command, "--registry", f"127.0.0.1:{registry}", "--connect", f"127.0.0.1:{port}"], port, env)
+
+
+class Console(Server):
+    """A `mainstem` command that serves the console: `console` or `server`."""
+
+    def __init__(self, *command):
+        port = free_port()
+        self.url = f"http://127.0.0.1:{port}"
+        super().__init__("console", [MAINSTEM, *command, "--http", f"127.0.0.1:{port}"], port)
+
+    def request(self, path, body=None):
+        """A GET, or a POST if there is a body."""
+        method = "GET" if body is None else "POST"
+        return requests.request(method, f"{self.url}/api{path}", json=body, headers={"x-mainstem": "1"}, stream=True, timeout=120)
+
+    def stream(self, path, body=None):
+        """The objects of a response in JSON, NDJSON or server-sent events, as they arrive."""
+        response = self.request(path, body)
+        assert response.ok, f"{path}: {response.status_code} {response.text}"
+        lines = (line.removeprefix(b"data:") for line in response.iter_lines())
+        return (json.loads(line) for line in lines if line and not line.startswith((b"event:", b":")))
+
+    def call(self, path, body=None):
+        return next(self.stream(path, body))
 
 
 class Postgres(Server):
