@@ -1,0 +1,154 @@
+// The details of one stage, below the graph.
+
+import { useEffect, useRef } from "preact/hooks";
+import {
+  Button,
+  Choice,
+  Code,
+  ErrorNote,
+  Facts,
+  IconButton,
+  Note,
+  format,
+  param,
+  safe,
+  setParams,
+  subjectHref,
+  toast,
+  useAction,
+  useKey,
+  type Api,
+} from "../../kit";
+import { levelOf } from "../pipelines/health";
+import { Letters } from "./letters";
+import { runOnJob } from "./sql";
+import {
+  CLOSED,
+  NOUNS,
+  guaranteeOf,
+  idOf,
+  keepsLetters,
+  lagOf,
+  nameOf,
+  noteOf,
+  subjectOf,
+  targetOf,
+  type Flow,
+  type Stage,
+} from "./stage";
+import { commitAge } from "./stages";
+
+type Fact = [string, string];
+
+/** A topic can have thousands of readers. Its own page lists them all. */
+const EDGES_MAX = 8;
+
+export const showsLetters = (stage: Stage) => param("view") === "dead" && keepsLetters(stage);
+
+export function Dock({ flow, stage }: { flow: Flow; stage: Stage }) {
+  const element = useRef<HTMLElement>(null);
+  useEffect(() => {
+    const opener = document.activeElement;
+    element.current?.focus();
+    return () => {
+      if (opener instanceof HTMLElement && opener.closest(".flow")) opener.focus();
+    };
+  }, []);
+  const close = () => setParams(CLOSED);
+  useKey("Escape", "close", close);
+  const control = useAction(async (verb: string) => toast(await runOnJob(verb, stage.name)));
+  const { job, connector } = stage;
+  const subject = subjectOf(stage);
+  const problem = job?.problem ?? connector?.error ?? stage.lag_alert;
+  const toggle = job?.state === "paused" ? "Resume" : "Pause";
+  return (
+    <section ref={element} class="dock" aria-labelledby="dock-title" tabIndex={-1}>
+      <div class="detail-head">
+        <h2 id="dock-title" class="clip">
+          <span class="dim">{NOUNS[stage.kind]}</span> {nameOf(stage)}
+        </h2>
+        <span class="chip clip not-narrow">{(job ?? connector)?.state ?? noteOf(stage)}</span>
+        <div class="push">
+          {keepsLetters(stage) && (
+            <Choice
+              label="View"
+              value={param("view")}
+              options={[
+                ["", "Details"],
+                ["dead", "Dead letters"],
+              ]}
+              onChange={(view) => setParams({ view })}
+            />
+          )}
+          {job &&
+            [toggle, "Restart"].map((verb) => (
+              <Button small onClick={() => control.run(verb)}>
+                {verb}
+              </Button>
+            ))}
+          {(subject === "topic" || subject === "group" || subject === "connector") && (
+            <Button small href={subjectHref(subject, stage.name)}>
+              Open {subject}
+            </Button>
+          )}
+        </div>
+        <IconButton icon="close" label="Close" onClick={close} />
+      </div>
+      <ErrorNote error={control.error} />
+      {job?.state === "unassigned" && (
+        <Note level="bad">No worker runs this job. It continues as soon as a node or a worker starts.</Note>
+      )}
+      {problem && <Note level={levelOf(stage)}>{safe(problem, 600)}</Note>}
+      {showsLetters(stage) ? (
+        <Letters stage={stage} />
+      ) : (
+        <div class={job ? "dock-cols even" : undefined}>
+          <div class="detail-body">
+            <Facts facts={[...workFacts(stage), ...edgeFacts(flow, stage)]} />
+          </div>
+          {job && (
+            <div class="detail-body">
+              <h3>Definition</h3>
+              <Code label="SQL" text={job.sql} />
+            </div>
+          )}
+        </div>
+      )}
+    </section>
+  );
+}
+
+function taskOf({ state, worker }: Api["Job"] | Api["ConnectorTask"]) {
+  return worker ? `${state} on ${safe(worker)}` : state;
+}
+
+function workFacts(stage: Stage): Fact[] {
+  const { job, connector } = stage;
+  if (!job && !connector) return [];
+  const facts: Fact[] = connector?.tasks.map((task) => [`Task ${task.id}`, taskOf(task)]) ?? [];
+  if (job) facts.push(["Task", taskOf(job)]);
+  facts.push(
+    ["Guarantee", guaranteeOf(stage) + (job ? `. ${job.guarantee.reason}` : "")],
+    ["Last commit", commitAge(stage)],
+  );
+  if (job?.delay_seconds) facts.push(["Delay", `${format.duration(job.delay_seconds)} from a record to its result`]);
+  if (job?.state_bytes) facts.push(["State", format.bytes(job.state_bytes)]);
+  const target = targetOf(stage);
+  return target ? [...facts, ["System", safe(target)]] : facts;
+}
+
+function edgeFacts(flow: Flow, stage: Stage): Fact[] {
+  const side = (label: string, own: "from" | "to", other: "from" | "to") => {
+    const edges = flow.edges.filter((edge) => idOf(edge[own]) === idOf(stage));
+    const lines = edges.slice(0, EDGES_MAX).map((edge) => {
+      const lag =
+        edge.lag && edge.behind_seconds !== null
+          ? `${lagOf(edge)} behind, ${format.plural(edge.lag, "record")}`
+          : lagOf(edge);
+      return [nameOf(edge[other]), format.rate(edge.rate), lag].filter(Boolean).join(" · ");
+    });
+    if (edges.length > EDGES_MAX) lines.push(`and ${format.count(edges.length - EDGES_MAX)} more`);
+    return lines.length ? [[label, lines.join("\n")] as Fact] : [];
+  };
+  return [...side("In", "to", "from"), ...side("Out", "from", "to")];
+}

@@ -1,0 +1,80 @@
+// The preview of a redrive, and its confirmation.
+
+import { useEffect, useState } from "preact/hooks";
+import { Confirm, ErrorNote, Loading, Note, curl, format, safe, send, toast, useAction, type Api } from "../../kit";
+import { NOUNS, lettersUrl, nameOf, type Stage } from "./stage";
+
+type Report = Api["RedriveReport"];
+
+const READERS_MAX = 20;
+const DRY_RUN = { dry_run: true };
+
+export function Redrive({ stage, onClose }: { stage: Stage; onClose: () => void }) {
+  const url = `${lettersUrl(stage)}/redrive`;
+  const [plan, setPlan] = useState<Report>();
+  const preview = useAction(async () => setPlan(await send<Report>("POST", url, DRY_RUN)));
+  useEffect(() => void preview.run(), [url]);
+  const apply = async () => {
+    try {
+      const done = await send<Report>("POST", url, { token: plan?.token });
+      toast(`Put back ${format.plural(done.records, "record")}.`);
+    } catch (error) {
+      // The token is used up.
+      setPlan(undefined);
+      void preview.run();
+      throw error;
+    }
+  };
+  return (
+    <Confirm
+      title={`Redrive the dead letters of ${nameOf(stage)}`}
+      action={plan?.records ? `Redrive ${format.plural(plan.records, "record")}` : "Redrive"}
+      blocked={!plan ? "There is no preview yet." : plan.token ? undefined : "Nothing is left to put back."}
+      command={curl(url, "POST", DRY_RUN)}
+      onConfirm={apply}
+      onClose={onClose}
+    >
+      {plan ? <Preview plan={plan} stage={stage} /> : preview.error ? <ErrorNote error={preview.error} /> : <Loading />}
+    </Confirm>
+  );
+}
+
+function Preview({ plan, stage }: { plan: Report; stage: Stage }) {
+  return (
+    <>
+      {plan.targets.map((target) => (
+        <Target key={target.topic} {...target} />
+      ))}
+      {plan.skipped > 0 && (
+        <p>
+          It skips {format.plural(plan.skipped, "letter")}: from other jobs, without an origin, or for a deleted topic.
+        </p>
+      )}
+      {plan.has_more && <p>More letters wait. Redrive again afterwards.</p>}
+      <p class="soft">
+        No letter goes back twice. A record keeps its key, value and timestamp, so it fails again unless you have fixed
+        the cause. It arrives after newer records, and can replace one with the same key.
+      </p>
+      {stage.kind === "topic" && (
+        <Note level="warn">
+          A contract also keeps records of aborted transactions, and can keep one twice after a crash.
+        </Note>
+      )}
+    </>
+  );
+}
+
+function Target({ topic, records, other_readers }: Api["RedriveTarget"]) {
+  const names = other_readers.slice(0, READERS_MAX).map((it) => `${NOUNS[it.kind].toLowerCase()} ${nameOf(it)}`);
+  if (other_readers.length > READERS_MAX) names.push(`and ${format.count(other_readers.length - READERS_MAX)} more`);
+  return (
+    <p>
+      <b>{format.plural(records, "record")}</b> to <b>{safe(topic)}</b>.{" "}
+      {names.length ? (
+        <span class="warned">Others will get them too: {names.join(", ")}.</span>
+      ) : (
+        "No other reader is known."
+      )}
+    </p>
+  );
+}
