@@ -1,0 +1,108 @@
+// One topic: search, paging, the tail, producing, and hostile records.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { before, describe, test } from "node:test";
+import { HOSTILE, audit, useNode, visit } from "./harness";
+
+const orders = (count: number) =>
+  Array.from({ length: count }, (_, n) => `{"id":"o-${n}","amount":${n},"ledger":9007199254740993}\n`).join("");
+
+describe("the records of a topic", () => {
+  const site = useNode();
+  before(async () => {
+    await site.run(["topic", "create", "orders", "--partitions", "3"]);
+    await site.run(["topic", "create", "live"]);
+    await site.run(["produce", "orders", "--format", "json", "--key", "id"], orders(5000));
+  });
+
+  test("pages, searches and opens a record by keyboard", () =>
+    visit(site, "/topics/orders", async (page) => {
+      await page.getByRole("button", { name: "Load more" }).waitFor();
+      await page.keyboard.press("m");
+      await page.getByText("200 records").waitFor();
+      await page.keyboard.press("f");
+      await page.keyboard.type("amount < 20\n");
+      await page.getByText("20 records · 5,000 checked").waitFor();
+      for (const key of ["Tab", "j", "Enter"]) await page.keyboard.press(key);
+      await page.waitForURL(/m=/);
+      await page.reload();
+      await page.getByText('"ledger": 9007199254740993').waitFor();
+      await audit(page, "topic-search");
+    }));
+
+  test("selects a time range by dragging", () =>
+    visit(site, "/topics/orders", async (page) => {
+      const plots = page.locator(".plots");
+      await plots.dragTo(plots, { sourcePosition: { x: 900, y: 30 }, targetPosition: { x: 1, y: 30 } });
+      await page.waitForURL(/from=\d+&to=\d+/);
+      await page.getByRole("button", { name: "All time" }).click();
+      await page.getByText("100 records").waitFor();
+    }));
+
+  test("holds new rows back under the pointer, and admits sampling", () =>
+    visit(site, "/topics/live?live=1", async (page) => {
+      await page.getByText("No records yet").waitFor();
+      await site.run(["produce", "live"], "hello");
+      await page.getByText("hello").hover();
+      await site.run(["produce", "live"], orders(3000));
+      await page.getByText(/Sampled/).waitFor();
+      assert.match(await page.locator("tbody tr").first().innerText(), /hello/);
+      await page.getByRole("button", { name: /Show \d+ new/ }).click();
+      await page.getByText("o-2999").waitFor();
+    }));
+
+  test("explains a mistake in the filter", () =>
+    visit(site, "/topics/orders?where=amount>", (page) => page.getByText("The filter ends too early.").waitFor(), {
+      allow: /status of 400/,
+    }));
+});
+
+describe("untrusted records", () => {
+  const site = useNode();
+
+  test("a contract's rejection names field and rule", async () => {
+    const schema = JSON.stringify({ type: "object", properties: { amount: { minimum: 0 } } });
+    await site.api(`${site.registryUrl}/subjects/paid-value/versions`, { schemaType: "JSON", schema });
+    await site.run(["topic", "create", "paid", "--set", "mainstem.contract=payload"]);
+    await visit(
+      site,
+      "/topics/paid?produce=1",
+      async (page) => {
+        const send = async (value: string, encoding: string) => {
+          await page.getByRole("textbox", { name: /^Value/ }).fill(value);
+          await page.getByLabel("Value as").selectOption(encoding);
+          await page.getByRole("button", { name: "Send" }).click();
+        };
+        await send('{"amount":-5}', "text");
+        await page.getByText(/field amount: .*minimum of 0/).waitFor();
+        await audit(page, "topic-produce");
+        await send('{"amount":5}', "schema");
+        await page.getByText("Value · schema 1").waitFor();
+      },
+      { allow: /status of 400/ },
+    );
+  });
+
+  test("hostile keys, values and headers stay text", async () => {
+    const produce = (draft: object) => site.api("/api/topics/notes/messages", draft);
+    const { huge, ...texts } = HOSTILE;
+    await site.run(["topic", "create", "notes", "--partitions", "1"]);
+    await produce({ value: { text: huge } });
+    await produce({ value: { text: "AAAAAGP//g==", encoding: "base64" } });
+    await produce({ value: null });
+    const headers = Object.values(texts).map((text) => ({ name: text, value: text }));
+    for (const text of [...Object.values(texts), JSON.stringify(texts)])
+      await produce({ key: { text }, value: { text }, headers });
+    await visit(site, "/topics/notes?m=0:0", async (page) => {
+      const [download] = await Promise.all([page.waitForEvent("download"), page.getByLabel("Download Value").click()]);
+      assert.ok(readFileSync(await download.path(), "utf8") === huge);
+      await page.getByText("schema 99 is not in the registry").waitFor();
+      await page.locator("tbody tr").first().click();
+      await page.locator("dd").getByText(HOSTILE.markup).waitFor();
+      assert.equal(await page.locator("main :is(img, script, [href^=javascript])").count(), 0);
+      assert.doesNotMatch(await page.locator("main").innerText(), /[\0\u202E]/);
+      await audit(page, "topic-hostile");
+    });
+  });
+});

@@ -1,0 +1,92 @@
+// One topic: its head, its tabs, and the drawer that produces a record.
+
+import { Button, Loaded, Page, format, param, path, setParams, useLive, type Api, type PageProps } from "../../kit";
+import { Config } from "./config";
+import { Partitions } from "./partitions";
+import { Produce } from "./produce";
+import { recordsCommand } from "./query";
+import { Readers } from "./readers";
+import { Records } from "./records";
+import "./topic.css";
+
+const TABS = [
+  { id: "messages", label: "Records", View: Records },
+  { id: "partitions", label: "Partitions", View: Partitions },
+  { id: "readers", label: "Readers and writers", View: Readers },
+  { id: "config", label: "Config", View: Config },
+] as const;
+
+export default function Topic({ name, tab }: PageProps) {
+  const state = useLive<Api["TopicState"]>(path`/api/topics/${name}`);
+  const topic = state.data?.topic;
+  const schemas = useLive<Api["TopicSchemas"]>(topic ? path`/api/topics/${name}/schemas` : null);
+  const schema = schemas.data?.value ?? schemas.data?.key;
+  const open = TABS.find(({ id }) => id === tab) ?? TABS[0];
+  const tabs = [
+    ...TABS.map(({ id, label }) => ({ label, href: path`/topics/${name}/${id}`, current: id === open.id })),
+    ...(schema ? [{ label: `Schema v${schema.version}`, href: path`/schemas/${schema.subject}`, current: false }] : []),
+  ];
+  return (
+    <Page
+      title={name}
+      sentence={topic && <Sentence topic={topic} />}
+      badges={
+        topic &&
+        chips(topic).map((text) => (
+          <span key={text} class="chip">
+            {text}
+          </span>
+        ))
+      }
+      actions={
+        topic && (
+          <Button shortcut="p" onClick={() => setParams({ produce: "1" })}>
+            Produce
+          </Button>
+        )
+      }
+      tabs={tabs}
+      range={open.id === "readers"}
+      command={open.id === "messages" ? recordsCommand(name) : ["mainstem", "topic", "describe", name]}
+    >
+      <Loaded resource={state}>{(state) => <open.View key={state.topic.id} {...state} />}</Loaded>
+      {topic && param("produce") && (schemas.data || schemas.error) && <Produce topic={topic} schemas={schemas.data} />}
+    </Page>
+  );
+}
+
+function Sentence({ topic: { records, bytes, in_rate, readers } }: { topic: Api["Topic"] }) {
+  return (
+    <>
+      {records == null ? (
+        "Its size is not known here. "
+      ) : records === 0 ? (
+        "It is empty. "
+      ) : (
+        <>
+          It holds <b>≈ {format.plural(records, "record")}</b>
+          {bytes != null && ` in ${format.bytes(bytes)}`}.{" "}
+        </>
+      )}
+      {!!in_rate && (
+        <>
+          Records arrive at <b>{format.rate(in_rate)}</b>.{" "}
+        </>
+      )}
+      {readers.length > 1
+        ? `${format.count(readers.length)} groups read it.`
+        : `${readers.length ? "One" : "No"} group reads it.`}
+    </>
+  );
+}
+
+function chips({ partitions, config }: Api["Topic"]): string[] {
+  const contract = config?.changed["mainstem.contract"];
+  return [
+    format.plural(partitions.length, "partition"),
+    config?.is_compacted && "compacted",
+    config?.retention_ms != null && `keeps ${format.duration(config.retention_ms / 1000)}`,
+    config?.retention_bytes != null && `keeps ${format.bytes(config.retention_bytes)} per partition`,
+    contract !== undefined && `contract: ${contract}`,
+  ].filter((text) => typeof text === "string");
+}
