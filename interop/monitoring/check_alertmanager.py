@@ -32,7 +32,7 @@ flags = {
     "config.file": DIR / "alertmanager.yml",
     "storage.path": DIR,
     "web.listen-address": f"127.0.0.1:{port}",
-    "web.external-url": "http://127.0.0.1:8080",
+    "web.external-url": "http://console.example",
     "cluster.listen-address": "",
 }
 Server("alertmanager", ["prometheus-alertmanager", *(f"--{name}={value}" for name, value in flags.items())], port)

@@ -54,6 +54,8 @@ fn help_lists_only_the_options_that_a_command_uses() {
         "--registry",
         "--connect",
         "--connect-topics",
+        "--alerts",
+        "--webhook",
         "--files",
         "--state-memory",
         "--insecure",

@@ -80,3 +80,38 @@ fn rows_come_as_lines_of_json() {
     let (_, lines) = post(&node, json, r#"{"sql": "SELECT count(*) FROM o"}"#);
     assert!(lines[1].starts_with(r#"{"warning":"1 record"#), "{lines:?}");
 }
+
+#[test]
+fn a_port_that_other_machines_reach_serves_only_metrics_and_health() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = std::process::Command::new(crate::node::BINARY);
+    command.args(
+        "server --insecure --listen 127.0.0.1:0 --http 0.0.0.0:0 --registry off --connect off"
+            .split(' '),
+    );
+    command.arg("--data-dir").arg(dir.path());
+    let node = Node::spawn(command);
+    assert_eq!(node.url("console"), None);
+    let ask = |request: &str| {
+        send(
+            &node,
+            &format!("{request} HTTP/1.0\r\nHost: localhost\r\n\r\n"),
+        )
+    };
+    for path in ["/healthz", "/readyz", "/metrics"] {
+        assert!(ask("GET /").contains(path), "{path}");
+        assert!(
+            ask(&format!("GET {path}")).starts_with("HTTP/1.0 200"),
+            "{path}"
+        );
+    }
+    for request in [
+        "GET /topics",
+        "GET /api/me",
+        "GET /api/openapi.json",
+        "POST /sql",
+        "POST /api/sql",
+    ] {
+        assert!(ask(request).starts_with("HTTP/1.0 404"), "{request}");
+    }
+}

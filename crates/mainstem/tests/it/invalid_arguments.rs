@@ -172,11 +172,8 @@ fn a_node_prints_the_address_of_its_metrics() {
         let mut answer = String::new();
         stream.read_to_string(&mut answer).unwrap();
         assert!(answer.starts_with("HTTP/1.1 200 "), "{path}: {answer}");
-        answer
     };
-    let paths = get("/");
     for path in ["/healthz", "/readyz", "/metrics"] {
-        assert!(paths.contains(path), "{paths}");
         get(path);
     }
 }

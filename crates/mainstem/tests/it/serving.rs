@@ -26,7 +26,8 @@ fn a_used_default_http_port_is_only_a_warning() {
     let _taken = TcpListener::bind(("127.0.0.1", 8080));
     let node = Node::spawn(server(dir.path(), &["--listen", "127.0.0.1:0"]));
     assert!(!node.banner.contains("  metrics  "), "{}", node.banner);
-    let warning = "WARNING    /metrics and /readyz are off, because another program uses";
+    let warning =
+        "WARNING    the console, /metrics and /readyz are off, because another program uses";
     assert!(node.banner.contains(warning), "{}", node.banner);
     assert!(node.banner.contains(":8090"), "{}", node.banner);
 }

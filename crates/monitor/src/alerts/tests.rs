@@ -193,7 +193,7 @@ async fn a_webhook_gets_what_alertmanager_would_send() {
         "http://user:secret@{}/secret",
         listener.local_addr().unwrap()
     );
-    let options = AlertOptions::new(None, &[url], Some("http://127.0.0.1:8080".into()));
+    let options = AlertOptions::new(None, &[url], Some("http://console.example".into()));
     let alerts = Alerts::new(options.unwrap(), None);
     let script = async {
         (0..3).for_each(|minute| alerts.evaluate(&seen(minute, '+')));
