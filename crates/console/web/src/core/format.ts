@@ -43,6 +43,14 @@ export const duration = known((seconds: number) => {
   return `${count(whole / 86_400)} d`;
 });
 
+/** "≥ 4 h 08 m" if the lag may be higher. */
+export const behind = known(
+  (lag: { behind_seconds: number | null; is_lower_bound: boolean }) =>
+    (lag.is_lower_bound && lag.behind_seconds != null ? "≥ " : "") + duration(lag.behind_seconds),
+);
+/** "3 of 10", or only "10". */
+export const partOf = (part: number, whole: number) => (part === whole ? "" : `${count(part)} of `) + count(whole);
+
 /** A record's timestamp can be outside the range of dates. It is then shown as a number. */
 const moment = (show: (date: Date, ms: number) => string) =>
   known((ms: number) => (Number.isNaN(new Date(ms).getTime()) ? String(ms) : show(new Date(ms), ms)));

@@ -93,6 +93,8 @@ interface ConfirmProps extends Closable {
   typedName?: string;
   command?: Command;
   harmful?: boolean;
+  /** Doesn't close after the action, so that the page can show its result. */
+  stayOpen?: boolean;
 }
 
 export function Confirm({
@@ -104,6 +106,7 @@ export function Confirm({
   typedName,
   command,
   harmful,
+  stayOpen,
   children,
 }: ConfirmProps) {
   const [typed, setTyped] = useState("");
@@ -111,7 +114,7 @@ export function Confirm({
     const page = location.pathname;
     await onConfirm();
     // Closing often changes the address, which would undo a move to another page.
-    if (location.pathname === page) onClose();
+    if (!stayOpen && location.pathname === page) onClose();
   });
   const untyped = typedName !== undefined && typed !== safe(typedName) && `Type ${safe(typedName)} to confirm.`;
   const footer = (

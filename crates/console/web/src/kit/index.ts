@@ -20,6 +20,8 @@ export * from "./icon";
 export { useKey } from "./keys";
 export type { Lane, Plot } from "./lane";
 export * from "./lanes";
+export * from "./long-list";
+export * from "./near-matches";
 export * from "./page";
 export * from "./parts";
 export { absoluteRange, rangeQuery } from "./range";

@@ -5,6 +5,8 @@ import { highest, linePath, type Values } from "../core/chart";
 import { withQuery } from "../core/url";
 import { rangeQuery } from "./range";
 
+const NAME_MAX = 256;
+
 export type Colour = "in" | "out" | "lag" | "bad" | "store" | "mute";
 
 export function Sparkline({ values, colour = "mute" }: { values?: Values | null; colour?: Colour }) {
@@ -20,12 +22,14 @@ export function Sparkline({ values, colour = "mute" }: { values?: Values | null;
 }
 
 export function useSparklines(metric: Api["Metric"], subjects: readonly string[]): Map<string, Values> {
+  // One odd name, such as a group's, must not break the URL for all others.
+  const plain = subjects.filter((subject) => !subject.includes(",") && encodeURIComponent(subject).length < NAME_MAX);
   const url = withQuery("/api/series", {
     m: metric,
-    subjects: subjects.toSorted().join(),
+    subjects: plain.toSorted().join(),
     points: 60,
     ...rangeQuery(),
   });
-  const { data } = useLive<Api["SeriesTable"]>(subjects.length > 0 ? url : null, { keep: true });
+  const { data } = useLive<Api["SeriesTable"]>(plain.length > 0 ? url : null, { keep: true });
   return new Map(data?.series.map(({ subject, mean }) => [subject, mean]));
 }

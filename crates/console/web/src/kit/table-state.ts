@@ -21,7 +21,15 @@ const STEPS: Record<string, number> = {
   Home: -Infinity,
 };
 
-export function useOrder<Row>({ rows, rowKey, columns, sort = "", sortParam = "sort", secondary }: TableProps<Row>) {
+export function useOrder<Row>({
+  rows,
+  part,
+  rowKey,
+  columns,
+  sort = "",
+  sortParam = "sort",
+  secondary,
+}: TableProps<Row>) {
   const sortable = columns.filter((column) => column.sortBy);
   const named = (order: string) => sortable.find(({ id }) => order === id || order === `-${id}`);
   const order = named(param(sortParam)) ? param(sortParam) : sort;
@@ -30,13 +38,15 @@ export function useOrder<Row>({ rows, rowKey, columns, sort = "", sortParam = "s
 
   // Rows keep their places under the pointer, until a new filter or order changes the address.
   const heldAt = useRef("");
-  const previous = useRef(rows);
+  const previous = useRef({ rows, part });
   const ordered = useMemo(() => {
-    if (!column?.sortBy) return rows;
-    const fresh = sorted(rows, column.sortBy, descending);
-    return heldAt.current === location.href ? inOrderOf(previous.current, fresh, rowKey) : fresh;
+    if (!part && !column?.sortBy) return rows;
+    const fresh = !part && column?.sortBy ? sorted(rows, column.sortBy, descending) : rows;
+    const before = previous.current;
+    const isSamePart = before.part?.source === part?.source && before.part?.skip === part?.skip;
+    return isSamePart && heldAt.current === location.href ? inOrderOf(before.rows, fresh, rowKey) : fresh;
   }, [rows, order]);
-  previous.current = ordered;
+  previous.current = { rows: ordered, part };
 
   function sortOn(next: Column<Row>) {
     const down = next === column ? !descending : next.numeric;
@@ -50,11 +60,16 @@ export function useOrder<Row>({ rows, rowKey, columns, sort = "", sortParam = "s
   return { rows: ordered, column, descending, sortOn, pointer };
 }
 
-export function useViewport<Row>(rows: readonly Row[], { rowKey, onVisible }: TableProps<Row>) {
+export function useViewport<Row>(rows: readonly Row[], { part, rowKey, onVisible }: TableProps<Row>) {
   const { ref, width, height } = useSize();
   const [top, setTop] = useState(0);
-  const { near, drawn } = rowWindow(rows.length, top, Math.ceil(height / ROW_PX));
-  const visible = rows.slice(...near);
+  const { skip = 0, total = rows.length } = part ?? {};
+  const wanted = rowWindow(total, top, Math.ceil(height / ROW_PX));
+  const loaded = (at: number) => clamp(at, skip, skip + rows.length);
+  const drawn = [loaded(wanted.drawn[0]), loaded(wanted.drawn[1])] as const;
+  const visible = rows.slice(...wanted.near.map((at) => loaded(at) - skip));
+  useEffect(() => void part?.onScroll(top), [top]);
+  useLayoutEffect(() => void (part && ref.current?.scrollTo({ top: 0 })), [part?.source]);
   const identity = onVisible && visible.map(rowKey).sort().join();
   useEffect(() => {
     const timer = setTimeout(() => onVisible?.(visible), SETTLE_MS);
@@ -64,6 +79,8 @@ export function useViewport<Row>(rows: readonly Row[], { rowKey, onVisible }: Ta
   const onScroll = () => setTop(Math.floor((ref.current?.scrollTop ?? 0) / ROW_PX));
   function reveal(at: number) {
     if (at >= drawn[0] && at < drawn[1]) return;
+    // The focused row is about to go. The table keeps the keys meanwhile.
+    ref.current?.focus({ preventScroll: true });
     ref.current?.scrollTo({ top: at * ROW_PX });
     onScroll();
   }
@@ -72,7 +89,7 @@ export function useViewport<Row>(rows: readonly Row[], { rowKey, onVisible }: Ta
 
 export function useCursor<Row>(
   rows: readonly Row[],
-  { rowKey, selected, secondary }: TableProps<Row>,
+  { part, rowKey, selected, secondary }: TableProps<Row>,
   reveal: (at: number) => void,
 ) {
   const [cursor, setCursor] = useState<{ key: string | number }>();
@@ -83,12 +100,22 @@ export function useCursor<Row>(
   }, [cursor]);
 
   const moveTo = (row: Row) => setCursor({ key: rowKey(row) });
+  const { skip = 0, total = rows.length } = part ?? {};
+  /** The position of a row that the server hasn't sent yet. */
+  const awaited = useRef<number | undefined>(undefined);
+  function arrive(at = awaited.current) {
+    const row = at === undefined ? undefined : rows[at - skip];
+    awaited.current = row === undefined ? at : undefined;
+    if (row !== undefined) moveTo(row);
+  }
+  useEffect(() => arrive(), [skip]);
+
   function move(step: number) {
     const from = rows.findIndex((row) => rowKey(row) === (cursor?.key ?? selected));
-    const at = clamp(from + step, 0, rows.length - 1);
-    if (rows[at] === undefined) return;
+    const at = clamp(skip + from + step, 0, total - 1);
+    if (total === 0) return;
     reveal(at);
-    moveTo(rows[at]);
+    arrive(at);
   }
   useKey("j", "rows", !secondary && (() => move(1)));
   useKey("k", "rows", !secondary && (() => move(-1)));

@@ -19,9 +19,19 @@ export interface Column<Row> {
   wide?: boolean;
 }
 
+/** Places a table's rows in a longer list, which the server sorts. */
+export interface TablePart {
+  /** Names the list that the rows came from. Another list starts at its top. */
+  source: string;
+  skip: number;
+  total: number;
+  onScroll: (topRow: number) => unknown;
+}
+
 export interface TableProps<Row> {
   label: string;
   rows: readonly Row[];
+  part?: TablePart;
   rowKey: (row: Row) => string | number;
   columns: readonly Column<Row>[];
   href?: (row: Row) => string;
@@ -60,6 +70,7 @@ export function Table<Row>(props: TableProps<Row>) {
   const viewport = useViewport(rows, props);
   const cursor = useCursor(rows, props, viewport.reveal);
   const columns = fitting(props.columns, isNarrow.value ? 0 : viewport.width);
+  const { skip = 0, total = rows.length } = props.part ?? {};
   const [first, end] = viewport.drawn;
   return (
     <div
@@ -71,7 +82,7 @@ export function Table<Row>(props: TableProps<Row>) {
       onScroll={viewport.onScroll}
       onKeyDown={cursor.onKeyDown}
     >
-      <table aria-rowcount={rows.length + 1} style={{ minWidth: `${leastWidth(columns)}px` }}>
+      <table aria-rowcount={total + 1} style={{ minWidth: `${leastWidth(columns)}px` }}>
         <caption class="sr">{props.label}</caption>
         <thead>
           <tr aria-rowindex={1}>
@@ -82,13 +93,13 @@ export function Table<Row>(props: TableProps<Row>) {
         </thead>
         <tbody {...order.pointer}>
           <Spacer rows={first} />
-          {rows.slice(first, end).map((row, at) => (
+          {rows.slice(first - skip, end - skip).map((row, at) => (
             <Line key={props.rowKey(row)} row={row} index={first + at} table={{ ...props, columns }} cursor={cursor} />
           ))}
-          <Spacer rows={rows.length - end} />
+          <Spacer rows={total - end} />
         </tbody>
       </table>
-      {rows.length === 0 && <p class="dim">{props.empty ?? "There is nothing to show."}</p>}
+      {total === 0 && <p class="dim">{props.empty ?? "There is nothing to show."}</p>}
     </div>
   );
 }

@@ -1,0 +1,97 @@
+// One group: is it behind, is that growing, and when does it lose data?
+import {
+  Button,
+  Empty,
+  Loaded,
+  NearMatches,
+  Page,
+  Status,
+  format,
+  navigate,
+  param,
+  path,
+  safe,
+  useLive,
+  withQuery,
+  type Api,
+  type PageProps,
+} from "../../kit";
+import { levelOf, outlook, position, toneOf } from "../groups/lag";
+import { groupCommand } from "./command";
+import { History } from "./history";
+import { Reset } from "./reset";
+import { Members, Partitions, Topics } from "./tables";
+
+type View = Api["GroupView"];
+
+export default function Group({ name, tab }: PageProps) {
+  const resource = useLive<View>(path`/api/groups/${name}`);
+  const view = resource.data;
+  if (resource.error?.status === 404) {
+    return (
+      <Page title={name} command={["mainstem", "group", "list"]}>
+        <Empty title="There is no such group">
+          A group appears when a consumer joins it. <NearMatches kind="group" name={name} />
+        </Empty>
+      </Page>
+    );
+  }
+  const href = (tail: string) =>
+    withQuery(path`/groups/${name}` + tail, { range: param("range"), from: param("from"), to: param("to") });
+  return (
+    <Page
+      title={name}
+      range
+      command={groupCommand("describe", name)}
+      badges={view && <Badges {...view} />}
+      sentence={view && <Answer {...view} />}
+      actions={
+        <Button shortcut="r" href={href("/reset")}>
+          Reset offsets
+        </Button>
+      }
+      tabs={[
+        { label: "Lag", href: href(""), current: tab !== "members" },
+        { label: "Members", href: href("/members"), current: tab === "members", count: view?.group.members.length },
+      ]}
+    >
+      <Loaded resource={resource}>
+        {(view) =>
+          tab === "members" ? (
+            <Members {...view} />
+          ) : (
+            <div class="body">
+              <History {...view} />
+              {view.group.topics.length > 1 && <Topics {...view} />}
+              <Partitions {...view} />
+            </div>
+          )
+        }
+      </Loaded>
+      {view && tab === "reset" && <Reset group={view.group} onClose={() => navigate(href(""))} />}
+    </Page>
+  );
+}
+
+function Badges({ group, problem }: View) {
+  const level = levelOf(problem);
+  return (
+    <>
+      {level && <Status level={level}>{level === "bad" ? "Danger" : "Warning"}</Status>}
+      <span class="chip">
+        {group.members.length === 0
+          ? "no members"
+          : `${safe(group.state)}, ${format.plural(group.members.length, "member")}`}
+      </span>
+    </>
+  );
+}
+
+function Answer({ group: { lag, members }, problem, at_ms }: View) {
+  const isStopped = members.length === 0 && lag.read_rate === 0 && Boolean(lag.records);
+  return (
+    <>
+      <b class={toneOf(problem)}>{position(lag)}</b> {outlook(lag, at_ms)} {isStopped && "No consumer is in the group."}
+    </>
+  );
+}

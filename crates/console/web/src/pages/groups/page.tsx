@@ -1,0 +1,132 @@
+// All groups, the one that loses data first on top.
+import { useState } from "preact/hooks";
+import {
+  Empty,
+  Filter,
+  Loaded,
+  NearMatches,
+  Note,
+  Page,
+  Sparkline,
+  Table,
+  curl,
+  format,
+  param,
+  path,
+  safe,
+  useLongList,
+  useSparklines,
+  withQuery,
+  type Api,
+  type TablePart,
+} from "../../kit";
+import { LAG_COLUMNS } from "./columns";
+import { isBehind, levelOf, outlook, position, toneOf } from "./lag";
+
+type List = Api["GroupList"];
+
+export default function Groups() {
+  const url = withQuery("/api/groups", { q: param("q"), sort: param("sort") });
+  const { list, part } = useLongList<List>(url);
+  return (
+    <Page
+      title="Groups"
+      range
+      badges={
+        list.data && (
+          <span class="soft" role="status">
+            {format.partOf(list.data.matching, list.data.total)}
+          </span>
+        )
+      }
+      sentence={list.data && <Answer {...list.data} />}
+      command={url.includes("?") ? curl(url) : ["mainstem", "group", "list"]}
+    >
+      <div class="bar">
+        <Filter label="Filter" placeholder="part of a name, or  lag>1m  lost<6h  members=0  is:problem" />
+      </div>
+      {list.data?.failure && <Note level="warn">Some groups are missing: {safe(list.data.failure)}</Note>}
+      <Loaded resource={list}>
+        {({ total, rows }) =>
+          total > 0 ? (
+            <GroupTable rows={rows} part={part} />
+          ) : (
+            <Empty title="No groups yet" command={["mainstem", "consume", "orders", "--group", "billing"]}>
+              Consumers in a group share the partitions of a topic. The group remembers how far they have read.
+            </Empty>
+          )
+        }
+      </Loaded>
+    </Page>
+  );
+}
+
+function Answer({ worst, matching, at_ms }: List) {
+  if (!worst) return <>{matching > 0 ? "No lag is known yet." : "There is no group to show."}</>;
+  const { name, lag, problem } = worst;
+  if (!isBehind(lag) && lag.lost === 0)
+    return (
+      <>
+        <b>No group is far behind.</b> The highest lag is {format.behind(lag)}.
+      </>
+    );
+  return (
+    <>
+      <a class="link" href={path`/groups/${name}`}>
+        {safe(name, 80)}
+      </a>
+      : <b class={toneOf(problem)}>{position(lag)}</b> {outlook(lag, at_ms)}
+    </>
+  );
+}
+
+function GroupTable({ rows, part }: { rows: List["rows"]; part: TablePart }) {
+  const [visible, setVisible] = useState<string[]>([]);
+  const lines = useSparklines("behind_seconds", visible);
+  return (
+    <Table<Api["GroupRow"]>
+      fill
+      label="Groups"
+      rows={rows}
+      part={part}
+      rowKey={(row) => row.name}
+      href={(row) => path`/groups/${row.name}`}
+      level={(row) => levelOf(row.problem)}
+      onVisible={(rows) => setVisible(rows.map((row) => row.name))}
+      empty={
+        <>
+          No group matches. <NearMatches kind="group" name={param("q")} />
+        </>
+      }
+      columns={[
+        { id: "name", title: "Group", sortBy: (row) => row.name, cell: (row) => row.name },
+        ...LAG_COLUMNS,
+        {
+          id: "history",
+          title: "Lag over time",
+          width: 104,
+          wide: true,
+          cell: (row) => <Sparkline colour="lag" values={lines.get(row.name)} />,
+        },
+        {
+          id: "members",
+          title: "Members",
+          numeric: true,
+          width: 84,
+          wide: true,
+          sortBy: (row) => row.members,
+          cell: (row) => format.count(row.members),
+        },
+        {
+          id: "topics",
+          title: "Topics",
+          numeric: true,
+          width: 68,
+          wide: true,
+          sortBy: (row) => row.topics,
+          cell: (row) => format.count(row.topics),
+        },
+      ]}
+    />
+  );
+}
