@@ -1,0 +1,123 @@
+// The nodes with their disks, and the partitions at risk.
+
+import { Meter, Note, Section, Status, Table, format, safe, subjectHref, type Api, type Column } from "../../kit";
+
+type Props = { report: Api["ClusterReport"] };
+
+const NODE_COLUMNS: Column<Api["ClusterNode"]>[] = [
+  { id: "node", title: "Node", width: 70, cell: (node) => node.name, sortBy: (node) => node.id },
+  {
+    id: "address",
+    title: "Address",
+    wide: true,
+    cell: ({ address, rack }) => (rack ? `${address}, rack ${rack}` : address),
+  },
+  {
+    id: "stops",
+    title: "If it stops",
+    wide: true,
+    cell: ({ sole_copies }) =>
+      sole_copies
+        ? `${format.plural(sole_copies, "partition")} ${sole_copies === 1 ? "goes" : "go"} offline`
+        : "no partition goes offline",
+  },
+  {
+    id: "leaders",
+    title: "Leads",
+    numeric: true,
+    wide: true,
+    width: 80,
+    cell: (node) => format.count(node.leaders),
+    sortBy: (node) => node.leaders,
+  },
+  {
+    id: "replicas",
+    title: "Replicas",
+    numeric: true,
+    wide: true,
+    width: 90,
+    cell: (node) => format.count(node.replicas),
+    sortBy: (node) => node.replicas,
+  },
+  {
+    id: "disk",
+    title: "Disk",
+    numeric: true,
+    width: 160,
+    sortBy: ({ disk }) => disk?.used ?? 0,
+    cell: ({ disk }) =>
+      disk ? (
+        <>
+          <Meter share={disk.used} kind="store" /> {format.percent(disk.used)}
+        </>
+      ) : (
+        "not known here"
+      ),
+  },
+  {
+    id: "free",
+    title: "Free",
+    numeric: true,
+    wide: true,
+    width: 100,
+    cell: ({ disk }) => format.bytes(disk?.free_bytes),
+  },
+  {
+    id: "full",
+    title: "Full in",
+    numeric: true,
+    width: 120,
+    cell: ({ disk }) => (disk?.full_in_seconds == null ? "–" : `≈ ${format.duration(disk.full_in_seconds)}`),
+  },
+];
+
+const RISK_COLUMNS: Column<Api["PartitionAtRisk"]>[] = [
+  { id: "topic", title: "Topic", cell: (row) => row.topic },
+  { id: "partition", title: "Partition", numeric: true, width: 90, cell: (row) => row.partition.index },
+  {
+    id: "state",
+    title: "State",
+    width: 160,
+    cell: (row) =>
+      row.partition.leader === null ? (
+        <Status level="bad">offline</Status>
+      ) : (
+        <Status level="warn">under-replicated</Status>
+      ),
+  },
+  { id: "replicas", title: "Replicas on nodes", wide: true, cell: (row) => row.partition.replicas.join(", ") },
+  { id: "isr", title: "In sync", wide: true, cell: (row) => row.partition.isr.join(", ") || "none" },
+];
+
+export function Nodes({ report }: Props) {
+  return (
+    <Section title="Nodes" note={`cluster id ${safe(report.id)}`}>
+      {report.disks_failure && <Note level="warn">The disks can't be read: {safe(report.disks_failure)}</Note>}
+      <Table
+        label="Nodes"
+        rows={report.nodes}
+        rowKey={(node) => node.name}
+        columns={NODE_COLUMNS}
+        secondary={report.at_risk.length > 0}
+      />
+    </Section>
+  );
+}
+
+export function AtRisk({ report: { at_risk, partitions } }: Props) {
+  const total = partitions.offline + partitions.under_replicated;
+  return (
+    <Section
+      title="Partitions at risk"
+      note={total > at_risk.length ? `the first ${at_risk.length} of ${format.count(total)}` : undefined}
+    >
+      <Table
+        label="Partitions at risk"
+        rows={at_risk}
+        rowKey={(row) => `${row.topic}/${row.partition.index}`}
+        columns={RISK_COLUMNS}
+        href={(row) => subjectHref("topic", row.topic)}
+      />
+    </Section>
+  );
+}

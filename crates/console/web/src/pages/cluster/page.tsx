@@ -1,0 +1,105 @@
+// Is every partition safe, and can a node go down? The tabs show what the node's metrics add.
+
+import {
+  Empty,
+  Loaded,
+  Note,
+  Page,
+  curl,
+  format,
+  rangeQuery,
+  safe,
+  useLive,
+  withQuery,
+  type Api,
+  type PageProps,
+} from "../../kit";
+import { Clients } from "./clients";
+import { Health } from "./health";
+import { AtRisk, Nodes } from "./nodes";
+import { Requests } from "./requests";
+
+type Report = Api["ClusterReport"];
+
+const REPORT_URL = "/api/cluster";
+const VIEWS = [
+  { id: "", label: "Nodes" },
+  { id: "requests", label: "Requests" },
+  { id: "clients", label: "Clients" },
+];
+
+export default function Cluster({ tab }: PageProps) {
+  const cluster = useLive<Report>(REPORT_URL);
+  const view = VIEWS.find(({ id }) => id === tab)?.id ?? "";
+  return (
+    <Page
+      title="Cluster"
+      sentence={cluster.data && <Verdict report={cluster.data} />}
+      tabs={VIEWS.map(({ id, label }) => ({
+        label,
+        href: withQuery(id ? `/cluster/${id}` : "/cluster", rangeQuery()),
+        current: id === view,
+      }))}
+      command={view ? curl(REPORT_URL) : ["mainstem", "cluster"]}
+      range={view !== "clients"}
+    >
+      <Loaded resource={cluster}>
+        {(report) => (
+          <div class="body">
+            {report.health_failure && (
+              <Note level="warn">The node's metrics can't be read: {safe(report.health_failure)}</Note>
+            )}
+            <View view={view} report={report} />
+          </div>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function View({ view, report }: { view: string; report: Report }) {
+  if (!view) {
+    return (
+      <>
+        {report.at_risk.length > 0 && <AtRisk report={report} />}
+        <Nodes report={report} />
+        <Health health={report.health} />
+      </>
+    );
+  }
+  if (!report.health) {
+    return (
+      <Empty title="Not known here">
+        The Kafka protocol doesn't report latency, errors or clients. Apache Kafka has its figures in JMX. For a
+        Mainstem node, start the console with <code>--metrics-url</code>.
+      </Empty>
+    );
+  }
+  return view === "requests" ? (
+    <Requests health={report.health} />
+  ) : (
+    <Clients clients={report.health.clients} omitted={report.clients_omitted} />
+  );
+}
+
+function Verdict({ report: { partitions, nodes } }: { report: Report }) {
+  const { total, offline, under_replicated } = partitions;
+  if (!total) return <>The cluster has {format.plural(nodes.length, "node")} and no partitions yet.</>;
+  const are = (count: number) => `${format.plural(count, "partition")} ${count === 1 ? "is" : "are"}`;
+  return (
+    <>
+      {offline > 0 && <b class="failed">{are(offline)} offline. </b>}
+      {under_replicated > 0 && <b>{are(under_replicated)} under-replicated. </b>}
+      {offline + under_replicated === 0 && <b>Every partition is online. </b>}
+      {tolerance(nodes)}
+    </>
+  );
+}
+
+function tolerance(nodes: Report["nodes"]): string {
+  if (nodes.length === 1) return "There is one node, so no other can take over if it stops.";
+  const needed = nodes.filter((node) => node.sole_copies > 0).length;
+  return needed
+    ? `${needed} of ${nodes.length} nodes can't stop without taking partitions offline.`
+    : "Every leader has an in-sync replica on another node.";
+}
