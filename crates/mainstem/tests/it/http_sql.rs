@@ -20,7 +20,7 @@ fn post(node: &Node, headers: &str, body: &str) -> (u16, Vec<String>) {
     (code.parse().unwrap(), lines)
 }
 
-fn send(node: &Node, request: &str) -> String {
+pub(crate) fn send(node: &Node, request: &str) -> String {
     let line = node.banner.lines().find(|line| line.contains("metrics"));
     let address = line.and_then(|line| line.split("http://").nth(1));
     let address = address.and_then(|address| address.split('/').next());

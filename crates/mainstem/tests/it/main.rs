@@ -5,6 +5,8 @@
 mod administration;
 #[cfg(feature = "products")]
 mod alerts;
+#[cfg(feature = "products")]
+mod charts;
 mod committed;
 mod completions;
 #[cfg(feature = "products")]
