@@ -31,9 +31,11 @@ export const bandPath = (low: Values, high: Values, x: Scale, y: Scale) =>
 
 export const highest = (values: Values) => values.reduce<number>((most, value) => Math.max(most, value ?? 0), 0);
 
-export function roundUp(value: number) {
+/** The next round multiple of the largest unit that fits, such as 120 MiB or 2 h. */
+export function roundUp(value: number, units: readonly number[] = []) {
   if (value <= 0) return 1;
-  const power = 10 ** Math.floor(Math.log10(value));
+  const unit = units.findLast((unit) => unit <= value) ?? 1;
+  const power = unit * 10 ** Math.floor(Math.log10(value / unit));
   return power * ([1, 1.2, 1.5, 2, 3, 4, 5, 6, 8].find((step) => step * power >= value) ?? 10);
 }
 

@@ -50,7 +50,10 @@ table("rows", [
 
 table("charts", [
   [linePath([1, 2, null, 0], Number, Number), "M0.0 1.0L1.0 2.0h0M3.0 0.0h0"],
-  [[0, 7, 130].map(roundUp), [1, 8, 150]],
+  [
+    [roundUp(0), roundUp(130), roundUp(130, [60])],
+    [1, 150, 180],
+  ],
   [timeTicks(1, 180_000, 3), [60_000, 120_000, 180_000]],
 ]);
 

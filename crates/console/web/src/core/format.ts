@@ -27,7 +27,9 @@ export const short = known((value: number) => decimal(value).trimEnd());
 /** "12.3 k/s" */
 export const rate = known((value: number) => `${decimal(value)}/s`);
 export const bytes = known((value: number) => scaled(value, 1024, ["B", "KiB", "MiB", "GiB", "TiB", "PiB"]));
-export const percent = known((share: number) => `${Math.round(share * 100)}%`);
+export const percent = known(
+  (share: number) => `${Math.abs(share) < 0.01 ? rounded(share * 100) : Math.round(share * 100)}%`,
+);
 export const plural = (amount: number | string, one: string, many = `${one}s`) =>
   `${count(amount)} ${Number(amount) === 1 ? one : many}`;
 

@@ -45,10 +45,15 @@ interface LaneProps {
 }
 
 const HEIGHT = 64;
-const TOP = 8;
+const TOP = 10;
 const FOOT = 5;
 /** A limit that is this many times above the data would flatten it, and isn't drawn. */
 const LIMIT_REACH = 10;
+
+const UNITS = new Map<Lane["format"], number[]>([
+  [format.bytes, [2 ** 10, 2 ** 20, 2 ** 30, 2 ** 40]],
+  [format.duration, [60, 3600, 86_400]],
+]);
 
 /** The newest points may still wait for their samples. */
 const latest = (curve?: Curve) => curve?.mean.slice(-3).findLast((value) => value !== null);
@@ -102,7 +107,7 @@ function Drawing(props: LaneProps) {
   const forecast = forecastOf(props);
   const peak = highest(curves.flatMap((curve) => curve.max));
   const limit = lane.limit && lane.limit.at <= peak * LIMIT_REACH ? lane.limit : undefined;
-  const top = roundUp(Math.max(peak, limit?.at ?? 0, forecast?.value ?? 0));
+  const top = roundUp(Math.max(peak, limit?.at ?? 0, forecast?.value ?? 0), UNITS.get(lane.format));
   const height = lane.height ?? HEIGHT;
   const y = (value: number) => height - FOOT - (value / top) * (height - FOOT - TOP);
   const upright = (ms: number) => `M${axis.x(ms).toFixed(1)} 0v${height}`;
@@ -119,6 +124,13 @@ function Drawing(props: LaneProps) {
           const x = (at: number) => axis.x(Math.min(axis.to, curve.from + (at + 0.5) * curve.step));
           return (
             <g key={key}>
+              {key === 0 && (
+                <path
+                  class="area faint"
+                  style={{ fill: `var(--${curve.colour})` }}
+                  d={bandPath([], curve.mean, x, y)}
+                />
+              )}
               <path class="area" style={{ fill: `var(--${curve.colour})` }} d={bandPath(curve.min, curve.max, x, y)} />
               <path class={`plot ${curve.colour}`} d={linePath(curve.mean, x, y)} />
             </g>
@@ -141,7 +153,7 @@ function Drawing(props: LaneProps) {
       )}
       {axis.end > axis.to && <path class="now" d={upright(axis.to)} />}
       {hair !== undefined && <path class="now" d={upright(hair)} />}
-      <text x={2} y={TOP + 8}>
+      <text x={2} y={TOP + 4}>
         {hasSamples ? lane.format(top) : isLoaded && "No samples in this range"}
       </text>
     </svg>
