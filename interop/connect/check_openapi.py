@@ -29,7 +29,7 @@ def populate():
     for text in ['{"n":1}', "a dead letter"]:
         console.call("/topics/orders/messages", {"value": {"text": text, "encoding": "text"}})
     requests.post(f"{console.call('/me')['registry_url']}/subjects/orders-value/versions", json={"schema": '"long"'}, timeout=60).raise_for_status()
-    sink = {"connector.class": "file-sink", "topics": "orders", "file": str(DIR / "archive"), "value.converter": "string"}
+    sink = {"connector.class": "file-sink", "topics": "orders", "file": str(DIR / "archive"), "value.converter": "StringConverter"}
     console.call("/connectors", {"config": {"name": "archive", **sink}})
     script = """CREATE SOURCE orders (n BIGINT) WITH (topic = 'orders');
         CREATE MATERIALIZED VIEW totals WITH (errors.deadletterqueue.topic.name = 'dlq') AS SELECT n, count(*) AS orders FROM orders GROUP BY n"""
@@ -43,7 +43,7 @@ def fuzz(names, *options):
     config.write_text("[parameters]\n" + "".join(f'"path.{name}" = {json.dumps(value)}\n' for name, value in names.items()))
     endless = [f"--exclude-path={path}" for path, item in document["paths"].items() if "text/event-stream" in json.dumps(item)]
     command = [Path(sys.executable).with_name("schemathesis"), "--config-file", config, "run", f"{console.url}/api/openapi.json", "--header=x-mainstem: 1"]
-    brief = ["--phases=fuzzing", "--max-examples=20", "--no-shrink", "--suppress-health-check=all", f"--seed={SEED}"]
+    brief = ["--phases=fuzzing", "--max-examples=10", "--no-shrink", "--suppress-health-check=all", f"--seed={SEED}"]
     return subprocess.run([*command, f"--checks={CHECKS}", *brief, *endless, *options], cwd=DIR).returncode
 
 

@@ -25,8 +25,8 @@ export async function addConnector(site: Site): Promise<void> {
     "connector.class": "file-sink",
     topics: "payments",
     file: join(site.dir, "archive"),
-    "key.converter": "string",
-    "value.converter": "string",
+    "key.converter": "StringConverter",
+    "value.converter": "StringConverter",
   };
   await site.api("/api/connectors", { config });
 }
