@@ -17,9 +17,10 @@ use super::{CONTENDERS, process, wire};
 use crate::interop::{Profile, TempDir, binary};
 use visitor::Visitor;
 
-/// Each producer has its own connection and partition.
-const PRODUCERS: i32 = 4;
-const REQUEST_INTERVAL: Duration = Duration::from_millis(8);
+const PARTITIONS: i32 = 4;
+/// Each has one request in flight. With fewer, a slow disk couldn't sustain the rate.
+const PRODUCERS: i32 = 20;
+const REQUEST_INTERVAL: Duration = Duration::from_millis(40);
 const RECORDS_PER_REQUEST: usize = 10;
 const LOAD: &str = "5,000 records/s in 500 requests/s";
 /// The topic starts with so many batches of 1,000 records, for the scans.
@@ -111,10 +112,10 @@ impl Site {
             ..CONTENDERS[0]
         };
         let mut node = Node::start(contender, dir.path().join(usage.name))?;
-        let (topic, bootstrap) = (node.create_topic(PRODUCERS, &[])?, node.system.bootstrap());
-        lean::wait_until_led(&bootstrap, &topic, PRODUCERS)?;
+        let (topic, bootstrap) = (node.create_topic(PARTITIONS, &[])?, node.system.bootstrap());
+        lean::wait_until_led(&bootstrap, &topic, PARTITIONS)?;
         let batch = orders(1000)?;
-        let frames: Vec<_> = (0..PRODUCERS)
+        let frames: Vec<_> = (0..PARTITIONS)
             .map(|partition| wire::produce(&topic, &[partition], &batch))
             .collect();
         lean::send(
@@ -178,12 +179,12 @@ impl Site {
 /// Latency counts from the time when a request is due. So a stall also counts for the requests that it delays.
 fn produce_steadily(bootstrap: &str, topic: &str) -> Result<Outcome> {
     let batch = orders(RECORDS_PER_REQUEST)?;
-    lean::on_each(PRODUCERS, |partition| {
-        let frame = wire::produce(topic, &[partition], &batch);
+    lean::on_each(PRODUCERS, |producer| {
+        let frame = wire::produce(topic, &[producer % PARTITIONS], &batch);
         let mut connection = Connection::open(bootstrap)?;
         let (mut outcome, mut response) = (Outcome::default(), Vec::new());
         let mut due =
-            Instant::now() + REQUEST_INTERVAL.mul_f64(f64::from(partition) / f64::from(PRODUCERS));
+            Instant::now() + REQUEST_INTERVAL.mul_f64(f64::from(producer) / f64::from(PRODUCERS));
         let end = due + TURN;
         while due < end {
             std::thread::sleep(due.saturating_duration_since(Instant::now()));
