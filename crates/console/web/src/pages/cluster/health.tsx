@@ -9,9 +9,14 @@ const DISK: Lane = {
 };
 const PROCESS: Lane[] = [
   { name: "Memory", format: format.bytes, plots: [{ metric: "memory_bytes", colour: "mute" }] },
-  { name: "CPU, of one core", format: format.percent, plots: [{ metric: "cpu_cores", colour: "mute" }] },
+  { name: "CPU", format: format.percent, plots: [{ metric: "cpu_cores", colour: "mute" }] },
   { name: "Connections", format: format.count, plots: [{ metric: "connections", colour: "mute" }] },
-  { name: "Descriptors", format: format.percent, plots: [{ metric: "descriptors_used", colour: "mute" }] },
+  {
+    name: "Descriptors",
+    limit: { at: 1, text: "limit" },
+    format: format.percent,
+    plots: [{ metric: "descriptors_used", colour: "mute" }],
+  },
 ];
 
 export function Health({ health }: { health: Api["NodeHealth"] | null }) {
