@@ -41,6 +41,8 @@ export default defineConfig({
     modulePreload: { polyfill: false },
     reportCompressedSize: false,
     rolldownOptions: {
+      // Brotli takes most of the time, which is fine.
+      checks: { pluginTimings: false },
       output: {
         chunkFileNames: ({ facadeModuleId, name }) =>
           `${facadeModuleId?.match(/(\w+)\/page\.tsx$/)?.[1] ?? name}-[hash].js`,

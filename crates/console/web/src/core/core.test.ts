@@ -28,8 +28,8 @@ table("numbers and times", [
 ]);
 
 table("foreign text", [
-  [safe("a\u202eb\0\n"), "a\\u202eb␀␊"],
-  [safeBlock("a\n\tb\x1b"), "a\n\tb␛"],
+  [safe("a\u202eb\0\n"), "a\\u202eb\\u0000\\n"],
+  [safeBlock("a\n\tb\x1b"), "a\n\tb\\u001b"],
   [safe("abcdef", 3), "abc…"],
 ]);
 

@@ -1,5 +1,6 @@
 // Buttons, and links that look like them.
 import { useId } from "preact/hooks";
+import { safe } from "../core/text";
 import { navigate } from "./address";
 import { Icon, type IconName } from "./icon";
 import { useKey } from "./keys";
@@ -52,7 +53,7 @@ export function Button({ onClick, href, shortcut, blocked, children, ...state }:
       </button>
       {blocked && (
         <span id={reason} class="soft small">
-          {blocked}
+          {safe(blocked)}
         </span>
       )}
     </>
