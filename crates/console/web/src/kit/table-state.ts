@@ -37,26 +37,26 @@ export function useOrder<Row>({
   const descending = order.startsWith("-");
 
   // Rows keep their places under the pointer, until a new filter or order changes the address.
-  const heldAt = useRef("");
+  const [heldAt, setHeldAt] = useState("");
   const previous = useRef({ rows, part });
   const ordered = useMemo(() => {
     if (!part && !column?.sortBy) return rows;
     const fresh = !part && column?.sortBy ? sorted(rows, column.sortBy, descending) : rows;
     const before = previous.current;
     const isSamePart = before.part?.source === part?.source && before.part?.skip === part?.skip;
-    return isSamePart && heldAt.current === location.href ? inOrderOf(before.rows, fresh, rowKey) : fresh;
-  }, [rows, order]);
+    return isSamePart && heldAt === location.href ? inOrderOf(before.rows, fresh, rowKey) : fresh;
+  }, [rows, order, heldAt]);
   previous.current = { rows: ordered, part };
 
   function sortOn(next: Column<Row>) {
     const down = next === column ? !descending : next.numeric;
-    heldAt.current = "";
+    setHeldAt("");
     setParams({ [sortParam]: down ? `-${next.id}` : next.id });
   }
   const following = sortable[(sortable.findIndex((other) => other === column) + 1) % sortable.length];
   useKey("s", "sort", !secondary && following && (() => sortOn(following)));
 
-  const pointer = { onMouseMove: () => (heldAt.current = location.href), onMouseLeave: () => (heldAt.current = "") };
+  const pointer = { onMouseMove: () => setHeldAt(location.href), onMouseLeave: () => setHeldAt("") };
   return { rows: ordered, column, descending, sortOn, pointer };
 }
 
