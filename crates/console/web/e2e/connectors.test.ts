@@ -39,6 +39,14 @@ describe("connectors", () => {
     });
   });
 
+  test("a running connector shows its rate", async () => {
+    await site.run("connector create orders connector.class=datagen kafka.topic=orders quickstart=orders".split(" "));
+    await visit(site, "/connectors/orders", async (page) => {
+      await page.getByText("orders is running").waitFor();
+      await page.locator(".lane-val", { hasText: /[1-9].*\/s/ }).waitFor();
+    });
+  });
+
   test("a hostile connector fails, restarts and is deleted, by keyboard", async () => {
     const name = HOSTILE.markup + HOSTILE.path;
     await site.run(["produce", "notes"], "a note");

@@ -18,6 +18,8 @@ type Edit = TargetedEvent<HTMLInputElement | HTMLSelectElement>;
 export function Field({ option, value, errors, isFixed, onInput, onFinish }: Props) {
   const id = useId();
   const isKept = value.includes("[hidden]");
+  // A URL is too long to type blind.
+  const isMasked = option.is_secret && !isKept && !/ur[il]$/.test(option.name);
   const control = {
     id,
     value,
@@ -43,7 +45,7 @@ export function Field({ option, value, errors, isFixed, onInput, onFinish }: Pro
         ) : (
           <input
             {...control}
-            {...(option.is_secret && !isKept ? { type: "password" } : { type: "text" })}
+            {...(isMasked ? { type: "password" } : { type: "text" })}
             autocomplete={option.is_secret ? "new-password" : "off"}
             spellcheck={false}
             readOnly={isFixed}

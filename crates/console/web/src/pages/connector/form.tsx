@@ -26,19 +26,7 @@ import "./connector.css";
 type Props = { title: string; initial: Config; existing?: string; onClose: () => void };
 
 export function Form({ title, initial, existing, onClose }: Props) {
-  const [values, setValues] = useState(initial);
-  // A plugin may log in to validate, so it never gets a half-typed host or password.
-  const [finished, setFinished] = useState(initial);
-  const [wasSubmitted, setSubmitted] = useState(false);
-  const form = useCheck<Api["ConnectorForm"]>("/api/connector-plugins/validate", {
-    config: withoutBlanks(finished, initial),
-    existing,
-  });
-  const save = useAction(() => store(withoutBlanks(values, initial), existing));
-  const options = form.data?.options ?? [];
-  const errorsOf = (option: Option) => (existing || wasSubmitted || option.name in finished ? option.errors : []);
-  const problems = options.flatMap(errorsOf).length;
-  const submit = useSubmit(form.isCurrent, () => (problems > 0 ? focusProblem() : save.run()));
+  const { values, form, save, options, problems, errorsOf, input, finish, submit } = useDraft(initial, existing);
   const field = (option: Option) => (
     <Field
       key={option.name}
@@ -46,21 +34,13 @@ export function Form({ title, initial, existing, onClose }: Props) {
       value={values[option.name] ?? ""}
       errors={errorsOf(option)}
       isFixed={option.name === "connector.class" || (option.name === "name" && !!existing)}
-      onInput={(value) => setValues((old) => ({ ...old, [option.name]: value }))}
-      onFinish={(value) => setFinished((old) => ({ ...old, [option.name]: value }))}
+      onInput={(value) => input(option.name, value)}
+      onFinish={(value) => finish(option.name, value)}
     />
   );
   const footer = (
     <>
-      <Button
-        primary
-        disabled={save.busy}
-        onClick={() => {
-          setFinished(values);
-          setSubmitted(true);
-          submit();
-        }}
-      >
+      <Button primary disabled={save.busy} onClick={submit}>
         {existing ? "Save" : "Create"}
       </Button>
       <span role="status" class="failed">
@@ -84,7 +64,7 @@ export function Form({ title, initial, existing, onClose }: Props) {
             opens={group === REQUIRED || members.flatMap(errorsOf).length > 0}
           >
             {members.map(field)}
-            {group === EXTRA && <AddProperty onAdd={(name) => setValues({ ...values, [name]: values[name] ?? "" })} />}
+            {group === EXTRA && <AddProperty onAdd={(name) => input(name, values[name] ?? "")} />}
           </Group>
         ))}
       <div class="stack">
@@ -105,6 +85,30 @@ export function Form({ title, initial, existing, onClose }: Props) {
       </div>
     </Panel>
   );
+}
+
+function useDraft(initial: Config, existing?: string) {
+  const [values, setValues] = useState(initial);
+  // A plugin may log in to validate, so it never gets a half-typed host or password.
+  const [finished, setFinished] = useState(initial);
+  const [wasSubmitted, setSubmitted] = useState(false);
+  const form = useCheck<Api["ConnectorForm"]>("/api/connector-plugins/validate", {
+    config: withoutBlanks(finished, initial),
+    existing,
+  });
+  const save = useAction(() => store(withoutBlanks(values, initial), existing));
+  const options = form.data?.options ?? [];
+  const errorsOf = (option: Option) => (existing || wasSubmitted || option.name in finished ? option.errors : []);
+  const problems = options.flatMap(errorsOf).length;
+  const submitLater = useSubmit(form.isCurrent, () => (problems > 0 ? focusProblem() : save.run()));
+  const input = (name: string, value: string) => setValues((old) => ({ ...old, [name]: value }));
+  const finish = (name: string, value: string) => setFinished((old) => ({ ...old, [name]: value }));
+  const submit = () => {
+    setFinished(values);
+    setSubmitted(true);
+    submitLater();
+  };
+  return { values, form, save, options, problems, errorsOf, input, finish, submit };
 }
 
 async function store(config: Config, existing?: string) {

@@ -6,11 +6,15 @@ export type Config = Api["ConnectorConfig"]["config"];
 export type Option = Api["ConnectorOption"];
 
 export const REQUIRED = "Required";
+const OWN = "Connector";
 export const EXTRA = "Extra properties";
 
 /** Required options come first, and those that the class doesn't declare come last. */
 export function arrange(options: Option[], names: string[]): [string, Option[]][] {
-  const groups = new Map<string, Option[]>([[REQUIRED, []]]);
+  const groups = new Map<string, Option[]>([
+    [REQUIRED, []],
+    [OWN, []],
+  ]);
   const undeclared = names.filter((name) => !options.some((option) => option.name === name));
   for (const option of [...options, ...undeclared.map(extra)]) {
     const group = groupOf(option);
@@ -18,13 +22,13 @@ export function arrange(options: Option[], names: string[]): [string, Option[]][
   }
   const extras = groups.get(EXTRA) ?? [];
   groups.delete(EXTRA);
-  return [...groups, [EXTRA, extras]];
+  return [...[...groups].filter(([, members]) => members.length > 0), [EXTRA, extras]];
 }
 
 function groupOf({ name, group, doc, is_required }: Option) {
   // A sink needs `topics`, unless it has `topics.regex`. A transform's options stay together.
   if (name === "topics" || (is_required && !/^(transforms|predicates)\./.test(name))) return REQUIRED;
-  return group ?? (doc ? "Connector" : EXTRA);
+  return group ?? (doc ? OWN : EXTRA);
 }
 
 function extra(name: string): Option {
