@@ -1,7 +1,7 @@
 //! Finds the age of the oldest unread record in each partition of a group.
 //!
 //! A lookup fetches a batch, so each snapshot makes a limited number of them. Every group's worst partition goes first. A position that
-//! hasn't moved needs no new lookup.
+//! hasn't moved rarely needs a new lookup.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -21,15 +21,38 @@ struct Position {
     offset: i64,
 }
 
+/// What a lookup found.
 #[derive(Clone, Copy)]
-enum Unread {
-    Record {
-        timestamp: i64,
-        /// When the monitor first saw it. It is at least that old, whatever its timestamp claims.
-        seen_ms: i64,
-    },
-    /// Only markers and aborted records follow, up to this end offset.
-    Nothing { end: i64 },
+struct Unread {
+    /// `None` if only markers and aborted records follow.
+    timestamp: Option<i64>,
+    /// When the monitor first saw the record. It is at least that old, whatever its timestamp claims.
+    seen_ms: i64,
+    end_at_lookup: i64,
+    /// The end offset in the latest snapshot.
+    end: i64,
+}
+
+impl Unread {
+    fn holds_at(&self, end: i64) -> bool {
+        self.timestamp.is_some() || self.end_at_lookup == end
+    }
+
+    /// The record's transaction may have been aborted since. One more lookup finds that out, once the log has come to rest.
+    fn needs_check_at(&self, end: i64) -> bool {
+        self.end_at_lookup != end && self.end == end
+    }
+
+    fn apply(&self, at_ms: i64, read: &mut GroupPartition) {
+        let Some(timestamp) = self.timestamp else {
+            (read.lag, read.behind_seconds) = (Some(0), Some(0.0));
+            return;
+        };
+        let is_credible = (0..=self.seen_ms).contains(&timestamp);
+        let since_ms = if is_credible { timestamp } else { self.seen_ms };
+        read.behind_seconds = Some((at_ms - since_ms).max(0) as f64 / 1000.0);
+        read.is_lower_bound |= !is_credible;
+    }
 }
 
 /// A partition with lag.
@@ -52,16 +75,22 @@ impl Timestamps {
         let lagging = worst_first(snapshot, groups);
         let (before, mut wanted) = (std::mem::take(&mut self.0), HashMap::new());
         for Lagging { position, end, .. } in &lagging {
-            let is_stale =
-                |unread: &Unread| matches!(unread, Unread::Nothing { end: then } if then != end);
-            if let Some(known) = before.get(position).filter(|known| !is_stale(known)) {
-                self.0.insert(position.clone(), *known);
-            } else if wanted.len() < LOOKUPS_MAX {
+            let known = before.get(position).filter(|known| known.holds_at(*end));
+            if let Some(known) = known {
+                self.0.insert(
+                    position.clone(),
+                    Unread {
+                        end: *end,
+                        ..*known
+                    },
+                );
+            }
+            if known.is_none_or(|known| known.needs_check_at(*end)) && wanted.len() < LOOKUPS_MAX {
                 wanted.insert(position.clone(), *end);
             }
         }
         let lookups = stream::iter(wanted)
-            .map(|(position, end)| look_up(cluster, position, end))
+            .map(|(position, end)| self.look_up(cluster, position, end))
             .buffer_unordered(REQUESTS_IN_FLIGHT);
         let found: Vec<_> = lookups
             .take_until(tokio::time::sleep(REQUEST_TIMEOUT))
@@ -69,34 +98,34 @@ impl Timestamps {
             .await;
         self.0.extend(found.into_iter().flatten());
         for Lagging { position, read, .. } in lagging {
-            match self.0.get(&position) {
-                Some(Unread::Nothing { .. }) => {
-                    (read.lag, read.behind_seconds) = (Some(0), Some(0.0));
-                }
-                Some(&Unread::Record { timestamp, seen_ms }) => {
-                    let is_credible = (0..=seen_ms).contains(&timestamp);
-                    let since_ms = if is_credible { timestamp } else { seen_ms };
-                    read.behind_seconds = Some((snapshot.at_ms - since_ms).max(0) as f64 / 1000.0);
-                    read.is_lower_bound |= !is_credible;
-                }
-                None => {}
+            if let Some(unread) = self.0.get(&position) {
+                unread.apply(snapshot.at_ms, read);
             }
         }
     }
-}
 
-async fn look_up(cluster: &Cluster, position: Position, end: i64) -> Option<(Position, Unread)> {
-    let found = cluster
-        .next_timestamp(&position.topic, position.partition, position.offset)
-        .await
-        .ok()?;
-    Some((
-        position,
-        found.map_or(Unread::Nothing { end }, |timestamp| Unread::Record {
+    async fn look_up(
+        &self,
+        cluster: &Cluster,
+        position: Position,
+        end: i64,
+    ) -> Option<(Position, Unread)> {
+        let timestamp = cluster
+            .next_timestamp(&position.topic, position.partition, position.offset)
+            .await
+            .ok()?;
+        let same = self
+            .0
+            .get(&position)
+            .filter(|known| known.timestamp == timestamp);
+        let unread = Unread {
             timestamp,
-            seen_ms: now_ms(),
-        }),
-    ))
+            seen_ms: same.map_or_else(now_ms, |known| known.seen_ms),
+            end_at_lookup: end,
+            end,
+        };
+        Some((position, unread))
+    }
 }
 
 fn worst_first<'a>(snapshot: &Snapshot, groups: &'a mut [Group]) -> Vec<Lagging<'a>> {

@@ -78,13 +78,11 @@ async fn markers_and_aborted_records_are_no_lag() {
     commit(&site, "g", "t", 1).await;
     let lag_at_end = async |end: &str| {
         site.monitor.refresh().await.unwrap();
-        summary(
-            &site
-                .until("/api/groups/g", |view| {
-                    view["group"]["topics"][0]["partitions"][0]["end"] == end
-                })
-                .await,
-        )
+        site.until("/api/groups/g", |view| {
+            view["group"]["topics"][0]["partitions"][0]["end"] == end
+        })
+        .await;
+        summary(&site.get("/api/groups/g").await)
     };
     let mut writer = TransactionalWriter::claim(&site.cluster, "w", WriterOptions::default())
         .await
