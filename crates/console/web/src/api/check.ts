@@ -5,9 +5,9 @@ import { asFailure, send, type Failure } from "./http";
 
 const PAUSE_MS = 250;
 
-/** The last data stays while the next loads. `isCurrent` says whether the answer belongs to this body. */
-export function useCheck<T>(url: string | null, body: unknown) {
-  const question = JSON.stringify([url, body]);
+/** The last data stays while the next loads. `isCurrent` says whether the answer belongs to this body. A new `revision` asks again. */
+export function useCheck<T>(url: string | null, body: unknown, revision?: unknown) {
+  const question = JSON.stringify([url, body, revision]);
   const [answer, setAnswer] = useState<{ question?: string; data?: T; error?: Failure }>({});
   useEffect(() => {
     if (url === null) return setAnswer({});

@@ -1,32 +1,7 @@
 // What a reset would do to each partition.
-import { useEffect, useState } from "preact/hooks";
-import { Note, Table, asFailure, format, send, type Api, type Resource } from "../../kit";
+import { Note, Table, format, type Api } from "../../kit";
 
 type Plan = Api["ResetPreview"];
-
-const TYPING_MS = 200;
-
-/** Plans again when `revision` changes. It never returns the plan of an earlier request, so a click can't apply one. */
-export function usePreview(url: string, request: Api["ResetRequest"] | null, revision: unknown): Resource<Plan> {
-  const key = JSON.stringify([url, request, revision]);
-  const [last, setLast] = useState<Resource<Plan> & { key: string }>();
-  useEffect(() => {
-    if (!request) return;
-    let isCurrent = true;
-    const settle = (resource: Resource<Plan>) => isCurrent && setLast({ key, ...resource });
-    const plan = () =>
-      send<Plan>("POST", url, request).then(
-        (data) => settle({ data }),
-        (error) => settle({ error: asFailure(error) }),
-      );
-    const timer = setTimeout(plan, TYPING_MS);
-    return () => {
-      isCurrent = false;
-      clearTimeout(timer);
-    };
-  }, [key]);
-  return last?.key === key ? last : {};
-}
 
 /** The records that a plan skips (sign 1) or replays (sign -1). */
 export const moved = (plan: Plan, sign: 1 | -1) =>

@@ -17,10 +17,11 @@ import {
   setParams,
   toast,
   useAction,
+  useCheck,
   type Api,
 } from "../../kit";
 import { groupCommand } from "./command";
-import { Preview, moved, usePreview } from "./reset-preview";
+import { Preview, moved } from "./reset-preview";
 
 const TARGETS = [
   { kind: "earliest", flag: "--to-earliest", field: null },
@@ -56,10 +57,11 @@ function Form({ group, onClose, onApplied }: Props & { onApplied: (applied: Appl
   const { kind, flag, topic, value } = chosen();
   const [attempts, setAttempts] = useState(0);
   const request = value === "" ? null : { topic, to: value ? `${kind}:${value}` : kind };
-  const { data: plan, error } = usePreview(path`/api/groups/${group.name}/reset/preview`, request, [
-    group.members.length,
-    attempts,
-  ]);
+  const url = request && path`/api/groups/${group.name}/reset/preview`;
+  const check = useCheck<Api["ResetPreview"]>(url, request, [group.members.length, attempts]);
+  // A click must never apply the plan of an earlier choice.
+  const error = check.isCurrent ? check.error : undefined;
+  const plan = check.isCurrent && !error ? check.data : undefined;
   async function confirm() {
     if (!plan) return;
     // Even a failed attempt uses up its token.
