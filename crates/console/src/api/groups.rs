@@ -77,6 +77,14 @@ struct GroupView {
     worst_topic: Option<String>,
     /// The retention and the kind of timestamps, by topic.
     settings: BTreeMap<String, TopicSettings>,
+    owner: Option<GroupOwner>,
+}
+
+/// The job or connector that reports its progress in a group.
+#[derive(Serialize, JsonSchema)]
+struct GroupOwner {
+    kind: SubjectKind,
+    name: String,
 }
 
 async fn list(
@@ -124,6 +132,7 @@ async fn describe(
         problem: problems(&alerts, SubjectKind::Group).remove(name.as_str()),
         worst_topic: worst_topic(group).map(|read| read.topic.clone()),
         settings: group.topics.iter().filter_map(settings).collect(),
+        owner: owner(&snapshot, &name),
         group: group.clone(),
     }))
 }
@@ -133,6 +142,21 @@ pub(super) fn worst_topic(group: &Group) -> Option<&GroupTopic> {
         .topics
         .iter()
         .min_by_key(|read| urgency(&read.lag, 1.0))
+}
+
+fn owner(snapshot: &Snapshot, group: &str) -> Option<GroupOwner> {
+    let owner = |kind, name: &str| GroupOwner {
+        kind,
+        name: name.to_owned(),
+    };
+    if let Some(job) = snapshot.jobs.iter().find(|job| job.group == group) {
+        return Some(owner(SubjectKind::Job, &job.name));
+    }
+    let sink = snapshot
+        .connectors
+        .iter()
+        .find(|sink| sink.group.as_deref() == Some(group))?;
+    Some(owner(SubjectKind::Connector, &sink.name))
 }
 
 fn find<'a>(snapshot: &'a Snapshot, name: &str) -> Result<&'a Group, ApiError> {

@@ -150,7 +150,7 @@ async fn find(
     }
 }
 
-fn no_such_topic(name: &str) -> ApiError {
+pub(super) fn no_such_topic(name: &str) -> ApiError {
     ApiError::not_found(format!("There is no topic {name}."))
         .remedy("List the topics: mainstem topic list")
 }

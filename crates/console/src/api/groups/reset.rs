@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use mainstem_client::{Cluster, OffsetMove, ResetTo, when};
-use mainstem_monitor::Int64;
+use mainstem_monitor::{Int64, Snapshot, SubjectKind};
 use mainstem_protocol::Str;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Console;
+use crate::api::topic::no_such_topic;
 use crate::http::{ApiError, Json, Path};
 
 #[derive(Deserialize, JsonSchema)]
@@ -64,11 +65,11 @@ pub(super) async fn preview(
     Json(request): Json<ResetRequest>,
 ) -> Result<Json<ResetPreview>, ApiError> {
     let target = target(&request.to)?;
-    super::find(&*console.snapshot().await?, &group)?;
+    check_group(&*console.snapshot().await?, &group)?;
     let cluster = console.cluster().await?;
     let topic = match &request.topic {
         Some(name) => {
-            let missing = || ApiError::not_found(format!("There is no topic \"{name}\"."));
+            let missing = || no_such_topic(name);
             Some(cluster.find_topic(name).await?.ok_or_else(missing)?)
         }
         None => None,
@@ -135,6 +136,23 @@ pub(super) async fn apply(
         })
     });
     Ok(Json(ResetResult { partitions, undo }))
+}
+
+/// A job only copies its positions to its group. A reset there would seem to work, and replay nothing.
+fn check_group(snapshot: &Snapshot, group: &str) -> Result<(), ApiError> {
+    super::find(snapshot, group)?;
+    let Some(owner) = super::owner(snapshot, group) else {
+        return Ok(());
+    };
+    let what = format!(
+        "The {} {} manages these offsets.",
+        owner.kind.name(),
+        owner.name
+    );
+    Err(ApiError::conflict(what).remedy(match owner.kind {
+        SubjectKind::Job => "To read from the start, drop the job and create it again.",
+        _ => "Stop the connector, then use: mainstem connector offsets",
+    }))
 }
 
 async fn has_members(cluster: &Cluster, group: &str) -> Result<bool, ApiError> {

@@ -80,3 +80,24 @@ async fn another_group_a_commit_or_a_member_voids_a_preview() {
     assert_eq!(token().await, Value::Null);
     assert_eq!(committed(&site).await, 1);
 }
+
+#[tokio::test]
+async fn the_group_of_a_job_is_not_reset() {
+    let site = Site::start().await;
+    site.create_topic("t", 1).await;
+    site.sql("CREATE SOURCE t (n BIGINT) WITH (topic = 't'); CREATE MATERIALIZED VIEW total AS SELECT 'all' AS name, sum(n) AS n FROM t").await;
+    site.until("/api/counts", |counts| counts["jobs"] == 1)
+        .await;
+    let group = site.monitor.refresh().await.unwrap().jobs[0].group.clone();
+    commit(&site, &group, "t", 0).await;
+    let path = format!("/api/groups/{group}");
+    assert_eq!(site.get(&path).await["owner"]["name"], "total");
+    let (status, body) = site
+        .call(
+            Method::POST,
+            &format!("{path}/reset/preview"),
+            json!({"to": "earliest"}),
+        )
+        .await;
+    assert_eq!(status, 409, "{body}");
+}

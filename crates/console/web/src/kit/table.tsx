@@ -15,6 +15,8 @@ export interface Column<Row> {
   numeric?: boolean;
   /** In pixels. Text columns without a width share the rest. */
   width?: number;
+  /** Wide columns give way until a column without a width has this much. Phones ignore it. */
+  minWidth?: number;
   /** Hidden on phones, and wherever the table lacks room. */
   wide?: boolean;
 }
@@ -56,7 +58,10 @@ const PADDING_PX = 16;
 
 const widthOf = <Row,>(column: Column<Row>) => column.width ?? (column.numeric ? NUMERIC_PX : undefined);
 const leastWidth = <Row,>(columns: readonly Column<Row>[]) =>
-  columns.reduce((sum, column) => sum + (widthOf(column) ?? FLEXIBLE_PX_MIN), 0);
+  columns.reduce(
+    (sum, column) => sum + (widthOf(column) ?? (isNarrow.value ? null : column.minWidth) ?? FLEXIBLE_PX_MIN),
+    0,
+  );
 
 /** Drops wide columns from the right until the others fit. */
 function fitting<Row>(columns: readonly Column<Row>[], room: number): readonly Column<Row>[] {

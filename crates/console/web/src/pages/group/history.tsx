@@ -3,15 +3,11 @@ import { Facts, Lanes, Note, Section, format, path, safe, type Api } from "../..
 import { catchUp, forecast, lostIn, trend } from "../groups/lag";
 import { keeps } from "../topics/retention";
 
-export function History({ group, settings, worst_topic: topic, problem, at_ms }: Api["GroupView"]) {
+export function History({ group, settings, worst_topic: topic, at_ms }: Api["GroupView"]) {
   const { lag } = group;
   const config = topic ? settings[topic] : undefined;
   const ahead = forecast(lag, at_ms);
-  // A distant limit would flatten the line.
-  const limit =
-    problem === "critical" && config?.retention_ms
-      ? { at: config.retention_ms / 1000, text: `keeps ${keeps(config)}` }
-      : null;
+  const limit = config?.retention_ms ? { at: config.retention_ms / 1000, text: `keeps ${keeps(config)}` } : null;
   return (
     <div class="split">
       <Section title="History" note={ahead && "dashed: if nothing changes"}>
@@ -21,6 +17,7 @@ export function History({ group, settings, worst_topic: topic, problem, at_ms }:
           lanes={[
             {
               name: "Behind",
+              height: 140,
               format: format.duration,
               plots: [{ metric: "behind_seconds", colour: "lag" }],
               limit,

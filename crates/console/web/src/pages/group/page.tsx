@@ -11,6 +11,7 @@ import {
   param,
   path,
   safe,
+  subjectHref,
   useLive,
   withQuery,
   type Api,
@@ -18,6 +19,7 @@ import {
 } from "../../kit";
 import { levelOf, outlook, position, toneOf } from "../groups/lag";
 import { groupCommand } from "./command";
+import "./group.css";
 import { History } from "./history";
 import { Reset } from "./reset";
 import { Members, Partitions, Topics } from "./tables";
@@ -46,7 +48,11 @@ export default function Group({ name, tab }: PageProps) {
       badges={view && <Badges {...view} />}
       sentence={view && <Answer {...view} />}
       actions={
-        <Button shortcut="r" href={href("/reset")}>
+        <Button
+          shortcut="r"
+          blocked={view?.owner && `The ${view.owner.kind} manages its offsets.`}
+          href={href("/reset")}
+        >
           Reset offsets
         </Button>
       }
@@ -60,7 +66,7 @@ export default function Group({ name, tab }: PageProps) {
           tab === "members" ? (
             <Members {...view} />
           ) : (
-            <div class="body">
+            <div class="body group-lag">
               <History {...view} />
               {view.group.topics.length > 1 && <Topics {...view} />}
               <Partitions {...view} />
@@ -73,22 +79,28 @@ export default function Group({ name, tab }: PageProps) {
   );
 }
 
-function Badges({ group, problem }: View) {
+function Badges({ group, problem, owner }: View) {
   const level = levelOf(problem);
   return (
     <>
       {level && <Status level={level}>{level === "bad" ? "Danger" : "Warning"}</Status>}
-      <span class="chip">
-        {group.members.length === 0
-          ? "no members"
-          : `${safe(group.state)}, ${format.plural(group.members.length, "member")}`}
-      </span>
+      {owner ? (
+        <a class="link" href={subjectHref(owner.kind, owner.name)}>
+          {owner.kind} {safe(owner.name, 40)}
+        </a>
+      ) : (
+        <span class="chip">
+          {group.members.length === 0
+            ? "no members"
+            : `${safe(group.state)}, ${format.plural(group.members.length, "member")}`}
+        </span>
+      )}
     </>
   );
 }
 
-function Answer({ group: { lag, members }, problem, at_ms }: View) {
-  const isStopped = members.length === 0 && lag.read_rate === 0 && Boolean(lag.records);
+function Answer({ group: { lag, members }, problem, owner, at_ms }: View) {
+  const isStopped = !owner && members.length === 0 && lag.read_rate === 0 && Boolean(lag.records);
   return (
     <>
       <b class={toneOf(problem)}>{position(lag)}</b> {outlook(lag, at_ms)} {isStopped && "No consumer is in the group."}

@@ -32,7 +32,14 @@ export function Topics({ group, settings, problem, worst_topic }: View) {
 const PARTITION_COLUMNS: Column<Partition>[] = [
   { id: "topic", title: "Topic", sortBy: (row) => row.topic, cell: (row) => row.topic },
   { id: "part", title: "Part", numeric: true, width: 52, cell: (row) => row.index },
-  { id: "behind", title: "Behind", numeric: true, sortBy: (row) => row.behind_seconds, cell: format.behind },
+  {
+    id: "behind",
+    title: "Behind",
+    numeric: true,
+    width: 104,
+    sortBy: (row) => row.behind_seconds,
+    cell: format.behind,
+  },
   {
     id: "retention",
     title: "Of retention",
@@ -51,7 +58,7 @@ const PARTITION_COLUMNS: Column<Partition>[] = [
     id: "unread",
     title: "Unread",
     numeric: true,
-    width: 88,
+    width: 80,
     sortBy: (row) => row.lag,
     cell: (row) => format.count(row.lag),
   },

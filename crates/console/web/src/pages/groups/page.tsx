@@ -99,7 +99,7 @@ function GroupTable({ rows, part }: { rows: List["rows"]; part: TablePart }) {
         </>
       }
       columns={[
-        { id: "name", title: "Group", sortBy: (row) => row.name, cell: (row) => row.name },
+        { id: "name", title: "Group", minWidth: 220, sortBy: (row) => row.name, cell: (row) => row.name },
         ...LAG_COLUMNS,
         {
           id: "history",

@@ -49,7 +49,7 @@ export function TopicTable({ rows, part }: { rows: Row[]; part: TablePart }) {
   const [visible, setVisible] = useState<string[]>([]);
   const lines = useSparklines("records_in", visible);
   const columns: Column<Row>[] = [
-    { id: "name", title: "Topic", sortBy: (row) => row.name, cell: (row) => row.name },
+    { id: "name", title: "Topic", minWidth: 220, sortBy: (row) => row.name, cell: (row) => row.name },
     { ...figure("in", "In", 76, (row) => row.in_rate, format.rate), wide: false },
     {
       id: "history",
@@ -64,6 +64,7 @@ export function TopicTable({ rows, part }: { rows: Row[]; part: TablePart }) {
     {
       id: "lag",
       title: "Behind",
+      width: 104,
       numeric: true,
       sortBy: (row) => row.behind_seconds,
       cell: (row) => <span class={row.behind_seconds ? toneOf(row.problem) : "dim"}>{format.behind(row)}</span>,
