@@ -1,6 +1,6 @@
 // Throughput by client id and topic.
 
-import { Empty, Section, Table, format, safe, subjectHref, type Api, type Column } from "../../kit";
+import { Empty, Section, Table, format, isNarrow, safe, subjectHref, type Api, type Column } from "../../kit";
 
 type Client = Api["ClientTraffic"];
 
@@ -37,7 +37,7 @@ export function Clients({ clients, omitted }: { clients: Client[]; omitted: numb
         label="Throughput by client"
         rows={clients}
         rowKey={(row) => `${row.topic}/${row.client_id}`}
-        columns={COLUMNS}
+        columns={isNarrow.value ? COLUMNS.map((column) => ({ width: 104, ...column })) : COLUMNS}
         sort="-records_in"
       />
     </Section>
