@@ -138,6 +138,8 @@ impl Monitor {
             if let Err(error) = &outcome {
                 tracing::debug!(%error, "the monitor can't reach the cluster");
                 self.0.alerts.evaluate(&Observation::unreachable(now_ms()));
+                // A round without samples makes even a short outage a gap in the charts.
+                self.series().record(now_ms(), &[]);
             }
             let cost = began.elapsed();
             pauses = next_pauses(

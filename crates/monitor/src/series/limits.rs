@@ -1,6 +1,7 @@
 //! The limits of the time series.
 
 use super::tier::Resolution;
+use crate::limits::PAUSE_MAX;
 
 /// A little more than five minutes, an hour, a day and a week. A full series takes 12 KiB.
 pub(super) const TIERS: [Resolution; 4] = [
@@ -32,8 +33,8 @@ pub(super) const FILE_BYTES_MAX: u64 = 6 << 20;
 /// How often a full store chooses its series again.
 pub(super) const CHOICE_SECONDS: i64 = 60;
 
-/// A pause between samples up to this length is never a gap.
-pub(super) const GAP_SECONDS_MIN: i64 = 45;
+/// A pause between samples up to this length is the monitor's cadence, not a gap.
+pub(super) const GAP_SECONDS_MIN: i64 = PAUSE_MAX.as_secs().cast_signed() * 3 / 2;
 /// A longer pause is always a gap.
 pub(super) const GAP_SECONDS_MAX: i64 = 900;
 
