@@ -1,6 +1,19 @@
 // One topic: its head, its tabs, and the drawer that produces a record.
 
-import { Button, Loaded, Page, format, param, path, setParams, useLive, type Api, type PageProps } from "../../kit";
+import {
+  Button,
+  Empty,
+  Loaded,
+  NearMatches,
+  Page,
+  format,
+  param,
+  path,
+  setParams,
+  useLive,
+  type Api,
+  type PageProps,
+} from "../../kit";
 import { Config } from "./config";
 import { Partitions } from "./partitions";
 import { Produce } from "./produce";
@@ -20,6 +33,8 @@ export default function Topic({ name, tab }: PageProps) {
   const state = useLive<Api["TopicState"]>(path`/api/topics/${name}`);
   const topic = state.data?.topic;
   const schemas = useLive<Api["TopicSchemas"]>(topic ? path`/api/topics/${name}/schemas` : null);
+  if (state.error?.status === 404) return <Unknown name={name} />;
+
   const schema = schemas.data?.value ?? schemas.data?.key;
   const open = TABS.find(({ id }) => id === tab) ?? TABS[0];
   const tabs = [
@@ -55,7 +70,17 @@ export default function Topic({ name, tab }: PageProps) {
   );
 }
 
-function Sentence({ topic: { records, bytes, in_rate, readers } }: { topic: Api["Topic"] }) {
+function Unknown({ name }: { name: string }) {
+  return (
+    <Page title={name} command={["mainstem", "topic", "list"]}>
+      <Empty title="There is no such topic">
+        This page shows it as soon as it exists. <NearMatches kind="topic" name={name} />
+      </Empty>
+    </Page>
+  );
+}
+
+function Sentence({ topic: { records, bytes, in_rate, readers, config } }: { topic: Api["Topic"] }) {
   return (
     <>
       {records == null ? (
@@ -64,7 +89,10 @@ function Sentence({ topic: { records, bytes, in_rate, readers } }: { topic: Api[
         "It is empty. "
       ) : (
         <>
-          It holds <b>≈ {format.plural(records, "record")}</b>
+          It holds{" "}
+          <b>
+            {config?.is_compacted ? "at most" : "≈"} {format.plural(records, "record")}
+          </b>
           {bytes != null && ` in ${format.bytes(bytes)}`}.{" "}
         </>
       )}

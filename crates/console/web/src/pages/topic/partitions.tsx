@@ -31,13 +31,13 @@ export function Partitions({ topic }: Api["TopicState"]) {
         href={(row) => withQuery(path`/topics/${topic.name}/messages`, { part: String(row.index) })}
         level={(row) => (row.leader == null ? "bad" : isSkewed(size(row)) ? "warn" : undefined)}
         columns={[
-          { id: "index", title: "Partition", width: 64, cell: (row) => row.index, sortBy: (row) => row.index },
+          { id: "index", title: "Partition", width: 90, cell: (row) => row.index, sortBy: (row) => row.index },
           { id: "records", title: "≈ Records", numeric: true, cell: (row) => format.count(size(row)), sortBy: size },
           {
             id: "share",
             title: "Share",
             wide: true,
-            width: 140,
+            width: 160,
             cell: (row) =>
               total > 0 && (
                 <>

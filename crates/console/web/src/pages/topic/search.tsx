@@ -63,7 +63,7 @@ export function SearchBar({ topic, onSearch }: { topic: Api["Topic"]; onSearch()
       </button>
       <div class={isExpanded ? "bounds" : "bounds not-narrow"}>
         <TextField label="Key" code placeholder="any" {...field("key")} />
-        <TextField label="From" placeholder="-15m, date, epoch ms" {...field("from")} />
+        <TextField label="From" placeholder="-15m or epoch ms" {...field("from")} />
         <TextField label="To" placeholder="now" {...field("to")} />
         <TextField label="Offset" placeholder="any" {...field("offset")} />
         <Select
