@@ -17,11 +17,13 @@ describe("live updates", () => {
 
   test("rows keep their places under the pointer", async () => {
     await site.run(["topic", "create", "race", "--partitions", "2"]);
-    const produce = (count: number) => site.run(["produce", "race", "--partition", "1"], "x\n".repeat(count));
+    const produce = (partition: string, count: number) =>
+      site.run(["produce", "race", "--partition", partition], "x\n".repeat(count));
+    await produce("0", 5);
     await visit(site, "/topics/race/partitions?sort=-records", async (page) => {
       const first = page.getByRole("cell").first();
-      await first.hover();
-      await produce(77);
+      await cell(page, "5").hover();
+      await produce("1", 77);
       await cell(page, "77").waitFor();
       assert.equal(await first.innerText(), "0");
       await page.locator("h1").hover();
