@@ -9,7 +9,8 @@ const COLUMNS: Column<Api["TopicSetting"]>[] = [
     title: "Value",
     cell: (row) => (
       <>
-        <span class="mono">{safe(row.value ?? "–")}</span> <span class="dim">{inUnits(row)}</span>
+        <span class="mono">{safe(row.value ?? "–")}</span>{" "}
+        <span class="dim">{inUnits(row) && `(${inUnits(row)})`}</span>
       </>
     ),
   },
