@@ -10,6 +10,7 @@ mod volume;
 
 use std::sync::Arc;
 
+use axum::http::StatusCode;
 use mainstem_client::{Isolation, TopicDetail};
 use mainstem_monitor::when;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -107,6 +108,7 @@ impl Budget {
         partition: Option<i32>,
         uncommitted: bool,
     ) -> Result<Source, ApiError> {
+        refuse_secrets(topic)?;
         let all = find(console, topic, partition)
             .await?
             .partitions
@@ -148,6 +150,20 @@ async fn find(
         }
         _ => Ok(topic),
     }
+}
+
+/// Connect doesn't tell where it stores configurations, so this goes by the usual names.
+fn refuse_secrets(topic: &str) -> Result<(), ApiError> {
+    let words: Vec<_> = topic.split(['-', '_', '.']).collect();
+    if !(words.contains(&"connect") && matches!(words.last(), Some(&("config" | "configs")))) {
+        return Ok(());
+    }
+    let what = format!("The console doesn't show the records of {topic}.");
+    Err(ApiError::new(StatusCode::FORBIDDEN, what)
+        .why("Connect stores configurations there, with their secrets.")
+        .remedy(format!(
+            "Open Connectors, or run: mainstem consume {topic} --from-beginning"
+        )))
 }
 
 pub(super) fn no_such_topic(name: &str) -> ApiError {

@@ -101,6 +101,11 @@ async fn secrets_stay_in_connect() {
     ]);
     assert!(!json!(seen).to_string().contains("s3cr3t"), "{seen:?}");
 
+    for rest in ["messages", "messages/0/0", "tail"] {
+        let url = format!("/api/topics/connect-configs/{rest}");
+        assert_eq!(site.call(Method::GET, &url, Value::Null).await.0, 403);
+    }
+
     let direct = format!(
         "{}/connectors/db/config",
         site.options.connect_url.as_ref().unwrap()
