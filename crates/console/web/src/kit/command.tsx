@@ -15,6 +15,7 @@ export function commandLine(command: Command) {
     shellLine(url && url !== `http://127.0.0.1:${port}` ? [...command, option, url] : command);
   if (command[1] === "schema") return at("--registry-url", registry_url, 8081);
   if (command[1] === "connector") return at("--connect-url", connect_url, 8083);
+  if (command[1] === "alert") return at("--console-url", location.origin, 8080);
   return shellLine(command, bootstrap);
 }
 

@@ -7,10 +7,10 @@ import { Silences } from "./silences";
 import "./alerts.css";
 
 const VIEWS = [
-  { id: "", label: "Active", command: () => alertCommand("list") },
-  { id: "history", label: "History", command: () => alertCommand("history") },
-  { id: "rules", label: "Rules", command: () => alertCommand("rules") },
-  { id: "silences", label: "Silences", command: () => curl("/api/alerts") },
+  { id: "", label: "Active", command: ["mainstem", "alert", "list"] },
+  { id: "history", label: "History", command: ["mainstem", "alert", "history"] },
+  { id: "rules", label: "Rules", command: ["mainstem", "alert", "rules"] },
+  { id: "silences", label: "Silences", command: curl("/api/alerts") },
 ] as const;
 
 export default function Alerts() {
@@ -27,7 +27,7 @@ export default function Alerts() {
       title="Alerts"
       sentence={active.data && sentence(active.data)}
       tabs={tabs}
-      command={view.command()}
+      command={view.command}
       actions={
         <Button shortcut="n" onClick={create}>
           New rule
@@ -47,7 +47,7 @@ export default function Alerts() {
 function Active({ alerts }: Api["ActiveAlerts"]) {
   if (alerts.length > 0) return <AlertList alerts={alerts} />;
   return (
-    <Empty title="No alert is firing or pending" command={alertCommand("rules")}>
+    <Empty title="No alert is firing or pending" command={["mainstem", "alert", "rules"]}>
       An alert appears here when a rule's condition holds. The default rules watch lag, retention, errors, dead letters,
       jobs, connectors and disks.
     </Empty>
@@ -70,9 +70,4 @@ function sentence({ alerts, receivers }: Api["ActiveAlerts"]): string {
   const delivery =
     receivers.length > 1 ? `to the ${receivers.join(", ")}` : "only to the log; --webhook adds a receiver";
   return `${count("firing")}, ${count("pending")}. Notifications go ${delivery}.`;
-}
-
-function alertCommand(verb: string): string[] {
-  const isDefault = location.origin === "http://127.0.0.1:8080";
-  return ["mainstem", "alert", verb, ...(isDefault ? [] : ["--console-url", location.origin])];
 }
