@@ -1,5 +1,6 @@
 //! The first page: what needs attention, and a summary of the rest. Its size doesn't grow with topics and groups.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use axum::extract::State;
@@ -68,7 +69,9 @@ struct OverviewNode {
 
 async fn overview(State(console): State<Console>) -> Result<Json<Overview>, ApiError> {
     let snapshot = console.snapshot().await;
-    let alerts = console.monitor().alerts().active();
+    let mut alerts = console.monitor().alerts().active();
+    // A danger that is still pending matters more than a warning that fires.
+    alerts.sort_by_key(|alert| Reverse(alert.severity));
     let (cluster, errors) = match snapshot {
         Ok(snapshot) => (Some(summarize(&snapshot, &alerts)), errors(&snapshot)),
         Err(error) => (None, vec![error]),

@@ -1,6 +1,6 @@
 import { before, describe, test } from "node:test";
 import type { Page } from "playwright-core";
-import { HOSTILE, audit, tabTo, useNode, visit } from "./harness";
+import { HOSTILE, Site, audit, tabTo, useNode, visit } from "./harness";
 
 const RULES = "/api/alerts/rules";
 const button = (page: Page, name: string) => page.getByRole("button", { name }).last();
@@ -49,7 +49,7 @@ describe("alerts", () => {
     visit(site, "/", async (page) => {
       await site.api(RULES, { name: "group-behind", above: "1s", for: "0s" });
       await page.getByRole("heading", { name: "2 things need you" }).waitFor({ timeout: 90_000 });
-      await link(page, "at ≈").waitFor();
+      await page.locator(".problem").first().getByText("at ≈").waitFor();
       await audit(page, "overview-problems");
       await page.keyboard.press("j");
       await page.keyboard.press("Enter");
@@ -79,5 +79,19 @@ describe("alerts", () => {
     visit(site, "/alerts?view=history", async (page) => {
       await reset("--to-latest");
       await link(page, `Group ${HOSTILE.markup} is`).waitFor({ timeout: 90_000 });
+    }));
+});
+
+describe("the overview of a separate console", () => {
+  const node = useNode();
+  const site = new Site(() => ["console", "--bootstrap", node.bootstrap, "--http", "127.0.0.1:0"]);
+
+  test("reports a cluster that stops", () =>
+    visit(site, "/", async (page) => {
+      await page.getByText("This cluster has no topics yet").waitFor();
+      await node.stop();
+      await page.getByRole("heading", { name: "The cluster doesn't respond" }).waitFor();
+      await link(page, "The cluster doesn't respond").waitFor();
+      await audit(page, "overview-unreachable");
     }));
 });

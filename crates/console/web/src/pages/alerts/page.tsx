@@ -68,6 +68,6 @@ function sentence({ alerts, receivers }: Api["ActiveAlerts"]): string {
   const count = (state: Api["AlertState"]) =>
     `${format.count(alerts.filter((alert) => alert.state === state).length)} ${state}`;
   const delivery =
-    receivers.length > 1 ? `to the ${receivers.join(", ")}` : "only to the log; --webhook adds a receiver";
+    receivers.length > 1 ? `to the ${receivers.join(" and ")}` : "only to the log; --webhook adds a receiver";
   return `${count("firing")}, ${count("pending")}. Notifications go ${delivery}.`;
 }

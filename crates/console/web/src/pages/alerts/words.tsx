@@ -1,6 +1,6 @@
 // How an alert reads, on the Alerts page and on the Overview.
 
-import { Status, format, now, safe, subjectHref, withQuery, type Api } from "../../kit";
+import { Status, commandLine, format, now, safe, subjectHref, withQuery, type Api } from "../../kit";
 
 export type Alert = Api["Alert"];
 
@@ -34,5 +34,13 @@ export function moment(ms: number): string {
 
 /** A remedy has its commands in backticks. */
 export function Remedy({ text }: { text: string }) {
-  return <>{text.split("`").map((part, index) => (index % 2 ? <code>{safe(part)}</code> : safe(part)))}</>;
+  return (
+    <>{text.split("`").map((part, index) => (index % 2 ? <code>{safe(forThisCluster(part))}</code> : safe(part)))}</>
+  );
+}
+
+/** Adds options such as `--bootstrap`. The server has quoted the arguments already. */
+function forThisCluster(line: string): string {
+  const start = /^mainstem \w+/.exec(line)?.[0];
+  return start ? line + commandLine(start.split(" ")).slice(start.length) : line;
 }

@@ -53,7 +53,7 @@ export default function Overview() {
                   <FirstSteps />
                 ) : (
                   <Section title="Over time">
-                    <Lanes label="The cluster over time" lanes={LANES} />
+                    <Lanes label="The cluster over time" lanes={lanes(cluster)} />
                   </Section>
                 )}
               </div>
@@ -64,6 +64,12 @@ export default function Overview() {
       </Loaded>
     </Page>
   );
+}
+
+/** Only jobs and connectors write dead letters. */
+function lanes(cluster: Api["Overview"]["cluster"]): Lane[] {
+  const hasWork = cluster?.tallies.some(({ kind, total }) => (kind === "job" || kind === "connector") && total > 0);
+  return LANES.filter(({ plots }) => hasWork || plots[0]?.metric !== "total_dead_letters");
 }
 
 function doctor(): string[] {
