@@ -54,7 +54,7 @@ function Badges({ health, is_exactly_once, jobs, topics }: Summary) {
 
 function commandOf(url: string, open: Stage | undefined, showsJobs: boolean) {
   if (open && showsLetters(open)) return curl(lettersUrl(open));
-  return showsJobs ? ["mainstem", "sql", "SHOW JOBS"] : curl(url);
+  return showsJobs ? ["mainstem", "sql", "-e", "SHOW JOBS"] : curl(url);
 }
 
 /** The open stage if it keeps dead letters, or else the stage with the most. */
