@@ -83,10 +83,16 @@ impl FlowEdge {
             JobKind::Sink => FlowKind::Sink.node(&job.name),
             JobKind::View | JobKind::Insert => FlowKind::View.node(&job.name),
         };
+        // The job counts records. The rate of an input counts offsets, which include transaction markers.
+        let exact = job.read_rate.filter(|_| job.inputs.len() == 1);
         let inputs = job.inputs.iter().map(|input| Self {
             lag: input.lag,
             behind_seconds: input.behind_seconds,
-            ..Self::new(FlowKind::Topic.node(&input.topic), node.clone(), input.rate)
+            ..Self::new(
+                FlowKind::Topic.node(&input.topic),
+                node.clone(),
+                exact.or(input.rate),
+            )
         });
         let output = job.output.as_ref().map(|output| match output {
             JobOutput::Topic { topic } => FlowKind::Topic.node(topic),

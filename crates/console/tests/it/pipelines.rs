@@ -1,7 +1,9 @@
 //! The flow, the health of its stages, and dead letters.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use mainstem_broker::{Breach, CatchUp, Contract, ContractChecker, RecordCheck};
 use mainstem_client::{ConfigChange, NewRecord, Producer, ProducerOptions};
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -12,7 +14,7 @@ use crate::site::Site;
 async fn shop() -> Site {
     let site = Site::start().await;
     site.create_topic("orders", 1).await;
-    site.sql("CREATE SOURCE orders (amount BIGINT) WITH (topic = 'orders'); CREATE MATERIALIZED VIEW totals AS SELECT sum(amount) AS total FROM orders").await;
+    site.sql("CREATE SOURCE orders (amount BIGINT) WITH (topic = 'orders'); CREATE MATERIALIZED VIEW totals AS SELECT 'all' AS name, sum(amount) AS total FROM orders").await;
     let start = BTreeMap::from([(("orders".into(), 0), 0)]);
     site.cluster.set_committed("billing", &start).await.unwrap();
     site
@@ -172,9 +174,32 @@ async fn a_connector_redrives_each_letter_once() {
     redrives_each_letter_once(&site, "connector/copy", &["totals", "billing"]).await;
 }
 
+#[derive(Debug)]
+struct RefuseAll;
+
+impl ContractChecker for RefuseAll {
+    fn begin<'a>(&'a self, _: &'a str, _: &'a Contract) -> RecordCheck<'a> {
+        Box::new(|_| {
+            Err(Breach {
+                reason: "no event id".to_owned(),
+                lacks_schema: false,
+            })
+        })
+    }
+
+    fn is_stale(&self) -> bool {
+        false
+    }
+
+    fn catch_up(&self) -> CatchUp<'_> {
+        Box::pin(async {})
+    }
+}
+
 #[tokio::test]
 async fn a_contract_redrives_each_letter_once() {
     let site = shop().await;
+    site.node().check_contracts_with(Arc::new(RefuseAll));
     let contract = [("event", "event_id"), ("violation", "divert")];
     let changes = contract.map(|(name, value)| {
         ConfigChange::Set(format!("mainstem.contract.{name}"), value.to_owned())

@@ -86,6 +86,10 @@ impl Site {
         }
     }
 
+    pub(crate) fn node(&self) -> &RunningNode {
+        &self.running.as_ref().unwrap().1
+    }
+
     pub(crate) fn stop_worker(&mut self) {
         let worker = self.running.as_mut().unwrap().0.take();
         std::thread::spawn(|| drop(worker)).join().unwrap();

@@ -28,9 +28,10 @@ describe("a pipeline", () => {
     await site.run(["produce", "orders"], `{"amount":1}\n${HOSTILE.markup}\n`);
     await site.run([
       "sql",
+      "-e",
       `CREATE SOURCE orders (amount BIGINT) WITH (topic = 'orders', format = 'json');
-       CREATE MATERIALIZED VIEW totals AS SELECT sum(amount) AS total FROM orders;
-       CREATE MATERIALIZED VIEW volume AS SELECT max(amount) AS most FROM orders`,
+       CREATE MATERIALIZED VIEW totals AS SELECT 'all' AS name, sum(amount) AS total FROM orders;
+       CREATE MATERIALIZED VIEW volume AS SELECT 'all' AS name, max(amount) AS most FROM orders`,
     ]);
     await until("both views", async () =>
       JSON.stringify(await site.api("/api/pipelines")).includes('"dead_letters":2'),

@@ -1,9 +1,9 @@
 // The details of one stage, below the graph.
 
+import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import {
   Button,
-  Choice,
   Code,
   ErrorNote,
   Facts,
@@ -38,7 +38,7 @@ import {
 } from "./stage";
 import { commitAge } from "./stages";
 
-type Fact = [string, string];
+type Fact = [string, ComponentChildren];
 
 /** A topic can have thousands of readers. Its own page lists them all. */
 const EDGES_MAX = 8;
@@ -54,47 +54,11 @@ export function Dock({ flow, stage }: { flow: Flow; stage: Stage }) {
       if (opener instanceof HTMLElement && opener.closest(".flow")) opener.focus();
     };
   }, []);
-  const close = () => setParams(CLOSED);
-  useKey("Escape", "close", close);
-  const control = useAction(async (verb: string) => toast(await runOnJob(verb, stage.name)));
   const { job, connector } = stage;
-  const subject = subjectOf(stage);
   const problem = job?.problem ?? connector?.error ?? stage.lag_alert;
-  const toggle = job?.state === "paused" ? "Resume" : "Pause";
   return (
     <section ref={element} class="dock" aria-labelledby="dock-title" tabIndex={-1}>
-      <div class="detail-head">
-        <h2 id="dock-title" class="clip">
-          <span class="dim">{NOUNS[stage.kind]}</span> {nameOf(stage)}
-        </h2>
-        <span class="chip clip not-narrow">{(job ?? connector)?.state ?? noteOf(stage)}</span>
-        <div class="push">
-          {keepsLetters(stage) && (
-            <Choice
-              label="View"
-              value={param("view")}
-              options={[
-                ["", "Details"],
-                ["dead", "Dead letters"],
-              ]}
-              onChange={(view) => setParams({ view })}
-            />
-          )}
-          {job &&
-            [toggle, "Restart"].map((verb) => (
-              <Button small onClick={() => control.run(verb)}>
-                {verb}
-              </Button>
-            ))}
-          {(subject === "topic" || subject === "group" || subject === "connector") && (
-            <Button small href={subjectHref(subject, stage.name)}>
-              Open {subject}
-            </Button>
-          )}
-        </div>
-        <IconButton icon="close" label="Close" onClick={close} />
-      </div>
-      <ErrorNote error={control.error} />
+      <Head stage={stage} />
       {job?.state === "unassigned" && (
         <Note level="bad">No worker runs this job. It continues as soon as a node or a worker starts.</Note>
       )}
@@ -118,6 +82,52 @@ export function Dock({ flow, stage }: { flow: Flow; stage: Stage }) {
   );
 }
 
+function Head({ stage }: { stage: Stage }) {
+  const { job, connector } = stage;
+  const close = () => setParams(CLOSED);
+  useKey("Escape", "close", close);
+  const control = useAction(async (verb: string) => toast(await runOnJob(verb, stage.name)));
+  const subject = subjectOf(stage);
+  const toggle = job?.state === "paused" ? "Resume" : "Pause";
+  return (
+    <>
+      {" "}
+      <div class="detail-head">
+        <h2 id="dock-title" class="clip">
+          <span class="dim">{NOUNS[stage.kind]}</span> {nameOf(stage)}
+        </h2>
+        <span class="chip clip not-narrow">{(job ?? connector)?.state ?? noteOf(stage)}</span>
+        {job?.commit_age_seconds != null && <span class="chip not-narrow">commit {commitAge(stage)}</span>}
+        <div class="push">
+          {keepsLetters(stage) && (
+            <>
+              <Button small pressed={!showsLetters(stage)} onClick={() => setParams({ view: null })}>
+                Details
+              </Button>
+              <Button small pressed={showsLetters(stage)} onClick={() => setParams({ view: "dead" })}>
+                Dead letters
+              </Button>
+            </>
+          )}
+          {job &&
+            [toggle, "Restart"].map((verb) => (
+              <Button small onClick={() => control.run(verb)}>
+                {verb}
+              </Button>
+            ))}
+          {(subject === "topic" || subject === "group" || subject === "connector") && (
+            <Button small href={subjectHref(subject, stage.name)}>
+              Open {subject}
+            </Button>
+          )}
+        </div>
+        <IconButton icon="close" label="Close" onClick={close} />
+      </div>
+      <ErrorNote error={control.error} />
+    </>
+  );
+}
+
 function taskOf({ state, worker }: Api["Job"] | Api["ConnectorTask"]) {
   return worker ? `${state} on ${safe(worker)}` : state;
 }
@@ -128,12 +138,17 @@ function workFacts(stage: Stage): Fact[] {
   const facts: Fact[] = connector?.tasks.map((task) => [`Task ${task.id}`, taskOf(task)]) ?? [];
   if (job) facts.push(["Task", taskOf(job)]);
   facts.push(
-    ["Guarantee", guaranteeOf(stage) + (job ? `. ${job.guarantee.reason}` : "")],
+    [
+      "Guarantee",
+      <>
+        {guaranteeOf(stage)} <span class="dim small">{job?.guarantee.reason}</span>
+      </>,
+    ],
     ["Last commit", commitAge(stage)],
   );
   if (job?.delay_seconds) facts.push(["Delay", `${format.duration(job.delay_seconds)} from a record to its result`]);
   if (job?.state_bytes) facts.push(["State", format.bytes(job.state_bytes)]);
-  const target = targetOf(stage);
+  const target = targetOf(stage).join(" · ");
   return target ? [...facts, ["System", safe(target)]] : facts;
 }
 
@@ -148,7 +163,7 @@ function edgeFacts(flow: Flow, stage: Stage): Fact[] {
       return [nameOf(edge[other]), format.rate(edge.rate), lag].filter(Boolean).join(" · ");
     });
     if (edges.length > EDGES_MAX) lines.push(`and ${format.count(edges.length - EDGES_MAX)} more`);
-    return lines.length ? [[label, lines.join("\n")] as Fact] : [];
+    return lines.length ? [[label, lines.map((line) => <p>{line}</p>)] as Fact] : [];
   };
   return [...side("In", "to", "from"), ...side("Out", "from", "to")];
 }

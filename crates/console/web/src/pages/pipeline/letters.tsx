@@ -3,7 +3,6 @@
 import { useEffect, useState } from "preact/hooks";
 import {
   Button,
-  Code,
   Empty,
   Loaded,
   Sparkline,
@@ -20,6 +19,7 @@ import {
   type Api,
   type Column,
 } from "../../kit";
+import { PayloadBlock, plain } from "../topic/payload";
 import { Redrive } from "./redrive";
 import { lettersUrl, type Stage } from "./stage";
 
@@ -40,7 +40,7 @@ const columns = (title: string): Column<Cause>[] => [
     width: 104,
     wide: true,
   },
-  { id: "records", title: "Records", cell: (it) => <b>{format.count(it.records)}</b>, numeric: true, width: 80 },
+  { id: "records", title: "Records", cell: (it) => <b>{format.count(it.records)}</b>, numeric: true, width: 88 },
   { id: "first", title: "First", cell: (it) => when(it.first_ms), numeric: true, width: 96, wide: true },
   { id: "last", title: "Last", cell: (it) => when(it.last_ms), numeric: true, width: 110, wide: true },
 ];
@@ -110,7 +110,7 @@ function Causes({
         </Button>
         <span class="soft">Puts the records back into their topics, each one once. A preview comes first.</span>
         <a class="push clip" href={path`/topics/${topic}`}>
-          {safe(topic)}
+          Stored in {safe(topic)}
         </a>
       </div>
       {param("redrive") && <Redrive stage={stage} onClose={() => setParams({ redrive: null })} />}
@@ -125,11 +125,6 @@ function originOf({ topic, partition, offset }: Api["LetterExample"]) {
   );
 }
 
-function textOf(payload: Api["Payload"] | null) {
-  if (!payload) return "null";
-  return (payload.format === "base64" ? "Base64: " : "") + payload.text + (payload.is_truncated ? "…" : "");
-}
-
 function Examples({ cause, topic }: { cause: Cause; topic: string }) {
   // Newer letters don't replace the one that somebody is reading.
   const [examples] = useState(cause.examples);
@@ -140,7 +135,7 @@ function Examples({ cause, topic }: { cause: Cause; topic: string }) {
       <div class="example-head">
         <h3 class="clip">
           {originOf(example)} · {format.stamp(example.timestamp_ms)}
-          {example.key && ` · key ${safe(textOf(example.key), 60)}`}
+          {example.key && ` · key ${safe(plain(example.key), 60)}`}
         </h3>
         {examples.length > 1 && (
           <Button small onClick={() => setAt((at + 1) % examples.length)}>
@@ -151,7 +146,10 @@ function Examples({ cause, topic }: { cause: Cause; topic: string }) {
           Open
         </Button>
       </div>
-      <Code label="Value of the dead letter" text={textOf(example.value)} />
+      <div role="group" aria-label="Value of the dead letter">
+        {example.value ? <PayloadBlock payload={example.value} /> : <p class="dim">It has no value.</p>}
+        {example.value?.is_truncated && <p class="dim small">Open the record to see the rest.</p>}
+      </div>
       <h3>Why</h3>
       <p>{safe(cause.cause)}</p>
     </div>

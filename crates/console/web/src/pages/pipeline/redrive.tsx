@@ -41,7 +41,7 @@ export function Redrive({ stage, onClose }: { stage: Stage; onClose: () => void 
 
 function Preview({ plan, stage }: { plan: Report; stage: Stage }) {
   return (
-    <>
+    <div class="stack">
       {plan.targets.map((target) => (
         <Target key={target.topic} {...target} />
       ))}
@@ -60,7 +60,7 @@ function Preview({ plan, stage }: { plan: Report; stage: Stage }) {
           A contract also keeps records of aborted transactions, and can keep one twice after a crash.
         </Note>
       )}
-    </>
+    </div>
   );
 }
 

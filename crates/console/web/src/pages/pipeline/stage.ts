@@ -40,11 +40,11 @@ export const lettersUrl = (node: Node) => path`/api/dead-letters/${subjectOf(nod
 export const keepsLetters = (stage: Stage) =>
   stage.connector ? !!stage.connector.dead_letter_topic : stage.dead_letters !== null;
 
-export function targetOf({ job, connector }: Stage) {
+/** The external system, and the table in it. */
+export function targetOf({ job, connector }: Stage): string[] {
   const output = job?.output;
-  return output?.type === "external"
-    ? `${SYSTEMS[output.system] ?? output.system} · ${output.target}`
-    : connector?.target;
+  if (output?.type === "external") return [SYSTEMS[output.system] ?? output.system, output.target];
+  return connector?.target ? [connector.target] : [];
 }
 
 export function guaranteeOf({ job, connector }: Stage) {
@@ -57,11 +57,10 @@ export function noteOf(stage: Stage): string {
   const onlyLetters = !stage.problem || (stage.health === "attention" && stage.dead_letter_rate && !stage.lag_alert);
   if (stage.dead_letters && onlyLetters) return format.plural(stage.dead_letters, "dead letter");
   if (stage.problem) return stage.problem;
-  if (stage.partitions !== null)
-    return `${format.rate(stage.in_rate)} · ${format.plural(stage.partitions, "partition")}`;
+  if (stage.partitions !== null) return format.plural(stage.partitions, "partition");
   if (stage.members !== null) return `group · ${format.plural(stage.members, "member")}`;
   if (stage.kind === "view") return `SQL · ${format.bytes(stage.job?.state_bytes)} of state`;
-  return safe(targetOf(stage) ?? stage.kind);
+  return safe(targetOf(stage)[0] ?? stage.kind);
 }
 
 export function lagOf(edge: Edge) {
