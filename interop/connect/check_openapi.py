@@ -18,6 +18,7 @@ EXISTING = {
     "subject": "orders-value",
     "name": "archive",
 }
+ENDLESS = ["/api/live", "/api/topics/{topic}/tail"]
 CHECKS = "not_a_server_error,content_type_conformance,response_schema_conformance"
 
 addresses = [f"--{name}=127.0.0.1:{free_port()}" for name in ["listen", "registry", "connect"]]
@@ -41,13 +42,12 @@ def populate():
 def fuzz(names, *options):
     config = DIR / "schemathesis.toml"
     config.write_text("[parameters]\n" + "".join(f'"path.{name}" = {json.dumps(value)}\n' for name, value in names.items()))
-    endless = [f"--exclude-path={path}" for path, item in document["paths"].items() if "text/event-stream" in json.dumps(item)]
+    endless = [f"--exclude-path={path}" for path in ENDLESS]
     command = [Path(sys.executable).with_name("schemathesis"), "--config-file", config, "run", f"{console.url}/api/openapi.json", "--header=x-mainstem: 1"]
     brief = ["--phases=fuzzing", "--max-examples=10", "--no-shrink", "--suppress-health-check=all", f"--seed={SEED}"]
-    return subprocess.run([*command, f"--checks={CHECKS}", *brief, *endless, *options], cwd=DIR).returncode
+    return subprocess.run([*command, f"--checks={CHECKS}", *brief, *endless, *options], cwd=DIR, timeout=900).returncode
 
 
-document = console.call("/openapi.json")
-validate(document)
+validate(console.call("/openapi.json"))
 check("Schemathesis finds nothing with existing names, or with random ones", [fuzz(populate(), "--exclude-method=DELETE"), fuzz({})], [0, 0])
 check("nothing panics", "panicked" not in console.log.read_text(errors="replace"))

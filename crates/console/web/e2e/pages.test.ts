@@ -21,7 +21,8 @@ describe("during the demo", () => {
     assert.deepEqual(await page.locator("main [role=alert]").allInnerTexts(), []);
     assert.doesNotMatch(await page.locator("main").innerText(), /undefined|NaN|Infinity|\[object /);
     await page.getByRole("button", { name: "Copy as command" }).click();
-    await site.paste(await clipboard(page));
+    // `doctor` fails when it finds something, such as the demo's dead letters.
+    await site.paste(await clipboard(page)).catch((error) => assert.match(error.message, /error: found \d+ problem/));
   }
 
   for (const path of [...SECTIONS.map(({ path }) => path), ...ITEMS]) {

@@ -13,7 +13,7 @@ const THEMES = [
 ] as const;
 
 /** At both sizes and in both themes: no axe findings, no sideways scrolling. Saves NAME-SIZE-THEME.png. */
-export async function audit(page: Page, name = new URL(page.url()).pathname.slice(1) || "overview"): Promise<void> {
+export async function audit(page: Page, name = page.url().split("/").slice(3).join("/") || "overview"): Promise<void> {
   const original = page.viewportSize() ?? DESKTOP;
   const findings: string[] = [];
   if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe.source);

@@ -78,7 +78,7 @@ export class Site {
   async paste(line: string): Promise<string> {
     const env = { PATH: `${dirname(MAINSTEM)}:${process.env.PATH}` };
     const script = `curl() { command curl --fail "$@"; }\n${line}`;
-    const running = promisify(execFile)("bash", ["-c", script], { cwd: this.dir, env, timeout: WAIT_MS });
+    const running = promisify(execFile)("bash", ["--norc", "-c", script], { cwd: this.dir, env, timeout: WAIT_MS });
     running.child.stdin?.end();
     return (await running).stdout;
   }

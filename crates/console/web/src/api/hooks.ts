@@ -20,7 +20,11 @@ export function useLive<T>(url: string | null, { keep = false } = {}): Resource<
   return shown.current;
 }
 
-export function useGet<T>(url: string | null, { keep = false } = {}): Resource<T> & { reload: () => void } {
+/** `isCurrent` is false until this URL has responded. */
+export function useGet<T>(
+  url: string | null,
+  { keep = false } = {},
+): Resource<T> & { isCurrent: boolean; reload: () => void } {
   const [last, setLast] = useState<{ url: string; resource: Resource<T> }>();
   const [round, setRound] = useState(0);
   useEffect(() => {
@@ -33,8 +37,9 @@ export function useGet<T>(url: string | null, { keep = false } = {}): Resource<T
     );
     return () => abort.abort();
   }, [url, round]);
-  const applies = url !== null && (keep || last?.url === url);
-  return { ...(applies && last?.resource), reload: () => setRound((round) => round + 1) };
+  const isCurrent = last?.url === url;
+  const applies = url !== null && (keep || isCurrent);
+  return { ...(applies && last?.resource), isCurrent, reload: () => setRound((round) => round + 1) };
 }
 
 /** `run` never throws, and does nothing while an earlier call is at work. */

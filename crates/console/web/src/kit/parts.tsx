@@ -62,7 +62,7 @@ export function Facts({ facts }: { facts: readonly (Fact | false | null | undefi
 
 export function Code({ label, text }: { label: string; text: string }) {
   return (
-    <pre class="json wrap" role="group" aria-label={label}>
+    <pre class="json wrap" role="group" aria-label={label} tabIndex={0}>
       {safeBlock(text)}
     </pre>
   );

@@ -51,18 +51,19 @@ function actions(): Entry[] {
 }
 
 function useEntries(q: string) {
-  const { data, error } = useGet<Got<"/api/search">>(q ? withQuery("/api/search", { q }) : null, { keep: true });
+  const { data, error, isCurrent } = useGet<Got<"/api/search">>(q ? withQuery("/api/search", { q }) : null, {
+    keep: true,
+  });
   const names = (data?.hits ?? []).map(({ kind, name }): Entry => ({
     name,
     note: kind,
     icon: ICONS[kind] ?? "search",
     run: () => navigate(subjectHref(kind, name)),
   }));
-  // The names may still belong to an earlier query.
-  return {
-    entries: [...names, ...actions()].filter(({ name }) => name.toLowerCase().includes(q.toLowerCase())),
-    error,
-  };
+  const contains = ({ name }: Entry) => name.toLowerCase().includes(q.toLowerCase());
+  // Near matches come last. Those of an earlier query would mislead.
+  const near = isCurrent ? names.filter((entry) => !contains(entry)) : [];
+  return { entries: [...names, ...actions()].filter(contains).concat(near), error };
 }
 
 function choose(entry: Entry | undefined) {
