@@ -28,37 +28,39 @@ export function History({ group, settings, worst_topic: topic, at_ms }: Api["Gro
           ]}
         />
       </Section>
-      <Section title="At this pace">
-        <Facts
-          facts={[
-            ["Trend", trend(lag) ?? "–"],
-            ["Caught up in", catchUp(lag)],
-            ["Lost in", lostIn(lag)],
-            topic != null && [
-              group.topics.length > 1 ? "Worst topic" : "Topic",
-              <a class="link" href={path`/topics/${topic}`}>
-                {safe(topic)}
-              </a>,
-            ],
-            config && ["Keeps", keeps(config)],
-          ]}
-        />
-        {config && (
-          <Note>
-            "Behind" is the age of the oldest unread record, by{" "}
-            {config.uses_append_time ? (
-              <>
-                <b>append time</b>. The broker sets it.
-              </>
-            ) : (
-              <>
-                <b>record time</b>. Producers set it, so a wrong clock or old data also counts as lag.
-              </>
-            )}
-            {lag.is_lower_bound && ' With "≥", that record is gone or has no credible time.'}
-          </Note>
-        )}
-      </Section>
+      <div class="side">
+        <Section title="At this pace">
+          <Facts
+            facts={[
+              ["Trend", trend(lag) ?? "–"],
+              ["Caught up in", catchUp(lag)],
+              ["Lost in", lostIn(lag)],
+              topic != null && [
+                group.topics.length > 1 ? "Worst topic" : "Topic",
+                <a class="link" href={path`/topics/${topic}`}>
+                  {safe(topic)}
+                </a>,
+              ],
+              config && ["Keeps", keeps(config)],
+            ]}
+          />
+          {config && (
+            <Note>
+              "Behind" is the age of the oldest unread record, by{" "}
+              {config.uses_append_time ? (
+                <>
+                  <b>append time</b>. The broker sets it.
+                </>
+              ) : (
+                <>
+                  <b>record time</b>. Producers set it, so a wrong clock or old data also counts as lag.
+                </>
+              )}
+              {lag.is_lower_bound && ' With "≥", that record is gone or has no credible time.'}
+            </Note>
+          )}
+        </Section>
+      </div>
     </div>
   );
 }

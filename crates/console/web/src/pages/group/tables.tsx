@@ -50,7 +50,7 @@ const PARTITION_COLUMNS: Column<Partition>[] = [
         "–"
       ) : (
         <>
-          <Meter share={share} /> {format.percent(Math.min(share, 1))}
+          <Meter share={share} /> {share > 0 && share < 0.01 ? "<1%" : format.percent(Math.min(share, 1))}
         </>
       ),
   },
