@@ -26,7 +26,7 @@ async function runQuery(page: Page) {
 
 const PICTURES: [name: string, path: string, prepare?: (page: Page) => Promise<void>][] = [
   ["overview", `/?range=${MINUTES}m`],
-  ["pipeline", `${PIPELINE}&range=${MINUTES}m`],
+  ["pipeline", `${PIPELINE}&view=dead`],
   ["topic", "/topics/order_payment_status", (page) => firstRow(page).click()],
   ["group", `/groups/${GROUP}?range=${MINUTES}m`],
   ["sql", `/sql?q=${encodeURIComponent(QUERY)}`, runQuery],

@@ -75,6 +75,22 @@ describe("a pipeline", () => {
     });
   });
 
+  test("shows where a failed connector is stuck", async () => {
+    const config = {
+      "connector.class": "FileStreamSink",
+      topics: "orders",
+      file: `${site.dir}/copy`,
+      "value.converter": "org.apache.kafka.connect.json.JsonConverter",
+      "errors.tolerance": "none",
+    };
+    await site.api(`${site.connectUrl}/connectors/copy/config`, config, "PUT");
+    await visit(site, "/pipelines?connector=copy", async (page) => {
+      await page.getByText("copy has failed.").waitFor();
+      assert.equal(await page.locator(".edge.bad").count(), 1);
+      await audit(page, "pipeline-failed");
+    });
+  });
+
   test("suggests a near name", async () => {
     await visit(site, "/pipelines/total", (page) => page.getByText("Did you mean totals?").waitFor(), {
       allow: /status of 404/,

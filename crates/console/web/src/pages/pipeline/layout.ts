@@ -24,7 +24,7 @@ export interface Layout {
 
 const NODE = { narrowest: 150, widest: 200, height: 46 };
 const COLUMN_GAP = { least: 84, most: 160 };
-const ROW_GAP = 64;
+const ROW_GAP = 48;
 /** Room for a label of two lines. */
 const PORT_GAP = 42;
 const SWEEPS = 24;
