@@ -44,7 +44,7 @@ def fuzz(names, *options):
     config.write_text("[parameters]\n" + "".join(f'"path.{name}" = {json.dumps(value)}\n' for name, value in names.items()))
     endless = [f"--exclude-path={path}" for path in ENDLESS]
     command = [Path(sys.executable).with_name("schemathesis"), "--config-file", config, "run", f"{console.url}/api/openapi.json", "--header=x-mainstem: 1"]
-    brief = ["--phases=fuzzing", "--max-examples=10", "--no-shrink", "--suppress-health-check=all", f"--seed={SEED}"]
+    brief = ["--phases=fuzzing", "--max-examples=30", "--no-shrink", "--suppress-health-check=all", f"--seed={SEED}"]
     return subprocess.run([*command, f"--checks={CHECKS}", *brief, *endless, *options], cwd=DIR, timeout=900).returncode
 
 

@@ -12,11 +12,21 @@ const ITEMS = ["/topics/orders", `/groups/${GROUP}`, PIPELINE, `/schemas/${SUBJE
 const otherTabs = async (page: Page) =>
   (await page.getByRole("navigation", { name: "Views" }).getByRole("link").all()).slice(1);
 
+/** A long name may end in "…". A heading or a number must fit. */
+const clippedCells = (page: Page) =>
+  page
+    .locator("th, td.num")
+    .evaluateAll((cells) =>
+      cells.filter((cell) => cell.scrollWidth > cell.clientWidth).map((cell) => cell.textContent),
+    );
+
 describe("during the demo", () => {
   const site = useDemo();
   before(() => Promise.all([addReader(site), addSchema(site), addConnector(site)]));
 
   async function check(page: Page) {
+    await settle(page);
+    assert.deepEqual(await clippedCells(page), []);
     await audit(page);
     assert.deepEqual(await page.locator("main [role=alert]").allInnerTexts(), []);
     assert.doesNotMatch(await page.locator("main").innerText(), /undefined|NaN|Infinity|\[object /);

@@ -9,7 +9,7 @@ import { GROUP, PIPELINE, addReader } from "./story";
 
 const FOLDER = process.env.PICTURES ?? "../../../docs/pictures";
 /** How long the demo runs first, so that the charts are full. */
-const MINUTES = Number(process.env.MINUTES ?? 5);
+const MINUTES = Number(process.env.MINUTES ?? 2);
 const QUERY = `SELECT customer, status, count(*) AS orders, sum(amount) AS total
 FROM order_payment_status
 GROUP BY customer, status
@@ -25,10 +25,10 @@ async function runQuery(page: Page) {
 }
 
 const PICTURES: [name: string, path: string, prepare?: (page: Page) => Promise<void>][] = [
-  ["overview", `/?range=${MINUTES}m`],
+  ["overview", "/"],
   ["pipeline", `${PIPELINE}&view=dead`],
   ["topic", "/topics/order_payment_status", (page) => firstRow(page).click()],
-  ["group", `/groups/${GROUP}?range=${MINUTES}m`],
+  ["group", `/groups/${GROUP}`],
   ["sql", `/sql?q=${encodeURIComponent(QUERY)}`, runQuery],
 ];
 

@@ -30,7 +30,7 @@ export function Preview({ plan }: { plan: Plan }) {
         rowKey={(row) => `${row.topic}:${row.partition}`}
         columns={[
           { id: "topic", title: "Topic", cell: (row) => row.topic },
-          { id: "part", title: "Part", numeric: true, width: 48, cell: (row) => row.partition },
+          { id: "part", title: "Part", numeric: true, width: 52, cell: (row) => row.partition },
           { id: "from", title: "From", numeric: true, wide: true, cell: (row) => format.count(row.from) },
           { id: "to", title: "To", numeric: true, wide: true, cell: (row) => format.count(row.to) },
           { id: "effect", title: "Effect", numeric: true, width: 144, cell: effect },

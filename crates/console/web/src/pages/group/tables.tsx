@@ -43,7 +43,7 @@ const PARTITION_COLUMNS: Column<Partition>[] = [
   {
     id: "retention",
     title: "Of retention",
-    width: 148,
+    width: 168,
     wide: true,
     cell: ({ ofRetention: share }) =>
       share == null ? (

@@ -105,10 +105,10 @@ function columns(rows: Api["RecordView"][]): Column<Api["RecordView"]>[] {
     {
       id: "time",
       title: "Time",
-      width: isToday ? 110 : 190,
+      width: isToday ? 128 : 212,
       cell: (row) => <span class="mono">{time(row.timestamp_ms)}</span>,
     },
-    { id: "part", title: "Part", width: 46, numeric: true, wide: true, cell: (row) => row.partition },
+    { id: "part", title: "Part", width: 52, numeric: true, wide: true, cell: (row) => row.partition },
     { id: "offset", title: "Offset", width: 108, numeric: true, wide: true, cell: (row) => format.count(row.offset) },
     { id: "key", title: "Key", width: 150, wide: true, cell: (row) => <PayloadLine payload={row.key} /> },
     { id: "value", title: "Value", cell: (row) => <PayloadLine payload={row.value} absent="null: a tombstone" /> },

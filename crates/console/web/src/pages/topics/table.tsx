@@ -78,7 +78,7 @@ export function TopicTable({ rows, part }: { rows: Row[]; part: TablePart }) {
       sortBy: (row) => row.config?.retention_ms,
       cell: (row) => keeps(row.config),
     },
-    { id: "changed", title: "Config", width: 96, wide: true, cell: changedConfig },
+    { id: "changed", title: "Config", width: 112, wide: true, cell: changedConfig },
   ];
   return (
     <Table
