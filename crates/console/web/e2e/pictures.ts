@@ -26,7 +26,7 @@ async function runQuery(page: Page) {
 
 const PICTURES: [name: string, path: string, prepare?: (page: Page) => Promise<void>][] = [
   ["overview", "/"],
-  ["pipeline", `${PIPELINE}&view=dead`],
+  ["pipeline", `${PIPELINE}&view=dead`, (page) => page.getByRole("link", { name: "DECIMAL" }).click()],
   ["topic", "/topics/order_payment_status", (page) => firstRow(page).click()],
   ["group", `/groups/${GROUP}`],
   ["sql", `/sql?q=${encodeURIComponent(QUERY)}`, runQuery],
@@ -44,6 +44,8 @@ describe("pictures", () => {
   for (const [name, path, prepare] of PICTURES) {
     test(name, () =>
       visit(site, path, async (page) => {
+        // A server's default font is much wider than a desktop's. Debian has Inter in fonts-inter.
+        await page.evaluate(() => document.documentElement.style.setProperty("--sans", "Inter, system-ui"));
         await prepare?.(page);
         await settle(page);
         await page.screenshot({ path: `${FOLDER}/${name}.png`, caret: "initial" });
