@@ -19,7 +19,8 @@ export function quote(word: string) {
 
 export function shellLine(command: Command, bootstrap = DEFAULT_BOOTSTRAP) {
   const words = command.filter((word) => word !== false && word != null).map(String);
-  if (words[0] === "mainstem" && bootstrap !== DEFAULT_BOOTSTRAP) {
+  // Without the option, the demo starts a node of its own.
+  if (words[0] === "mainstem" && (bootstrap !== DEFAULT_BOOTSTRAP || words[1] === "demo")) {
     words.splice(words.includes("--") ? words.indexOf("--") : words.length, 0, "--bootstrap", bootstrap);
   }
   return words.map(quote).join(" ");
