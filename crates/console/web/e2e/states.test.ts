@@ -29,7 +29,8 @@ describe("an empty node", () => {
         await page.getByRole("heading", { name: "No such page" }).waitFor();
         for (const { path } of SECTIONS.filter(({ hasItems }) => hasItems)) {
           await page.goto(`${path}/${encodeURIComponent(HOSTILE.path + HOSTILE.markup)}`);
-          await page.getByRole("alert").filter({ hasText: "<img src=x" }).first().waitFor();
+          await page.getByRole("heading", { level: 1, name: HOSTILE.markup }).waitFor();
+          await page.getByRole("heading", { level: 2, name: /\bno\b/i }).waitFor();
         }
         await audit(page, "unknown-name");
       },
@@ -67,7 +68,11 @@ describe("a node that goes down", () => {
         await site.stop();
         await menuLink(page, "Cluster").click();
         await arrive(page, "/cluster");
-        await page.getByRole("alert").getByText("The server may have stopped").waitFor();
+        // With $ASSETS, the code of the page still arrives, and only its data is missing.
+        await page
+          .getByRole("alert")
+          .getByText(/server (may have stopped|doesn.t respond)/)
+          .waitFor();
       },
       { allow },
     ));
