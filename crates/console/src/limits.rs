@@ -74,6 +74,8 @@ pub(crate) const OVERVIEW_ROWS: usize = 6;
 pub const READERS_MAX: usize = 4;
 /// One fetch of a reader. A larger batch still comes whole.
 pub const FETCH_BYTES: i32 = 256 << 10;
+/// One batch after decompression. A few compressed kilobytes can hold gigabytes.
+pub const UNPACK_BYTES_MAX: usize = 32 << 20;
 /// Searches and downloads that run at once.
 pub const SCANS_MAX: usize = 32;
 /// How often a search reports its progress.

@@ -8,8 +8,6 @@ mod merge;
 mod readers;
 mod spans;
 
-use mainstem_client::Record;
-
 use crate::http::ApiError;
 use crate::limits::LIST_VIEW;
 use crate::record::{Decoder, RecordView};
@@ -58,20 +56,11 @@ impl Scan {
                 .then_some(|| decoded.view(LIST_VIEW));
             self.page
                 .note(&mut window, (record.offset, record.timestamp), found);
-            window.bytes += size(&record);
+            window.bytes += record.size();
             self.records_read += 1;
         }
         self.bytes_read += window.bytes;
         self.page.add(window);
         Ok(true)
     }
-}
-
-fn size(record: &Record) -> usize {
-    let headers = record.headers.iter().map(|(_, value)| value);
-    headers
-        .chain([&record.key, &record.value])
-        .flatten()
-        .map(|bytes| bytes.len())
-        .sum()
 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use mainstem_protocol::batch::{
     BatchError, BatchHeader, ControlKind, batches, control_kind, records,
 };
+use mainstem_protocol::compress::CompressError;
 use mainstem_protocol::messages::fetch_response::AbortedTransaction;
 
 use super::{Isolation, Place, Record};
@@ -56,6 +57,35 @@ impl Chunk {
     pub(super) fn next_batch(
         &mut self,
         found: &mut Vec<Record>,
+        bytes_max: usize,
+    ) -> Result<Option<BatchHeader>, BatchError> {
+        let before = found.len();
+        // The batch is read as a whole or not at all.
+        self.advance(|chunk, header, batch| chunk.decode(header, batch, found, bytes_max))
+            .inspect_err(|_| found.truncate(before))
+    }
+
+    /// Like [`Self::next_batch`], but only finds the timestamp of the first record.
+    pub(super) fn peek_batch(
+        &mut self,
+        found: &mut Option<i64>,
+    ) -> Result<Option<BatchHeader>, BatchError> {
+        self.advance(|chunk, header, batch| {
+            for record in records(header, batch, UNPACK_BYTES_MAX)?.iter() {
+                let record = record?;
+                if record.offset >= chunk.position {
+                    *found = Some(record.timestamp);
+                    break;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Moves past the next batch, and reads it if it is visible.
+    fn advance(
+        &mut self,
+        read: impl FnOnce(&Self, &BatchHeader, &Bytes) -> Result<(), BatchError>,
     ) -> Result<Option<BatchHeader>, BatchError> {
         let Some(next) = batches(&self.bytes).next() else {
             return Ok(None);
@@ -63,7 +93,7 @@ impl Chunk {
         let (header, batch) = next?;
         header.check_crc(&batch)?;
         if self.is_visible(&header, &batch)? {
-            self.decode(&header, &batch, found)?;
+            read(self, &header, &batch)?;
         }
         self.position = self.position.max(header.next_offset());
         self.bytes = self.bytes.slice(batch.len()..);
@@ -99,21 +129,21 @@ impl Chunk {
         header: &BatchHeader,
         batch: &Bytes,
         found: &mut Vec<Record>,
+        bytes_max: usize,
     ) -> Result<(), BatchError> {
-        let unpacked = records(header, batch, UNPACK_BYTES_MAX)?;
+        let unpacked = records(header, batch, bytes_max)?;
         let payload = unpacked.payload();
         let share = |slice: &[u8]| payload.slice_ref(slice);
-        let before = found.len();
+        let mut overhead = 0;
         for record in unpacked.iter() {
-            let record = match record {
-                Ok(record) => record,
-                Err(cause) => {
-                    found.truncate(before); // the batch is read as a whole or not at all
-                    return Err(cause);
-                }
-            };
+            let record = record?;
             if record.offset < self.position {
                 continue; // the batch starts before the position
+            }
+            overhead += Record::overhead(record.headers.len());
+            if overhead > bytes_max {
+                let (codec, limit_bytes) = (header.attributes.codec()?, bytes_max);
+                return Err(CompressError::TooLarge { codec, limit_bytes }.into());
             }
             let headers = record.headers.iter();
             found.push(Record {

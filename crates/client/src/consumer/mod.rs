@@ -19,7 +19,7 @@ use bytes::Bytes;
 use mainstem_protocol::Str;
 use tokio::sync::Notify;
 
-use crate::limits::POLL_BYTES;
+use crate::limits::{POLL_BYTES, UNPACK_BYTES_MAX};
 use crate::pool::Connections;
 use crate::{ClientError, Cluster, OffsetSpec};
 use boundary::Boundary;
@@ -52,6 +52,8 @@ pub struct ConsumerOptions {
     pub partition_max_bytes: i32,
     /// Bytes that are fetched before the caller asks for them.
     pub buffer_bytes: usize,
+    /// The limit for a batch after decompression, and for the list of its records and headers. A larger batch is an error.
+    pub unpack_bytes_max: usize,
     /// Which records of transactions are read.
     pub isolation: Isolation,
     /// Where to continue if a partition doesn't have the next offset any more. By default that is an error.
@@ -64,6 +66,7 @@ impl Default for ConsumerOptions {
             max_wait: Duration::from_millis(500),
             partition_max_bytes: 1024 * 1024,
             buffer_bytes: 16 * 1024 * 1024,
+            unpack_bytes_max: UNPACK_BYTES_MAX,
             isolation: Isolation::ReadUncommitted,
             reset: None,
         }
@@ -329,7 +332,7 @@ impl Consumer {
                 break None;
             }
             let (count, left) = (records.len(), chunk.len());
-            match chunk.next_batch(&mut records) {
+            match chunk.next_batch(&mut records, self.shared.options.unpack_bytes_max) {
                 Ok(Some(header)) => {
                     if let Some(boundary) = &mut boundary {
                         boundary.pass(&header, records.len() > count);
@@ -355,9 +358,20 @@ impl Consumer {
 }
 
 impl Record {
-    fn size(&self) -> usize {
+    /// At least half of the memory that the record takes.
+    pub fn size(&self) -> usize {
         let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-        length(&self.key) + length(&self.value)
+        let headers = self
+            .headers
+            .iter()
+            .map(|(name, value)| name.len() + length(value));
+        let content = length(&self.key) + length(&self.value) + headers.sum::<usize>();
+        content.max(Self::overhead(self.headers.len()))
+    }
+
+    /// The memory of a record without its content. An empty header takes 2 bytes in a batch, but 64 here.
+    fn overhead(headers: usize) -> usize {
+        size_of::<Self>() + headers * size_of::<(Bytes, Option<Bytes>)>()
     }
 }
 

@@ -27,7 +27,7 @@ impl Cluster {
             partition,
             cause,
         };
-        let (mut records, mut skipped) = (Vec::new(), None);
+        let (mut found, mut skipped) = (None, None);
         for _ in 0..PEEK_FETCHES_MAX {
             let data = self.peek(&place, offset, isolation).await?;
             let aborted = data.aborted_transactions.unwrap_or_default();
@@ -40,9 +40,9 @@ impl Cluster {
                 aborted,
                 isolation,
             );
-            while let Some(header) = chunk.next_batch(&mut records).map_err(broken)? {
-                if let Some(record) = records.first() {
-                    return Ok(Some(record.timestamp));
+            while let Some(header) = chunk.peek_batch(&mut found).map_err(broken)? {
+                if found.is_some() {
+                    return Ok(found);
                 }
                 skipped = Some(header.max_timestamp);
             }

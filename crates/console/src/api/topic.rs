@@ -11,7 +11,7 @@ mod volume;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use mainstem_client::{Isolation, TopicDetail};
+use mainstem_client::Isolation;
 use mainstem_monitor::when;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -109,16 +109,11 @@ impl Budget {
         uncommitted: bool,
     ) -> Result<Source, ApiError> {
         refuse_secrets(topic)?;
-        let all = find(console, topic, partition)
-            .await?
-            .partitions
-            .into_iter()
-            .map(|it| it.index);
         Ok(Source {
             readers: self.readers.clone(),
             cluster: console.cluster().await?,
             topic: topic.into(),
-            partitions: partition.map_or_else(|| all.collect(), |one| vec![one]),
+            partitions: partitions(console, topic, partition).await?,
             isolation: if uncommitted {
                 Isolation::ReadUncommitted
             } else {
@@ -128,12 +123,12 @@ impl Budget {
     }
 }
 
-/// Fails at once for an unknown topic or partition. The client would retry until its timeout.
-async fn find(
+/// One partition of a topic, or all. Fails at once for an unknown topic or partition. The client would retry until its timeout.
+async fn partitions(
     console: &Console,
     name: &str,
     partition: Option<i32>,
-) -> Result<TopicDetail, ApiError> {
+) -> Result<Vec<i32>, ApiError> {
     let topic = console
         .cluster()
         .await?
@@ -148,21 +143,32 @@ async fn find(
                     .remedy(format!("Choose one from 0 to {last}.")),
             )
         }
-        _ => Ok(topic),
+        Some(index) => Ok(vec![index]),
+        None => Ok(topic.partitions.iter().map(|it| it.index).collect()),
     }
 }
 
 /// Connect doesn't tell where it stores configurations, so this goes by the usual names.
 fn refuse_secrets(topic: &str) -> Result<(), ApiError> {
     let words: Vec<_> = topic.split(['-', '_', '.']).collect();
-    if !(words.contains(&"connect") && matches!(words.last(), Some(&("config" | "configs")))) {
+    let (why, instead) = if topic == mainstem_sql::DEFINITIONS {
+        (
+            "SQL stores its statements there, with their passwords.",
+            "Use SHOW CREATE in SQL",
+        )
+    } else if words.contains(&"connect") && matches!(words.last(), Some(&("config" | "configs"))) {
+        (
+            "Connect stores configurations there, with their secrets.",
+            "Open Connectors",
+        )
+    } else {
         return Ok(());
-    }
+    };
     let what = format!("The console doesn't show the records of {topic}.");
     Err(ApiError::new(StatusCode::FORBIDDEN, what)
-        .why("Connect stores configurations there, with their secrets.")
+        .why(why)
         .remedy(format!(
-            "Open Connectors, or run: mainstem consume {topic} --from-beginning"
+            "{instead}, or run: mainstem consume {topic} --from-beginning"
         )))
 }
 

@@ -8,15 +8,17 @@ use std::sync::Arc;
 use mainstem_client::Record;
 use mainstem_schema::client::Client;
 use mainstem_schema::{Schema, wire};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{Decoded, DecodedRecord};
-use crate::limits::{FAILED_SCHEMAS_MAX, SCHEMA_RETRY};
+use crate::limits::{CLUSTER_TIMEOUT, FAILED_SCHEMAS_MAX, SCHEMA_RETRY};
 
 pub(crate) struct Decoder {
     registry: Option<Client>,
     /// When and why the lookup of an id failed.
     failed: BTreeMap<i32, (Instant, String)>,
+    /// When a lookup last timed out. A search holds a shared reader, so it must not wait again for each id.
+    silent_at: Option<Instant>,
 }
 
 impl Decoder {
@@ -25,6 +27,7 @@ impl Decoder {
         Self {
             registry,
             failed: BTreeMap::new(),
+            silent_at: None,
         }
     }
 
@@ -67,7 +70,15 @@ impl Decoder {
                 "schema {id} wasn't looked up, because too many other ids failed"
             )));
         }
-        Some(registry.schema(id).await.map_err(|error| {
+        let silence = || Some(Err("the schema registry doesn't respond".to_owned()));
+        if self.silent_at.is_some_and(|at| now - at < SCHEMA_RETRY) {
+            return silence();
+        }
+        let Ok(found) = timeout(CLUSTER_TIMEOUT, registry.schema(id)).await else {
+            self.silent_at = Some(Instant::now());
+            return silence();
+        };
+        Some(found.map_err(|error| {
             let reason = match error.is_not_found() {
                 true => format!("schema {id} is not in the registry"),
                 false => error.to_string(),
@@ -75,5 +86,21 @@ impl Decoder {
             self.failed.insert(id, (Instant::now(), reason.clone()));
             reason
         }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_registry_costs_one_timeout() {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", silent.local_addr().unwrap());
+        let (mut decoder, began) = (Decoder::new(Client::new(&url).ok()), Instant::now());
+        for id in 1..10 {
+            assert!(decoder.schema(id).await.unwrap().is_err());
+        }
+        assert!(began.elapsed() < 2 * CLUSTER_TIMEOUT);
     }
 }

@@ -5,15 +5,18 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use axum::http::StatusCode;
 use mainstem_client::{
-    ClientError, Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, Record, Start,
+    ClientError, Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, ReadError, Record,
+    Start,
 };
 use mainstem_protocol::Str;
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::Instant;
 
 use super::Spans;
 use crate::http::ApiError;
-use crate::limits::{CLUSTER_TIMEOUT, FETCH_BYTES, READERS_MAX};
+use crate::limits::{CLUSTER_TIMEOUT, FETCH_BYTES, READERS_MAX, UNPACK_BYTES_MAX};
 
 pub(crate) struct Readers {
     turns: Semaphore,
@@ -114,6 +117,7 @@ impl Source {
             max_wait: Duration::from_millis(1),
             partition_max_bytes: FETCH_BYTES,
             buffer_bytes: FETCH_BYTES as usize,
+            unpack_bytes_max: UNPACK_BYTES_MAX,
             isolation: self.isolation,
             // Retention may delete records during a scan.
             reset: Some(Start::Earliest),
@@ -145,11 +149,8 @@ impl Reading<'_> {
             let Some(mut consumer) = self.consumer.take() else {
                 return Ok(None);
             };
-            let before = position(&consumer);
-            let records = consumer
-                .poll(CLUSTER_TIMEOUT)
-                .await
-                .map_err(ClientError::from)?;
+            let (before, deadline) = (position(&consumer), Instant::now() + CLUSTER_TIMEOUT);
+            let records = consumer.poll(CLUSTER_TIMEOUT).await.map_err(unreadable)?;
             self.fetched = records.into_iter();
             // The last offset may hold a transaction marker or nothing, so only the position shows the end.
             match position(&consumer) {
@@ -160,7 +161,10 @@ impl Reading<'_> {
                         .idle()
                         .push((self.source.isolation, consumer));
                 }
-                next if next > before => self.consumer = Some(consumer),
+                // An unreadable batch gives an empty result first, and then its error.
+                next if next > before || Instant::now() < deadline => {
+                    self.consumer = Some(consumer);
+                }
                 _ => {
                     return Err(ApiError::unreachable(format!(
                         "It returned nothing at offset {before}."
@@ -169,6 +173,25 @@ impl Reading<'_> {
             }
         }
     }
+}
+
+fn unreadable(error: ReadError) -> ApiError {
+    let ReadError::Damaged {
+        topic,
+        partition,
+        offset,
+        cause,
+    } = error
+    else {
+        return ClientError::from(error).into();
+    };
+    let what =
+        format!("The console can't read the batch at offset {offset} of partition {partition}.");
+    ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, what)
+        .why(cause)
+        .remedy(format!(
+            "Search other offsets, or run: mainstem consume {topic} --from-beginning"
+        ))
 }
 
 fn position(consumer: &Consumer) -> i64 {

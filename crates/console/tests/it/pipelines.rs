@@ -206,4 +206,11 @@ async fn a_contract_redrives_each_letter_once() {
     });
     site.cluster.alter_topic("orders", &changes).await.unwrap();
     redrives_each_letter_once(&site, "topic/orders", &["totals", "billing"]).await;
+    let sent = site
+        .post(
+            "/api/topics/orders/messages",
+            json!({ "value": { "text": "{}" } }),
+        )
+        .await;
+    assert_eq!(sent["is_diverted"], true);
 }

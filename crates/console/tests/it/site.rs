@@ -192,7 +192,7 @@ impl Drop for Site {
     }
 }
 
-async fn listen() -> (String, TcpListener) {
+pub(crate) async fn listen() -> (String, TcpListener) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     (listener.local_addr().unwrap().to_string(), listener)
 }

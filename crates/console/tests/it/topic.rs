@@ -157,7 +157,8 @@ async fn schemas_encode_and_decode_exactly() {
         })
     };
     let order = r#"{"event_id":9007199254740993}"#;
-    site.post(MESSAGES, draft(order, "schema")).await;
+    let sent = site.post(MESSAGES, draft(order, "schema")).await;
+    assert_eq!(sent["is_diverted"], false);
     let (found, _) = search(&site, "where=event_id=9007199254740993").await;
     assert_eq!(found[0]["value"]["text"], order);
     let event = found[0]["event"].as_array().unwrap().iter();
@@ -183,4 +184,19 @@ async fn schemas_encode_and_decode_exactly() {
         "schema 99 is not in the registry"
     );
     assert_eq!(unknown["value"]["text"], "AAAAAGMC");
+}
+
+#[tokio::test]
+async fn topics_with_secrets_show_no_records() {
+    let site = Site::start().await;
+    for topic in [mainstem_sql::DEFINITIONS, "connect-configs"] {
+        for call in ["messages", "messages/0/0", "messages/0/0/value", "tail"] {
+            let path = format!("/api/topics/{topic}/{call}");
+            assert_eq!(
+                site.call(Method::GET, &path, Value::Null).await.0,
+                403,
+                "{path}"
+            );
+        }
+    }
 }

@@ -1,12 +1,42 @@
 //! Tails and searches under load. `web/e2e/topic-memory.test.ts` measures the memory of a real node.
 
-use mainstem_console::limits::{FAILED_SCHEMAS_MAX, TAIL_RECORDS, TAILS_MAX};
-use reqwest::Method;
-use serde_json::Value;
+use std::time::Duration;
 
+use axum::Router;
+use axum::body::Body;
+use axum::extract::Request;
+use futures::StreamExt;
+use mainstem_client::{NewRecord, Producer, ProducerOptions};
+use mainstem_console::limits::{
+    FAILED_SCHEMAS_MAX, READERS_MAX, SCANS_MAX, TAIL_RECORDS, TAILS_MAX, UNPACK_BYTES_MAX,
+};
+use mainstem_console::{Console, ConsoleOptions};
+use mainstem_protocol::compress::Codec;
+use reqwest::Method;
+use serde_json::{Value, json};
+use tokio::time::timeout;
+use tower_service::Service;
+
+use crate::site::{Feed, Site, listen};
 use crate::topic::{MESSAGES, fill, search, site_with_topic};
 
 const TAIL: &str = "/api/topics/orders/tail";
+const PATIENCE: Duration = Duration::from_secs(30);
+
+fn second_console(site: &Site, registry_url: Option<String>) -> Router {
+    let (router, requests) = mainstem_console::gateway();
+    let options = ConsoleOptions {
+        registry_url,
+        ..site.options.clone()
+    };
+    tokio::spawn(requests.serve(Console::new(options, site.monitor.clone())));
+    router
+}
+
+async fn until_admitted(site: &Site, url: &str) {
+    let attempts = async { while site.http.get(url).send().await.unwrap().status() == 429 {} };
+    timeout(PATIENCE, attempts).await.expect("a free slot");
+}
 
 #[tokio::test]
 async fn every_tail_gets_a_record_and_one_too_many_is_refused() {
@@ -25,30 +55,114 @@ async fn every_tail_gets_a_record_and_one_too_many_is_refused() {
         while tail.next().await.unwrap()["records"][0]["value"]["text"] != "hello" {}
     }
     tails.pop();
-    while site
-        .request(Method::GET, TAIL)
-        .send()
-        .await
-        .unwrap()
-        .status()
-        != 200
-    {
-        tails[0].next().await.unwrap();
+    until_admitted(&site, &format!("{}{TAIL}", site.url)).await;
+}
+
+/// The tails have no sockets, whose buffers would hide that nobody reads.
+#[tokio::test]
+async fn a_tail_that_nobody_reads_builds_no_backlog_and_delays_nobody() {
+    let (site, mut tails) = (site_with_topic().await, Vec::new());
+    let mut console = second_console(&site, None);
+    fill(&site, 300, |_| Vec::new()).await;
+    for _ in 0..2 * READERS_MAX {
+        let request = Request::get(format!("{TAIL}?cursor=0:0-0")).header("host", "localhost");
+        let response = console
+            .call(request.body(Body::empty()).unwrap())
+            .await
+            .unwrap();
+        tails.push(response.into_body().into_data_stream());
     }
+    // Returns the number of updates that it takes to show or skip these records.
+    let mut updates = async |tail: usize, mut records: u64| {
+        let mut count = 0;
+        while records > 0 {
+            let line = timeout(PATIENCE, tails[tail].next()).await.unwrap();
+            // The other lines only keep the stream alive.
+            if let Ok(update) = serde_json::from_slice::<Value>(&line.unwrap().unwrap()) {
+                records -= update["records"].as_array().unwrap().len() as u64
+                    + update["skipped"].as_u64().unwrap();
+                count += 1;
+            }
+            assert!(count < 30, "{records} records are missing");
+        }
+        count
+    };
+    updates(0, 300).await;
+    for _ in 0..2 {
+        fill(&site, 300, |_| Vec::new()).await;
+        updates(0, 300).await;
+    }
+    assert!(updates(1, 900).await <= 2);
 }
 
 #[tokio::test]
-async fn a_burst_is_sampled_while_other_clients_never_read() {
-    let (site, mut stalled) = (site_with_topic().await, Vec::new());
-    fill(&site, 1000, |_| vec![0xff; 600]).await;
-    let from_start = format!("{TAIL}?cursor=0:0-0");
-    for _ in 0..8 {
-        stalled.push(site.stream(&from_start).await);
-    }
-    let update = site.stream(&from_start).await.next().await.unwrap();
+async fn a_burst_is_sampled() {
+    let site = site_with_topic().await;
+    fill(&site, 1000, |_| Vec::new()).await;
+    let mut tail = site.stream(&format!("{TAIL}?cursor=0:0-0")).await;
+    let update = tail.next().await.unwrap();
     assert_eq!(update["records"].as_array().unwrap().len(), TAIL_RECORDS);
     assert_eq!(update["records"][0]["key"]["text"], "999");
     assert_eq!(update["skipped"], 1000 - TAIL_RECORDS);
+}
+
+#[tokio::test]
+async fn a_tail_follows_new_partitions() {
+    let site = site_with_topic().await;
+    let mut tail = site.stream(TAIL).await;
+    site.cluster.add_partitions("orders", 3).await.unwrap();
+    site.post(MESSAGES, json!({ "partition": 2 })).await;
+    let arrival = async { while tail.next().await.unwrap()["records"][0]["partition"] != 2 {} };
+    timeout(PATIENCE, arrival).await.unwrap();
+}
+
+/// The searches wait for a silent registry. If they went on, they would hold all readers for more than a minute.
+#[tokio::test]
+async fn searches_stop_when_their_clients_disconnect() {
+    let site = site_with_topic().await;
+    fill(&site, 2, |n| vec![n as u8, 0, 0, 0, 1]).await;
+    let ((registry, _silent), (address, listener)) = (listen().await, listen().await);
+    let console = second_console(&site, Some(format!("http://{registry}")));
+    tokio::spawn(axum::serve(listener, console).into_future());
+    let [stuck, plain] = [0, 1].map(|part| format!("http://{address}{MESSAGES}?part={part}"));
+    let mut searches = Vec::new();
+    for _ in 1..SCANS_MAX {
+        searches.push(Feed::open(site.http.get(&stuck)).await);
+    }
+    drop(searches);
+    let lines = timeout(PATIENCE, Feed::open(site.http.get(plain)).await.rest()).await;
+    assert_eq!(lines.unwrap()[0]["records"][0]["key"]["text"], "1");
+}
+
+#[tokio::test]
+async fn a_compression_bomb_is_an_error() {
+    let (site, topic) = (site_with_topic().await, "orders".into());
+    let options = ProducerOptions {
+        codec: Codec::Zstd,
+        buffer_bytes: 2 * UNPACK_BYTES_MAX,
+        ..ProducerOptions::default()
+    };
+    let producer = Producer::new(&site.cluster, options);
+    let (zeros, empty) = (
+        vec![0; UNPACK_BYTES_MAX],
+        vec![(&b""[..], None); UNPACK_BYTES_MAX / 64],
+    );
+    for (partition, value, headers) in [(0, &zeros[..], &[][..]), (1, &[], &empty)] {
+        let record = NewRecord {
+            partition: Some(partition),
+            timestamp: 7,
+            headers,
+            ..NewRecord::new(&topic, None, Some(value))
+        };
+        producer.send(record).await.unwrap().await.unwrap();
+        let mut search = site.stream(&format!("{MESSAGES}?part={partition}")).await;
+        assert_eq!(
+            search.next().await.unwrap()["error"]["why"],
+            format!("zstd data exceeds {UNPACK_BYTES_MAX} bytes when decompressed")
+        );
+        let oldest = site.cluster.next_timestamp("orders", partition, 0).await;
+        assert_eq!(oldest.unwrap(), Some(7), "lag is still known");
+    }
 }
 
 #[tokio::test]

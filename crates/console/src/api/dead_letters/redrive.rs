@@ -60,17 +60,13 @@ pub(super) async fn run(
     Path(path): Path<OwnerPath>,
     Json(request): Json<RedriveRequest>,
 ) -> Result<Json<RedriveReport>, ApiError> {
-    let turn = scans.0.acquire_owned().await;
+    let _turn = scans.0.acquire().await;
     match (request.dry_run, request.token) {
         (true, None) => preview(&console, path).await.map(Json),
         (false, Some(token)) => {
             let plan = console.tokens().redeem(&token)?;
-            // The task goes on if the browser disconnects.
-            let task = tokio::spawn(async move {
-                let _turn = turn;
-                apply(&console, &path, plan).await
-            });
-            task.await.map_err(ApiError::unavailable)?.map(Json)
+            // The gateway completes a write even if the browser disconnects.
+            apply(&console, &path, plan).await.map(Json)
         }
         _ => Err(
             ApiError::bad_request("A redrive needs either dry_run or token.")

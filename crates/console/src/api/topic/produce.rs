@@ -1,15 +1,17 @@
 //! Produces one record, and finds the schemas that can encode it.
 
+use axum::Extension;
 use axum::extract::State;
+use axum::http::StatusCode;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use mainstem_client::{ClientError, NewRecord, Producer, ProducerOptions, SendError};
+use mainstem_client::{ClientError, ConfigTarget, NewRecord, Producer, ProducerOptions, SendError};
 use mainstem_monitor::Int64;
 use mainstem_protocol::{ErrorCode, Str};
 use mainstem_schema::wire;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::find;
+use super::{Budget, partitions, record};
 use crate::Console;
 use crate::http::{ApiError, Json, Path};
 use crate::limits::CLUSTER_TIMEOUT;
@@ -55,6 +57,8 @@ pub(super) struct ProducedRecord {
     partition: i32,
     /// Null if the broker reports none.
     offset: Option<Int64>,
+    /// True if the topic's contract set the record aside as a dead letter. Its offset stays empty.
+    is_diverted: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -73,10 +77,11 @@ struct TopicSchema {
 
 pub(super) async fn post(
     State(console): State<Console>,
+    Extension(budget): Extension<Budget>,
     Path(topic): Path<String>,
     Json(draft): Json<RecordDraft>,
 ) -> Result<Json<ProducedRecord>, ApiError> {
-    find(&console, &topic, draft.partition).await?;
+    partitions(&console, &topic, draft.partition).await?;
     let topic = Str::from(&topic);
     let key = encode(&console, &topic, "key", draft.key).await?;
     let value = encode(&console, &topic, "value", draft.value).await?;
@@ -96,10 +101,36 @@ pub(super) async fn post(
     let producer = Producer::new(&console.cluster().await?, options);
     let delivery = producer.send(record).await.map_err(failure)?;
     let stored = delivery.await.map_err(failure)?;
+    let is_diverted = match stored.offset {
+        Some(offset) if diverts(&console, &topic).await => {
+            // The response to a producer doesn't tell. Only the gap does.
+            let place = (topic.to_string(), stored.partition, Int64(offset));
+            let found = record::read(&console, &budget, place).await;
+            found.is_err_and(|error| error.status == StatusCode::NOT_FOUND)
+        }
+        _ => false,
+    };
     Ok(Json(ProducedRecord {
         partition: stored.partition,
         offset: stored.offset.map(Int64),
+        is_diverted,
     }))
+}
+
+/// Never fails, because the record is already stored. After an error, the user would send it again.
+async fn diverts(console: &Console, topic: &str) -> bool {
+    let Ok(cluster) = console.cluster().await else {
+        return false;
+    };
+    let target = ConfigTarget::Topic(topic.to_owned());
+    let found = cluster
+        .configs(&target, Some("mainstem.contract.violation"))
+        .await;
+    found.is_ok_and(|entries| {
+        entries
+            .iter()
+            .any(|it| it.value.as_deref() == Some("divert"))
+    })
 }
 
 pub(super) async fn schemas(

@@ -71,7 +71,7 @@ pub(super) async fn download(
     Ok(Download(Bytes::from_owner(Sending { bytes, _slot: slot })))
 }
 
-async fn read(
+pub(super) async fn read(
     console: &Console,
     budget: &Budget,
     (topic, partition, Int64(offset)): (String, i32, Int64),

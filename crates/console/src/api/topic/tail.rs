@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-use super::{Budget, new_search, parse_cursor};
+use super::{Budget, new_search, parse_cursor, partitions};
 use crate::Console;
 use crate::http::{ApiError, Lines, Path, Query};
 use crate::limits::{TAIL_BYTES, TAIL_CHECKS, TAIL_RECORDS, TICK};
@@ -46,6 +46,8 @@ pub(super) struct TailUpdate {
 }
 
 struct Tail {
+    console: Console,
+    partition: Option<i32>,
     search: Search,
     seen: Spans,
     due: Instant,
@@ -68,6 +70,8 @@ pub(super) async fn get(
     };
     let tail = Tail {
         search: new_search(&console, source, query.key, &query.filter)?,
+        console,
+        partition: query.part,
         seen,
         due: Instant::now(),
         _slot: slot,
@@ -92,7 +96,10 @@ impl Tail {
     async fn advance(&mut self) -> Result<TailUpdate, ApiError> {
         tokio::time::sleep_until(self.due).await;
         self.due = Instant::now() + TICK;
-        let all = self.search.source.spans().await?;
+        // The topic may have grown, or be deleted.
+        let source = &mut self.search.source;
+        source.partitions = partitions(&self.console, &source.topic, self.partition).await?;
+        let all = source.spans().await?;
         let mut new = all.clone();
         new.narrow(|partition| self.seen.0.get(&partition).map_or(0, |span| span.end)..i64::MAX);
         let mut scan = Scan::new(new, RecordOrder::Newest, TAIL_RECORDS);

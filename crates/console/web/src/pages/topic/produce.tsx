@@ -45,6 +45,7 @@ export function Produce({ topic, schemas }: { topic: Api["Topic"]; schemas?: Api
   };
   const action = useAction(async () => {
     const stored = await send<Api["ProducedRecord"]>("POST", url, draft);
+    if (stored.is_diverted) throw new Error("The record breaks the topic's contract, so it became a dead letter.");
     toast(`Sent to partition ${stored.partition}`);
     produced.value++;
     navigate(withQuery(path`/topics/${topic.name}/messages`, { m: stored.offset && place(stored) }));
