@@ -50,6 +50,7 @@ describe("alerts", () => {
       await site.api(RULES, { name: "group-behind", above: "1s", for: "0s" });
       await page.getByRole("heading", { name: "2 things need you" }).waitFor({ timeout: 90_000 });
       await page.locator(".problem").first().getByText("at ≈").waitFor();
+      await page.locator(".nav .state.bad", { hasText: "2" }).waitFor();
       await audit(page, "overview-problems");
       await page.keyboard.press("j");
       await page.keyboard.press("Enter");

@@ -44,8 +44,6 @@ describe("pictures", () => {
   for (const [name, path, prepare] of PICTURES) {
     test(name, () =>
       visit(site, path, async (page) => {
-        // A server's default font is much wider than a desktop's. Debian has Inter in fonts-inter.
-        await page.evaluate(() => document.documentElement.style.setProperty("--sans", "Inter, system-ui"));
         await prepare?.(page);
         await settle(page);
         await page.screenshot({ path: `${FOLDER}/${name}.png`, caret: "initial" });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 import { linePath, roundUp, timeTicks } from "./chart";
-import { quote, shellLine } from "./command";
+import { mainstem, quote, shellLine } from "./command";
 import * as format from "./format";
 import { inOrderOf, rowWindow, sorted } from "./rows";
 import { safe, safeBlock } from "./text";
@@ -57,10 +57,19 @@ table("charts", [
   [timeTicks(1, 180_000, 3), [60_000, 120_000, 180_000]],
 ]);
 
+const ADDRESSES = { "--bootstrap": "b:1", "--registry-url": "r", "--connect-url": "http://127.0.0.1:8083" };
+
 table("commands", [
   [shellLine(["mainstem", false, "-n", 0, null]), "mainstem -n 0"],
-  [shellLine(["mainstem", "consume", "--", "-t"], "b:1"), "mainstem consume --bootstrap b:1 -- -t"],
-  [shellLine(["curl", "x?y"], "b:1"), "curl 'x?y'"],
+  [
+    shellLine(mainstem("consume", ["-t"], ["-e"]), ADDRESSES),
+    "mainstem consume -e --bootstrap b:1 --registry-url r -- -t",
+  ],
+  [shellLine(mainstem("schema get", ["-s", 2]), ADDRESSES), "mainstem schema get --registry-url r -- -s 2"],
+  [shellLine(mainstem("group describe", ["g"]), ADDRESSES), "mainstem group describe g --bootstrap b:1"],
+  [shellLine(["mainstem", "doctor"], ADDRESSES), "mainstem doctor --bootstrap b:1"],
+  [shellLine(["mainstem", "demo"], ADDRESSES), "mainstem demo"],
+  [shellLine(["curl", "x?y"], ADDRESSES), "curl 'x?y'"],
 ]);
 
 test("a shell reads quoted words back unchanged", () => {

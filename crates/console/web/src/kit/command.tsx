@@ -8,16 +8,13 @@ import { useKey } from "./keys";
 import { Code } from "./parts";
 import { copy } from "./toast";
 
-export function commandLine(command: Command) {
-  const { bootstrap, registry_url, connect_url } = me.value ?? {};
-  // These commands talk to a service instead of the cluster.
-  const at = (option: string, url: string | null | undefined, port: number) =>
-    shellLine(url && url !== `http://127.0.0.1:${port}` ? [...command, option, url] : command);
-  if (command[1] === "schema") return at("--registry-url", registry_url, 8081);
-  if (command[1] === "connector") return at("--connect-url", connect_url, 8083);
-  if (command[1] === "alert") return at("--console-url", location.origin, 8080);
-  return shellLine(command, bootstrap);
-}
+export const commandLine = (command: Command) =>
+  shellLine(command, {
+    "--bootstrap": me.value?.bootstrap,
+    "--registry-url": me.value?.registry_url,
+    "--connect-url": me.value?.connect_url,
+    "--console-url": location.origin,
+  });
 
 export function curl(url: string, method = "GET", body?: unknown): Command {
   const write = method === "GET" ? [] : ["-X", method, "-H", "x-mainstem: 1"];

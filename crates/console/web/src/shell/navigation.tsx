@@ -6,15 +6,26 @@ import type { Got } from "../api/types";
 import * as format from "../core/format";
 import { Icon } from "../kit/icon";
 import { Status, classes } from "../kit/parts";
+import { SEVERITIES } from "../kit/severity";
 import { closeOverlay, isChording, overlay } from "./actions";
 import { SECTIONS, route, type Section } from "./routes";
 
 function Count({ id }: Pick<Section, "id">) {
   const { data } = useLive<Got<"/api/counts">>("/api/counts");
   const counts: Record<string, number | null | undefined> = { ...data, cluster: data?.nodes };
-  if (!counts[id]) return null;
-  const text = format.count(counts[id]);
-  return <span class="count">{id === "alerts" ? <Status level="bad">{text}</Status> : text}</span>;
+  return counts[id] ? <span class="count">{format.count(counts[id])}</span> : null;
+}
+
+/** Counts what the Overview lists, so it also works while the cluster is unreachable. */
+function ProblemCount() {
+  const { data } = useLive<Got<"/api/overview">>("/api/overview");
+  const worst = data?.problems[0];
+  if (!worst) return null;
+  return (
+    <span class="count">
+      <Status level={SEVERITIES[worst.severity].level}>{format.count(data.problem_count)}</Status>
+    </span>
+  );
 }
 
 export function Navigation() {
@@ -41,7 +52,7 @@ export function Navigation() {
             <a href={href} aria-current={id === route.value.section?.id ? "page" : undefined}>
               <Icon name={id} />
               {title}
-              <Count id={id} />
+              {id === "alerts" ? <ProblemCount /> : <Count id={id} />}
               <kbd class="chord" aria-hidden="true">
                 {key}
               </kbd>

@@ -4,7 +4,9 @@ import {
   Button,
   Details,
   Facts,
+  SEVERITIES,
   Section,
+  Severity,
   Status,
   Table,
   WithDetails,
@@ -18,7 +20,7 @@ import {
   type Column,
 } from "../../kit";
 import { SilenceForm } from "./silences";
-import { Remedy, SEVERITIES, Severity, alertKey, causeHref, moment, type Alert } from "./words";
+import { Remedy, alertKey, causeHref, moment, type Alert } from "./words";
 
 const COLUMNS: Column<Alert>[] = [
   { id: "summary", title: "Problem", cell: (alert) => alert.summary },

@@ -1,9 +1,8 @@
 // Creates or changes a rule. The server checks it.
 
 import { useState } from "preact/hooks";
-import { Confirm, Select, TextField, curl, send, toast, type Api } from "../../kit";
+import { Confirm, SEVERITIES, Select, TextField, curl, send, toast, type Api } from "../../kit";
 import { changeOf, draftOf, type Draft } from "./draft";
-import { SEVERITIES } from "./words";
 
 export const RULES = "/api/alerts/rules";
 

@@ -7,6 +7,7 @@ import {
   ErrorNote,
   Facts,
   Loaded,
+  SEVERITIES,
   Table,
   WithDetails,
   curl,
@@ -22,7 +23,7 @@ import {
   type Column,
 } from "../../kit";
 import { RULES, RuleForm } from "./rule-form";
-import { Remedy, SEVERITIES } from "./words";
+import { Remedy } from "./words";
 
 type Rule = Api["AlertRule"];
 

@@ -1,18 +1,8 @@
 // How an alert reads, on the Alerts page and on the Overview.
 
-import { Status, commandLine, format, now, safe, subjectHref, withQuery, type Api } from "../../kit";
+import { commandLine, format, now, safe, subjectHref, withQuery, type Api } from "../../kit";
 
 export type Alert = Api["Alert"];
-
-export const SEVERITIES = {
-  critical: { level: "bad", word: "Critical" },
-  warning: { level: "warn", word: "Warning" },
-  info: { level: "wait", word: "Info" },
-} as const;
-
-export function Severity({ of }: { of: Api["Severity"] }) {
-  return <Status level={SEVERITIES[of].level}>{SEVERITIES[of].word}</Status>;
-}
 
 /** Tells an alert from earlier ones of the same rule and subject. */
 export function alertKey(alert: Alert): string {

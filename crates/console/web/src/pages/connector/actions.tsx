@@ -6,6 +6,7 @@ import {
   Note,
   asFailure,
   hrefWith,
+  mainstem,
   navigate,
   path,
   send,
@@ -62,7 +63,7 @@ export function Delete({ name }: { name: string }) {
       typedName={name}
       onConfirm={remove}
       onClose={() => setParams({ delete: null })}
-      command={["mainstem", "connector", "delete", name]}
+      command={mainstem("connector delete", [name])}
     >
       <Note level="warn">
         The tasks stop, and the configuration is lost with its secrets. The offsets and the data stay.

@@ -9,6 +9,7 @@ import {
   Note,
   Panel,
   format,
+  mainstem,
   navigate,
   path,
   safeBlock,
@@ -72,15 +73,11 @@ export function Form({ title, initial, existing, onClose }: Props) {
           <Note level="warn">{safeBlock(warning)}</Note>
         ))}
         <CommandBlock
-          command={[
-            "mainstem",
-            "connector",
-            "create",
-            values["name"] || "NAME",
-            "--file",
-            "FILE",
-            !!existing && "--replace",
-          ]}
+          command={mainstem(
+            "connector create",
+            [values["name"] || "NAME"],
+            ["--file", "FILE", !!existing && "--replace"],
+          )}
         />
       </div>
     </Panel>

@@ -10,6 +10,7 @@ import {
   Section,
   Table,
   format,
+  mainstem,
   param,
   path,
   safe,
@@ -37,7 +38,7 @@ export default function Connector({ name }: PageProps) {
       range
       sentence={status.data && <Diagnosis connector={status.data} />}
       actions={status.data && <Actions connector={status.data} />}
-      command={["mainstem", "connector", "status", name]}
+      command={mainstem("connector status", [name])}
     >
       <Loaded resource={status}>
         {(connector) => (

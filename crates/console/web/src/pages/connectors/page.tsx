@@ -9,19 +9,70 @@ import {
   Table,
   format,
   hrefWith,
+  mainstem,
   param,
   subjectHref,
   useLive,
   type Api,
+  type Column,
 } from "../../kit";
 import { Diagnosis, StateWord, rank, shortClass, trouble } from "../connector/state";
 import { Create } from "./create";
 
 type Props = Api["ConnectorList"];
 
-const EXAMPLE = "mainstem connector create orders connector.class=datagen kafka.topic=orders quickstart=orders".split(
-  " ",
+const EXAMPLE = mainstem(
+  "connector create",
+  ["orders"],
+  ["connector.class=datagen", "kafka.topic=orders", "quickstart=orders"],
 );
+
+const COLUMNS: Column<Props["connectors"][number]>[] = [
+  { id: "name", title: "Connector", cell: (row) => row.name, sortBy: (row) => row.name },
+  { id: "state", title: "State", width: 110, cell: (row) => <StateWord state={row.state} />, sortBy: rank },
+  {
+    id: "class",
+    title: "Class",
+    wide: true,
+    cell: (row) => shortClass(row.class),
+    sortBy: (row) => shortClass(row.class),
+  },
+  { id: "topics", title: "Topics", wide: true, cell: (row) => row.topics.join(", ") || "–" },
+  {
+    id: "tasks",
+    title: "Tasks up",
+    width: 90,
+    wide: true,
+    numeric: true,
+    cell: ({ tasks }) => `${tasks.filter(({ state }) => state === "running").length} of ${tasks.length}`,
+  },
+  {
+    id: "out",
+    title: "Out",
+    width: 90,
+    numeric: true,
+    cell: (row) => format.rate(row.out_rate),
+    sortBy: (row) => row.out_rate,
+  },
+  {
+    id: "lag",
+    title: "Lag",
+    width: 90,
+    wide: true,
+    numeric: true,
+    cell: (row) => format.count(row.lag),
+    sortBy: (row) => row.lag,
+  },
+  {
+    id: "dead",
+    title: "Dead letters",
+    width: 120,
+    wide: true,
+    numeric: true,
+    cell: (row) => format.count(row.dead_letters),
+    sortBy: (row) => row.dead_letters,
+  },
+];
 
 export default function Connectors() {
   const list = useLive<Props>("/api/connectors");
@@ -89,52 +140,7 @@ function List({ connectors }: Props) {
         level={trouble}
         sort="state"
         empty="No connector matches."
-        columns={[
-          { id: "name", title: "Connector", cell: (row) => row.name, sortBy: (row) => row.name },
-          { id: "state", title: "State", width: 110, cell: (row) => <StateWord state={row.state} />, sortBy: rank },
-          {
-            id: "class",
-            title: "Class",
-            wide: true,
-            cell: (row) => shortClass(row.class),
-            sortBy: (row) => shortClass(row.class),
-          },
-          { id: "topics", title: "Topics", wide: true, cell: (row) => row.topics.join(", ") || "–" },
-          {
-            id: "tasks",
-            title: "Tasks up",
-            width: 90,
-            wide: true,
-            numeric: true,
-            cell: ({ tasks }) => `${tasks.filter(({ state }) => state === "running").length} of ${tasks.length}`,
-          },
-          {
-            id: "out",
-            title: "Out",
-            width: 90,
-            numeric: true,
-            cell: (row) => format.rate(row.out_rate),
-            sortBy: (row) => row.out_rate,
-          },
-          {
-            id: "lag",
-            title: "Lag",
-            width: 90,
-            wide: true,
-            numeric: true,
-            cell: (row) => format.count(row.lag),
-            sortBy: (row) => row.lag,
-          },
-          {
-            id: "dead",
-            title: "Dead letters",
-            width: 120,
-            wide: true,
-            numeric: true,
-            cell: (row) => format.count(row.dead_letters),
-            sortBy: (row) => row.dead_letters,
-          },
-        ]}
+        columns={COLUMNS}
       />
     </>
   );

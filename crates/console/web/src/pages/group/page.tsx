@@ -5,20 +5,21 @@ import {
   Loaded,
   NearMatches,
   Page,
-  Status,
+  Severity,
   format,
+  mainstem,
   navigate,
   param,
   path,
   safe,
+  severityTone,
   subjectHref,
   useLive,
   withQuery,
   type Api,
   type PageProps,
 } from "../../kit";
-import { levelOf, outlook, position, toneOf } from "../groups/lag";
-import { groupCommand } from "./command";
+import { outlook, position } from "../groups/lag";
 import "./group.css";
 import { History } from "./history";
 import { Reset } from "./reset";
@@ -44,7 +45,7 @@ export default function Group({ name, tab }: PageProps) {
     <Page
       title={name}
       range
-      command={groupCommand("describe", name)}
+      command={mainstem("group describe", [name])}
       badges={view && <Badges {...view} />}
       sentence={view && <Answer {...view} />}
       actions={
@@ -80,10 +81,9 @@ export default function Group({ name, tab }: PageProps) {
 }
 
 function Badges({ group, problem, owner }: View) {
-  const level = levelOf(problem);
   return (
     <>
-      {level && <Status level={level}>{level === "bad" ? "Danger" : "Warning"}</Status>}
+      {problem && <Severity of={problem} />}
       {owner ? (
         <a class="link" href={subjectHref(owner.kind, owner.name)}>
           {owner.kind} {safe(owner.name, 40)}
@@ -103,7 +103,8 @@ function Answer({ group: { lag, members }, problem, owner, at_ms }: View) {
   const isStopped = !owner && members.length === 0 && lag.read_rate === 0 && Boolean(lag.records);
   return (
     <>
-      <b class={toneOf(problem)}>{position(lag)}</b> {outlook(lag, at_ms)} {isStopped && "No consumer is in the group."}
+      <b class={severityTone(problem)}>{position(lag)}</b> {outlook(lag, at_ms)}{" "}
+      {isStopped && "No consumer is in the group."}
     </>
   );
 }

@@ -10,6 +10,7 @@ import {
   Select,
   TextField,
   format,
+  mainstem,
   param,
   path,
   safe,
@@ -20,7 +21,6 @@ import {
   useCheck,
   type Api,
 } from "../../kit";
-import { groupCommand } from "./command";
 import { Preview, moved } from "./reset-preview";
 
 const TARGETS = [
@@ -78,7 +78,9 @@ function Form({ group, onClose, onApplied }: Props & { onApplied: (applied: Appl
       onConfirm={confirm}
       onClose={onClose}
       command={
-        request ? groupCommand("reset", group.name, [topic && "--topic", topic, flag, value, "--dry-run"]) : undefined
+        request
+          ? mainstem("group reset", [group.name], [topic && `--topic=${topic}`, flag, value, "--dry-run"])
+          : undefined
       }
     >
       <Fields topics={group.topics.map((read) => read.topic)} />

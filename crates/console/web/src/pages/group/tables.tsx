@@ -1,7 +1,6 @@
 // The topics, partitions and members of a group.
-import { Empty, Meter, Section, Table, format, path, withQuery, type Api, type Column } from "../../kit";
+import { Empty, Meter, Section, Table, format, path, severityLevel, withQuery, type Api, type Column } from "../../kit";
 import { LAG_COLUMNS } from "../groups/columns";
-import { levelOf } from "../groups/lag";
 
 type View = Api["GroupView"];
 type Partition = Api["GroupPartition"] & { topic: string; client?: string; ofRetention: number | null };
@@ -18,7 +17,7 @@ export function Topics({ group, settings, problem, worst_topic }: View) {
         sortParam="topics"
         rowKey={(row) => row.topic}
         href={(row) => path`/topics/${row.topic}`}
-        level={(row) => levelOf(row.problem)}
+        level={(row) => severityLevel(row.problem)}
         columns={[
           { id: "topic", title: "Topic", cell: (row) => row.topic },
           ...LAG_COLUMNS,
@@ -115,7 +114,7 @@ export function Partitions({ group, settings, problem }: View) {
         sort={problem ? "-behind" : "topic"}
         rowKey={(row) => `${row.topic}:${row.index}`}
         href={recordsHref}
-        level={(row) => isCause(row) && levelOf(problem)}
+        level={(row) => isCause(row) && severityLevel(problem)}
         empty="The group has no offsets and no assigned partitions."
       />
     </Section>

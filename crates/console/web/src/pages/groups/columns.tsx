@@ -1,6 +1,6 @@
 // The columns of a lag. The list of groups and the topics of one group share them.
-import { format, type Api, type Column } from "../../kit";
-import { catchUp, lostIn, toneOf, trend } from "./lag";
+import { format, severityTone, type Api, type Column } from "../../kit";
+import { catchUp, lostIn, trend } from "./lag";
 
 export const LAG_COLUMNS: Column<Pick<Api["GroupRow"], "lag" | "problem">>[] = [
   {
@@ -9,7 +9,7 @@ export const LAG_COLUMNS: Column<Pick<Api["GroupRow"], "lag" | "problem">>[] = [
     numeric: true,
     width: 104,
     sortBy: ({ lag }) => lag.behind_seconds,
-    cell: ({ lag, problem }) => <span class={toneOf(problem)}>{format.behind(lag)}</span>,
+    cell: ({ lag, problem }) => <span class={severityTone(problem)}>{format.behind(lag)}</span>,
   },
   {
     id: "lost",
@@ -17,7 +17,9 @@ export const LAG_COLUMNS: Column<Pick<Api["GroupRow"], "lag" | "problem">>[] = [
     numeric: true,
     width: 104,
     sortBy: ({ lag }) => lag.lost_in_seconds,
-    cell: ({ lag, problem }) => <span class={problem === "critical" ? toneOf(problem) : "dim"}>{lostIn(lag)}</span>,
+    cell: ({ lag, problem }) => (
+      <span class={problem === "critical" ? severityTone(problem) : "dim"}>{lostIn(lag)}</span>
+    ),
   },
   { id: "trend", title: "Trend", numeric: true, wide: true, cell: ({ lag }) => trend(lag) ?? "–" },
   {

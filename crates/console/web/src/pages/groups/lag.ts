@@ -8,10 +8,6 @@ type Lag = Api["Lag"];
 const CURRENT_SECONDS = 10;
 const STEADY_TREND = 0.05;
 
-export const levelOf = (problem: Api["Severity"] | null) => problem && (problem === "critical" ? "bad" : "warn");
-export const toneOf = (problem: Api["Severity"] | null) =>
-  problem ? `strong ${problem === "critical" ? "failed" : "warned"}` : undefined;
-
 export const isBehind = (lag: Lag) => (lag.behind_seconds ?? 0) >= CURRENT_SECONDS;
 
 export function trend(lag: Lag) {

@@ -14,6 +14,8 @@ import {
   param,
   path,
   safe,
+  severityLevel,
+  severityTone,
   useLongList,
   useSparklines,
   withQuery,
@@ -21,7 +23,7 @@ import {
   type TablePart,
 } from "../../kit";
 import { LAG_COLUMNS } from "./columns";
-import { isBehind, levelOf, outlook, position, toneOf } from "./lag";
+import { isBehind, outlook, position } from "./lag";
 
 type List = Api["GroupList"];
 
@@ -75,7 +77,7 @@ function Answer({ worst, matching, at_ms }: List) {
       <a class="link" href={path`/groups/${name}`}>
         {safe(name, 80)}
       </a>
-      : <b class={toneOf(problem)}>{position(lag)}</b> {outlook(lag, at_ms)}
+      : <b class={severityTone(problem)}>{position(lag)}</b> {outlook(lag, at_ms)}
     </>
   );
 }
@@ -91,7 +93,7 @@ function GroupTable({ rows, part }: { rows: List["rows"]; part: TablePart }) {
       part={part}
       rowKey={(row) => row.name}
       href={(row) => path`/groups/${row.name}`}
-      level={(row) => levelOf(row.problem)}
+      level={(row) => severityLevel(row.problem)}
       onVisible={(rows) => setVisible(rows.map((row) => row.name))}
       empty={
         <>

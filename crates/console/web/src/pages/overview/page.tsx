@@ -39,7 +39,12 @@ export default function Overview() {
   const overview = useLive<Api["Overview"]>("/api/overview");
   const { data } = overview;
   return (
-    <Page title={data ? title(data) : "Overview"} sentence={data && sentence(data)} command={doctor()} range>
+    <Page
+      title={data ? title(data) : "Overview"}
+      sentence={data && sentence(data)}
+      command={["mainstem", "doctor"]}
+      range
+    >
       <Loaded resource={overview}>
         {({ problems, problem_count, errors, cluster }) => (
           <>
@@ -72,16 +77,11 @@ function lanes(cluster: Api["Overview"]["cluster"]): Lane[] {
   return LANES.filter(({ plots }) => hasWork || plots[0]?.metric !== "total_dead_letters");
 }
 
-function doctor(): string[] {
-  const connect = me.value?.connect_url;
-  return ["mainstem", "doctor", ...(connect && connect !== "http://127.0.0.1:8083" ? ["--connect-url", connect] : [])];
-}
-
 function FirstSteps() {
   return (
     <Empty title="This cluster has no topics yet" command={["mainstem", "topic", "create", "orders"]}>
       Point any Kafka client at <code>{me.value?.bootstrap}</code>, or create a topic. Its traffic and lag appear here.
-      To watch a whole pipeline, run <code>mainstem demo</code>.
+      To watch a whole pipeline, run <code>mainstem demo --seconds 600</code>.
     </Empty>
   );
 }

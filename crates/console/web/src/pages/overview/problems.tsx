@@ -1,8 +1,8 @@
 // The worst alerts. Each links to the page that shows its cause.
 
 import { useRef } from "preact/hooks";
-import { Sparkline, format, now, safe, useKey, useSparklines, withQuery } from "../../kit";
-import { Remedy, SEVERITIES, Severity, alertKey, causeHref, moment, type Alert } from "../alerts/words";
+import { SEVERITIES, Severity, Sparkline, format, now, safe, useKey, useSparklines, withQuery } from "../../kit";
+import { Remedy, alertKey, causeHref, moment, type Alert } from "../alerts/words";
 
 export function Problems({ problems, total }: { problems: Alert[]; total: number }) {
   const list = useRef<HTMLOListElement>(null);

@@ -4,6 +4,7 @@ import type { ComponentChildren } from "preact";
 import {
   ErrorNote,
   Meter,
+  SEVERITIES,
   Section,
   Sparkline,
   Status,
@@ -15,7 +16,6 @@ import {
   useSparklines,
   type Api,
 } from "../../kit";
-import { SEVERITIES } from "../alerts/words";
 
 const PIPELINES_SHOWN = 6;
 const HEALTH = { healthy: "ok", paused: "wait", attention: "warn", failing: "bad" } as const;

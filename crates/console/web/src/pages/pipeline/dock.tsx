@@ -1,6 +1,5 @@
 // The details of one stage, below the graph.
 
-import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import {
   Button,
@@ -18,6 +17,7 @@ import {
   useAction,
   useKey,
   type Api,
+  type Fact,
 } from "../../kit";
 import { levelOf } from "../pipelines/health";
 import { Letters } from "./letters";
@@ -37,8 +37,6 @@ import {
   type Stage,
 } from "./stage";
 import { commitAge } from "./stages";
-
-type Fact = [string, ComponentChildren];
 
 /** A topic can have thousands of readers. Its own page lists them all. */
 const EDGES_MAX = 8;
@@ -91,7 +89,6 @@ function Head({ stage }: { stage: Stage }) {
   const toggle = job?.state === "paused" ? "Resume" : "Pause";
   return (
     <>
-      {" "}
       <div class="detail-head">
         <h2 id="dock-title" class="clip">
           <span class="dim">{NOUNS[stage.kind]}</span> {nameOf(stage)}

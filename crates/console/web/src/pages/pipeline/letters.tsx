@@ -29,7 +29,7 @@ type Cause = Api["LetterCause"];
 const REFRESH_MS = 5000;
 const DAY_MS = 86_400_000;
 
-const when = (ms: number) => (now.value - ms < DAY_MS ? format.time(ms) : format.dateTime(ms).slice(0, 10));
+const when = (ms: number) => (now.value - ms < DAY_MS ? format.time(ms) : format.day(ms));
 
 const columns = (title: string): Column<Cause>[] => [
   { id: "cause", title, cell: (it) => it.cause },

@@ -10,6 +10,7 @@ import {
   Select,
   format,
   hrefWith,
+  mainstem,
   param,
   path,
   safe,
@@ -32,7 +33,7 @@ type Subject = Api["SubjectDetails"];
 export default function Schema({ name }: PageProps) {
   const resource = useLive<Subject>(withQuery(path`/api/schemas/${name}`, { version: param("to") }), { keep: true });
   const subject = resource.data;
-  const words = param("from") ? ["diff", name, param("from")] : ["get", name];
+  const [from, to] = [param("from"), param("to") || null];
   return (
     <Page
       title={name}
@@ -43,7 +44,7 @@ export default function Schema({ name }: PageProps) {
           </>
         )
       }
-      command={["mainstem", "schema", ...words, param("to") || null]}
+      command={from ? mainstem("schema diff", [name, from, to]) : mainstem("schema get", [name, to])}
       actions={
         subject && (
           <>

@@ -9,6 +9,7 @@ import {
   Select,
   TextArea,
   TextField,
+  mainstem,
   navigate,
   path,
   send,
@@ -74,16 +75,11 @@ export function Register({ base }: { base?: Api["SubjectDetails"] }) {
         <ErrorNote error={verdict.error ?? register.error} />
         {found && <Verdict verdict={found} />}
         <CommandBlock
-          command={[
-            "mainstem",
-            "schema",
-            "register",
-            subject || "SUBJECT",
-            "FILE",
-            "--type",
-            proposal.format.toLowerCase(),
-            ...references,
-          ]}
+          command={mainstem(
+            "schema register",
+            [subject || "SUBJECT", "FILE"],
+            ["--type", proposal.format.toLowerCase(), ...references],
+          )}
         />
       </div>
     </Panel>

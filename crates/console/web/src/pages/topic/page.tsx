@@ -7,6 +7,7 @@ import {
   NearMatches,
   Page,
   format,
+  mainstem,
   param,
   path,
   setParams,
@@ -62,7 +63,7 @@ export default function Topic({ name, tab }: PageProps) {
       }
       tabs={tabs}
       range={open.id === "readers"}
-      command={open.id === "messages" ? recordsCommand(name) : ["mainstem", "topic", "describe", name]}
+      command={open.id === "messages" ? recordsCommand(name) : mainstem("topic describe", [name])}
     >
       <Loaded resource={state}>{(state) => <open.View key={state.topic.id} {...state} />}</Loaded>
       {topic && param("produce") && (schemas.data || schemas.error) && <Produce topic={topic} schemas={schemas.data} />}

@@ -1,6 +1,6 @@
 // The search in the page's address, as API calls and as a command.
 
-import { curl, param, path, withQuery, type Api } from "../../kit";
+import { curl, mainstem, param, path, withQuery, type Api } from "../../kit";
 
 const FILTERS = ["part", "key", "where", "uncommitted"];
 const BOUNDS = ["from", "to", "offset"];
@@ -31,17 +31,12 @@ export const partitionOptions = (topic: Api["Topic"], any: string): (string | [s
 /** `mainstem consume` has no filters and can't read backwards. Such views show their API call. */
 export function recordsCommand(topic: string) {
   const option = (flag: string, name: string) => (param(name) ? [flag, param(name)] : []);
-  const consume = [
-    "mainstem",
-    "consume",
-    topic,
-    ...option("--partition", "part"),
-    !param("uncommitted") && "--committed",
-  ];
-  if (isLive()) return hasFilter() ? curl(tailUrl(topic)) : consume;
+  const consume = (...bounds: string[]) =>
+    mainstem("consume", [topic], [...option("--partition", "part"), !param("uncommitted") && "--committed", ...bounds]);
+  if (isLive()) return hasFilter() ? curl(tailUrl(topic)) : consume();
   const starts = ["from", "offset"].filter((name) => param(name)).length;
   const isForward = param("order") === "oldest";
   if (hasFilter() || param("to") || starts > (isForward ? 1 : 0)) return curl(searchUrl(topic));
-  if (!isForward) return [...consume, "--last", "100"];
-  return [...consume, ...option("--from-time", "from"), ...option("--offset", "offset"), "--until-end", "--max", "100"];
+  if (!isForward) return consume("--last", "100");
+  return consume(...option("--from-time", "from"), ...option("--offset", "offset"), "--until-end", "--max", "100");
 }

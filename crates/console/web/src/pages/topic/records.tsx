@@ -9,6 +9,7 @@ import {
   Table,
   WithDetails,
   format,
+  mainstem,
   param,
   setParams,
   type Api,
@@ -134,7 +135,7 @@ function NoRecords({ topic, feed }: { topic: string; feed: Feed }) {
     );
   }
   return (
-    <Empty title="No records yet" command={["mainstem", "produce", topic]}>
+    <Empty title="No records yet" command={mainstem("produce", [topic])}>
       Produce one here, or type lines into this command.
     </Empty>
   );

@@ -13,6 +13,7 @@ import {
   setParams,
   useKey,
   type Api,
+  type Params,
 } from "../../kit";
 import { ROWS_MAX, type Feed } from "./feed";
 import { hasFilter, isLive, partitionOptions } from "./query";
@@ -32,7 +33,7 @@ export function SearchBar({ topic, onSearch }: { topic: Api["Topic"]; onSearch()
   useLayoutEffect(() => setDraft(applied), Object.values(applied));
   useKey("f", "filter", () => where.current?.focus());
 
-  const apply = (changes: Record<string, string | null>) => setParams({ ...draft, m: null, ...changes });
+  const apply = (changes: Params) => setParams({ ...draft, m: null, ...changes });
   const search = () => {
     apply({ offset: draft.offset.replaceAll(",", "").trim() });
     onSearch();
@@ -66,28 +67,37 @@ export function SearchBar({ topic, onSearch }: { topic: Api["Topic"]; onSearch()
         <TextField label="From" placeholder="-15m or epoch ms" {...field("from")} />
         <TextField label="To" placeholder="now" {...field("to")} />
         <TextField label="Offset" placeholder="any" {...field("offset")} />
-        <Select
-          label="Partition"
-          value={param("part")}
-          options={partitionOptions(topic, "all")}
-          onChange={(part) => apply({ part })}
-        />
-        <Select
-          label="Order"
-          value={param("order")}
-          options={[
-            ["", "newest first"],
-            ["oldest", "oldest first"],
-          ]}
-          onChange={(order) => apply({ order })}
-        />
-        <Checkbox
-          label="Uncommitted"
-          value={Boolean(param("uncommitted"))}
-          onChange={(on) => apply({ uncommitted: on ? "true" : null })}
-        />
+        <Choices topic={topic} apply={apply} />
       </div>
     </div>
+  );
+}
+
+/** These fields apply at once. */
+function Choices({ topic, apply }: { topic: Api["Topic"]; apply(changes: Params): void }) {
+  return (
+    <>
+      <Select
+        label="Partition"
+        value={param("part")}
+        options={partitionOptions(topic, "all")}
+        onChange={(part) => apply({ part })}
+      />
+      <Select
+        label="Order"
+        value={param("order")}
+        options={[
+          ["", "newest first"],
+          ["oldest", "oldest first"],
+        ]}
+        onChange={(order) => apply({ order })}
+      />
+      <Checkbox
+        label="Uncommitted"
+        value={Boolean(param("uncommitted"))}
+        onChange={(on) => apply({ uncommitted: on ? "true" : null })}
+      />
+    </>
   );
 }
 

@@ -1,7 +1,7 @@
 // Records over time. Dragging selects a range; the fields From and To do the same by keyboard.
 
 import { useEffect, useState } from "preact/hooks";
-import { Button, format, param, setParams, useGet, type Api } from "../../kit";
+import { Button, clamp, format, param, setParams, useGet, type Api } from "../../kit";
 import { isLive, volumeUrl } from "./query";
 
 const REFRESH_MS = 10_000;
@@ -37,7 +37,7 @@ function Chart({
   const timeOf = (bucket: number) => from_ms + bucket * step_ms;
   const bucketOf = (event: PointerEvent & { currentTarget: Element }) => {
     const { left, width } = event.currentTarget.getBoundingClientRect();
-    return Math.max(0, Math.min(counts.length - 1, Math.floor(((event.clientX - left) / width) * counts.length)));
+    return clamp(Math.floor(((event.clientX - left) / width) * counts.length), 0, counts.length - 1);
   };
   const [first, end] = drag ? [Math.min(...drag), Math.max(...drag) + 1] : [0, counts.length];
   const percent = (buckets: number) => `${(100 * buckets) / counts.length}%`;
@@ -60,9 +60,9 @@ function Chart({
         onPointerUp={select}
         onPointerCancel={() => setDrag(null)}
       >
-        <Bars name="all" scale="≈ " counts={counts} stepMs={step_ms} />
+        <Bars name="Records" counts={counts} stepMs={step_ms} />
         {matches && (
-          <Bars name="listed matches" counts={counts.map((_, bucket) => matchesIn(bucket))} stepMs={step_ms} />
+          <Bars name="Listed matches" counts={counts.map((_, bucket) => matchesIn(bucket))} stepMs={step_ms} />
         )}
         {drag && <i style={{ left: percent(first), width: percent(end - first) }} />}
       </div>
@@ -75,25 +75,14 @@ function Chart({
   );
 }
 
-function Bars({
-  name,
-  scale = "",
-  counts,
-  stepMs,
-}: {
-  name: string;
-  scale?: string;
-  counts: number[];
-  stepMs: number;
-}) {
+function Bars({ name, counts, stepMs }: { name: string; counts: number[]; stepMs: number }) {
   const most = Math.max(...counts);
   // The minimum height keeps a single record visible beside a burst.
   const bars = counts.map((count, at) => (count ? `M${at} 1v${-Math.max(0.06, count / most)}h.85V1z` : ""));
   return (
     <>
       <p>
-        {name}, up to {scale}
-        {format.count(most)} in {format.duration(stepMs / 1000)}
+        {name} per {format.duration(stepMs / 1000)}. The tallest bar is about {format.count(most)}.
       </p>
       <svg viewBox={`0 0 ${counts.length} 1`} preserveAspectRatio="none" aria-hidden="true">
         <path d={bars.join("")} />

@@ -1,6 +1,6 @@
 // The form for a new topic. The cluster checks the name and the properties.
 import { useState } from "preact/hooks";
-import { Confirm, TextArea, TextField, navigate, path, send, toast, type Api } from "../../kit";
+import { Confirm, TextArea, TextField, mainstem, navigate, path, send, toast, type Api } from "../../kit";
 
 function property(line: string) {
   const [key = "", ...value] = line.split("=");
@@ -43,7 +43,7 @@ export function CreateTopic({ onClose }: { onClose: () => unknown }) {
       blocked={blocked}
       onConfirm={create}
       onClose={onClose}
-      command={["mainstem", "topic", "create", name || "NAME", ...options.filter(([, value]) => value).flat()]}
+      command={mainstem("topic create", [name || "NAME"], options.filter(([, value]) => value).flat())}
     >
       <div class="stack">
         <TextField label="Name" value={name} onChange={setName} placeholder="raw.shop.orders" />

@@ -7,12 +7,13 @@ import {
   format,
   param,
   path,
+  severityLevel,
+  severityTone,
   useSparklines,
   type Api,
   type Column,
   type TablePart,
 } from "../../kit";
-import { levelOf, toneOf } from "../groups/lag";
 import { keeps } from "./retention";
 
 type Row = Api["TopicRow"];
@@ -67,7 +68,7 @@ export function TopicTable({ rows, part }: { rows: Row[]; part: TablePart }) {
       width: 104,
       numeric: true,
       sortBy: (row) => row.behind_seconds,
-      cell: (row) => <span class={row.behind_seconds ? toneOf(row.problem) : "dim"}>{format.behind(row)}</span>,
+      cell: (row) => <span class={row.behind_seconds ? severityTone(row.problem) : "dim"}>{format.behind(row)}</span>,
     },
     figure("parts", "Parts", 60, (row) => row.partitions, format.count),
     {
@@ -89,7 +90,7 @@ export function TopicTable({ rows, part }: { rows: Row[]; part: TablePart }) {
       columns={columns}
       rowKey={(row) => row.name}
       href={(row) => path`/topics/${row.name}`}
-      level={(row) => levelOf(row.problem)}
+      level={(row) => severityLevel(row.problem)}
       onVisible={(rows) => setVisible(rows.map((row) => row.name))}
       empty={
         <>
