@@ -45,7 +45,7 @@ pub struct Member {
     pub host: String,
     /// What it reads.
     pub partitions: Vec<(String, i32)>,
-    /// Its assignment as the leader wrote it. Empty while the group rebalances.
+    /// Its assignment as the leader wrote it. Empty while the group rebalances, and with the new consumer protocol.
     pub assignment: Bytes,
 }
 
@@ -111,7 +111,7 @@ impl Cluster {
     }
 
     /// Asks the coordinator of a group, again while it loads or has moved. `code` extracts the error code of a response.
-    async fn ask_coordinator<R: Request>(
+    pub(crate) async fn ask_coordinator<R: Request>(
         &self,
         group: &str,
         request: impl Fn(i16) -> R,
@@ -149,7 +149,7 @@ impl Cluster {
         if ErrorCode::from_code(found.error_code) == ErrorCode::GroupIdNotFound
             || found.group_state == "Dead"
         {
-            return Ok(None);
+            return self.describe_consumer_group(group).await;
         }
         let message = found.error_message.as_ref();
         check(&format!("group {group}"), found.error_code, message)?;

@@ -14,6 +14,7 @@ mod cluster;
 mod cluster_admin;
 mod connection;
 mod consumer;
+mod consumer_groups;
 mod coordinator;
 mod error;
 mod group_admin;
