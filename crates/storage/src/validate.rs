@@ -249,6 +249,11 @@ impl ValidBatch {
         Ok(rest)
     }
 
+    /// Whether it ends a transaction.
+    pub fn is_marker(&self) -> bool {
+        self.marker.is_some()
+    }
+
     pub fn record_count(&self) -> i32 {
         self.header.record_count
     }

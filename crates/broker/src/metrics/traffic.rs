@@ -12,7 +12,7 @@ pub(crate) struct Volume {
 }
 
 impl Volume {
-    /// Counts offsets, because batches stay unopened. So transaction markers and records that compaction removed count as records.
+    /// Counts offsets, because batches stay unopened. So a fetch also counts transaction markers, and records that compaction removed.
     pub(crate) fn new(offsets: std::ops::Range<i64>, bytes: usize) -> Self {
         Self {
             records: u64::try_from(offsets.end.saturating_sub(offsets.start)).unwrap_or(0),

@@ -251,8 +251,10 @@ impl Partition {
             if appended.duplicate {
                 return Ok((appended, log_start, false));
             }
-            let offsets = appended.first..appended.last + 1;
-            self.appended.count(Volume::new(offsets, batch.len()));
+            if !batch.is_marker() {
+                let offsets = appended.first..appended.last + 1;
+                self.appended.count(Volume::new(offsets, batch.len()));
+            }
             let wants_sync = match self.durability {
                 Durability::Disk => {
                     self.queue.add_undurable(batch.len());

@@ -72,6 +72,11 @@ fn a_transaction_ends_when_its_marker_is_committed() {
     sync(&partition);
     assert_eq!(visible(&partition), (2, 2));
     assert_eq!(now(ended), Some(Ok(())));
+    assert_eq!(
+        partition.appended.volume().records,
+        1,
+        "a marker is no traffic"
+    );
 }
 
 #[test]
