@@ -11,17 +11,18 @@ mod topics;
 use std::collections::HashMap;
 use std::fmt::Display;
 
+use mainstem_client::when::now_ms;
 use mainstem_client::{ClientError, Cluster, ClusterDetail, ClusterOptions, LogUsage};
+use mainstem_sql::SqlError;
 
 use crate::MonitorOptions;
 use crate::connect::{ConnectClient, ConnectError, ConnectorCollector};
 use crate::jobs::JobCollector;
 use crate::lag::time_to_cover;
 use crate::limits::{DISK_WINDOW_MS, PART_TIMEOUT, REQUEST_TIMEOUT};
-use crate::model::{Disk, Node, Part, Snapshot};
+use crate::model::{Disk, Job, Node, Part, Snapshot};
 use crate::scrape::Scraper;
 use crate::slope::Slope;
-use crate::when::now_ms;
 use groups::GroupCollector;
 use topics::TopicCollector;
 
@@ -29,7 +30,8 @@ pub struct Collector {
     pub(crate) cluster: Cluster,
     topics: TopicCollector,
     groups: GroupCollector,
-    jobs: JobCollector,
+    /// With the id of the topic of definitions that it follows.
+    jobs: Option<(String, JobCollector)>,
     connectors: Option<Result<ConnectorCollector, ConnectError>>,
     scraper: Option<Scraper>,
     free_bytes: HashMap<i32, Slope<DISK_WINDOW_MS>>,
@@ -67,7 +69,7 @@ impl Collector {
         Ok(Self {
             topics: TopicCollector::default(),
             groups: GroupCollector::default(),
-            jobs: JobCollector::new(&cluster),
+            jobs: None,
             connectors: options.connect_url.as_deref().map(connectors),
             scraper: options.metrics_url.clone().map(Scraper::new),
             free_bytes: HashMap::new(),
@@ -98,9 +100,9 @@ impl Collector {
             .groups
             .collect(&cluster, &snapshot, &mut failures)
             .await;
-        if snapshot.topic(mainstem_sql::DEFINITIONS).is_some() {
+        if let Some(definitions) = snapshot.topic(mainstem_sql::DEFINITIONS) {
             snapshot.jobs = failures
-                .attempt(Part::Jobs, self.jobs.collect(at_ms))
+                .attempt(Part::Jobs, self.jobs(at_ms, &definitions.id))
                 .await
                 .unwrap_or_default();
         }
@@ -122,8 +124,20 @@ impl Collector {
         }
         snapshot.failures = failures.0;
         add_readers(&mut snapshot);
+        add_traffic(&mut snapshot);
         add_lag_of_jobs(&mut snapshot);
         Ok(snapshot)
+    }
+
+    /// Starts anew after a failure, and if the topic was replaced. The tables in memory would stay stale otherwise.
+    async fn jobs(&mut self, at_ms: i64, topic_id: &str) -> Result<Vec<Job>, SqlError> {
+        let mut collector = match self.jobs.take() {
+            Some((id, collector)) if id == topic_id => collector,
+            _ => JobCollector::new(&self.cluster),
+        };
+        let jobs = collector.collect(at_ms).await?;
+        self.jobs = Some((topic_id.to_owned(), collector));
+        Ok(jobs)
     }
 
     fn nodes(&mut self, at_ms: i64, cluster: &ClusterDetail, usage: &LogUsage) -> Vec<Node> {
@@ -177,10 +191,19 @@ fn add_readers(snapshot: &mut Snapshot) {
                 .map(|rate| rate + read.lag.read_rate.unwrap_or(0.0));
         }
     }
-    // A node also knows the readers that commit nothing.
-    for traffic in snapshot.health.iter().flat_map(|health| &health.topics) {
-        if let Some(topic) = topics.get_mut(&traffic.topic) {
-            topic.out_rate = topic.out_rate.and(Some(traffic.rates.records_out));
+}
+
+/// A node counts better than offsets do: it skips the transaction markers that arrive, and knows the readers that commit nothing.
+fn add_traffic(snapshot: &mut Snapshot) {
+    // One of several nodes sees only its share.
+    let (Some(health), [_]) = (&snapshot.health, &*snapshot.nodes) else {
+        return;
+    };
+    for topic in &mut snapshot.topics {
+        // A first scrape covers the node's whole uptime.
+        if let Some(traffic) = topic.in_rate.and(health.topic(&topic.name)) {
+            topic.in_rate = Some(traffic.rates.records_in);
+            topic.out_rate = Some(traffic.rates.records_out);
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Collects SQL jobs, and computes rates from the counters in their reports.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mainstem_client::Cluster;
 use mainstem_sql::{self as sql, Destination, JobWatch, Kind, Report, SqlError, WatchedJob};
 
-use crate::limits::{JOB_RATE_WINDOW_MS, JOB_READINGS_MAX};
 use crate::model::{Job, JobDeadLetters, JobGuarantee, JobInput, JobKind, JobOutput, JobState};
+use crate::slope::RecordRates;
 
 /// Collects the jobs of one cluster.
 #[derive(Debug)]
@@ -29,14 +29,14 @@ impl JobCollector {
         let watched = self.watch.jobs().await?;
         let mut before = std::mem::take(&mut self.readings);
         let jobs = watched.into_iter().map(|job| {
-            let rates = job.report.as_ref().and_then(|report| {
+            let rates = job.report.as_ref().map(|report| {
                 let readings = before.remove(&job.name).unwrap_or_default();
                 self.readings
                     .entry(job.name.clone())
                     .or_insert(readings)
                     .add(at_ms, report)
             });
-            describe(job, rates, at_ms)
+            describe(job, rates.unwrap_or_default(), at_ms)
         });
         Ok(jobs.collect())
     }
@@ -46,13 +46,13 @@ impl JobCollector {
 #[derive(Debug, Default)]
 struct Readings {
     run: (String, (u64, u64)),
-    recent: VecDeque<(i64, [u64; 3])>,
+    rates: RecordRates,
 }
 
 impl Readings {
     /// Returns the rate of each counter.
     #[allow(clippy::cast_precision_loss, reason = "rates are estimates")]
-    fn add(&mut self, at_ms: i64, report: &Report) -> Option<[f64; 3]> {
+    fn add(&mut self, at_ms: i64, report: &Report) -> [Option<f64>; 3] {
         let letters = report
             .dead_letters
             .values()
@@ -60,31 +60,14 @@ impl Readings {
             .fold(0, u64::saturating_add);
         let now = [report.read, report.written, letters];
         let run = (report.worker_id.clone(), report.run);
-        let went_back = self
-            .recent
-            .back()
-            .is_some_and(|(_, last)| last.iter().zip(&now).any(|(last, now)| last > now));
-        if went_back || run != self.run {
-            self.run = run;
-            self.recent.clear();
+        if run != self.run {
+            (self.run, self.rates) = (run, RecordRates::default());
         }
         // A starting job restores its count of dead letters. Those aren't new.
         if report.state == sql::JobState::Starting {
-            return None;
+            return [None; 3];
         }
-        self.recent.push_back((at_ms, now));
-        while self.recent.len() > JOB_READINGS_MAX
-            || self
-                .recent
-                .get(1)
-                .is_some_and(|(time, _)| at_ms - time >= JOB_RATE_WINDOW_MS)
-        {
-            self.recent.pop_front();
-        }
-        let (since, then) = self.recent.front().filter(|(since, _)| *since < at_ms)?;
-        Some(std::array::from_fn(|at| {
-            (now[at] - then[at]) as f64 / seconds(at_ms.abs_diff(*since))
-        }))
+        self.rates.add(at_ms, now.map(|count| Some(count as f64)))
     }
 }
 
@@ -92,7 +75,8 @@ fn seconds(millis: u64) -> f64 {
     Duration::from_millis(millis).as_secs_f64()
 }
 
-fn describe(job: WatchedJob, rates: Option<[f64; 3]>, at_ms: i64) -> Job {
+fn describe(job: WatchedJob, rates: [Option<f64>; 3], at_ms: i64) -> Job {
+    let [read_rate, write_rate, letter_rate] = rates;
     let report = job.report.as_ref();
     let committed = report.and_then(|report| report.committed_at_ms);
     let input = |topic| JobInput {
@@ -130,8 +114,8 @@ fn describe(job: WatchedJob, rates: Option<[f64; 3]>, at_ms: i64) -> Job {
             None => JobState::Unassigned,
         },
         worker: report.map(|report| report.worker.clone()),
-        read_rate: rates.map(|[read, ..]| read),
-        write_rate: rates.map(|[_, written, _]| written),
+        read_rate,
+        write_rate,
         lag: report.map(|report| report.lag),
         delay_seconds: committed.and(report).map(|report| seconds(report.delay_ms)),
         commit_age_seconds: committed.map(|time| seconds(at_ms.abs_diff(time.min(at_ms)))),
@@ -143,7 +127,7 @@ fn describe(job: WatchedJob, rates: Option<[f64; 3]>, at_ms: i64) -> Job {
         dead_letters: JobDeadLetters {
             topic: job.dead_letters,
             by_cause: job.causes,
-            rate: rates.map(|[.., letters]| letters),
+            rate: letter_rate,
         },
         problem: report.and_then(|report| report.problem.clone()),
         sql: job.sql,
@@ -171,11 +155,7 @@ mod tests {
                 state: sql::JobState::Running,
                 ..Report::default()
             };
-            assert_eq!(
-                readings.add(at_ms, &report).map(|[read, ..]| read),
-                expected,
-                "at {at_ms}"
-            );
+            assert_eq!(readings.add(at_ms, &report)[0], expected, "at {at_ms}");
         }
     }
 }

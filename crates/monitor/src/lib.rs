@@ -17,7 +17,6 @@ mod monitor;
 mod scrape;
 pub mod series;
 mod slope;
-pub use mainstem_client::when;
 pub mod yaml;
 
 pub use collector::Collector;

@@ -76,6 +76,7 @@ macro_rules! metrics {
 
 metrics! {
     ClusterUp "cluster_up" Cluster Count "1 if the cluster responds, else 0.";
+    PartUp "part_up" Cluster Count "1 if the monitor can read a part of the cluster, such as its groups or connectors, else 0.";
     TotalIn "total_in" Cluster PerSecond "Records that arrive in all topics, except internal ones.";
     TotalOut "total_out" Cluster PerSecond "Records that are read from those topics.";
     TotalDeadLetters "total_dead_letters" Cluster PerSecond "New dead letters of all jobs and connectors.";

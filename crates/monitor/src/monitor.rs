@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use mainstem_client::when::now_ms;
 use mainstem_client::{ClientError, ClusterOptions};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};
@@ -14,7 +15,6 @@ use tokio::time::{Instant, sleep_until};
 use crate::alerts::{AlertOptions, Alerts, Observation, RULES_TOPIC};
 use crate::limits::{PAUSE_MAX, PAUSE_UNWATCHED, PAUSE_WATCHED, SAVE_INTERVAL, SNAPSHOT_GRACE};
 use crate::series::SeriesStore;
-use crate::when::now_ms;
 use crate::{Collector, Snapshot};
 
 #[derive(Default)]
@@ -185,9 +185,9 @@ impl Monitor {
         let samples: Vec<_> = snapshot.samples().collect();
         self.series().record(snapshot.at_ms, &samples);
         self.0.has_recorded.store(true, Ordering::Relaxed);
-        self.0
-            .alerts
-            .evaluate(&Observation::new(snapshot.at_ms, samples));
+        let failed = snapshot.failures.iter().map(|(part, _)| *part);
+        let seen = Observation::new(snapshot.at_ms, samples).without(failed);
+        self.0.alerts.evaluate(&seen);
         Ok(Arc::new(snapshot))
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use crate::limits::RATE_WINDOW_MS;
+
 /// A window keeps about this many readings.
 const STEPS: i64 = 6;
 
@@ -38,6 +40,16 @@ impl<const WINDOW_MS: i64> Slope<WINDOW_MS> {
             self.0.clear();
         }
         self.add(at_ms, value)
+    }
+}
+
+/// The rates of a job's or a connector's counters: records read, written and bad.
+#[derive(Debug, Default)]
+pub(crate) struct RecordRates([Slope<RATE_WINDOW_MS>; 3]);
+
+impl RecordRates {
+    pub(crate) fn add(&mut self, at_ms: i64, counts: [Option<f64>; 3]) -> [Option<f64>; 3] {
+        std::array::from_fn(|at| self.0[at].count(at_ms, counts[at]?))
     }
 }
 

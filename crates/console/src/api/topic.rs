@@ -11,8 +11,7 @@ mod volume;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use mainstem_client::Isolation;
-use mainstem_monitor::when;
+use mainstem_client::{Isolation, when};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::Console;

@@ -8,6 +8,14 @@ rules:
     summary: "The cluster doesn't respond."
     remedy: "Check that the nodes run, then try `mainstem doctor`"
 
+  - name: part-unreadable
+    metric: part_up
+    below: 1
+    for: 2m
+    severity: warning
+    summary: "The monitor can't read the {subject}, so it misses their problems."
+    remedy: "Find the cause: `mainstem doctor`"
+
   - name: partitions-offline
     metric: offline_partitions
     above: 0

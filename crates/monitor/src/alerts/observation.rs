@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 
 use super::Rule;
 use crate::Metric;
+use crate::model::Part;
 
 /// The values at one moment.
 #[derive(Debug)]
 pub struct Observation<'a> {
     pub(super) at_ms: i64,
-    pub(super) is_reachable: bool,
+    is_reachable: bool,
+    unreadable: Vec<Part>,
     values: BTreeMap<Metric, BTreeMap<&'a str, f64>>,
 }
 
@@ -26,6 +28,7 @@ impl<'a> Observation<'a> {
         Self {
             at_ms,
             is_reachable: true,
+            unreadable: Vec::new(),
             values,
         }
     }
@@ -36,6 +39,30 @@ impl<'a> Observation<'a> {
             is_reachable: false,
             ..Self::new(at_ms, [(Metric::ClusterUp, "", 0.0)])
         }
+    }
+
+    /// Notes the parts of the cluster that couldn't be read.
+    pub(crate) fn without(mut self, parts: impl IntoIterator<Item = Part>) -> Self {
+        self.unreadable.extend(parts);
+        let values =
+            Part::ALL.map(|part| (part.name(), f64::from(!self.unreadable.contains(&part))));
+        self.values.insert(Metric::PartUp, values.into());
+        self
+    }
+
+    /// Whether everything that the metric needs was read. Only then does a missing value mean something.
+    pub(super) fn is_complete(&self, metric: Metric) -> bool {
+        self.is_reachable && !self.unreadable.iter().any(|part| part.feeds(metric))
+    }
+
+    /// Whether a missing forecast means "not at this pace", because the figure that it extends is known.
+    pub(super) fn rules_out(&self, forecast: Metric, subject: &str) -> bool {
+        let basis = match forecast {
+            Metric::LostInSeconds => Metric::BehindSeconds,
+            Metric::DiskFullInSeconds => Metric::DiskUsed,
+            _ => return false,
+        };
+        self.value(basis, subject).is_some()
     }
 
     pub(super) fn value(&self, metric: Metric, subject: &str) -> Option<f64> {

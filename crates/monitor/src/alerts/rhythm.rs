@@ -42,7 +42,7 @@ impl Rhythms {
                 None => {}
             }
         }
-        if seen.is_reachable {
+        if seen.is_complete(Metric::IdleSeconds) {
             self.0
                 .retain(|topic, _| seen.value(Metric::IdleSeconds, topic).is_some());
         }

@@ -7,14 +7,18 @@ use tokio::net::TcpListener;
 use super::tracker::Tracker;
 use super::*;
 use crate::Metric;
+use crate::model::Part;
 
 const MINUTE_MS: i64 = 60_000;
 
 /// `+` is a group that lags, `-` one that doesn't, `?` no value, and `!` an unreachable cluster.
+/// With `g` the groups can't be read, and with `c` the connectors.
 fn seen(minute: i64, sign: char) -> Observation<'static> {
     let at_ms = minute * MINUTE_MS;
     match sign {
         '!' => Observation::unreachable(at_ms),
+        'g' => Observation::new(at_ms, []).without([Part::Groups]),
+        'c' => Observation::new(at_ms, []).without([Part::Connectors]),
         '?' => Observation::new(at_ms, []),
         _ => Observation::new(
             at_ms,
@@ -65,10 +69,41 @@ fn alerts_fire_and_resolve_without_flapping() {
         ("+++??+??+", "ppFFFFFFF", "..F......"),
         ("+++????", "ppFFF..", "..F..r."),
         ("+++!!!!!+", "ppFFFFFFF", "..F......"),
+        ("+++ggggg+", "ppFFFFFFF", "..F......"),
+        ("+++cccc", "ppFFF..", "..F..r."),
         ("+!!!-", "pppp.", "....."),
     ] {
         assert_eq!(run(signs, &[], 0), (states.into(), sent.into()), "{signs}");
     }
+}
+
+/// The state of the first alert after each observation, under the default rules.
+fn states(observations: impl Iterator<Item = Observation<'static>>) -> String {
+    let (rules, mut tracker) = (RuleSet::default(), Tracker::default());
+    let step = |seen| {
+        tracker.step(&rules, &[], &seen);
+        letter(tracker.alerts().next())
+    };
+    observations.map(step).collect()
+}
+
+#[test]
+fn a_connect_service_that_stays_down_fires() {
+    let minutes = (0..).zip("c-ccc--".chars());
+    let observations = minutes.map(|(minute, sign)| seen(minute, sign).without([]));
+    assert_eq!(states(observations), "p.ppFF.");
+}
+
+#[test]
+fn a_group_that_recovers_is_out_of_danger() {
+    let observations = (0..).zip("+-++--".chars()).map(|(minute, sign)| {
+        let danger = (sign == '+').then_some((Metric::LostInSeconds, "billing", 600.0));
+        let samples = danger
+            .into_iter()
+            .chain([(Metric::BehindSeconds, "billing", 40.0)]);
+        Observation::new(minute * MINUTE_MS, samples)
+    });
+    assert_eq!(states(observations), "p.pFF.");
 }
 
 #[test]
@@ -100,6 +135,9 @@ fn only_a_regular_topic_goes_stale() {
         ];
         let samples = idle.map(|(topic, idle)| (Metric::IdleSeconds, topic, idle as f64 * 60.0));
         tracker.step(&rules, &[], &Observation::new(minute * MINUTE_MS, samples));
+        if minute == 18 {
+            tracker.step(&rules, &[], &seen(minute, '?').without([Part::Offsets]));
+        }
     }
     let alerts = tracker
         .alerts()
@@ -156,8 +194,13 @@ fn mistakes_name_the_line_and_the_remedy() {
 }
 
 #[test]
-fn the_docs_describe_every_default_rule() {
+fn the_docs_describe_every_metric_and_default_rule() {
     let docs = include_str!("../../../../docs/monitoring.md");
+    for metric in Metric::ALL {
+        let (name, kind) = (metric.name(), metric.kind().name());
+        let row = format!("| `{name}` | {kind} | {} |", metric.description());
+        assert!(docs.contains(&row), "docs/monitoring.md lacks {row}");
+    }
     for rule in RuleSet::default().all() {
         let row = format!(
             "| `{}` | {} | `{}` {} |",

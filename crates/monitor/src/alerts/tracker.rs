@@ -1,6 +1,6 @@
 //! The life of alerts: pending, firing, resolved. It does no I/O and reads no clock.
 //!
-//! A missing value is neither good nor bad news: the alert keeps its state. It ends only if the value stays missing while the cluster responds,
+//! A missing value is neither good nor bad news: the alert keeps its state. It ends only if the value stays missing while its source responds,
 //! as after a group was deleted.
 //!
 //! There is no queue of notifications. [`Tracker::due`] derives them from the receipts, so they are bounded and survive a restart.
@@ -187,15 +187,17 @@ impl Tracked {
                 });
                 true
             }
-            Some(_) => {
+            None if !seen.is_complete(rule.metric) => {
+                self.missing_since_ms = None;
+                true
+            }
+            None if !seen.rules_out(rule.metric, &self.alert.subject) => {
+                elapsed(&mut self.missing_since_ms) < MISSING_MS
+            }
+            _ => {
                 self.missing_since_ms = None;
                 self.alert.state == AlertState::Firing
                     && elapsed(&mut self.clear_since_ms) < CLEAR_MS
-            }
-            None if seen.is_reachable => elapsed(&mut self.missing_since_ms) < MISSING_MS,
-            None => {
-                self.missing_since_ms = None;
-                true
             }
         }
     }

@@ -4,14 +4,14 @@
 //! hasn't moved rarely needs a new lookup.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use futures::{StreamExt, stream};
 use mainstem_client::Cluster;
+use mainstem_client::when::now_ms;
 
 use crate::limits::{LOOKUPS_MAX, REQUEST_TIMEOUT, REQUESTS_IN_FLIGHT};
 use crate::model::{Group, GroupPartition, Snapshot, Topic};
-use crate::when::now_ms;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Position {
@@ -63,7 +63,11 @@ struct Lagging<'a> {
 }
 
 #[derive(Default)]
-pub(super) struct Timestamps(HashMap<Position, Unread>);
+pub(super) struct Timestamps {
+    known: HashMap<Position, Unread>,
+    /// The positions that the last snapshot had no lookup left for.
+    skipped: HashSet<Position>,
+}
 
 impl Timestamps {
     pub(super) async fn add_ages(
@@ -73,11 +77,11 @@ impl Timestamps {
         groups: &mut [Group],
     ) {
         let lagging = worst_first(snapshot, groups);
-        let (before, mut wanted) = (std::mem::take(&mut self.0), HashMap::new());
+        let (before, mut wanted) = (std::mem::take(&mut self.known), Vec::new());
         for Lagging { position, end, .. } in &lagging {
             let known = before.get(position).filter(|known| known.holds_at(*end));
             if let Some(known) = known {
-                self.0.insert(
+                self.known.insert(
                     position.clone(),
                     Unread {
                         end: *end,
@@ -85,23 +89,40 @@ impl Timestamps {
                     },
                 );
             }
-            if known.is_none_or(|known| known.needs_check_at(*end)) && wanted.len() < LOOKUPS_MAX {
-                wanted.insert(position.clone(), *end);
+            if known.is_none_or(|known| known.needs_check_at(*end)) {
+                wanted.push((position, *end));
             }
         }
-        let lookups = stream::iter(wanted)
+        let lookups = stream::iter(self.choose(&wanted))
             .map(|(position, end)| self.look_up(cluster, position, end))
             .buffer_unordered(REQUESTS_IN_FLIGHT);
         let found: Vec<_> = lookups
             .take_until(tokio::time::sleep(REQUEST_TIMEOUT))
             .collect()
             .await;
-        self.0.extend(found.into_iter().flatten());
+        self.known.extend(found.into_iter().flatten());
         for Lagging { position, read, .. } in lagging {
-            if let Some(unread) = self.0.get(&position) {
+            if let Some(unread) = self.known.get(&position) {
                 unread.apply(snapshot.at_ms, read);
             }
         }
+    }
+
+    /// Half of the lookups go to positions that were skipped and haven't moved. Otherwise busy groups would hide a stuck one with few records.
+    fn choose(&mut self, wanted: &[(&Position, i64)]) -> HashMap<Position, i64> {
+        let before = std::mem::take(&mut self.skipped);
+        let stuck = wanted
+            .iter()
+            .filter(|(position, _)| before.contains(position));
+        let mut chosen = HashMap::new();
+        for &(position, end) in stuck.take(LOOKUPS_MAX / 2).chain(wanted) {
+            if chosen.len() < LOOKUPS_MAX {
+                chosen.insert(position.clone(), end);
+            } else if !chosen.contains_key(position) {
+                self.skipped.insert(position.clone());
+            }
+        }
+        chosen
     }
 
     async fn look_up(
@@ -115,7 +136,7 @@ impl Timestamps {
             .await
             .ok()?;
         let same = self
-            .0
+            .known
             .get(&position)
             .filter(|known| known.timestamp == timestamp);
         let unread = Unread {
@@ -159,4 +180,27 @@ fn lagging<'a>(topic: &Topic, read: &'a mut GroupPartition) -> Option<Lagging<'a
         end,
         read,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stuck_position_gets_its_turn_among_busy_ones() {
+        let at = |partition, offset| Position {
+            topic: "orders".to_owned(),
+            topic_id: String::new(),
+            partition,
+            offset,
+        };
+        let (mut timestamps, stuck) = (Timestamps::default(), at(1000, 7));
+        for (round, is_chosen) in [(0, false), (1, true)] {
+            let busy: Vec<_> = (0..1000).map(|partition| at(partition, round)).collect();
+            let wanted: Vec<_> = busy.iter().chain([&stuck]).map(|it| (it, 9)).collect();
+            let chosen = timestamps.choose(&wanted);
+            assert_eq!(chosen.len(), LOOKUPS_MAX);
+            assert_eq!(chosen.contains_key(&stuck), is_chosen);
+        }
+    }
 }

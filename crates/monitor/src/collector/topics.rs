@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use mainstem_client::when::now_ms;
 use mainstem_client::{ClientError, Cluster, ConfigEntry, LogUsage, OffsetSpec, TopicDetail};
 use mainstem_protocol::Str;
 
@@ -9,7 +10,6 @@ use super::Failures;
 use crate::limits::{CONFIGS_PER_REQUEST, RATE_WINDOW_MS};
 use crate::model::{Int64, Part, Partition, Topic, TopicSettings};
 use crate::slope::Slope;
-use crate::when::now_ms;
 
 type Offsets = BTreeMap<(Str, i32), i64>;
 

@@ -6,43 +6,17 @@ use futures::future::join_all;
 use reqwest::Method;
 use serde_json::Value;
 
-use super::limits::{RATE_WINDOW_MS, REQUESTS_AT_ONCE};
+use super::limits::REQUESTS_AT_ONCE;
 use super::secrets::SecretConfig;
 use super::{ConnectClient, ConnectError, status, text};
 use crate::model::Connector;
+use crate::slope::RecordRates;
 
 pub struct ConnectorCollector {
     client: ConnectClient,
     /// The secret options of each class in use.
     passwords: BTreeMap<String, Vec<String>>,
-    meters: BTreeMap<String, Meter>,
-}
-
-/// Records read, written and bad.
-#[derive(Clone, Copy, Default)]
-struct Meter {
-    at_ms: i64,
-    counts: [Option<f64>; 3],
-    rates: [Option<f64>; 3],
-}
-
-impl Meter {
-    fn advance(self, at_ms: i64, counts: [Option<f64>; 3]) -> Self {
-        let elapsed = at_ms - self.at_ms;
-        if (0..RATE_WINDOW_MS).contains(&elapsed) {
-            return self;
-        }
-        // A restarted task counts from zero.
-        let rate = |at: usize| {
-            Some((counts[at]? - self.counts[at]?) * 1000.0 / elapsed as f64)
-                .filter(|rate| *rate >= 0.0)
-        };
-        Self {
-            at_ms,
-            counts,
-            rates: std::array::from_fn(rate),
-        }
-    }
+    meters: BTreeMap<String, RecordRates>,
 }
 
 impl ConnectorCollector {
@@ -84,12 +58,11 @@ impl ConnectorCollector {
                 join_all(part.iter().map(|(name, entry)| self.describe(name, entry))).await
             {
                 let meter = self.meters.entry(connector.name.clone()).or_default();
-                *meter = meter.advance(at_ms, counts);
                 [
                     connector.in_rate,
                     connector.out_rate,
                     connector.dead_letter_rate,
-                ] = meter.rates;
+                ] = meter.add(at_ms, counts);
                 connectors.push(connector);
             }
         }

@@ -5,5 +5,3 @@ pub(super) const RESPONSE_BYTES_MAX: usize = 16 << 20;
 pub(super) const REQUESTS_AT_ONCE: usize = 4;
 /// Java's stack traces can be longer.
 pub(super) const ERROR_CHARS_MAX: usize = 16 << 10;
-/// Workers publish their counters about once a second, so a shorter window would jump.
-pub(super) const RATE_WINDOW_MS: i64 = 5000;

@@ -1,7 +1,7 @@
 //! A cluster at one moment. Its samples feed both the time series and the alert rules.
 
 use super::{Connector, Group, Job, Node, NodeHealth, Sample, Topic, known};
-use crate::Metric;
+use crate::{Metric, SubjectKind};
 
 /// Topics and groups are sorted by name.
 #[derive(Clone, Debug, Default)]
@@ -32,6 +32,35 @@ pub enum Part {
 }
 
 impl Part {
+    pub(crate) const ALL: [Self; 7] = [
+        Self::Offsets,
+        Self::Disks,
+        Self::Configs,
+        Self::Groups,
+        Self::Jobs,
+        Self::Connectors,
+        Self::Health,
+    ];
+
+    /// Whether the metric may lack values while this part can't be read.
+    pub(crate) fn feeds(self, metric: Metric) -> bool {
+        use Metric as M;
+        let parts: &[Self] = match (metric, metric.kind()) {
+            (M::ClusterUp | M::PartUp | M::OfflinePartitions | M::UnderReplicated, _) => &[],
+            (M::LostInSeconds, _) => &[Self::Groups, Self::Offsets, Self::Configs],
+            (M::TotalDeadLetters, _) => &[Self::Jobs, Self::Connectors],
+            (M::MaxBehindSeconds, _) | (_, SubjectKind::Group) => &[Self::Groups, Self::Offsets],
+            (M::MaxDiskUsed | M::TopicBytes, _) | (_, SubjectKind::Node) => &[Self::Disks],
+            (M::TotalIn | M::TotalOut | M::RecordsIn | M::RecordsOut | M::IdleSeconds, _) => {
+                &[Self::Offsets]
+            }
+            (_, SubjectKind::Job) => &[Self::Jobs],
+            (_, SubjectKind::Connector) => &[Self::Connectors],
+            (_, SubjectKind::Cluster | SubjectKind::Topic) => &[Self::Health],
+        };
+        parts.contains(&self)
+    }
+
     /// Its name in a sentence, after "the".
     pub fn name(self) -> &'static str {
         match self {

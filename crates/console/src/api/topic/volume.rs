@@ -2,8 +2,7 @@
 
 use axum::Extension;
 use axum::extract::State;
-use mainstem_client::{ClientError, OffsetSpec};
-use mainstem_monitor::when;
+use mainstem_client::{ClientError, OffsetSpec, when};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
