@@ -152,3 +152,5 @@ pub const METRICS_TOPICS_MAX: usize = 10_000;
 pub const METRICS_PARTITIONS_MAX: usize = 10_000;
 /// Lags (of a group on a partition) that `/metrics` shows.
 pub const METRICS_LAGS_MAX: usize = 10_000;
+/// Transaction markers that are skipped to find the oldest unread batch of a group.
+pub(crate) const MARKERS_SKIPPED_MAX: usize = 32;

@@ -153,8 +153,10 @@ fn of_partition(group: &Str, partition: &Partition, committed: &CommittedOffset)
     })
 }
 
-/// Age of the batch that contains an offset. `None` if the batch has no timestamp.
+/// Age of the first batch of records from an offset on, or 0 if only markers follow. `None` if the batch has no timestamp.
 fn age_seconds(partition: &Partition, offset: i64) -> Option<f64> {
-    let header = partition.header(offset).ok().flatten()?;
+    let Some(header) = partition.data_header(offset).ok()? else {
+        return Some(0.0);
+    };
     Some(age_of(written_ms(&header))?.as_secs_f64())
 }

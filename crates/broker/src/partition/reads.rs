@@ -12,7 +12,7 @@ use mainstem_storage::{
 };
 
 use super::{Offsets, Partition, PartitionError, State, offsets_of};
-use crate::limits::SEARCHES_MAX;
+use crate::limits::{MARKERS_SKIPPED_MAX, SEARCHES_MAX};
 
 /// Which records a client may read (`isolation.level`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,6 +86,17 @@ impl Partition {
     pub(crate) fn header(&self, from: i64) -> Result<Option<BatchHeader>, PartitionError> {
         let wanted = (Isolation::Uncommitted, from, 0, true);
         Ok(self.search(wanted, Span::header)?.0)
+    }
+
+    /// Like [`Self::header`], but skips transaction markers. A consumer that has read everything often commits the offset of one.
+    pub(crate) fn data_header(&self, mut from: i64) -> Result<Option<BatchHeader>, PartitionError> {
+        for _ in 0..MARKERS_SKIPPED_MAX {
+            match self.header(from)? {
+                Some(header) if header.attributes.is_control() => from = header.next_offset(),
+                found => return Ok(found),
+            }
+        }
+        self.header(from)
     }
 
     /// Like [`Self::read`], but for a Fetch response: it respects the isolation level and lists the aborted transactions. Large batches stay in their

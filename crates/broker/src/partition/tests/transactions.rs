@@ -80,6 +80,16 @@ fn a_transaction_ends_when_its_marker_is_committed() {
 }
 
 #[test]
+fn a_marker_is_not_unread_data() {
+    let partition = partition(Durability::Disk, LogConfig::default());
+    produce(&partition, verify(&partition)).expect("verified");
+    abort(&partition);
+    sync(&partition);
+    let next = |from| Some(partition.data_header(from).expect("online")?.base_offset);
+    assert_eq!((next(0), next(1)), (Some(0), None));
+}
+
+#[test]
 fn a_batch_that_was_verified_before_an_abort_is_rejected_after_it() {
     let partition = partition(Durability::Disk, LogConfig::default());
     let verification = verify(&partition);
