@@ -6,6 +6,7 @@ import {
   Loaded,
   NearMatches,
   Page,
+  curl,
   format,
   mainstem,
   param,
@@ -23,11 +24,15 @@ import { Readers } from "./readers";
 import { Records } from "./records";
 import "./topic.css";
 
+const partitionsCommand = (topic: string) => mainstem("topic describe", [topic]);
+const readersCommand = (topic: string) => curl(path`/api/topics/${topic}`);
+const configCommand = (topic: string) => ["mainstem", "config", "list", `--topic=${topic}`];
+
 const TABS = [
-  { id: "messages", label: "Records", View: Records },
-  { id: "partitions", label: "Partitions", View: Partitions },
-  { id: "readers", label: "Readers and writers", View: Readers },
-  { id: "config", label: "Config", View: Config },
+  { id: "messages", label: "Records", View: Records, command: recordsCommand },
+  { id: "partitions", label: "Partitions", View: Partitions, command: partitionsCommand },
+  { id: "readers", label: "Readers and writers", View: Readers, command: readersCommand },
+  { id: "config", label: "Config", View: Config, command: configCommand },
 ] as const;
 
 export default function Topic({ name, tab }: PageProps) {
@@ -63,7 +68,7 @@ export default function Topic({ name, tab }: PageProps) {
       }
       tabs={tabs}
       range={open.id === "readers"}
-      command={open.id === "messages" ? recordsCommand(name) : mainstem("topic describe", [name])}
+      command={open.command(name)}
     >
       <Loaded resource={state}>{(state) => <open.View key={state.topic.id} {...state} />}</Loaded>
       {topic && param("produce") && (schemas.data || schemas.error) && <Produce topic={topic} schemas={schemas.data} />}
