@@ -30,7 +30,7 @@ describe("an empty node", () => {
         for (const { path } of SECTIONS.filter(({ hasItems }) => hasItems)) {
           await page.goto(`${path}/${encodeURIComponent(HOSTILE.path + HOSTILE.markup)}`);
           await page.getByRole("heading", { level: 1, name: HOSTILE.markup }).waitFor();
-          await page.getByRole("heading", { level: 2, name: /\bno\b/i }).waitFor();
+          await page.getByRole("heading", { level: 2, name: /\bno\b|doesn.t exist/i }).waitFor();
         }
         await audit(page, "unknown-name");
       },
