@@ -8,9 +8,12 @@ use std::sync::Arc;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::Schema;
 use datafusion::catalog::streaming::StreamingTable;
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Result, exec_err};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::runtime_env::RuntimeEnv;
+use datafusion::physical_plan::coop::CooperativeExec;
+use datafusion::physical_plan::execute_stream;
 use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
 use datafusion::physical_plan::streaming::PartitionStream as _;
 use datafusion::prelude::{DataFrame, SessionConfig, SessionContext};
@@ -102,7 +105,7 @@ pub(crate) async fn start(
 /// Runs a query on its own thread, so that the caller can stop waiting at any time. The query ends when its result is dropped.
 fn run(frame: DataFrame, sender: &Sender<Result<RecordBatch>>) {
     let send_all = async {
-        let mut batches = match frame.execute_stream().await {
+        let mut batches = match execute(frame).await {
             Ok(batches) => batches,
             Err(error) => return sender.send(Err(error)).await.is_ok(),
         };
@@ -126,6 +129,19 @@ fn run(frame: DataFrame, sender: &Sender<Result<RecordBatch>>) {
         // This is the only message, so there is room.
         Err(error) => drop(sender.try_send(Err(error.into()))),
     }
+}
+
+/// DataFusion yields only when it reads input. A join can turn a little input into hours of work, so it must yield too. Otherwise the query
+/// couldn't be cancelled.
+async fn execute(frame: DataFrame) -> Result<SendableRecordBatchStream> {
+    let task = Arc::new(frame.task_ctx());
+    let plan = frame.create_physical_plan().await?.transform_up(|node| {
+        Ok(match node.children().len() {
+            0 | 1 => Transformed::no(node),
+            _ => Transformed::yes(Arc::new(CooperativeExec::new(node)) as _),
+        })
+    })?;
+    execute_stream(plan.data, task)
 }
 
 /// Creates a planner and executor with exact arithmetic that runs everything in one task.
@@ -196,5 +212,20 @@ pub(crate) fn hide_system_columns(query: &mut ast::Query) {
                 .map(|(name, _)| ast::ObjectName::from(vec![ast::Ident::new(*name)]));
             options.opt_exclude = Some(ast::ExcludeSelectItem::Multiple(names.collect()));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_join_of_small_inputs_yields_before_it_ends() {
+        let digits = "(VALUES (0), (1), (2), (3), (4), (5), (6), (7), (8), (9))";
+        let tables = ["a", "b", "c", "d", "e"].map(|name| format!("{digits} AS {name}"));
+        let sql = format!("SELECT sum(random()) FROM {}", tables.join(", "));
+        let mut rows = execute(planner().sql(&sql).await.unwrap()).await.unwrap();
+        assert!(futures::FutureExt::now_or_never(rows.next()).is_none());
+        assert_eq!(rows.next().await.unwrap().unwrap().num_rows(), 1);
     }
 }
