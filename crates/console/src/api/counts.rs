@@ -1,7 +1,6 @@
 //! The numbers beside the entries of the navigation.
 
 use axum::extract::State;
-use mainstem_monitor::alerts::AlertState;
 use mainstem_monitor::model::Part;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -22,22 +21,17 @@ struct Counts {
     jobs: Option<usize>,
     connectors: Option<usize>,
     nodes: usize,
-    /// The alerts that fire and aren't silenced.
-    alerts: usize,
 }
 
 async fn counts(State(console): State<Console>) -> Result<Json<Counts>, ApiError> {
     let snapshot = console.snapshot().await?;
     let known = |part, count| snapshot.failure(part).is_none().then_some(count);
     let has_connect = console.options().connect_url.is_some();
-    let alerts = console.monitor().alerts().active();
-    let firing = alerts.iter().filter(|it| it.state == AlertState::Firing);
     Ok(Json(Counts {
         topics: snapshot.topics.iter().filter(|it| !it.is_internal).count(),
         groups: known(Part::Groups, snapshot.groups.len()),
         jobs: known(Part::Jobs, snapshot.jobs.len()),
         connectors: known(Part::Connectors, snapshot.connectors.len()).filter(|_| has_connect),
         nodes: snapshot.nodes.len(),
-        alerts: firing.filter(|it| it.silenced_until_ms.is_none()).count(),
     }))
 }

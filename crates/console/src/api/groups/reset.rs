@@ -151,7 +151,7 @@ fn check_group(snapshot: &Snapshot, group: &str) -> Result<(), ApiError> {
     );
     Err(ApiError::conflict(what).remedy(match owner.kind {
         SubjectKind::Job => "To read from the start, drop the job and create it again.",
-        _ => "Stop the connector, then use: mainstem connector offsets",
+        _ => "Stop the connector, then use: mainstem connector offsets NAME",
     }))
 }
 
