@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { before, describe, test } from "node:test";
-import { HOSTILE, audit, clipboard, tabTo, useNode, visit } from "./harness";
+import { HOSTILE, audit, clipboard, tabTo, until, useNode, visit } from "./harness";
 import { joinGroup } from "./harness/wire";
 
 describe("groups", () => {
@@ -62,6 +62,8 @@ describe("groups", () => {
 
   test("a typo leads to its near match, whose command runs", async () => {
     await commit("--loader", "orders");
+    // The page searches once, so the group must be in a snapshot by then.
+    await until("the new group", async () => (await site.api("/api/search?q=loader")).hits.length > 0);
     await visit(site, "/groups/--laoder", async (page) => {
       await page.getByRole("link", { name: "--loader" }).click();
       await page.getByText("It has read everything.").waitFor();

@@ -44,9 +44,10 @@ export function Records({ topic }: Api["TopicState"]) {
   return (
     <>
       <SearchBar topic={topic} onSearch={() => setRound(round + 1)} />
-      {topic.records !== 0 && (
+      {/* A tail reserves the space, so that its first rows stay in place. */}
+      {(topic.records !== 0 || isLive()) && (
         <Volume
-          key={round + produced.value}
+          key={`${round + produced.value} ${topic.records === 0}`}
           topic={topic.name}
           matches={hasFilter() ? rows.map((row) => row.timestamp_ms) : null}
         />
