@@ -95,17 +95,20 @@ fn doctor_finds_lag_loss_a_full_disk_and_failed_jobs_and_connectors() {
         .args(["--state-memory", "1", "--files"])
         .arg(dir.path());
     let node = Node::spawn(server);
+    node.must("topic create words --partitions 1");
+    // CREATE removes a view that fails at once, so the records come later.
+    let view = "CREATE SOURCE words (word TEXT) WITH (format = 'text');
+        CREATE MATERIALIZED VIEW large AS SELECT word, count(*) AS n FROM words GROUP BY word;";
+    let created = node.run_with(&["sql"], view);
+    assert_eq!(created.code, Some(0), "{created:?}");
     let words: String = (0..2000).map(|word| format!("{word:01000}\n")).collect();
     node.run_with(&["produce", "words"], &words);
+    crate::sql_jobs::await_jobs(&node, "raise --state-memory");
     node.must("group reset overtaken --topic words --to-earliest --yes");
     crate::kill::delete_records(&mut Wire::to(&node), "words", 1);
     node.must("group reset slow --topic words --to-earliest --yes");
     node.must("group reset well --topic words --to-latest --yes");
     node.run("connector create denied connector.class=file-source topic=t file=/etc/hosts");
-    let view = "CREATE SOURCE words (word TEXT) WITH (format = 'text');
-        CREATE MATERIALIZED VIEW large AS SELECT word, count(*) AS n FROM words GROUP BY word;";
-    node.run_with(&["sql"], view);
-    crate::sql_jobs::await_jobs(&node, "raise --state-memory");
 
     let file = dir.path().join("alerts.yaml");
     std::fs::write(
