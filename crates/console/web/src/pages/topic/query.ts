@@ -21,7 +21,8 @@ export const tailUrl = (topic: string, cursor?: string) =>
 export const volumeUrl = (topic: string) => withQuery(path`/api/topics/${topic}/volume`, pick(["part", "from", "to"]));
 
 /** The value of `?m=`. */
-export const place = ({ partition, offset }: Api["ProducedRecord"]) => `${partition}:${offset}`;
+export const place = ({ partition, offset }: Pick<Api["ProducedRecord"], "partition" | "offset">) =>
+  `${partition}:${offset}`;
 
 export const partitionOptions = (topic: Api["Topic"], any: string): (string | [string, string])[] => [
   ["", any],
