@@ -35,6 +35,8 @@ pub(crate) async fn confirm(global: &Global, what: &str) -> Result<(), Failure> 
         io::stdin().read_line(&mut answer).map(|_| answer)
     });
     let answer = answer.await.map_err(io::Error::other)??;
+    // An earlier Ctrl-C must win. The runtime notices it only when it polls for events.
+    tokio::task::yield_now().await;
     if answer.ends_with('\n') {
         std::mem::forget(open_line);
     }
