@@ -1,4 +1,4 @@
-//! The time series behind the charts: a week of a few hundred figures, in at most 5 MiB.
+//! The time series for the charts: a week of a few hundred figures, in at most 5 MiB.
 //!
 //! The history is a convenience. If its file is damaged or can't be written, the store warns once and continues.
 

@@ -1,4 +1,4 @@
-//! Consumer groups: how far they are behind, and where that leads.
+//! Consumer groups: their lag, its trend, and forecasts.
 
 mod reset;
 mod row;

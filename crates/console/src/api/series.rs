@@ -1,4 +1,4 @@
-//! The time series behind the charts. They stay readable while the cluster is down.
+//! The time series for the charts. They stay readable while the cluster is down.
 
 use axum::extract::State;
 use mainstem_client::when;

@@ -1,4 +1,4 @@
-//! The history behind the console's charts survives restarts, and damage to it never stops a node.
+//! The console's charts survive restarts. A damaged file never stops a node.
 
 use serde_json::Value;
 

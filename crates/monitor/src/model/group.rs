@@ -50,7 +50,7 @@ pub struct GroupPartition {
     pub member: Option<String>,
 }
 
-/// How far a reader is behind, and where that leads.
+/// A reader's lag, with its trend and forecasts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, JsonSchema)]
 pub struct Lag {
     pub records: Option<u64>,
