@@ -1,0 +1,1 @@
+//! Pipelines as files: a folder declares topics, connectors, SQL, quality rules, alerts and tests. This crate prints nothing.
