@@ -5,6 +5,7 @@
 mod alert;
 mod definition;
 mod driver;
+mod feed;
 mod limits;
 mod observation;
 mod options;
@@ -24,6 +25,7 @@ mod webhook;
 pub use alert::{Alert, AlertReceipt, AlertState, Severity};
 pub use definition::RuleDefinition;
 pub use driver::Alerts;
+pub use feed::Fields;
 pub use observation::Observation;
 pub use options::{AlertOptions, OptionsError};
 pub use quantity::threshold_examples;

@@ -97,6 +97,7 @@ metrics! {
     RecordsOut "records_out" Topic PerSecond "Records that are read.";
     TopicBytes "topic_bytes" Topic Bytes "The size on disk.";
     IdleSeconds "idle_seconds" Topic Seconds "The time since the last record arrived.";
+    NewRecords "new_records" Topic Count "Records since the topic was last quiet for 5 minutes. Known only if a rule has it as its topic.";
     Violations "violations" Topic PerSecond "Violations of the topic's contract.";
     OfflinePartitions "offline_partitions" Topic Count "Partitions without a leader.";
     UnderReplicated "under_replicated" Topic Count "Partitions with a replica outside the ISR.";

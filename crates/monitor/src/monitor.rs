@@ -182,12 +182,17 @@ impl Monitor {
             .alerts
             .read_store(&collector.cluster, snapshot.topic(RULES_TOPIC).is_some())
             .await;
+        let feeds = self
+            .0
+            .alerts
+            .read_feeds(&collector.cluster, &snapshot)
+            .await;
         let samples: Vec<_> = snapshot.samples().collect();
         self.series().record(snapshot.at_ms, &samples);
         self.0.has_recorded.store(true, Ordering::Relaxed);
         let failed = snapshot.failures.iter().map(|(part, _)| *part);
         let seen = Observation::new(snapshot.at_ms, samples).without(failed);
-        self.0.alerts.evaluate(&seen);
+        self.0.alerts.evaluate(&seen.with_feeds(&feeds));
         Ok(Arc::new(snapshot))
     }
 }

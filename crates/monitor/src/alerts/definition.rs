@@ -16,6 +16,8 @@ pub struct RuleDefinition {
     pub name: String,
     /// The figure to watch.
     pub metric: Option<Metric>,
+    /// In place of a metric: a topic whose records raise the alert. The summary may contain the newest record's fields, such as `{page}`.
+    pub topic: Option<String>,
     /// The subjects to watch; all by default. `*` stands for any text.
     pub subject: Option<String>,
     /// Patterns of subjects to skip.
@@ -51,6 +53,7 @@ impl RuleDefinition {
         Self {
             name: self.name,
             metric: self.metric.or(base.metric),
+            topic: self.topic.or(base.topic),
             subject: self.subject.or(base.subject),
             except: self.except.or(base.except),
             above,

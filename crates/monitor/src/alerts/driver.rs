@@ -4,16 +4,20 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::{fs, io};
 
+use futures::{StreamExt, stream};
 use mainstem_client::{Cluster, TableError};
 use mainstem_stdx::Backoff;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+use super::feed::Feeds;
 use super::limits::{RETRY_FIRST, RETRY_LONGEST, STORE_TIMEOUT};
 use super::observation::Observation;
 use super::tracker::{Tracker, is_due};
 use super::webhook::Webhook;
 use super::{Alert, AlertOptions, RuleDefinition, RuleSet, RuleStore, Silence, payload};
+use crate::Snapshot;
+use crate::limits::REQUESTS_IN_FLIGHT;
 
 const FILE: &str = "monitor.alerts";
 /// The name of the log as a receiver.
@@ -42,6 +46,8 @@ struct Saved {
     tracker: Tracker,
     rules: Vec<RuleDefinition>,
     silences: Vec<Silence>,
+    #[serde(default)]
+    feeds: Feeds,
 }
 
 impl Alerts {
@@ -125,6 +131,40 @@ impl Alerts {
         }
         state.store = store;
         Ok(())
+    }
+
+    /// Reads the topics that rules name. A topic that can't be read stays as it was. Internal topics are skipped, because they hold secrets.
+    pub(crate) async fn read_feeds(&self, cluster: &Cluster, snapshot: &Snapshot) -> Feeds {
+        let mut feeds: Feeds = {
+            let State { saved, rules, .. } = &*self.state();
+            let topics = rules
+                .enabled()
+                .filter_map(|rule| rule.definition.topic.as_ref());
+            topics
+                .map(|topic| {
+                    (
+                        topic.clone(),
+                        saved.feeds.get(topic).cloned().unwrap_or_default(),
+                    )
+                })
+                .collect()
+        };
+        let reads = stream::iter(feeds.clone()).map(|(name, feed)| async move {
+            let topic = snapshot.topic(&name).filter(|topic| !topic.is_internal)?;
+            let read = feed.read(cluster, topic, snapshot.at_ms).await;
+            let read = read.inspect_err(
+                |error| tracing::warn!(%error, "can't read the alerts in topic {name}"),
+            );
+            Some((name, read.ok()?))
+        });
+        let reads = reads
+            .buffer_unordered(REQUESTS_IN_FLIGHT)
+            .take_until(tokio::time::sleep(STORE_TIMEOUT));
+        feeds.extend(reads.collect::<Vec<_>>().await.into_iter().flatten());
+        let saved = &mut self.state().saved;
+        saved.tracker.is_unsaved |= saved.feeds != feeds;
+        saved.feeds.clone_from(&feeds);
+        feeds
     }
 
     /// Applies the rules to new values.

@@ -28,5 +28,17 @@ pub(super) const RETRY_FIRST: Duration = Duration::from_secs(1);
 pub(super) const RETRY_LONGEST: Duration = Duration::from_secs(60);
 /// How long a webhook may take to respond.
 pub(super) const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long an evaluation waits for the stored rules.
+/// How long an evaluation waits for the stored rules, and for records.
 pub(super) const STORE_TIMEOUT: Duration = Duration::from_secs(5);
+/// An alert that records raise ends after its topic got none for this long.
+pub(super) const FEED_QUIET_MS: i64 = 300_000;
+/// A new rule ignores stored records that are older than this.
+pub(super) const FEED_HISTORY_MS: i64 = 3_600_000;
+/// Records that one evaluation reads per partition. It skips older ones.
+pub(super) const FEED_RECORDS: i64 = 1_000;
+/// Fields of a record that a summary can use.
+pub(super) const FEED_FIELDS: usize = 64;
+/// The length of such a field.
+pub(super) const FEED_FIELD_CHARS: usize = 200;
+/// How long one poll waits for records.
+pub(super) const FEED_POLL: Duration = Duration::from_millis(100);

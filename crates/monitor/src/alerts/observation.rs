@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Rule;
+use super::feed::{Feeds, Fields};
 use crate::Metric;
 use crate::model::Part;
 
@@ -13,6 +14,7 @@ pub struct Observation<'a> {
     is_reachable: bool,
     unreadable: Vec<Part>,
     values: BTreeMap<Metric, BTreeMap<&'a str, f64>>,
+    feeds: Option<&'a Feeds>,
 }
 
 impl<'a> Observation<'a> {
@@ -30,6 +32,7 @@ impl<'a> Observation<'a> {
             is_reachable: true,
             unreadable: Vec::new(),
             values,
+            feeds: None,
         }
     }
 
@@ -48,6 +51,20 @@ impl<'a> Observation<'a> {
             Part::ALL.map(|part| (part.name(), f64::from(!self.unreadable.contains(&part))));
         self.values.insert(Metric::PartUp, values.into());
         self
+    }
+
+    /// Adds the topics whose records raise alerts.
+    pub(crate) fn with_feeds(mut self, feeds: &'a Feeds) -> Self {
+        let values =
+            (feeds.iter()).map(|(topic, feed)| (&**topic, feed.new_records(self.at_ms).into()));
+        self.values.insert(Metric::NewRecords, values.collect());
+        self.feeds = Some(feeds);
+        self
+    }
+
+    /// The newest record of the rule's topic.
+    pub(super) fn newest(&self, rule: &Rule) -> Option<&Fields> {
+        Some(&self.feeds?.get(rule.definition.topic.as_ref()?)?.newest)
     }
 
     /// Whether everything that the metric needs was read. Only then does a missing value mean something.

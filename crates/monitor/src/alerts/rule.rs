@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::limits::NAME_BYTES;
 use super::pattern::matches;
-use super::{Alert, AlertState, RuleDefinition, Severity, quantity};
+use super::{Alert, AlertState, Observation, RuleDefinition, Severity, quantity};
 use crate::{Metric, SubjectKind, Unit};
 
 /// Every notification has these labels.
@@ -37,6 +37,9 @@ pub enum RuleError {
     /// A new rule has no metric.
     #[error("a new rule needs the key \"metric\"")]
     NoMetric,
+    /// A rule on records has the keys of a rule on a metric, or lacks its topic.
+    #[error("to raise an alert from records, write \"topic\" without \"metric\" and \"subject\"")]
+    Topic,
     /// The definition seems to change a rule, but its name has a typo.
     #[error("there is no such rule to change; did you mean {0:?}?")]
     Misspelled(String),
@@ -93,10 +96,15 @@ impl Rule {
         origins: Vec<RuleOrigin>,
     ) -> Result<Self, RuleError> {
         check_names(&definition)?;
-        let metric = definition.metric.ok_or(RuleError::NoMetric)?;
-        let (side, threshold) = match (&definition.above, &definition.below) {
+        let metric = match (definition.metric, &definition.topic, &definition.subject) {
+            (None | Some(Metric::NewRecords), Some(_), None) => Metric::NewRecords,
+            (_, Some(_), _) | (Some(Metric::NewRecords), ..) => return Err(RuleError::Topic),
+            (metric, None, _) => metric.ok_or(RuleError::NoMetric)?,
+        };
+        let (side, threshold) = match (definition.above.as_deref(), definition.below.as_deref()) {
             (Some(above), None) => ("above", above),
             (None, Some(below)) => ("below", below),
+            (None, None) if metric == Metric::NewRecords => ("above", "0"),
             _ => return Err(RuleError::Threshold),
         };
         let hold = definition.hold.as_deref().unwrap_or("0s");
@@ -124,9 +132,9 @@ impl Rule {
 
     /// How far the value is past the threshold.
     pub(super) fn excess(&self, value: f64) -> f64 {
-        match self.definition.above {
-            Some(_) => value - self.threshold,
-            None => self.threshold - value,
+        match self.definition.below {
+            Some(_) => self.threshold - value,
+            None => value - self.threshold,
         }
     }
 
@@ -136,7 +144,8 @@ impl Rule {
 
     pub(super) fn watches(&self, subject: &str) -> bool {
         let fits = |pattern: &String| matches(pattern, subject);
-        self.definition.subject.as_ref().is_none_or(fits)
+        let only = self.definition.topic.as_ref();
+        only.or(self.definition.subject.as_ref()).is_none_or(fits)
             && !self.definition.except.iter().flatten().any(fits)
     }
 
@@ -146,7 +155,8 @@ impl Rule {
     }
 
     /// A new pending alert.
-    pub(super) fn alert(&self, subject: &str, value: f64, now_ms: i64) -> Alert {
+    pub(super) fn alert(&self, subject: &str, value: f64, seen: &Observation) -> Alert {
+        let now_ms = seen.at_ms;
         let shown = quantity::show(value, self.metric.unit());
         let summary = match self.definition.summary.as_deref() {
             None | Some("") if subject.is_empty() => format!("{} is {shown}.", self.metric.name()),
@@ -154,6 +164,10 @@ impl Rule {
             Some(summary) => summary
                 .replace("{value}", &shown)
                 .replace("{subject}", subject),
+        };
+        let summary = match seen.newest(self) {
+            Some(fields) => fields.fill(&summary),
+            None => summary,
         };
         let remedy = self.definition.remedy.as_deref().unwrap_or_default();
         Alert {

@@ -98,6 +98,7 @@ impl RuleSet {
             return Ok(());
         }
         if definition.metric.is_none()
+            && definition.topic.is_none()
             && let Some(near) = nearest(
                 &definition.name,
                 self.0.iter().map(|rule| rule.name.as_str()),
@@ -123,7 +124,7 @@ impl RuleSet {
         let mut alerts = Vec::new();
         for rule in self.enabled().filter(|rule| !rule.regular_only) {
             for (subject, value) in seen.breaches(rule) {
-                let alert = rule.alert(subject, value, seen.at_ms);
+                let alert = rule.alert(subject, value, seen);
                 alerts.push(Alert {
                     silenced_until_ms: silence::until(silences, &alert, seen.at_ms),
                     ..alert

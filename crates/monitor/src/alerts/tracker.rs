@@ -51,7 +51,7 @@ impl Tracker {
                 if is_admitted && !subjects.contains_key(subject) {
                     subjects.insert(
                         subject.to_owned(),
-                        Tracked::new(rule.alert(subject, value, seen.at_ms)),
+                        Tracked::new(rule.alert(subject, value, seen)),
                     );
                     room -= 1;
                 }
@@ -183,7 +183,7 @@ impl Tracked {
                     since_ms,
                     fired_ms,
                     notified,
-                    ..rule.alert(&self.alert.subject, value, now_ms)
+                    ..rule.alert(&self.alert.subject, value, seen)
                 });
                 true
             }
