@@ -6,7 +6,7 @@
 //! Invariant: each page is indexed by a lower bound of its keys, and no page is empty.
 
 use std::collections::BTreeMap;
-use std::ops::Bound::{Included, Unbounded};
+use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::ops::Range;
 
 /// A larger page is split. Each insertion moves half a page on average.
@@ -28,19 +28,29 @@ impl PackedMap {
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        let (_, page) = self.page_of(key)?;
+        let page = self.page_of(key)?;
         Some(page.entry(page.search(key).ok()?).1)
     }
 
     /// The entries whose keys start with `prefix`, in order.
     pub(crate) fn scan<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
-        let first = self.page_of(prefix).map_or(prefix, |(bound, _)| bound);
-        let pages = self.pages.range::<[u8], _>((Included(first), Unbounded));
-        let entries = pages.flat_map(move |(_, page)| {
-            let (Ok(from) | Err(from)) = page.search(prefix);
-            (from..page.slots.len()).map(move |at| page.entry(at))
-        });
+        let entries = self.scan_from(prefix);
         entries.take_while(move |(key, _)| key.starts_with(prefix))
+    }
+
+    /// The entries whose keys are `start` or greater, in order.
+    pub(crate) fn scan_from<'a>(
+        &'a self,
+        start: &[u8],
+    ) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+        let first = self.page_of(start).into_iter().flat_map(move |page| {
+            let (Ok(from) | Err(from)) = page.search(start);
+            page.entries(from)
+        });
+        // Most scans end in their first page, so the second search of the tree is lazy.
+        let later = move || self.pages.range::<[u8], _>((Excluded(start), Unbounded));
+        let later = std::iter::once_with(later).flatten();
+        first.chain(later.flat_map(|(_, page)| page.entries(0)))
     }
 
     pub(crate) fn insert(&mut self, key: &[u8], value: &[u8]) {
@@ -80,10 +90,10 @@ impl PackedMap {
         self.pages.insert(bound, page);
     }
 
-    /// The only page that can contain a key, and its lower bound.
-    fn page_of(&self, key: &[u8]) -> Option<(&[u8], &Page)> {
+    /// The only page that can contain a key.
+    fn page_of(&self, key: &[u8]) -> Option<&Page> {
         let mut below = self.pages.range::<[u8], _>((Unbounded, Included(key)));
-        below.next_back().map(|(bound, page)| (&**bound, page))
+        below.next_back().map(|(_, page)| page)
     }
 }
 
@@ -118,6 +128,10 @@ impl Page {
         let slot = self.slots[at];
         let value = &self.bytes[slot.value as usize..self.start(at + 1)];
         (self.key(slot), value)
+    }
+
+    fn entries(&self, from: usize) -> impl Iterator<Item = (&[u8], &[u8])> {
+        (from..self.slots.len()).map(|at| self.entry(at))
     }
 
     /// The position of an entry. After the last entry, the end of the page.

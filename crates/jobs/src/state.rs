@@ -63,6 +63,14 @@ impl State {
         self.committed.scan(prefix)
     }
 
+    /// The entries from the key `start` to the end of the state as it was before this step, in order.
+    pub fn scan_before_from<'a>(
+        &'a self,
+        start: &[u8],
+    ) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+        self.committed.scan_from(start)
+    }
+
     /// The changes of this step to keys that start with `prefix`, in order. `None` removes a key.
     pub fn changed<'a>(
         &'a self,
