@@ -1,10 +1,12 @@
 //! General-purpose helpers that the standard library lacks. Nothing here depends on Kafka or does I/O.
 
 mod backoff;
+mod dice;
 mod nearest;
 mod offset_waiters;
 pub mod transcript;
 
 pub use backoff::Backoff;
+pub use dice::Dice;
 pub use nearest::nearest;
 pub use offset_waiters::OffsetWaiters;

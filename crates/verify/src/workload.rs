@@ -4,7 +4,6 @@
 //! again with both isolation levels. The tasks share one thread, so that events are recorded in the order in which they happen.
 
 mod copy;
-mod dice;
 mod follow;
 mod log;
 mod produce;
@@ -22,9 +21,9 @@ use crate::check::Counts;
 use crate::event::{Event, GroupNumber, Partition, View, WriterId};
 use crate::history::History;
 use crate::limits::PHASE_MAX;
-use dice::Dice;
 use log::first;
 pub(crate) use log::{Ending, Fate, Found, Log, Member, Positions, Producer, Reader, Writer};
+use mainstem_stdx::Dice;
 use run::Run;
 
 /// The topic of the idempotent producers. A consumer group reads it.

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use mainstem_plugin::{Config, Datum, Field, Kind, Record, Schema, Value, logical};
+use mainstem_stdx::Dice;
 
 /// With prices in cents.
 const PRODUCTS: &[(&str, i64)] = &[
@@ -219,20 +220,17 @@ fn schema(subject: Subject) -> Schema {
     Schema::new(Kind::Struct(envelope.into_iter().chain(body).collect())).named(name)
 }
 
-/// The SplitMix64 generator.
-struct Random(u64);
+struct Random(Dice);
 
 impl Random {
     fn new(seed: u64, subject: Subject, number: i64) -> Self {
-        let stream = Self(Self(seed).next() ^ subject as u64).next();
-        Self(Self(stream ^ number.cast_unsigned()).next())
+        let mix = |seed| Dice::new(seed).bits();
+        let stream = mix(mix(seed) ^ subject as u64);
+        Self(Dice::new(mix(stream ^ number.cast_unsigned())))
     }
 
     fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        self.0.bits()
     }
 
     /// At least 0 and less than 1.

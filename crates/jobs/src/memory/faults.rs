@@ -1,5 +1,7 @@
 //! Which calls to the log in memory fail, and in which pieces records arrive.
 
+use mainstem_stdx::Dice;
+
 /// Which calls of a client fail.
 ///
 /// A call that fails has either no effect or its full effect, as if its response were lost. So a commit can be ambiguous.
@@ -32,19 +34,19 @@ pub(super) enum Fate {
 pub(super) struct Planner {
     faults: Faults,
     calls: u64,
-    chance: u64,
+    dice: Dice,
 }
 
 impl Planner {
     pub(super) fn new(faults: Faults) -> Self {
-        let chance = match faults {
+        let seed = match faults {
             Faults::None => 0,
             Faults::Once { seed, .. } | Faults::Often { seed, .. } => seed,
         };
         Self {
             faults,
             calls: 0,
-            chance,
+            dice: Dice::new(seed),
         }
     }
 
@@ -78,12 +80,8 @@ impl Planner {
         self.faults != Faults::None
     }
 
-    /// A pseudo-random number below `end` (SplitMix64).
+    /// A pseudo-random number below `end`.
     pub(super) fn below(&mut self, end: u64) -> u64 {
-        self.chance = self.chance.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.chance;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ (mixed >> 31)) % end.max(1)
+        self.dice.bits() % end.max(1)
     }
 }

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::dice::Dice;
 use super::log::{Log, Reader, first};
 use super::run::Run;
 use super::transact::Transactor;
 use super::{COPIES, KEYS, RETRY_AFTER};
 use crate::event::{GroupNumber, Partition, View, WriterId};
+use mainstem_stdx::Dice;
 
 /// A loop disappears in about one of this many transactions. The next attempt aborts what is left of it.
 const TRANSACTIONS: u32 = 50;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::PLAIN;
-use super::dice::Dice;
 use super::log::{Log, Member, Positions};
 use super::run::Run;
 use crate::event::{Event, GroupNumber, Partition, ReaderNumber, View};
+use mainstem_stdx::Dice;
 
 /// A member leaves after about this many polls with records.
 const POLLS: u32 = 100;

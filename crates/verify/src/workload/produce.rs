@@ -2,12 +2,12 @@
 
 use std::collections::VecDeque;
 
-use super::dice::Dice;
 use super::log::{Log, Producer};
 use super::run::Run;
 use super::{KEYS, PLAIN};
 use crate::event::RecordId;
 use crate::limits::IN_FLIGHT_MAX;
+use mainstem_stdx::Dice;
 
 /// A producer is replaced by a new one after about this many bursts.
 const BURSTS: u32 = 300;

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::dice::Dice;
 use super::log::{Fate, Found, Log, Positions, first};
 use super::{Options, PRODUCERS, Phase, WRITERS};
 use crate::check::Counts;
@@ -15,6 +14,7 @@ use crate::event::{
 use crate::history::History;
 use crate::limits::{HISTORY_EVENTS_MAX, PHASE_MAX};
 use crate::payload::{Payload, RunId};
+use mainstem_stdx::Dice;
 
 /// Producers send in bursts, so that batches have several records.
 const BURSTS_PER_SECOND: u32 = 100;

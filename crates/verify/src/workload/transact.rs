@@ -1,10 +1,10 @@
 //! Transactional writers. They commit, abort and disappear. Some continue to write after another writer has claimed their id.
 
-use super::dice::Dice;
 use super::log::{Ending, Log, Positions, Writer};
 use super::run::Run;
 use super::{KEYS, TRANSACTIONAL};
 use crate::event::{Event, GroupNumber, Partition, RecordId, TransactionNumber, WriterId};
+use mainstem_stdx::Dice;
 
 type DeliveryOf<L> = <<L as Log>::Writer as Writer>::Delivery;
 

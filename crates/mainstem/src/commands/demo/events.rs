@@ -8,6 +8,8 @@ use std::hash::{DefaultHasher, Hasher};
 use std::io::Write;
 use std::path::Path;
 
+use mainstem_stdx::Dice;
+
 /// An event to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Event {
@@ -132,7 +134,7 @@ const EARLY_PAYMENTS: i64 = 5;
 
 #[derive(Debug)]
 pub(super) struct Generator {
-    state: u64,
+    dice: Dice,
     next_order: i64,
     pub(super) ledger: Ledger,
 }
@@ -140,19 +142,15 @@ pub(super) struct Generator {
 impl Generator {
     pub(super) fn new(seed: u64) -> Self {
         Self {
-            state: seed,
+            dice: Dice::new(seed),
             next_order: 1,
             ledger: Ledger::default(),
         }
     }
 
-    /// A number below `limit` (splitmix64).
+    /// A number below `limit`.
     fn random(&mut self, limit: i64) -> i64 {
-        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.state;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        i64::try_from((mixed ^ (mixed >> 31)) >> 1).unwrap_or(0) % limit
+        (self.dice.bits() >> 1).cast_signed() % limit
     }
 
     /// The next event. One in fifty is sent twice.

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::super::dice::Dice;
 use super::super::log::Positions;
 use crate::event::{GroupNumber, Partition, View, WriterId};
 use crate::payload::Payload;
+use mainstem_stdx::Dice;
 
 /// A deliberate bug. It strikes now and then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
