@@ -35,7 +35,14 @@ impl Registry {
     /// A registry that stores its schemas in a cluster. The first use connects, and the first write creates the topic.
     pub fn new(cluster: ClusterOptions) -> Self {
         Self {
-            store: Arc::new(Store::new(cluster)),
+            store: Arc::new(Store::new(Some(cluster))),
+        }
+    }
+
+    /// An empty registry without a cluster, for dry runs. Its lookups need no Tokio runtime.
+    pub fn in_memory() -> Self {
+        Self {
+            store: Arc::new(Store::new(None)),
         }
     }
 

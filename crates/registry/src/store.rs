@@ -28,7 +28,8 @@ const TOPIC: &str = "_schemas";
 
 #[derive(Debug)]
 pub(crate) struct Store {
-    options: ClusterOptions,
+    /// `None` if the state exists only in memory.
+    options: Option<ClusterOptions>,
     snapshot: ArcSwap<Snapshot>,
     /// The connection for reading. Only the holder of this lock replaces the snapshot.
     reader: Mutex<Option<Cluster>>,
@@ -39,7 +40,7 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    pub(crate) fn new(options: ClusterOptions) -> Self {
+    pub(crate) fn new(options: Option<ClusterOptions>) -> Self {
         Self {
             options,
             snapshot: ArcSwap::default(),
@@ -51,7 +52,10 @@ impl Store {
     }
 
     pub(crate) async fn cluster_id(&self) -> Result<String, StoreError> {
-        let cluster = Cluster::connect(self.options.clone()).await?;
+        let Some(options) = &self.options else {
+            return Ok(String::new());
+        };
+        let cluster = Cluster::connect(options.clone()).await?;
         Ok(cluster.describe().await?.id)
     }
 
@@ -97,6 +101,9 @@ impl Store {
         &self,
         decide: impl Fn(&State) -> Decided<T>,
     ) -> Result<T, RegistryError> {
+        let Some(options) = &self.options else {
+            return self.run_in_memory(decide).await;
+        };
         let decision = decide(&self.refresh(Instant::now()).await?.state)?;
         if decision.records.is_empty() {
             return Ok(decision.response);
@@ -105,7 +112,7 @@ impl Store {
             let mut slot = self.writer.lock().await;
             let mut backoff = Backoff::new(FENCED_BACKOFF.0, FENCED_BACKOFF.1);
             loop {
-                match self.write(&mut slot, &decide).await {
+                match self.write(options, &mut slot, &decide).await {
                     Err(RegistryError::Store(StoreError::Write(TransactionError::Fenced {
                         ..
                     }))) => {}
@@ -115,20 +122,38 @@ impl Store {
                 sleep(backoff.next(getrandom::u64().unwrap_or(0))).await;
             }
         };
-        timeout(self.options.timeout, write)
+        timeout(options.timeout, write)
             .await
             .map_err(|_| StoreError::Timeout)?
     }
 
+    async fn run_in_memory<T>(
+        &self,
+        decide: impl Fn(&State) -> Decided<T>,
+    ) -> Result<T, RegistryError> {
+        let _alone = self.reader.lock().await;
+        let mut new = Snapshot::default();
+        new.state = self.snapshot().state.clone();
+        let decision = decide(&new.state)?;
+        for record in &decision.records {
+            let (key, value) = (record.key.encode(), record.value.as_deref());
+            let applied = new.state.apply(key.as_bytes(), value.map(str::as_bytes));
+            applied.expect("the state reads the records of its own decisions");
+        }
+        self.snapshot.store(Arc::new(new));
+        Ok(decision.response)
+    }
+
     async fn write<T>(
         &self,
+        options: &ClusterOptions,
         slot: &mut Option<Writer>,
         decide: &impl Fn(&State) -> Decided<T>,
     ) -> Result<T, RegistryError> {
         let mut writer = match slot.take() {
             Some(writer) if writer.is_usable(&self.snapshot()) => writer,
             _ => {
-                let writer = Writer::claim(&self.options).await?;
+                let writer = Writer::claim(options).await?;
                 // The previous writer's last commit may not be stable yet.
                 self.read(None, OffsetSpec::Latest).await?;
                 writer
@@ -149,7 +174,10 @@ impl Store {
         since: Option<Instant>,
         end: OffsetSpec,
     ) -> Result<Arc<Snapshot>, StoreError> {
-        let reader = timeout(self.options.timeout, self.reader.lock()).await;
+        let Some(options) = &self.options else {
+            return Ok(self.snapshot());
+        };
+        let reader = timeout(options.timeout, self.reader.lock()).await;
         let mut reader = reader.map_err(|_| StoreError::Timeout)?;
         let old = self.snapshot();
         if since.is_some_and(|since| old.is_newer_than(since)) {
@@ -158,9 +186,9 @@ impl Store {
         // Connect again after any failure: the sockets belong to an earlier caller's runtime, which may have ended.
         let cluster = match reader.take() {
             Some(cluster) => cluster,
-            None => Cluster::connect(self.options.clone()).await?,
+            None => Cluster::connect(options.clone()).await?,
         };
-        let new = Arc::new(old.advance(&cluster, end, self.options.timeout).await?);
+        let new = Arc::new(old.advance(&cluster, end, options.timeout).await?);
         self.snapshot.store(new.clone());
         self.refreshed.notify_waiters();
         *reader = Some(cluster);

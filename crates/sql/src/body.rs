@@ -18,7 +18,7 @@ use crate::decode::Decoder;
 use crate::encode::Cells;
 use crate::error::SqlError;
 use crate::now::run_now;
-use crate::plan::{Explained, Pipeline, Plan};
+use crate::plan::{ColumnLineage, Explained, Pipeline, Plan};
 use crate::registry::{AvroIds, avro_record, job_error};
 use crate::schema::{Column, Format, TimestampUnit, TopicSchema};
 use crate::stage::{Changes, Failed, Place, StepError, Time};
@@ -60,6 +60,7 @@ pub struct ViewBody {
     columns: SchemaRef,
     key: Vec<usize>,
     explained: Vec<Explained>,
+    pub(crate) lineage: Vec<ColumnLineage>,
     /// For each source, the index of the record that each row comes from.
     origins: Vec<Vec<usize>>,
     /// `None` if the view runs without a cluster.
@@ -83,6 +84,7 @@ impl ViewBody {
             primary_key,
             is_source,
             explained,
+            lineage,
         } = run_now(crate::plan::plan(query, topics))?;
         let schema = TopicSchema {
             topic: topic.to_owned(),
@@ -108,6 +110,7 @@ impl ViewBody {
             columns: arrow(&schema.columns),
             key: primary_key,
             explained,
+            lineage,
             registry: None,
             format: Format::Json,
             avro: None,

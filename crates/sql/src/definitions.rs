@@ -87,6 +87,12 @@ impl Catalog {
         }
     }
 
+    /// Adds a definition after all others, in memory only.
+    pub(crate) fn push(&mut self, name: String, mut definition: Definition) {
+        definition.number = self.definitions.len() as u64;
+        self.definitions.insert(name, definition);
+    }
+
     pub(crate) fn get(&self, name: &str) -> Option<&Definition> {
         self.definitions.get(name)
     }

@@ -93,9 +93,9 @@ impl View {
     pub(crate) async fn register(
         &self,
         body: ViewBody,
-        cluster: &ClusterOptions,
+        registry: Registry,
     ) -> Result<(), SqlError> {
-        let mut body = body.with_registry(Registry::new(cluster.clone()), self.format);
+        let mut body = body.with_registry(registry, self.format);
         Ok(body.resolve_schemas(&[]).await?)
     }
 

@@ -9,6 +9,7 @@ mod fragment;
 mod group;
 mod join;
 mod known;
+mod lineage;
 mod result;
 mod totals;
 mod walk;
@@ -32,6 +33,7 @@ use crate::schema::{Column, TopicSchema};
 pub(crate) use build::Pipeline;
 pub use describe::Explained;
 use fragment::{Fragment, Growth};
+pub use lineage::{ColumnLineage, Origin};
 pub(crate) use result::{columns, storable};
 use walk::{Relation, Walker, failed};
 
@@ -45,6 +47,7 @@ pub(crate) struct Plan {
     /// True if rows are only added, without a bound. Readers must not store them all, even if they have a key.
     pub(crate) is_source: bool,
     pub(crate) explained: Vec<Explained>,
+    pub(crate) lineage: Vec<ColumnLineage>,
 }
 
 fn unsupported(what: &str) -> SqlError {
@@ -80,6 +83,7 @@ pub(crate) async fn plan(
     let is_source = result.growth.is_append_only && !result.growth.is_bounded;
     let result = walker.result(result)?;
     Ok(Plan {
+        lineage: lineage::trace(&before, &columns),
         explained: describe::describe(&walker),
         pipeline: build::build(&context, walker, result, topics).await?,
         columns,

@@ -1,7 +1,5 @@
 //! `CREATE`: checks a definition, stores it, and waits until its job runs.
 
-use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use datafusion::sql::sqlparser::ast;
@@ -10,19 +8,17 @@ use mainstem_jobs::Job;
 use mainstem_jobs::workers::WORKERS;
 use mainstem_registry::Registry;
 
-use super::{GLANCE, Outcome, Session, places, unknown};
+use super::{GLANCE, Outcome, Session, places};
 use crate::abilities::is_lacking;
-use crate::body::ViewBody;
+use crate::define::{Draft, Query, check_dead_letters, kind_of};
 use crate::definitions::{Catalog, Change, Definition, Definitions};
 use crate::error::SqlError;
 use crate::registry::derive;
 use crate::report::{JobState, Report};
 use crate::schema::TopicSchema;
 use crate::secret::hide_passwords;
-use crate::sink::SinkJob;
-use crate::statement::{Kind, Name, Options, same_text};
+use crate::statement::{Name, Options, same_text};
 use crate::topics::{self, create_topic};
-use crate::view::View;
 
 /// How long a worker may take to start a new job. After that, the session starts a worker.
 const START: Duration = Duration::from_secs(3);
@@ -39,18 +35,11 @@ impl Session {
         schema: TopicSchema,
         statement: String,
     ) -> Result<Outcome, SqlError> {
-        let kind = match schema.is_table() {
-            true => Kind::Table,
-            false => Kind::Source,
-        };
+        let kind = kind_of(&schema);
         let same = |old: &Definition| old.kind == kind && old.schema.as_ref() == Some(&schema);
         let cluster = self.connected().await?.cluster.clone();
-        let new = async |_: &Catalog| {
-            Ok(Definition {
-                schema: Some(schema.clone()),
-                ..self.definition(kind, statement.clone())
-            })
-        };
+        let new =
+            async |catalog: &Catalog| Ok(self.draft(&statement, catalog).topic(schema.clone()));
         let created = create(Definitions::new(cluster.clone()), name, same, new).await?;
         let topic = &schema.topic;
         let note = match cluster.find_topic(topic).await? {
@@ -84,20 +73,11 @@ impl Session {
         self.create_topic_schema(name, schema, statement).await
     }
 
-    /// A definition without rows and inputs. Its number is set when it is stored.
-    pub(super) fn definition(&self, kind: Kind, statement: String) -> Definition {
-        Definition {
-            number: 0,
-            kind,
+    fn draft<'a>(&'a self, statement: &'a str, catalog: &'a Catalog) -> Draft<'a> {
+        Draft {
             statement,
-            directory: self.directory.display().to_string(),
-            schema: None,
-            reads: Vec::new(),
-            writes: None,
-            file: None,
-            dead_letters: String::new(),
-            is_paused: false,
-            restarts: 0,
+            directory: &self.directory,
+            catalog,
         }
     }
 
@@ -110,24 +90,11 @@ impl Session {
         let cluster = self.connected().await?.cluster.clone();
         let same = |old: &Definition| same_text(&old.statement, &statement);
         let new = async |catalog: &Catalog| {
-            let topics = catalog.topics();
-            let view = View::new(name, query.clone(), options.clone(), topics.clone())?;
-            check_topic(name, &view.topic, &topics)?;
-            let (body, result) = view.plan()?;
-            let job = view.job(&body);
-            for input in job.tables.iter().chain(&job.streams) {
-                topics::find(&cluster, input).await?;
-            }
-            check_own(&cluster, &job, &result.topic).await?;
-            let reads = body.reads();
-            view.register(body, &self.options).await?;
-            create_output(&cluster, &result).await?;
-            Ok(Definition {
-                schema: Some(result),
-                dead_letters: view.dead_letters.clone(),
-                reads,
-                ..self.definition(Kind::View, statement.clone())
-            })
+            let (definition, query) =
+                self.draft(&statement, catalog)
+                    .view(name, query.clone(), options.clone())?;
+            self.prepare(&cluster, query).await?;
+            Ok(definition)
         };
         let definitions = Definitions::new(cluster.clone());
         let created = create(definitions, name, same, new).await?;
@@ -144,40 +111,35 @@ impl Session {
         let cluster = self.connected().await?.cluster.clone();
         let catalog = self.catalog().await?;
         let same = |old: &Definition| same_text(&old.statement, &statement);
-        let first = format!("insert_into_{}", into.text);
-        let names = (2..).map(|number| format!("{first}_{number}"));
-        let mut names = std::iter::once(first.clone()).chain(names);
-        let running = catalog.jobs().into_iter().find(|(_, job)| same(job));
-        let running = running.map(|(name, _)| name.to_owned());
-        let name = running.or_else(|| names.find(|name| catalog.get(name).is_none()));
-        let name = Name {
-            text: name.unwrap_or(first),
-            place: into.place,
-        };
+        let name = self.draft(&statement, &catalog).name_of_insert(into);
         let new = async |catalog: &Catalog| {
-            let topics = catalog.topics();
-            let target = topics.get(&into.text).cloned();
-            let target = target.ok_or_else(|| unknown(into, catalog))?;
-            let view = View::insert(&name.text, into, query.clone(), options.clone(), topics)?;
-            let reads = ViewBody::new(&query, &view.topics, &view.topic)?.0.reads();
-            check_target(catalog, into, &reads)?;
-            let (body, _) = view.plan()?;
-            let job = view.job(&body);
-            for input in job.tables.iter().chain(&job.streams) {
-                topics::find(&cluster, input).await?;
-            }
-            view.register(body, &self.options).await?;
-            create_output(&cluster, &target).await?;
-            Ok(Definition {
-                dead_letters: view.dead_letters.clone(),
-                reads,
-                writes: Some(into.text.clone()),
-                ..self.definition(Kind::Insert, statement.clone())
-            })
+            let (definition, query) = self.draft(&statement, catalog).insert(
+                &name.text,
+                into,
+                query.clone(),
+                options.clone(),
+            )?;
+            self.prepare(&cluster, query).await?;
+            Ok(definition)
         };
         let definitions = Definitions::new(cluster.clone());
         let created = create(definitions, &name, same, new).await?;
         self.started(&name, created).await
+    }
+
+    /// Checks the topics of a query, and creates the schemas and the topic of its result.
+    async fn prepare(&self, cluster: &Cluster, query: Query) -> Result<(), SqlError> {
+        let Query { view, body, result } = query;
+        let job = view.job(&body);
+        for input in job.tables.iter().chain(&job.streams) {
+            topics::find(cluster, input).await?;
+        }
+        if view.into.is_none() {
+            check_own(cluster, &job, &result.topic).await?;
+        }
+        view.register(body, Registry::new(self.options.clone()))
+            .await?;
+        Ok(create_output(cluster, &result).await?)
     }
 
     pub(super) async fn create_sink(
@@ -190,16 +152,10 @@ impl Session {
         let same =
             |old: &Definition| same_text(&old.statement, &statement) && old.directory == directory;
         let new = async |catalog: &Catalog| {
-            let source = catalog.topics().remove(&from.text);
-            let source = source.ok_or_else(|| unknown(&from, catalog))?;
-            let sink = SinkJob::new(name, source, options.clone(), &self.directory)?;
-            check_alone(name, &sink, catalog)?;
-            Ok(Definition {
-                file: sink.file().map(Path::to_owned),
-                dead_letters: sink.dead_letters,
-                reads: vec![from.text.clone()],
-                ..self.definition(Kind::Sink, statement.clone())
-            })
+            Ok(self
+                .draft(&statement, catalog)
+                .sink(name, &from, options.clone())?
+                .0)
         };
         let definitions = Definitions::new(Cluster::connect(self.options.clone()).await?);
         let created = create(definitions, name, same, new).await?;
@@ -328,77 +284,10 @@ async fn create(
     Ok(true)
 }
 
-/// Fails if a query can't write to this source or table.
-fn check_target(catalog: &Catalog, into: &Name, reads: &[String]) -> Result<(), SqlError> {
-    let Some(target) = catalog.get(&into.text) else {
-        return Err(unknown(into, catalog));
-    };
-    let topics = catalog.topics();
-    let topic_of = |name: &str| topics.get(name).map(|schema| &schema.topic);
-    let topic = topic_of(&into.text);
-    let mut views = catalog.jobs().into_iter();
-    let is_written = views.any(|(name, job)| job.kind == Kind::View && topic_of(name) == topic);
-    if !matches!(target.kind, Kind::Source | Kind::Table) || is_written {
-        let message = format!("a view writes to {}, so nothing else can", into.text);
-        return Err(SqlError::new(message).at(into.place));
-    }
-    let origins = catalog.origins(reads.to_vec());
-    if origins.iter().any(|name| topic_of(name) == topic) {
-        let message = format!("the query reads {}, so it would never end", into.text);
-        return Err(SqlError::new(message).at(into.place));
-    }
-    Ok(())
-}
-
-/// Fails if another sink writes to the same table. Every row would be there twice, or one would undo what the other does.
-fn check_alone(name: &Name, sink: &SinkJob, catalog: &Catalog) -> Result<(), SqlError> {
-    for (other, definition) in catalog.jobs() {
-        if definition.kind != Kind::Sink || other == name.text {
-            continue;
-        }
-        let stored = SinkJob::stored(definition, catalog);
-        if stored.is_ok_and(|stored| stored.has_same_table(sink)) {
-            let message = format!("the SINK {other} writes to this table already");
-            let hint = "choose another one: WITH (table = '...')";
-            return Err(SqlError::new(message).hint(hint).at(name.place));
-        }
-    }
-    Ok(())
-}
-
-/// Fails if a job's dead letters would flow back into it, or mix with its result.
-fn check_dead_letters(job: &Definition, catalog: &Catalog) -> Result<(), SqlError> {
-    let topics = catalog.topics();
-    let origins = catalog.origins(job.reads.clone());
-    let names = origins.iter().chain(&job.writes);
-    let mut used = names.filter_map(|name| topics.get(name)).chain(&job.schema);
-    if !used.any(|schema| schema.topic == job.dead_letters) {
-        return Ok(());
-    }
-    let topic = &job.dead_letters;
-    let message = format!("the job uses topic {topic}, so its dead letters can't go there");
-    let hint = "choose another one: WITH (errors.deadletterqueue.topic.name = '...')";
-    Err(SqlError::new(message).hint(hint))
-}
-
 /// Creates the topic for a result, because a reader may start before the first row. A table's rows must never expire.
 async fn create_output(cluster: &Cluster, rows: &TopicSchema) -> Result<(), ClientError> {
     let policy = if rows.is_table() { "compact" } else { "delete" };
     create_topic(cluster, &rows.topic, &[("cleanup.policy", policy)]).await
-}
-
-/// Fails if a view would write to the topic of something else.
-fn check_topic(
-    name: &Name,
-    topic: &str,
-    topics: &BTreeMap<String, TopicSchema>,
-) -> Result<(), SqlError> {
-    if topics.values().all(|schema| schema.topic != topic) {
-        return Ok(());
-    }
-    let message = format!("topic {topic} is used by a source or table");
-    let hint = "write the view to another topic: WITH (topic = '...')";
-    Err(SqlError::new(message).hint(hint).at(name.place))
 }
 
 /// Fails if a new view would write to a topic that has records already.

@@ -18,6 +18,7 @@ use mainstem_client::{ClientError, Cluster, ClusterOptions, LogTable};
 use mainstem_protocol::Str;
 use serde_json::Value;
 
+use crate::define::unknown;
 use crate::definitions::{Catalog, Definition, Definitions};
 use crate::error::SqlError;
 use crate::planner_error::explain;
@@ -194,26 +195,6 @@ impl Session {
             }
         };
         Ok(names.iter().filter(is_job).filter_map(warning).collect())
-    }
-}
-
-fn unknown(name: &Name, catalog: &Catalog) -> SqlError {
-    if let Some(found) = catalog.get(&name.text) {
-        let message = format!(
-            "{} is a {}, not a source, table or view",
-            name.text, found.kind
-        );
-        return SqlError::new(message).at(name.place);
-    }
-    let error =
-        SqlError::new(format!("there is no source or table \"{}\"", name.text)).at(name.place);
-    let names = catalog.in_order().into_iter().map(|(name, _)| name);
-    match mainstem_stdx::nearest(&name.text, names) {
-        Some(meant) => error.hint(format!("did you mean \"{meant}\"?")),
-        None => error.hint(format!(
-            "CREATE SOURCE {} (column TYPE, ...) WITH (topic = '...')",
-            name.text
-        )),
     }
 }
 

@@ -1,0 +1,230 @@
+//! Turns a statement into a definition, with every check that needs no cluster. Sessions and scripts share it.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use datafusion::sql::sqlparser::ast;
+
+use crate::body::ViewBody;
+use crate::definitions::{Catalog, Definition};
+use crate::error::SqlError;
+use crate::schema::TopicSchema;
+use crate::sink::SinkJob;
+use crate::statement::{Kind, Name, Options, same_text};
+use crate::view::View;
+
+/// A statement that is about to join a catalog.
+pub(crate) struct Draft<'a> {
+    pub(crate) statement: &'a str,
+    /// Paths in the statement are relative to it.
+    pub(crate) directory: &'a Path,
+    pub(crate) catalog: &'a Catalog,
+}
+
+/// A planned view or `INSERT`.
+pub(crate) struct Query {
+    pub(crate) view: View,
+    pub(crate) body: ViewBody,
+    /// The rows of the topic that it writes.
+    pub(crate) result: TopicSchema,
+}
+
+impl Draft<'_> {
+    pub(crate) fn topic(&self, schema: TopicSchema) -> Definition {
+        let kind = kind_of(&schema);
+        Definition {
+            schema: Some(schema),
+            ..self.definition(kind)
+        }
+    }
+
+    pub(crate) fn view(
+        &self,
+        name: &Name,
+        query: Box<ast::Query>,
+        options: Options,
+    ) -> Result<(Definition, Query), SqlError> {
+        let view = View::new(name, query, options, self.catalog.topics())?;
+        check_topic(name, &view.topic, &view.topics)?;
+        let (body, result) = view.plan()?;
+        let definition = Definition {
+            schema: Some(result.clone()),
+            dead_letters: view.dead_letters.clone(),
+            reads: body.reads(),
+            ..self.definition(Kind::View)
+        };
+        Ok((definition, Query { view, body, result }))
+    }
+
+    /// The name of the job with this statement, or else the first free one of `insert_into_t`, `insert_into_t_2` and so on.
+    pub(crate) fn name_of_insert(&self, into: &Name) -> Name {
+        let first = format!("insert_into_{}", into.text);
+        let names = (2..).map(|number| format!("{first}_{number}"));
+        let mut names = std::iter::once(first.clone()).chain(names);
+        let mut jobs = self.catalog.jobs().into_iter();
+        let running = jobs.find(|(_, job)| same_text(&job.statement, self.statement));
+        let running = running.map(|(name, _)| name.to_owned());
+        let name = running.or_else(|| names.find(|name| self.catalog.get(name).is_none()));
+        Name {
+            text: name.unwrap_or(first),
+            place: into.place,
+        }
+    }
+
+    pub(crate) fn insert(
+        &self,
+        name: &str,
+        into: &Name,
+        query: Box<ast::Query>,
+        options: Options,
+    ) -> Result<(Definition, Query), SqlError> {
+        let result = self.rows(into)?;
+        let view = View::insert(name, into, query, options, self.catalog.topics())?;
+        let reads = ViewBody::new(&view.query, &view.topics, &view.topic)?
+            .0
+            .reads();
+        check_target(self.catalog, into, &reads)?;
+        let (body, _) = view.plan()?;
+        let definition = Definition {
+            dead_letters: view.dead_letters.clone(),
+            reads,
+            writes: Some(into.text.clone()),
+            ..self.definition(Kind::Insert)
+        };
+        Ok((definition, Query { view, body, result }))
+    }
+
+    pub(crate) fn sink(
+        &self,
+        name: &Name,
+        from: &Name,
+        options: Options,
+    ) -> Result<(Definition, SinkJob), SqlError> {
+        let sink = SinkJob::new(name, self.rows(from)?, options, self.directory)?;
+        check_alone(name, &sink, self.catalog)?;
+        let definition = Definition {
+            file: sink.file().map(Path::to_owned),
+            dead_letters: sink.dead_letters.clone(),
+            reads: vec![from.text.clone()],
+            ..self.definition(Kind::Sink)
+        };
+        Ok((definition, sink))
+    }
+
+    fn rows(&self, name: &Name) -> Result<TopicSchema, SqlError> {
+        let found = self.catalog.get(&name.text);
+        let rows = found.and_then(|found| found.schema.clone());
+        rows.ok_or_else(|| unknown(name, self.catalog))
+    }
+
+    /// A definition without rows and inputs. Its number is set when it is stored.
+    fn definition(&self, kind: Kind) -> Definition {
+        Definition {
+            number: 0,
+            kind,
+            statement: self.statement.to_owned(),
+            directory: self.directory.display().to_string(),
+            schema: None,
+            reads: Vec::new(),
+            writes: None,
+            file: None,
+            dead_letters: String::new(),
+            is_paused: false,
+            restarts: 0,
+        }
+    }
+}
+
+pub(crate) fn kind_of(schema: &TopicSchema) -> Kind {
+    match schema.is_table() {
+        true => Kind::Table,
+        false => Kind::Source,
+    }
+}
+
+pub(crate) fn unknown(name: &Name, catalog: &Catalog) -> SqlError {
+    if let Some(found) = catalog.get(&name.text) {
+        let message = format!(
+            "{} is a {}, not a source, table or view",
+            name.text, found.kind
+        );
+        return SqlError::new(message).at(name.place);
+    }
+    let error =
+        SqlError::new(format!("there is no source or table \"{}\"", name.text)).at(name.place);
+    let names = catalog.in_order().into_iter().map(|(name, _)| name);
+    match mainstem_stdx::nearest(&name.text, names) {
+        Some(meant) => error.hint(format!("did you mean \"{meant}\"?")),
+        None => error.hint(format!(
+            "CREATE SOURCE {} (column TYPE, ...) WITH (topic = '...')",
+            name.text
+        )),
+    }
+}
+
+/// Fails if a query can't write to this source or table.
+fn check_target(catalog: &Catalog, into: &Name, reads: &[String]) -> Result<(), SqlError> {
+    let Some(target) = catalog.get(&into.text) else {
+        return Err(unknown(into, catalog));
+    };
+    let topics = catalog.topics();
+    let topic_of = |name: &str| topics.get(name).map(|schema| &schema.topic);
+    let topic = topic_of(&into.text);
+    let mut views = catalog.jobs().into_iter();
+    let is_written = views.any(|(name, job)| job.kind == Kind::View && topic_of(name) == topic);
+    if !matches!(target.kind, Kind::Source | Kind::Table) || is_written {
+        let message = format!("a view writes to {}, so nothing else can", into.text);
+        return Err(SqlError::new(message).at(into.place));
+    }
+    let origins = catalog.origins(reads.to_vec());
+    if origins.iter().any(|name| topic_of(name) == topic) {
+        let message = format!("the query reads {}, so it would never end", into.text);
+        return Err(SqlError::new(message).at(into.place));
+    }
+    Ok(())
+}
+
+/// Fails if another sink writes to the same table. Every row would be there twice, or one would undo what the other does.
+fn check_alone(name: &Name, sink: &SinkJob, catalog: &Catalog) -> Result<(), SqlError> {
+    for (other, definition) in catalog.jobs() {
+        if definition.kind != Kind::Sink || other == name.text {
+            continue;
+        }
+        let stored = SinkJob::stored(definition, catalog);
+        if stored.is_ok_and(|stored| stored.has_same_table(sink)) {
+            let message = format!("the SINK {other} writes to this table already");
+            let hint = "choose another one: WITH (table = '...')";
+            return Err(SqlError::new(message).hint(hint).at(name.place));
+        }
+    }
+    Ok(())
+}
+
+/// Fails if a job's dead letters would flow back into it, or mix with its result.
+pub(crate) fn check_dead_letters(job: &Definition, catalog: &Catalog) -> Result<(), SqlError> {
+    let topics = catalog.topics();
+    let origins = catalog.origins(job.reads.clone());
+    let names = origins.iter().chain(&job.writes);
+    let mut used = names.filter_map(|name| topics.get(name)).chain(&job.schema);
+    if !used.any(|schema| schema.topic == job.dead_letters) {
+        return Ok(());
+    }
+    let topic = &job.dead_letters;
+    let message = format!("the job uses topic {topic}, so its dead letters can't go there");
+    let hint = "choose another one: WITH (errors.deadletterqueue.topic.name = '...')";
+    Err(SqlError::new(message).hint(hint))
+}
+
+/// Fails if a view would write to the topic of something else.
+fn check_topic(
+    name: &Name,
+    topic: &str,
+    topics: &BTreeMap<String, TopicSchema>,
+) -> Result<(), SqlError> {
+    if topics.values().all(|schema| schema.topic != topic) {
+        return Ok(());
+    }
+    let message = format!("topic {topic} is used by a source or table");
+    let hint = "write the view to another topic: WITH (topic = '...')";
+    Err(SqlError::new(message).hint(hint).at(name.place))
+}

@@ -1,0 +1,97 @@
+//! Finds the input columns that each column of a result is computed from.
+//!
+//! A column that only chooses rows, in a `WHERE` or an `ON`, is no origin.
+
+use std::collections::BTreeSet;
+
+use datafusion::common::Column as Named;
+use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
+
+use crate::schema::Column;
+
+/// A column of a source, table or view.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Origin {
+    pub relation: String,
+    /// `*` if only the number of rows matters, as in `count(*)`.
+    pub column: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ColumnLineage {
+    pub column: String,
+    /// Empty for a constant.
+    pub origins: BTreeSet<Origin>,
+}
+
+pub(super) fn trace(plan: &LogicalPlan, columns: &[Column]) -> Vec<ColumnLineage> {
+    let lineage = |(column, origins): (&Column, _)| ColumnLineage {
+        column: column.name.clone(),
+        origins,
+    };
+    columns.iter().zip(origins(plan)).map(lineage).collect()
+}
+
+/// The origins of each column of a plan.
+fn origins(plan: &LogicalPlan) -> Vec<BTreeSet<Origin>> {
+    let inputs = plan.inputs().into_iter();
+    let inputs: Vec<_> = inputs
+        .map(|input| (input.schema(), origins(input)))
+        .collect();
+    let of_column = |column: &Named| {
+        let mut inputs = inputs.iter();
+        let found = inputs.find_map(|(schema, all)| all.get(schema.maybe_index_of_column(column)?));
+        found.cloned().unwrap_or_default()
+    };
+    let of_expr = |expr: &Expr| expr.column_refs().into_iter().flat_map(of_column).collect();
+    let of_total = |expr: &Expr| match expr.any_column_refs() {
+        true => of_expr(expr),
+        false => rows(plan),
+    };
+    let of_position = |at: usize| {
+        let found = inputs.iter().filter_map(|(_, all)| all.get(at));
+        found.flatten().cloned().collect()
+    };
+    let fields = plan.schema().fields();
+    match plan {
+        LogicalPlan::TableScan(scan) => {
+            let names = fields.iter().map(|field| field.name());
+            names
+                .map(|name| origin(scan.table_name.table(), name))
+                .collect()
+        }
+        LogicalPlan::Projection(projection) => projection.expr.iter().map(of_expr).collect(),
+        LogicalPlan::Distinct(Distinct::On(on)) => on.select_expr.iter().map(of_expr).collect(),
+        LogicalPlan::Aggregate(aggregate) => {
+            let groups = aggregate.group_expr.iter().map(of_expr);
+            groups
+                .chain(aggregate.aggr_expr.iter().map(of_total))
+                .collect()
+        }
+        LogicalPlan::Window(window) => {
+            let passed = (0..window.input.schema().fields().len()).map(of_position);
+            passed
+                .chain(window.window_expr.iter().map(of_total))
+                .collect()
+        }
+        LogicalPlan::Union(_) | LogicalPlan::SubqueryAlias(_) => {
+            (0..fields.len()).map(of_position).collect()
+        }
+        _ => plan.schema().columns().iter().map(of_column).collect(),
+    }
+}
+
+/// The rows of everything that a plan reads.
+fn rows(plan: &LogicalPlan) -> BTreeSet<Origin> {
+    match plan {
+        LogicalPlan::TableScan(scan) => origin(scan.table_name.table(), "*"),
+        _ => plan.inputs().into_iter().flat_map(rows).collect(),
+    }
+}
+
+fn origin(relation: &str, column: &str) -> BTreeSet<Origin> {
+    BTreeSet::from([Origin {
+        relation: relation.to_owned(),
+        column: column.to_owned(),
+    }])
+}

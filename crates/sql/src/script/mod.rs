@@ -1,0 +1,223 @@
+//! Plans a set of statements without a cluster, with the same checks as a session.
+
+mod order;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use mainstem_registry::Registry;
+use mainstem_schema::Schema;
+
+use crate::define::{Draft, Query, check_dead_letters};
+use crate::definitions::{Catalog, Definition};
+use crate::error::SqlError;
+use crate::now::run_now;
+use crate::plan::{ColumnLineage, Explained};
+use crate::registry::derive;
+use crate::schema::{Column, TopicSchema};
+use crate::statement::{Kind, Name, Parsed, Statement};
+use crate::watch::Destination;
+
+/// Definitions that fit together.
+#[derive(Clone, Debug)]
+pub struct Script {
+    definitions: Vec<Planned>,
+    catalog: Catalog,
+    registry: Registry,
+}
+
+/// A source, table, view, `INSERT` or sink of a script.
+#[derive(Clone, Debug)]
+pub struct Planned {
+    /// The position of its statement in the input of [`Script::plan`].
+    pub index: usize,
+    pub name: String,
+    pub kind: Kind,
+    pub text: String,
+    pub parsed: Parsed,
+    /// The sources, tables and views that it reads.
+    pub reads: Vec<String>,
+    /// The source or table that an `INSERT` writes to.
+    pub writes: Option<String>,
+    /// `None` for an `INSERT` and a sink.
+    pub schema: Option<TopicSchema>,
+    /// The topic for what a job can't process.
+    pub dead_letters: Option<String>,
+    /// The table that a sink writes.
+    pub destination: Option<Destination>,
+    /// The stages of a view or an `INSERT`.
+    pub explained: Vec<Explained>,
+    /// The origins of the columns of a view or an `INSERT`.
+    pub lineage: Vec<ColumnLineage>,
+}
+
+/// Why a statement of a script can't run.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{error}")]
+pub struct ScriptError {
+    /// The position of the statement in the input of [`Script::plan`].
+    pub index: usize,
+    pub error: SqlError,
+}
+
+impl Default for Script {
+    fn default() -> Self {
+        Self {
+            definitions: Vec::new(),
+            catalog: Catalog::default(),
+            registry: Registry::in_memory(),
+        }
+    }
+}
+
+impl Script {
+    /// Plans statements that come in any order. `schemas` stands in for the registry, by subject.
+    ///
+    /// A statement that uses a failed one is skipped, so each mistake gives one error.
+    pub fn plan(
+        statements: Vec<Parsed>,
+        schemas: &BTreeMap<String, Arc<Schema>>,
+    ) -> Result<Self, Vec<ScriptError>> {
+        let mut script = Self::default();
+        for (subject, schema) in schemas {
+            let registered =
+                script
+                    .registry
+                    .register(subject, schema.schema_type(), schema.canonical(), &[]);
+            // Only a statement that needs the subject fails.
+            if let Err(error) = run_now(registered) {
+                tracing::warn!(%error, "subject {subject} has no schema");
+            }
+        }
+        let needs = order::needs(&statements);
+        let sorted = order::sort(&statements, &needs).map_err(|error| vec![error])?;
+        let mut statements: BTreeMap<_, _> = statements.into_iter().enumerate().collect();
+        let (mut errors, mut failed) = (Vec::new(), BTreeSet::new());
+        for (index, parsed) in sorted.iter().filter_map(|at| statements.remove_entry(at)) {
+            if needs[index].iter().any(|need| failed.contains(need)) {
+                failed.insert(index);
+            } else if let Err(error) = script.add(index, &parsed) {
+                failed.insert(index);
+                errors.push(ScriptError {
+                    index,
+                    error: error.at(parsed.place),
+                });
+            }
+        }
+        errors.sort_by_key(|error| error.index);
+        match errors.is_empty() {
+            true => Ok(script),
+            false => Err(errors),
+        }
+    }
+
+    /// Each definition comes after those that it uses.
+    pub fn definitions(&self) -> &[Planned] {
+        &self.definitions
+    }
+
+    pub fn get(&self, name: &str) -> Option<&Planned> {
+        self.definitions.iter().find(|found| found.name == name)
+    }
+
+    /// The given schemas, and those of views that write Avro.
+    pub fn registry(&self) -> &Registry {
+        &self.registry
+    }
+
+    fn add(&mut self, index: usize, parsed: &Parsed) -> Result<(), SqlError> {
+        let draft = Draft {
+            statement: &parsed.text,
+            directory: Path::new(""),
+            catalog: &self.catalog,
+        };
+        let name = new_name(&draft, &parsed.statement)?;
+        let mut destination = None;
+        let with_query = |(definition, query)| (definition, Some(query));
+        let (definition, query) = match parsed.statement.clone() {
+            Statement::CreateTopic { schema, .. } => (draft.topic(schema), None),
+            Statement::CreateFromRegistry { schema, key, .. } => (
+                draft.topic(run_now(derive(&self.registry, schema, key))?),
+                None,
+            ),
+            Statement::CreateView { query, options, .. } => {
+                with_query(draft.view(&name, query, options)?)
+            }
+            Statement::Insert {
+                into,
+                query,
+                options,
+            } => with_query(draft.insert(&name.text, &into, query, options)?),
+            Statement::CreateSink { from, options, .. } => {
+                let (definition, sink) = draft.sink(&name, &from, options)?;
+                destination = Some(sink.destination());
+                (definition, None)
+            }
+            _ => return Err(defines_nothing()),
+        };
+        check_dead_letters(&definition, &self.catalog)?;
+        let mut planned = Planned::new(index, &name, parsed, &definition);
+        planned.destination = destination;
+        if let Some(Query { view, body, .. }) = query {
+            planned.explained = body.explain().to_vec();
+            planned.lineage.clone_from(&body.lineage);
+            run_now(view.register(body, self.registry.clone()))?;
+        }
+        self.definitions.push(planned);
+        self.catalog.push(name.text, definition);
+        Ok(())
+    }
+}
+
+impl Planned {
+    fn new(index: usize, name: &Name, parsed: &Parsed, definition: &Definition) -> Self {
+        Self {
+            index,
+            name: name.text.clone(),
+            kind: definition.kind,
+            text: parsed.text.clone(),
+            parsed: parsed.clone(),
+            reads: definition.reads.clone(),
+            writes: definition.writes.clone(),
+            schema: definition.schema.clone(),
+            dead_letters: definition.is_job().then(|| definition.dead_letters.clone()),
+            destination: None,
+            explained: Vec::new(),
+            lineage: Vec::new(),
+        }
+    }
+
+    /// The topic with the rows of a source, table or view.
+    pub fn topic(&self) -> Option<&str> {
+        self.schema.as_ref().map(|schema| schema.topic.as_str())
+    }
+
+    pub fn columns(&self) -> &[Column] {
+        self.schema.as_ref().map_or(&[], |schema| &schema.columns)
+    }
+
+    /// The columns of the primary key. Empty if rows are only added.
+    pub fn key(&self) -> Vec<&str> {
+        let key = self.schema.iter().flat_map(|schema| &schema.primary_key);
+        let columns = key.filter_map(|at| self.columns().get(*at));
+        columns.map(|column| column.name.as_str()).collect()
+    }
+}
+
+fn new_name(draft: &Draft<'_>, statement: &Statement) -> Result<Name, SqlError> {
+    let name = match statement {
+        Statement::Insert { into, .. } => draft.name_of_insert(into),
+        other => order::created(other).ok_or_else(defines_nothing)?.clone(),
+    };
+    if draft.catalog.get(&name.text).is_some() {
+        let error = SqlError::new(format!("\"{}\" is defined twice", name.text));
+        return Err(error.hint("remove or rename one of the two").at(name.place));
+    }
+    Ok(name)
+}
+
+fn defines_nothing() -> SqlError {
+    SqlError::new("this statement defines nothing")
+        .hint("use only CREATE and INSERT INTO here; run other statements with mainstem sql")
+}

@@ -1,0 +1,118 @@
+//! Sorts statements so that each comes after those that it uses.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{self, Visit, Visitor};
+
+use super::ScriptError;
+use crate::error::SqlError;
+use crate::statement::{Name, Parsed, Statement, normal};
+
+/// The name that a statement creates.
+pub(super) fn created(statement: &Statement) -> Option<&Name> {
+    match statement {
+        Statement::CreateTopic { name, .. }
+        | Statement::CreateFromRegistry { name, .. }
+        | Statement::CreateView { name, .. }
+        | Statement::CreateSink { name, .. } => Some(name),
+        _ => None,
+    }
+}
+
+/// For each statement, the indexes of those that it uses.
+pub(super) fn needs(statements: &[Parsed]) -> Vec<Vec<usize>> {
+    let creator = |name: &String| {
+        let mut names = statements.iter().map(|parsed| created(&parsed.statement));
+        names.position(|created| created.is_some_and(|created| created.text == *name))
+    };
+    let needs = |parsed: &Parsed| uses(&parsed.statement).iter().filter_map(creator).collect();
+    statements.iter().map(needs).collect()
+}
+
+/// Returns indexes: sources and tables first, the others as written where that is possible.
+pub(super) fn sort(statements: &[Parsed], needs: &[Vec<usize>]) -> Result<Vec<usize>, ScriptError> {
+    let mut left: BTreeSet<usize> = (0..statements.len()).collect();
+    let is_input = |at: &usize| uses(&statements[*at].statement).is_empty();
+    let mut sorted: Vec<usize> = left.extract_if(.., is_input).collect();
+    while let Some(&first) = left.first() {
+        let awaited = |at: usize| needs[at].iter().copied().find(|need| left.contains(need));
+        let (mut path, mut last) = (vec![first], first);
+        while let Some(next) = awaited(last) {
+            if let Some(start) = path.iter().position(|at| *at == next) {
+                return Err(cycle(statements, &path[start..]));
+            }
+            path.push(next);
+            last = next;
+        }
+        left.remove(&last);
+        sorted.push(last);
+    }
+    Ok(sorted)
+}
+
+fn cycle(statements: &[Parsed], members: &[usize]) -> ScriptError {
+    let index = members[0];
+    let names = members.iter().chain([&index]);
+    let names = names.filter_map(|at| created(&statements[*at].statement));
+    let names: Vec<&str> = names.map(|name| name.text.as_str()).collect();
+    let error = SqlError::new(format!("there is a cycle: {}", names.join(" reads ")))
+        .hint("a view can't depend on its own result; read a source or table instead")
+        .at(statements[index].place);
+    ScriptError { index, error }
+}
+
+fn uses(statement: &Statement) -> BTreeSet<String> {
+    let mut found = Relations::default();
+    if let Statement::CreateView { query, .. } | Statement::Insert { query, .. } = statement {
+        let _ = query.visit(&mut found);
+    }
+    if let Statement::Insert { into: name, .. } | Statement::CreateSink { from: name, .. } =
+        statement
+    {
+        found.names.insert(name.text.clone());
+    }
+    found.names
+}
+
+/// Collects the names that a query reads, without those of its `WITH` clauses.
+#[derive(Default)]
+struct Relations {
+    names: BTreeSet<String>,
+    /// For each open query: the names of its `WITH` clause, and how many of its subqueries have ended. The parts of the clause are the
+    /// first subqueries, and a name counts only after its part.
+    scopes: Vec<(Vec<String>, usize)>,
+}
+
+impl Visitor for Relations {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &ast::Query) -> ControlFlow<()> {
+        let parts = query.with.iter().flat_map(|with| &with.cte_tables);
+        let names = parts.map(|part| normal(part.alias.name.clone()));
+        self.scopes.push((names.collect(), 0));
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, _: &ast::Query) -> ControlFlow<()> {
+        self.scopes.pop();
+        if let Some((_, ended)) = self.scopes.last_mut() {
+            *ended += 1;
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_relation(&mut self, relation: &ast::ObjectName) -> ControlFlow<()> {
+        let last = relation.0.last().and_then(|part| part.as_ident());
+        if let Some(name) = last.cloned().map(normal) {
+            let mut local = self
+                .scopes
+                .iter()
+                .flat_map(|(names, ended)| names.iter().take(*ended));
+            if !local.any(|local| *local == name) {
+                self.names.insert(name);
+            }
+        }
+        ControlFlow::Continue(())
+    }
+}
