@@ -3,7 +3,7 @@
 use mainstem_client::Record;
 
 use crate::job::JobError;
-use crate::{Output, State};
+use crate::{Clock, Output, State, Timing};
 
 /// The computation of a job.
 ///
@@ -13,16 +13,21 @@ pub trait Body: Send {
     /// Why a job can't go on. One bad record is no reason: reject it with [`Output::reject`].
     type Error: std::error::Error + Send + Sync + 'static;
 
+    /// A body with timed topics passes their events to the [`Clock`], and advances it in every step. It also gets steps without records.
+    fn timing(&self) -> Timing {
+        Timing::default()
+    }
+
     /// Fetches what [`Self::step`] needs for these records, such as their schemas. It must find the same every time.
     fn prepare(&mut self, _: &[Record]) -> impl Future<Output = Result<(), JobError>> {
         async { Ok(()) }
     }
 
-    /// Processes the records of one transaction. Records of a partition are in the order of their offsets. `now` is the time in milliseconds.
+    /// Processes the records of one transaction. Records of a partition are in the order of their offsets.
     fn step(
         &mut self,
         records: &[Record],
-        now: i64,
+        clock: &mut Clock,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), Self::Error>;

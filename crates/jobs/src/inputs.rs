@@ -2,8 +2,8 @@
 //!
 //! Invariant: a stream is read only after every table was read to the end that it had at the start. So lookups find what was there.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_client::Record;
 use mainstem_protocol::Str;
@@ -49,6 +49,7 @@ pub(crate) struct Inputs {
     /// The ends at the last request to catch up.
     caught_up: Ends,
     looked_at: i64,
+    paused: BTreeSet<Place>,
 }
 
 impl Inputs {
@@ -86,6 +87,7 @@ impl Inputs {
             is_waiting: true,
             caught_up: Ends::of(&topics),
             looked_at: log.now(),
+            paused: BTreeSet::new(),
             topics,
         };
         for topic in inputs.topics.values() {
@@ -139,6 +141,17 @@ impl Inputs {
             self.is_waiting = false;
             self.assign(log);
         }
+    }
+
+    /// Pauses these partitions of streams, and resumes all others.
+    pub(crate) fn pause(&mut self, log: &mut impl Log, places: BTreeSet<Place>) {
+        if self.is_waiting {
+            return;
+        }
+        for place in self.paused.symmetric_difference(&places) {
+            log.set_paused(place, places.contains(place));
+        }
+        self.paused = places;
     }
 
     /// Looks for new partitions and log ends.

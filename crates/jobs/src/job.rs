@@ -33,6 +33,11 @@ impl Job {
         Str::from(format!("mainstem.{}", self.name))
     }
 
+    /// The topic for records that came too late. It is created with the first one.
+    pub fn late_topic(&self) -> Str {
+        Str::from(format!("late.{}", self.name))
+    }
+
     /// The topic with the job's state and positions.
     pub fn state_topic(&self) -> Str {
         Str::from(format!("mainstem.{}.state", self.name))
@@ -75,6 +80,9 @@ pub enum JobError {
         offset: i64,
         cause: String,
     },
+    /// The watermark moved without a record, and the result doesn't fit into a transaction.
+    #[error("too much closes at once: {cause}; use shorter windows or fewer groups")]
+    ClosesTooMuch { cause: String },
     /// Another worker runs the job now.
     #[error("another worker has taken over {job}")]
     TakenOver { job: Str },

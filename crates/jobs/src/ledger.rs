@@ -1,4 +1,4 @@
-//! The state topic of a job: its state, its progress and the counts of its dead letters.
+//! The state topic of a job: its state, its progress, its clock, and the counts of its dead letters and late records.
 //!
 //! The first byte of a key tells the entries of the body from those of the runtime. All of them change in the transaction of a step, so they
 //! can't disagree.
@@ -10,6 +10,7 @@ use bytes::Bytes;
 use mainstem_client::{NewRecord, NewTopic, Record};
 use mainstem_protocol::Str;
 
+use crate::clock::{Clock, EventTime};
 use crate::job::{Job, JobError};
 use crate::limits::{CAUSE_CHARS, CAUSES_MAX, IDLE_WAIT};
 use crate::log::{Log, LogError};
@@ -22,6 +23,8 @@ const RUNTIME: u8 = 0;
 const BODY: u8 = 1;
 
 const PROGRESS: &[u8] = b"progress";
+const CLOCK: &[u8] = b"clock";
+const LATE: &[u8] = b"late";
 /// A cause of dead letters follows.
 const CAUSE: &[u8] = b"dead letters/";
 const OTHER_CAUSES: &str = "other causes";
@@ -40,6 +43,7 @@ pub(crate) struct Ledger {
     runtime: State,
     pub(crate) state: State,
     pub(crate) progress: Progress,
+    pub(crate) clock: Clock,
 }
 
 impl Ledger {
@@ -58,6 +62,7 @@ impl Ledger {
             runtime: State::default(),
             state: State::default(),
             progress: Progress::default(),
+            clock: Clock::at(log.now()),
         };
         let found = log.find(&name).await?;
         let mut ranges = found.iter().flat_map(|topic| topic.partitions.values());
@@ -99,6 +104,9 @@ impl Ledger {
             let progress = Progress::decode(progress);
             ledger.progress = progress.ok_or_else(|| ledger.unreadable(range.end))?;
         }
+        if let Some(clock) = ledger.runtime.get(CLOCK) {
+            ledger.clock = Clock::decode(clock).ok_or_else(|| ledger.unreadable(range.end))?;
+        }
         Ok(ledger)
     }
 
@@ -123,18 +131,38 @@ impl Ledger {
         self.progress.positions = positions;
         let text = Bytes::from(self.progress.encode());
         self.runtime.put(Bytes::from_static(PROGRESS), text);
+        if self.clock.is_used() {
+            let text = Bytes::from(self.clock.encode());
+            self.runtime.put(Bytes::from_static(CLOCK), text);
+        }
+    }
+
+    fn late(&self) -> u64 {
+        self.runtime.get(LATE).map_or(0, number)
+    }
+
+    /// Counts late records of the current step.
+    pub(crate) fn count_late(&mut self, records: usize) {
+        let count = self.late() + u64::try_from(records).unwrap_or(0);
+        self.runtime
+            .put(Bytes::from_static(LATE), Bytes::from(count.to_string()));
+    }
+
+    /// `None` if the job doesn't follow event time.
+    pub(crate) fn event_time(&self) -> Option<EventTime> {
+        let watermark = self.clock.watermark();
+        self.clock.is_used().then(|| EventTime {
+            watermark: (watermark != Clock::START).then_some(watermark),
+            waits_for: self.clock.waits_for().cloned(),
+            late: self.late(),
+        })
     }
 
     /// Dead letters by cause.
     pub(crate) fn dead_letters(&self) -> BTreeMap<String, u64> {
         let counts = self.runtime.scan(CAUSE).map(|(key, count)| {
             let cause = key.get(CAUSE.len()..).unwrap_or_default();
-            let count = std::str::from_utf8(count).ok();
-            let count = count.and_then(|count| count.parse().ok());
-            (
-                String::from_utf8_lossy(cause).into_owned(),
-                count.unwrap_or(0),
-            )
+            (String::from_utf8_lossy(cause).into_owned(), number(count))
         });
         counts.collect()
     }
@@ -197,6 +225,11 @@ impl Ledger {
         self.state.commit();
         self.runtime.commit();
     }
+}
+
+fn number(text: &[u8]) -> u64 {
+    let text = std::str::from_utf8(text).ok();
+    text.and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
 /// A topic with one partition.

@@ -60,11 +60,7 @@ impl<'a> Letter<'a> {
                     (MESSAGE, Some(cause.as_bytes())),
                 ]);
                 // Ours come last, because readers take the last header of a name.
-                let theirs = record.headers.iter();
-                headers.splice(
-                    ..0,
-                    theirs.map(|(name, value)| (&name[..], value.as_deref())),
-                );
+                headers.splice(..0, headers_of(record));
             }
             Rejected::Row { cause, .. } => headers.push((MESSAGE, Some(cause.as_bytes()))),
         }
@@ -89,6 +85,30 @@ impl<'a> Letter<'a> {
             value,
             headers,
         }
+    }
+}
+
+pub(crate) fn headers_of(record: &Record) -> Headers<'_> {
+    let headers = record.headers.iter();
+    headers
+        .map(|(name, value)| (&name[..], value.as_deref()))
+        .collect()
+}
+
+/// A record as it was read, for another topic.
+pub(crate) fn copy<'a>(
+    record: &'a Record,
+    headers: &'a Headers<'a>,
+    topic: &'a Str,
+) -> NewRecord<'a> {
+    let (timestamp, key, value) = content(record);
+    NewRecord {
+        topic,
+        partition: Some(0),
+        timestamp,
+        key,
+        value,
+        headers,
     }
 }
 

@@ -7,6 +7,7 @@
 
 pub mod background;
 mod body;
+mod clock;
 mod inputs;
 mod job;
 mod ledger;
@@ -28,6 +29,7 @@ mod task;
 pub mod workers;
 
 pub use body::Body;
+pub use clock::{Clock, EventTime, Timing};
 pub use job::{Job, JobError};
 pub use log::{ClusterLog, Log, LogError, Place, Topic};
 pub use memory::{Faults, MemoryClient, MemoryLog};

@@ -44,3 +44,11 @@ pub const NICENESS: i32 = 10;
 pub const RECORD_BYTES_MAX: usize = 100 * 1024 * 1024;
 /// How long a reader of dead letters waits before it checks whether it is at their end.
 pub const LETTERS_POLL: Duration = Duration::from_millis(50);
+/// Records that all partitions together may be ahead of the job's watermark. A partition that has used its share is paused.
+pub const AHEAD_BYTES: usize = 32 * 1024 * 1024;
+/// The smallest such share: one fetch.
+pub const PARTITION_AHEAD_BYTES_MIN: usize = 1024 * 1024;
+/// How exactly those records are counted.
+pub const STRETCH_BYTES: usize = 128 * 1024;
+/// A request to catch up waits for partitions to become idle, unless that takes longer than this.
+pub const SETTLE_TIME_MAX: Duration = Duration::from_secs(30);

@@ -33,15 +33,26 @@ pub enum Rejected {
 pub struct Output {
     records: Vec<OutputRecord>,
     rejected: Vec<Rejected>,
+    late: Vec<Record>,
     warnings: Vec<String>,
     /// Bytes that may still be written.
     room: usize,
     is_full: bool,
+    asks_for_step: bool,
 }
 
 impl Default for Output {
     fn default() -> Self {
         Self::with_room(OUTPUT_BYTES)
+    }
+}
+
+impl From<Vec<Rejected>> for Output {
+    fn from(rejected: Vec<Rejected>) -> Self {
+        Self {
+            rejected,
+            ..Self::default()
+        }
     }
 }
 
@@ -51,9 +62,11 @@ impl Output {
         Self {
             records: Vec::new(),
             rejected: Vec::new(),
+            late: Vec::new(),
             warnings: Vec::new(),
             room: bytes,
             is_full: false,
+            asks_for_step: false,
         }
     }
 
@@ -95,6 +108,26 @@ impl Output {
     pub fn reject_row(&mut self, key: Bytes, cause: impl ToString) {
         let cause = cause.to_string();
         self.rejected.push(Rejected::Row { key, cause });
+    }
+
+    /// Puts a record, unchanged, into the topic for late records.
+    pub fn set_aside(&mut self, record: &Record) {
+        self.late.push(record.clone());
+    }
+
+    /// Asks for a step without records after this one, because more has closed than fits into one transaction.
+    pub fn ask_for_step(&mut self) {
+        self.asks_for_step = true;
+    }
+
+    /// True after [`Self::ask_for_step`].
+    pub fn asks_for_step(&self) -> bool {
+        self.asks_for_step
+    }
+
+    /// The late records, in order.
+    pub fn late(&self) -> &[Record] {
+        &self.late
     }
 
     /// What was written, in order.

@@ -6,13 +6,14 @@ use mainstem_client::Record;
 use mainstem_protocol::Str;
 
 use crate::body::Body;
+use crate::clock::{Clock, Timing};
 use crate::job::{Job, JobError};
+use crate::ledger::Ledger;
 use crate::limits::{OUTPUT_BYTES, RECORD_OUTPUT_BYTES};
 use crate::log::{Log, Topic};
 use crate::output::Output;
 use crate::progress::Position;
 use crate::session::Session;
-use crate::state::State;
 use crate::status::Status;
 use crate::task::{self, Claimed, Work};
 
@@ -46,22 +47,26 @@ impl<B: Body> Query<B> {
     fn compute(
         &mut self,
         records: &[Record],
-        now: i64,
-        state: &mut State,
+        ledger: &mut Ledger,
     ) -> Result<Option<Output>, JobError> {
         let room = match records.len() {
             ..=1 => RECORD_OUTPUT_BYTES,
             _ => OUTPUT_BYTES,
         };
         let mut output = Output::with_room(room);
-        let cause = match self.body.step(records, now, state, &mut output) {
-            Ok(()) if !output.is_full() => return Ok(Some(output)),
+        let (mut clock, state) = (ledger.clock.clone(), &mut ledger.state);
+        let cause = match self.body.step(records, &mut clock, state, &mut output) {
+            Ok(()) if !output.is_full() => {
+                ledger.clock = clock;
+                return Ok(Some(output));
+            }
             Ok(()) => format!("its result has more than {} MB", room >> 20),
             Err(error) if B::is_too_large(&error) => error.to_string(),
             Err(error) => return Err(JobError::Body(Box::new(error))),
         };
         state.abort();
         match records {
+            [] => Err(JobError::ClosesTooMuch { cause }),
             [only] => Err(JobError::TooLarge {
                 topic: only.topic.clone(),
                 partition: only.partition,
@@ -71,10 +76,57 @@ impl<B: Body> Query<B> {
             _ => Ok(None),
         }
     }
+
+    /// Commits the step over `records`, and the steps that it asks for.
+    async fn commit(
+        &mut self,
+        log: &mut impl Log,
+        session: &mut Session<'_>,
+        output: Output,
+        (records, unprocessed): (&[Record], &[Record]),
+    ) -> Result<(), JobError> {
+        let mut next = Some(output);
+        while let Some(output) = next.take() {
+            session.commit(log, &output, unprocessed).await?;
+            report(session, records, &output);
+            if output.asks_for_step() {
+                next = self.compute(&[], &mut session.ledger)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Idle partitions move the watermark, and some results exist without input: count(*) is 0.
+    async fn step_without_records(
+        &mut self,
+        log: &mut impl Log,
+        session: &mut Session<'_>,
+        is_first: bool,
+    ) -> Result<(), JobError> {
+        session.survey(log.now(), &[]);
+        let clock = &session.ledger.clock;
+        // The last step before a crash may have asked for another.
+        let is_due = clock.is_due() || (is_first && clock.watermark() > Clock::START);
+        let has_no_input = is_first && session.inputs.lag() == 0;
+        if !is_due && !has_no_input {
+            return Ok(());
+        }
+        match self.compute(&[], &mut session.ledger)? {
+            Some(output) if is_due || !output.records().is_empty() => {
+                self.commit(log, session, output, (&[], &[])).await?;
+            }
+            _ => session.ledger.state.abort(),
+        }
+        Ok(())
+    }
 }
 
 impl<B: Body> Work for Query<B> {
     const HAS_STATE: bool = true;
+
+    fn timing(&self) -> Timing {
+        self.body.timing()
+    }
 
     async fn claim(
         &mut self,
@@ -96,33 +148,36 @@ impl<B: Body> Work for Query<B> {
         _: bool,
     ) -> Result<usize, JobError> {
         self.body.prepare(records).await?;
-        let (mut left, mut count) = (records, records.len());
-        // Some results exist without input: count(*) is 0.
-        if std::mem::take(&mut self.is_new) && records.is_empty() && session.inputs.lag() == 0 {
-            match self.compute(&[], log.now(), &mut session.ledger.state)? {
-                Some(output) if !output.records().is_empty() => {
-                    let written = (output.records(), output.rejected());
-                    session.commit(log, written, &[]).await?;
-                }
-                _ => session.ledger.state.abort(),
-            }
+        let is_first = std::mem::take(&mut self.is_new);
+        if records.is_empty() {
+            self.step_without_records(log, session, is_first).await?;
         }
+        let (mut left, mut count) = (records, records.len());
         while !left.is_empty() {
             let (part, after) = left.split_at(count.min(left.len()));
-            let Some(output) = self.compute(part, log.now(), &mut session.ledger.state)? else {
+            session.survey(log.now(), after);
+            let watermark = session.ledger.clock.watermark();
+            let Some(output) = self.compute(part, &mut session.ledger)? else {
                 count = part.len() / 2;
                 continue;
             };
-            let written = (output.records(), output.rejected());
-            session.commit(log, written, after).await?;
-            let oldest = part.iter().map(|record| record.timestamp).min();
-            let (status, now) = (session.status, session.committed_at);
-            status.note_committed(written.0.len(), oldest.unwrap_or(now), now);
-            for problem in output.warnings() {
-                status.warn(format!("{}: {problem}", session.job.name));
+            self.commit(log, session, output, (part, after)).await?;
+            // If a closing window made the step too large, the next ones are small again.
+            if session.ledger.clock.watermark() > watermark {
+                count = count.saturating_mul(2);
             }
             left = after;
         }
         Ok(0)
+    }
+}
+
+/// Reports a step that is committed.
+fn report(session: &Session<'_>, records: &[Record], output: &Output) {
+    let oldest = records.iter().map(|record| record.timestamp).min();
+    let (status, now) = (session.status, session.committed_at);
+    status.note_committed(output.records().len(), oldest.unwrap_or(now), now);
+    for problem in output.warnings() {
+        status.warn(format!("{}: {problem}", session.job.name));
     }
 }

@@ -1,13 +1,17 @@
 //! What a job has while it runs: its state topic, its inputs, and one way to commit.
 
-use mainstem_client::{NewRecord, Record};
+use std::collections::BTreeSet;
 
+use mainstem_client::{NewRecord, Record};
+use mainstem_protocol::Str;
+
+use crate::clock::Timing;
 use crate::inputs::Inputs;
 use crate::job::{Job, JobError};
 use crate::ledger::{Ledger, new_topic};
-use crate::letters::Letter;
+use crate::letters::{Letter, copy, headers_of};
 use crate::log::Log;
-use crate::output::{OutputRecord, Rejected};
+use crate::output::{Output, Rejected};
 use crate::progress::{Position, next};
 use crate::status::Status;
 
@@ -22,7 +26,8 @@ pub(crate) struct Session<'a> {
     pub(crate) least: Vec<Position>,
     /// When the last transaction ended.
     pub(crate) committed_at: i64,
-    has_letters_topic: bool,
+    /// The topics for dead letters and late records, once they exist.
+    side_topics: BTreeSet<Str>,
 }
 
 impl<'a> Session<'a> {
@@ -41,26 +46,55 @@ impl<'a> Session<'a> {
             inputs,
             least,
             committed_at: 0,
-            has_letters_topic: false,
+            side_topics: BTreeSet::new(),
         }
+    }
+
+    /// Continues with the stored clock. Call it before the first commit.
+    pub(crate) fn start_clock(&mut self, timing: Timing, now: i64) {
+        let (stored, topics) = (&self.ledger.progress.positions, self.inputs.topics());
+        let is_same = |name: &Str| {
+            topics
+                .get(name)
+                .is_some_and(|topic| next(stored, topic, 0).is_some())
+        };
+        self.ledger.clock.retain(is_same);
+        self.ledger.clock.set_timing(timing);
+        self.survey(now, &[]);
+    }
+
+    /// Sets the clock for a step that ends before the `unprocessed` records.
+    pub(crate) fn survey(&mut self, now: i64, unprocessed: &[Record]) {
+        let positions = match self.ledger.clock.is_used() {
+            true => self.inputs.progress(unprocessed),
+            false => Vec::new(),
+        };
+        let ends = (self.inputs.topics(), self.inputs.looked_at());
+        self.ledger.clock.survey(now, ends, positions);
     }
 
     /// Tells other workers that this one runs the job now.
     pub(crate) async fn introduce(&mut self, log: &mut impl Log) -> Result<(), JobError> {
         self.ledger.progress.worker += 1;
-        self.commit(log, (&[], &[]), &[]).await
+        self.commit(log, &Output::default(), &[]).await
     }
 
-    /// Commits records, dead letters, the changes of the state and the positions in one transaction. Records that are `unprocessed` will be read
+    /// Commits the output, the clock, the changes of the state and the positions in one transaction. Records that are `unprocessed` will be read
     /// again after a crash.
     pub(crate) async fn commit(
         &mut self,
         log: &mut impl Log,
-        (records, rejected): (&[OutputRecord], &[Rejected]),
+        output: &Output,
         unprocessed: &[Record],
     ) -> Result<(), JobError> {
+        let (records, rejected, late) = (output.records(), output.rejected(), output.late());
+        let late_topic = self.job.late_topic();
+        if !late.is_empty() {
+            self.create_side_topic(log, &late_topic).await?;
+            self.ledger.count_late(late.len());
+        }
         if !rejected.is_empty() {
-            self.create_letters_topic(log).await?;
+            self.create_side_topic(log, &self.job.dead_letters).await?;
             self.ledger.count(rejected.iter().map(Rejected::cause));
         }
         let mut positions = self.inputs.progress(unprocessed);
@@ -81,11 +115,23 @@ impl<'a> Session<'a> {
         let headers: Vec<_> = headers.collect();
         let letters = letters.iter().zip(&headers);
         let letters = letters.map(|(letter, headers)| letter.record(self.job, headers, now));
-        let records = records.iter().map(NewRecord::from).chain(letters);
+        let late: Vec<_> = late
+            .iter()
+            .map(|record| (record, headers_of(record)))
+            .collect();
+        let late = late
+            .iter()
+            .map(|(record, headers)| copy(record, headers, &late_topic));
+        let records = records
+            .iter()
+            .map(NewRecord::from)
+            .chain(letters)
+            .chain(late);
         let mut keys = Vec::new();
         let records = records.chain(self.ledger.records(&mut keys, now));
         log.commit(records).await?;
         self.ledger.commit();
+        self.status.set_event_time(self.ledger.event_time());
         self.status.set_state_bytes(self.ledger.state.memory());
         self.committed_at = log.now();
         if !rejected.is_empty() {
@@ -94,13 +140,12 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    async fn create_letters_topic(&mut self, log: &mut impl Log) -> Result<(), JobError> {
-        let topic = &self.job.dead_letters;
-        if !self.has_letters_topic && log.find(topic).await?.is_none() {
+    async fn create_side_topic(&mut self, log: &mut impl Log, topic: &Str) -> Result<(), JobError> {
+        if !self.side_topics.contains(topic) && log.find(topic).await?.is_none() {
             let topic = new_topic(topic, &[("retention.ms", "-1")]);
             log.create(&topic).await?;
         }
-        self.has_letters_topic = true;
+        self.side_topics.insert(topic.clone());
         Ok(())
     }
 }

@@ -133,7 +133,7 @@ impl<S: Sink> Copying<S> {
                 }
             }
             if !letters.is_empty() {
-                session.commit(log, (&[], &letters), &[]).await?;
+                session.commit(log, &letters.into(), &[]).await?;
             }
         }
         // The next transaction stores this. Until then, the entries have no effect.
@@ -208,7 +208,7 @@ impl<S: Sink> Work for Copying<S> {
         });
         let letters: Vec<Rejected> = letters.collect();
         if !letters.is_empty() {
-            session.commit(log, (&[], &letters), &[]).await?;
+            session.commit(log, &letters.into(), &[]).await?;
         }
         let since = log.now() - *self.committed_at.get_or_insert(log.now());
         let since = Duration::from_millis(since.unsigned_abs());

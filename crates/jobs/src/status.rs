@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use crate::clock::EventTime;
+
 /// The request to process all existing records and then to end.
 const LAST: u64 = u64::MAX;
 
@@ -53,6 +55,7 @@ pub struct Status {
     state_bytes: AtomicU64,
     has_started: AtomicBool,
     dead_letters: Mutex<BTreeMap<String, u64>>,
+    event_time: Mutex<Option<EventTime>>,
     messages: Mutex<Messages>,
     wanted: watch::Sender<Wanted>,
     /// The highest request that is done.
@@ -72,6 +75,7 @@ impl Default for Status {
             state_bytes: AtomicU64::new(0),
             has_started: AtomicBool::new(false),
             dead_letters: Mutex::default(),
+            event_time: Mutex::default(),
             messages: Mutex::default(),
             wanted: watch::Sender::new(Wanted {
                 mode: Mode::Running,
@@ -136,6 +140,11 @@ impl Status {
     /// Dead letters by cause, since the job was created.
     pub fn dead_letters(&self) -> BTreeMap<String, u64> {
         lock(&self.dead_letters).clone()
+    }
+
+    /// `None` if the job doesn't follow event time.
+    pub fn event_time(&self) -> Option<EventTime> {
+        lock(&self.event_time).clone()
     }
 
     /// The last problem that didn't end the job.
@@ -289,6 +298,10 @@ impl Status {
 
     pub fn set_lag(&self, records: u64) {
         self.lag.store(records, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_event_time(&self, time: Option<EventTime>) {
+        *lock(&self.event_time) = time;
     }
 
     pub(crate) fn set_skipped(&self, records: u64) {

@@ -11,6 +11,7 @@ use mainstem_protocol::Str;
 use mainstem_stdx::Backoff;
 use tokio::sync::watch;
 
+use crate::clock::{Read, Settling, Timing};
 use crate::inputs::Inputs;
 use crate::job::{Job, JobError};
 use crate::ledger::Ledger;
@@ -33,6 +34,11 @@ pub(crate) struct Claimed {
 pub(crate) trait Work {
     /// Whether the job computes with what it has read before. Then it can't go on without its state topic.
     const HAS_STATE: bool;
+
+    /// See [`crate::Body::timing`].
+    fn timing(&self) -> Timing {
+        Timing::default()
+    }
 
     /// Finds the positions to continue at. `stored` are those in the state topic.
     async fn claim(
@@ -131,7 +137,7 @@ fn size(record: &Record) -> usize {
     size_of::<Record>() + length(&record.key) + length(&record.value)
 }
 
-fn ms(time: Duration) -> i64 {
+pub(crate) fn ms(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 
@@ -146,6 +152,7 @@ struct Task<'a, W> {
     published: (BTreeMap<Place, i64>, i64),
     /// True if there is nothing to do before the next record or request.
     is_idle: bool,
+    settling: Settling,
 }
 
 impl<'a, W: Work> Task<'a, W> {
@@ -164,6 +171,7 @@ impl<'a, W: Work> Task<'a, W> {
         let skipped = ledger.progress.skipped;
         let inputs = Inputs::open(log, job, topics, (&claimed.positions, skipped), status)?;
         let mut session = Session::new(job, status, ledger, inputs, claimed.least);
+        session.start_clock(work.timing(), log.now());
         session.introduce(log).await?;
         Ok(Self {
             session,
@@ -172,6 +180,7 @@ impl<'a, W: Work> Task<'a, W> {
             request,
             published: (BTreeMap::new(), 0),
             is_idle: false,
+            settling: Settling::default(),
         })
     }
 
@@ -186,9 +195,14 @@ impl<'a, W: Work> Task<'a, W> {
             if request != self.request {
                 self.session.inputs.aim(log).await?;
                 self.request = request;
-            } else if log.now() - self.session.inputs.looked_at() >= ms(LOOK) {
+            } else if (log.now() - self.session.inputs.looked_at()).abs() >= ms(LOOK) {
                 self.session.inputs.look(log).await?;
+                // The partition may be idle now.
+                self.is_idle &= self.session.ledger.clock.waits_for().is_none();
             }
+            self.session
+                .inputs
+                .pause(log, self.session.ledger.clock.ahead());
             let records = self.gather(log).await?;
             if status.is_stopped() {
                 return Ok(());
@@ -204,22 +218,41 @@ impl<'a, W: Work> Task<'a, W> {
                 status.recover();
             }
             if pending == 0 {
-                let offsets = self.session.inputs.positions().values();
-                status.set_processed(offsets.sum::<i64>().unsigned_abs());
                 self.publish(log, is_awaited).await;
             }
             self.is_idle = pending == 0 && self.published.0 == *self.session.inputs.positions();
-            if is_awaited && status.note_reached(self.request) {
+            if pending == 0 && self.settle(is_awaited) {
                 return Ok(());
             }
         }
+    }
+
+    /// Tells those who wait how far the job is. Returns true if the last request is done.
+    fn settle(&mut self, is_awaited: bool) -> bool {
+        let Session {
+            status,
+            inputs,
+            ledger,
+            ..
+        } = &self.session;
+        let read = Read {
+            offsets: inputs.positions().values().sum::<i64>().unsigned_abs(),
+            request: is_awaited.then_some(self.request),
+        };
+        let Some(read) = self.settling.settle(read, &ledger.clock) else {
+            return false;
+        };
+        status.set_processed(read.offsets);
+        read.request
+            .is_some_and(|request| status.note_reached(request))
     }
 
     /// Reads the records of the next step: until the input is drained, the step is large, or its time is over.
     async fn gather(&mut self, log: &mut impl Log) -> Result<Vec<Record>, JobError> {
         let (mut records, mut bytes, mut begin) = (Vec::new(), 0, 0);
         loop {
-            let pause = self.session.committed_at + ms(COMMIT_PAUSE) - log.now();
+            // The wall clock can go back.
+            let pause = ms(COMMIT_PAUSE) - (log.now() - self.session.committed_at).abs();
             let wait = match records.is_empty() {
                 true if self.is_idle => LOOK,
                 true => IDLE_WAIT,
@@ -239,7 +272,7 @@ impl<'a, W: Work> Task<'a, W> {
                 true => records = more,
                 false => records.extend(more),
             }
-            let is_old = log.now() - begin >= ms(STEP_TIME);
+            let is_old = (log.now() - begin).abs() >= ms(STEP_TIME);
             if is_drained || is_old || bytes >= STEP_BYTES {
                 return Ok(records);
             }
@@ -249,7 +282,7 @@ impl<'a, W: Work> Task<'a, W> {
     /// Commits the positions as offsets of the job's consumer group, unless that was done a moment ago.
     async fn publish(&mut self, log: &mut impl Log, is_awaited: bool) {
         let (published, at) = &self.published;
-        let (positions, age) = (self.session.inputs.positions(), log.now() - at);
+        let (positions, age) = (self.session.inputs.positions(), (log.now() - at).abs());
         let is_due = match published == positions {
             true => age >= ms(OFFSETS_AGE),
             false => is_awaited || age >= ms(OFFSETS_PAUSE),

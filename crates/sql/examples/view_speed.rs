@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use mainstem_client::Record;
-use mainstem_jobs::{Body, Output, State};
+use mainstem_jobs::{Body, Clock, Output, State};
 use mainstem_sql::{Statement, ViewBody, parse};
 
 const TOPICS: &str = "
@@ -85,7 +85,7 @@ fn main() {
             let begin = Instant::now();
             for step in &steps {
                 let mut output = Output::default();
-                view.step(step, i64::MAX, &mut state, &mut output)
+                view.step(step, &mut Clock::at(i64::MAX), &mut state, &mut output)
                     .expect("computes");
                 state.commit();
                 read += step.len();

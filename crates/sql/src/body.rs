@@ -1,6 +1,9 @@
 //! The computation of a view: records in, records out.
 
-use std::collections::BTreeMap;
+mod read;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bytes::Bytes;
 use datafusion::arrow::array::RecordBatch;
@@ -9,7 +12,7 @@ use datafusion::arrow::error::ArrowError;
 use datafusion::common::HashSet;
 use datafusion::sql::sqlparser::ast;
 use mainstem_client::Record;
-use mainstem_jobs::{Body, JobError, Output, OutputRecord, State};
+use mainstem_jobs::{Body, Clock, JobError, Output, OutputRecord, State, Timing};
 use mainstem_protocol::Str;
 use mainstem_registry::{Registry, RegistryError};
 
@@ -17,11 +20,12 @@ use crate::codec;
 use crate::decode::Decoder;
 use crate::encode::Cells;
 use crate::error::SqlError;
+use crate::limits::IDLE_TIME;
 use crate::now::run_now;
 use crate::plan::{ColumnLineage, Explained, Pipeline, Plan};
 use crate::registry::{AvroIds, avro_record, job_error};
 use crate::schema::{Column, Format, TimestampUnit, TopicSchema};
-use crate::stage::{Changes, Failed, Place, StepError, Time};
+use crate::stage::{Changes, Failed, Place, StepError};
 
 /// The key of the state's entry that has the layout of all others.
 const LAYOUT: [u8; 3] = [codec::VERSION, 0xFF, 0xFF];
@@ -69,6 +73,10 @@ pub struct ViewBody {
     format: Format,
     /// Set before the first step, if the result is Avro.
     avro: Option<AvroIds>,
+    /// In microseconds.
+    pub(crate) lateness: i64,
+    /// See [`Timing::idle`].
+    pub(crate) idle: Option<Duration>,
 }
 
 impl ViewBody {
@@ -90,6 +98,7 @@ impl ViewBody {
             topic: topic.to_owned(),
             format: Format::Json,
             fallbacks: BTreeMap::new(),
+            watermark: None,
             time_unit: TimestampUnit::Milliseconds,
             columns,
             primary_key: if is_source {
@@ -114,6 +123,8 @@ impl ViewBody {
             registry: None,
             format: Format::Json,
             avro: None,
+            lateness: 0,
+            idle: Some(IDLE_TIME),
         };
         Ok((body, schema))
     }
@@ -194,25 +205,6 @@ impl ViewBody {
         Ok(())
     }
 
-    /// Adds a record to every source over its topic.
-    fn decode(&mut self, records: &[Record], output: &mut Output) {
-        for (at, record) in records.iter().enumerate() {
-            let mut cause = None;
-            let sources = self.decoders.iter_mut().zip(&mut self.origins);
-            for ((topic, decoder), origins) in sources {
-                if *topic == record.topic {
-                    match decoder.push(record) {
-                        Ok(()) => origins.push(at),
-                        Err(broken) => cause = Some(broken),
-                    }
-                }
-            }
-            if let Some(cause) = cause {
-                output.reject(record, cause);
-            }
-        }
-    }
-
     fn write(
         &self,
         changes: &Changes,
@@ -263,9 +255,9 @@ impl ViewBody {
         deleted.try_for_each(|key| write(output, Some(key.clone()), None))
     }
 
-    /// What a failed row comes from: a key, or the index of a record.
-    fn origin(&self, failed: &Failed) -> Result<usize, String> {
-        match &failed.place {
+    /// What a row comes from: a key, or the index of a record.
+    fn origin(&self, place: &Place) -> Result<usize, String> {
+        match place {
             Place::Key(key) => Err(key.clone()),
             Place::Row { relation, row } => {
                 let origins = self.origins.get(*relation);
@@ -314,6 +306,16 @@ fn arrow(columns: &[Column]) -> SchemaRef {
 impl Body for ViewBody {
     type Error = BodyError;
 
+    fn timing(&self) -> Timing {
+        let schemas = self.pipeline.sources.iter().map(|source| &source.schema);
+        let timed =
+            schemas.filter(|schema| schema.watermark.is_some() && self.pipeline.uses_time());
+        Timing {
+            topics: timed.map(|schema| Str::from(&schema.topic)).collect(),
+            idle: self.idle,
+        }
+    }
+
     async fn prepare(&mut self, records: &[Record]) -> Result<(), JobError> {
         self.resolve_schemas(records).await.map_err(job_error)
     }
@@ -321,40 +323,33 @@ impl Body for ViewBody {
     fn step(
         &mut self,
         records: &[Record],
-        now: i64,
+        clock: &mut Clock,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), BodyError> {
         self.check_layout(state)?;
-        self.origins.iter_mut().for_each(Vec::clear);
-        self.decode(records, output);
-        let mut inputs = Vec::new();
-        for (_, decoder) in &mut self.decoders {
-            let changes = decoder.finish()?;
-            inputs.push((changes.rows, changes.deleted));
-        }
-        let mut times: Vec<i64> = records.iter().map(|record| record.timestamp).collect();
-        let time = times.iter().copied().max().unwrap_or(now);
-        let middle = times.len() / 2;
-        let median = match times.is_empty() {
-            true => 0,
-            false => *times.select_nth_unstable(middle).1,
-        };
-        let clocks = Time {
-            records: median,
-            newest: time,
-            now,
-        };
+        let inputs = self.decode(records, clock, output)?;
+        let clocks = self.advance(records, clock);
+        // Readers reject an event time that is long after the timestamp of its record.
+        let time = clocks.newest.max(clocks.watermark / 1000);
         let stepped = self.pipeline.step(inputs, (clocks, output.room()), state)?;
         if let Some(changes) = &stepped.changes {
             self.write(changes, time, output)?;
         }
         let warnings = stepped.warnings.into_iter();
         warnings.for_each(|warning| output.warn(warning));
+        let late: BTreeSet<usize> = stepped
+            .late
+            .iter()
+            .flat_map(|place| self.origin(place))
+            .collect();
+        for record in late.into_iter().filter_map(|at| records.get(at)) {
+            output.set_aside(record);
+        }
         let mut rejected = HashSet::new();
         for failed in &stepped.failed {
             // A query can read a record several times.
-            if rejected.insert(self.origin(failed)) {
+            if rejected.insert(self.origin(&failed.place)) {
                 self.reject(failed, records, output);
             }
         }

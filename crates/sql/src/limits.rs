@@ -30,3 +30,11 @@ pub const TABLES_MAX: usize = 100;
 pub const WRITER_SCHEMAS_MAX: usize = 256;
 /// Schemas inside Debezium's events that a decoder keeps: those of keys and values, before and after a change.
 pub const INLINE_SCHEMAS_MAX: usize = 4;
+/// The longest delay of a watermark, and the longest time in an option.
+pub const SPAN_DAYS_MAX: u32 = 3650;
+/// How far an event time may be after the timestamp of its record, in microseconds: one day.
+pub const EVENT_AHEAD_MAX: i64 = 24 * 60 * 60 * 1_000_000;
+/// Event times end before the year 9999, whose dates often mean "never". In microseconds since 1970.
+pub const EVENT_TIME_END: i64 = 253_370_764_800_000_000;
+/// By default, a partition is idle after this time without an event.
+pub const IDLE_TIME: std::time::Duration = std::time::Duration::from_secs(5);

@@ -148,6 +148,15 @@ impl TimestampUnit {
     }
 }
 
+/// The event time of a source, and how far its records may be out of order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Watermark {
+    /// An index into [`TopicSchema::arrow`], so it can be `_time`.
+    pub column: usize,
+    /// In microseconds.
+    pub delay: i64,
+}
+
 /// A topic with the columns of its records.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicSchema {
@@ -160,6 +169,9 @@ pub struct TopicSchema {
     /// By column name. Only columns that come from an Avro schema have one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub fallbacks: BTreeMap<String, Fallback>,
+    /// Only a SOURCE can have one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watermark: Option<Watermark>,
 }
 
 /// System columns. `SELECT *` leaves them out.

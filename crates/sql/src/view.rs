@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use datafusion::sql::sqlparser::ast;
 use mainstem_client::ClusterOptions;
@@ -11,8 +12,9 @@ use mainstem_registry::Registry;
 
 use crate::body::{Input, ViewBody};
 use crate::error::SqlError;
+use crate::limits::IDLE_TIME;
 use crate::schema::{Column, Format, TopicSchema};
-use crate::statement::{Name, Options};
+use crate::statement::{Name, Options, span};
 
 /// The definition of a view.
 #[derive(Clone, Debug)]
@@ -23,6 +25,10 @@ pub(crate) struct View {
     format: Format,
     /// The topic for records and rows that can't be processed.
     pub(crate) dead_letters: String,
+    /// How long windows stay open after their end, in microseconds.
+    lateness: i64,
+    /// When a silent partition stops holding the watermark back. `None`: never.
+    idle: Option<Duration>,
     pub(crate) query: Box<ast::Query>,
     /// All sources, tables and views that the query can use.
     pub(crate) topics: BTreeMap<String, TopicSchema>,
@@ -42,12 +48,16 @@ impl View {
         let topic = topic.unwrap_or_else(|| name.text.clone());
         let format = options.choose("format", &[("json", Format::Json), ("avro", Format::AVRO)])?;
         let dead_letters = options.dead_letters(&name.text);
+        let lateness = options.span("lateness")?.unwrap_or(0);
+        let idle = idle_time(&mut options)?;
         options.finish()?;
         Ok(Self {
             name: name.text.clone(),
             topic,
             format: format.unwrap_or(Format::Json),
             dead_letters,
+            lateness,
+            idle,
             query,
             topics,
             into: None,
@@ -66,12 +76,16 @@ impl View {
         let missing = || SqlError::new(format!("there is no source or table \"{}\"", into.text));
         let target = target.ok_or_else(|| missing().at(into.place))?;
         let dead_letters = options.dead_letters(name);
+        let lateness = options.span("lateness")?.unwrap_or(0);
+        let idle = idle_time(&mut options)?;
         options.finish()?;
         Ok(Self {
             name: name.to_owned(),
             topic: target.topic.clone(),
             format: target.format,
             dead_letters,
+            lateness,
+            idle,
             query,
             topics,
             into: Some((into.clone(), target)),
@@ -85,6 +99,7 @@ impl View {
             let key = fit(&result, target).map_err(|error| error.at(name.place))?;
             body.set_key(key);
         }
+        (body.lateness, body.idle) = (self.lateness, self.idle);
         result.format = self.format;
         Ok((body, result))
     }
@@ -131,6 +146,23 @@ impl View {
         };
         mainstem_jobs::run(&mut ClusterLog::new(cluster), &job, body, &status).await
     }
+}
+
+fn idle_time(options: &mut Options) -> Result<Option<Duration>, SqlError> {
+    let Some((text, place)) = options.take("idle.timeout") else {
+        return Ok(Some(IDLE_TIME));
+    };
+    if text.eq_ignore_ascii_case("off") {
+        return Ok(None);
+    }
+    let time = Duration::from_micros(span(&text, place)?.unsigned_abs());
+    if time < mainstem_jobs::limits::LOOK {
+        let hint = "to wait for silent partitions forever: idle.timeout = 'off'";
+        return Err(SqlError::new("idle.timeout must be at least 1 second")
+            .hint(hint)
+            .at(place));
+    }
+    Ok(Some(time))
 }
 
 /// Checks whether the rows of a query fit into a source or table. Returns the columns of the result that become the record key.

@@ -179,6 +179,14 @@ impl Log for ClusterLog {
         }
     }
 
+    fn set_paused(&mut self, (topic, partition): &Place, is_paused: bool) {
+        let consumer = &mut self.claimed().consumer;
+        match is_paused {
+            true => consumer.pause(topic, *partition),
+            false => consumer.resume(topic, *partition),
+        }
+    }
+
     async fn poll(&mut self, wait: Duration) -> Result<Vec<Record>, LogError> {
         Ok(self.claimed().consumer.poll(wait).await?)
     }

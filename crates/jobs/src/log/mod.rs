@@ -53,6 +53,9 @@ pub trait Log {
     /// Reads these topics at these positions, and nothing else. `topics` contains every topic of `positions`.
     fn assign(&mut self, topics: &BTreeMap<Str, Topic>, positions: &BTreeMap<Place, i64>);
 
+    /// Holds back the records of an assigned partition, or ends that. What was fetched is kept.
+    fn set_paused(&mut self, place: &Place, is_paused: bool);
+
     /// The next committed records, in the order of each partition. Empty if none arrived in time, or if only positions have moved.
     fn poll(&mut self, wait: Duration) -> impl Future<Output = Result<Vec<Record>, LogError>>;
 

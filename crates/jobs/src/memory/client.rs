@@ -28,6 +28,7 @@ pub struct MemoryClient {
     starts: u64,
     ids: BTreeMap<Str, Str>,
     positions: BTreeMap<Place, i64>,
+    paused: BTreeSet<Place>,
 }
 
 impl MemoryClient {
@@ -39,6 +40,7 @@ impl MemoryClient {
             starts: 0,
             ids: BTreeMap::new(),
             positions: BTreeMap::new(),
+            paused: BTreeSet::new(),
         }
     }
 
@@ -80,7 +82,7 @@ impl MemoryClient {
                     offset: *position,
                 }));
             }
-            if *position < partition.end() {
+            if *position < partition.end() && !self.paused.contains(place) {
                 waiting.push(place.clone());
             }
         }
@@ -143,6 +145,7 @@ impl Log for MemoryClient {
 
     async fn claim(&mut self, id: &Str) -> Result<(), LogError> {
         self.positions.clear();
+        self.paused.clear();
         self.claimed = None;
         self.starts += 1;
         if self.starts > STARTS_MAX {
@@ -195,6 +198,13 @@ impl Log for MemoryClient {
             .map(|(name, topic)| (name.clone(), topic.id.clone()))
             .collect();
         self.positions.clone_from(positions);
+    }
+
+    fn set_paused(&mut self, place: &Place, is_paused: bool) {
+        match is_paused {
+            true => self.paused.insert(place.clone()),
+            false => self.paused.remove(place),
+        };
     }
 
     async fn poll(&mut self, wait: Duration) -> Result<Vec<Record>, LogError> {

@@ -132,6 +132,11 @@ impl MemoryLog {
         *self.contents().claims.entry(Str::from(id)).or_default() += 1;
     }
 
+    /// Sets the clock back, as a time server may.
+    pub fn rewind(&self, time: Duration) {
+        self.contents().now -= crate::task::ms(time);
+    }
+
     /// Lets time pass.
     pub fn advance(&self, time: Duration) {
         self.contents().advance(time);

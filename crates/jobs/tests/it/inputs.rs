@@ -7,7 +7,7 @@ use futures::executor::block_on;
 use futures::future::join;
 use mainstem_client::Record;
 use mainstem_jobs::{
-    Body, Faults, Job, JobError, MemoryLog, Output, OutputRecord, State, Status, run,
+    Body, Clock, Faults, Job, JobError, MemoryLog, Output, OutputRecord, State, Status, run,
 };
 use mainstem_protocol::Str;
 
@@ -102,7 +102,7 @@ impl Body for Names {
     fn step(
         &mut self,
         records: &[Record],
-        _: i64,
+        _: &mut Clock,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), Infallible> {

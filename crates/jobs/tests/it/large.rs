@@ -5,7 +5,7 @@ use futures::executor::block_on;
 use mainstem_client::Record;
 use mainstem_jobs::limits::OUTPUT_BYTES;
 use mainstem_jobs::{
-    Body, Faults, Job, JobError, MemoryLog, Output, OutputRecord, State, Status, run,
+    Body, Clock, Faults, Job, JobError, MemoryLog, Output, OutputRecord, State, Status, run,
 };
 use mainstem_protocol::Str;
 
@@ -22,7 +22,7 @@ impl Body for Megabytes {
     fn step(
         &mut self,
         records: &[Record],
-        _: i64,
+        _: &mut Clock,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), TooMuch> {

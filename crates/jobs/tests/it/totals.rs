@@ -5,7 +5,7 @@ use std::convert::Infallible;
 
 use bytes::Bytes;
 use mainstem_client::Record;
-use mainstem_jobs::{Body, MemoryLog, Output, OutputRecord, State};
+use mainstem_jobs::{Body, Clock, MemoryLog, Output, OutputRecord, State};
 use mainstem_protocol::Str;
 
 /// Adds up numbers by key, and writes each new total. Rejects everything else.
@@ -21,7 +21,7 @@ impl Body for Totals {
     fn step(
         &mut self,
         records: &[Record],
-        _: i64,
+        _: &mut Clock,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), Infallible> {

@@ -10,7 +10,9 @@ use mainstem_client::{
     Cluster, ClusterOptions, Consumer, ConsumerOptions, Deliveries, Isolation, NewRecord,
     OffsetSpec, Producer, ProducerOptions, Record, Start,
 };
-use mainstem_jobs::{Body, ClusterLog, Job, Output, OutputRecord, RunningJob, State, Status, run};
+use mainstem_jobs::{
+    Body, Clock, ClusterLog, Job, Output, OutputRecord, RunningJob, State, Status, run,
+};
 use mainstem_protocol::Str;
 
 use crate::node::Node;
@@ -30,7 +32,7 @@ impl Body for Counts {
     fn step(
         &mut self,
         records: &[Record],
-        _: i64,
+        _: &mut Clock,
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), Infallible> {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::datasource::MemTable;
 use mainstem_client::Record;
-use mainstem_jobs::{Body, Faults, Job, MemoryLog, Output, Rejected, State, Status, run};
+use mainstem_jobs::{Body, Clock, Faults, Job, MemoryLog, Output, Rejected, State, Status, run};
 use proptest::prelude::*;
 
 use super::ViewBody;
@@ -85,13 +85,23 @@ impl Running {
         // The first transaction fails, so it must leave no trace.
         let mut lost = Output::default();
         self.body
-            .step(records, self.now, &mut self.state, &mut lost)
+            .step(
+                records,
+                &mut Clock::at(self.now),
+                &mut self.state,
+                &mut lost,
+            )
             .expect("computes");
         self.state.abort();
         self.warnings.extend_from_slice(lost.warnings());
         let mut output = Output::default();
         self.body
-            .step(records, self.now, &mut self.state, &mut output)
+            .step(
+                records,
+                &mut Clock::at(self.now),
+                &mut self.state,
+                &mut output,
+            )
             .expect("computes");
         self.state.commit();
         assert_eq!(output.records(), lost.records());

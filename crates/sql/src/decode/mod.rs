@@ -21,6 +21,7 @@ use mainstem_registry::{Registry, RegistryError};
 use mainstem_schema::{SchemaType, wire};
 use mainstem_sinks::Changes;
 
+use crate::limits::{EVENT_AHEAD_MAX, EVENT_TIME_END};
 use crate::schema::{Column, ColumnType, Format, SYSTEM_COLUMNS, TopicSchema};
 use column::ColumnBuilder;
 use debezium::{Change, InlineSchemas};
@@ -76,6 +77,11 @@ pub enum Cause {
     /// Records without a value are only allowed in a TABLE, where they delete a row.
     #[error("the record has no value")]
     NoValue,
+    /// One such record would close every window.
+    #[error(
+        "event time out of range: before 1970, after 9998, or more than a day after the record's timestamp"
+    )]
+    EventTime,
 }
 
 /// Gathers rows into batches.
@@ -92,6 +98,7 @@ pub struct Decoder {
     inline: InlineSchemas,
     /// Room for a key and a value as JSON.
     buffers: [Vec<u8>; 2],
+    watermark: Option<i64>,
 }
 
 impl Decoder {
@@ -117,6 +124,7 @@ impl Decoder {
             builders,
             deleted: Vec::new(),
             bytes: 0,
+            watermark: None,
         }
     }
 
@@ -138,6 +146,11 @@ impl Decoder {
     /// Bytes of the records since the last batch.
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// The event time of the last row minus the delay. `None` if the source has no watermark.
+    pub(crate) fn watermark(&self) -> Option<i64> {
+        self.watermark
     }
 
     /// Loads the schemas of records. Call it before they are pushed.
@@ -177,6 +190,7 @@ impl Decoder {
             Change::Row(row) => self.row(row, record, &mapping)?,
             Change::Deleted(key) => self.key(key, &mapping)?,
         };
+        self.watermark = self.watermark_of(&values, record)?;
         if values.len() < self.builders.len() {
             let key = record.key.as_deref();
             values.push(key.map_or(Value::Null, |key| Value::Text(self.key_text(key, key_json))));
@@ -190,6 +204,25 @@ impl Decoder {
         self.deleted.push(matches!(change, Change::Deleted(_)));
         self.bytes += record.value.as_ref().map_or(0, Bytes::len);
         Ok(())
+    }
+
+    fn watermark_of(&self, row: &[Value<'_>], record: &Record) -> Result<Option<i64>, Cause> {
+        let Some(watermark) = self.schema.watermark else {
+            return Ok(None);
+        };
+        let written = record.timestamp.saturating_mul(1000);
+        let time = match self.schema.columns.iter().zip(row).nth(watermark.column) {
+            Some((_, Value::Timestamp(time))) => *time,
+            Some((column, _)) => {
+                let column = column.name.clone();
+                return Err(Cause::Missing { column });
+            }
+            None => written, // `_time`
+        };
+        match (0..EVENT_TIME_END).contains(&time) && time - EVENT_AHEAD_MAX <= written {
+            true => Ok(Some(time.saturating_sub(watermark.delay))),
+            false => Err(Cause::EventTime),
+        }
     }
 
     fn change<'a>(

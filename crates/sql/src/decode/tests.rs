@@ -22,6 +22,7 @@ fn schema(format: Format, columns: &[(&str, ColumnType, bool)]) -> TopicSchema {
         topic: "t".to_owned(),
         format,
         fallbacks: Default::default(),
+        watermark: None,
         time_unit: TimestampUnit::Milliseconds,
         columns: columns.iter().map(column).collect(),
         primary_key: Vec::new(),

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use datafusion::arrow::array::{BooleanArray, RecordBatch};
 use datafusion::prelude::SessionContext;
 use mainstem_jobs::State;
 
@@ -14,8 +13,8 @@ use crate::encode::Cells;
 use crate::error::SqlError;
 use crate::schema::TopicSchema;
 use crate::stage::{
-    Aggregate, Changes, Dedupe, Failed, Flow, Keyed, KeyedInput, Lookup, Place, Runner, Stage,
-    StepError, Store, Streamed, Time, Unkeyed,
+    Aggregate, Changes, Decoded, Dedupe, Failed, Flow, Keyed, KeyedInput, Lookup, Place, Runner,
+    Stage, StepError, Store, Streamed, Time, Unkeyed,
 };
 
 /// A topic that the query reads.
@@ -47,6 +46,7 @@ pub(crate) struct Stepped {
     pub(crate) changes: Option<Changes>,
     /// Rows that can't be computed.
     pub(crate) failed: Vec<Failed>,
+    pub(crate) late: Vec<Place>,
     pub(crate) warnings: Vec<String>,
 }
 
@@ -63,12 +63,17 @@ pub(crate) struct Pipeline {
 }
 
 impl Pipeline {
-    /// Passes decoded records through the stages: for each source, its rows and which of them are deletions.
+    /// True if a stage needs watermarks.
+    pub(crate) fn uses_time(&self) -> bool {
+        self.stages.iter().any(Stage::uses_time)
+    }
+
+    /// Passes the rows of each source through the stages.
     ///
     /// Fails if a stage changes more than `room` bytes of rows.
     pub(crate) fn step(
         &mut self,
-        inputs: Vec<(RecordBatch, BooleanArray)>,
+        inputs: Vec<Decoded>,
         (time, room): (Time, usize),
         state: &mut State,
     ) -> Result<Stepped, StepError> {
@@ -76,13 +81,14 @@ impl Pipeline {
             state,
             relations: Vec::new(),
             failed: Vec::new(),
+            late: Vec::new(),
             warnings: Vec::new(),
             time,
             room,
         };
-        for (source, (rows, deleted)) in self.sources.iter().zip(inputs) {
-            let rows = rows.project(&source.columns)?;
-            flow.read(source.store.as_ref(), rows, &deleted, source.needs_rows)?;
+        for (source, mut input) in self.sources.iter().zip(inputs) {
+            input.rows = input.rows.project(&source.columns)?;
+            flow.read(source.store.as_ref(), input, source.needs_rows)?;
         }
         for stage in &mut self.stages {
             let changes = stage.step(&mut flow)?;
@@ -100,6 +106,7 @@ impl Pipeline {
         Ok(Stepped {
             changes: result.map(|changes| changes.project(columns)).transpose()?,
             failed,
+            late: flow.late,
             warnings: flow.warnings,
         })
     }

@@ -12,6 +12,7 @@ use serde_json::Value;
 use crate::decode::{Meaning, avro_row, named, without_null};
 use crate::error::SqlError;
 use crate::schema::{Column, ColumnType, Fallback, SYSTEM_COLUMNS, TopicSchema};
+use crate::statement::WatermarkClause;
 
 /// A top-level field of a schema.
 struct Field {
@@ -25,6 +26,7 @@ pub(crate) async fn derive(
     registry: &Registry,
     mut topic: TopicSchema,
     key: Option<Vec<String>>,
+    watermark: Option<WatermarkClause>,
 ) -> Result<TopicSchema, SqlError> {
     let hint = "register a schema of this format, or declare the columns";
     let fields = latest(registry, &topic, "value", hint).await?;
@@ -76,6 +78,9 @@ pub(crate) async fn derive(
         })?;
         topic.columns[at].nullable = false;
         topic.primary_key.push(at);
+    }
+    if let Some(watermark) = watermark {
+        watermark.apply(&mut topic)?;
     }
     Ok(topic)
 }

@@ -137,8 +137,13 @@ impl Script {
         let with_query = |(definition, query)| (definition, Some(query));
         let (definition, query) = match parsed.statement.clone() {
             Statement::CreateTopic { schema, .. } => (draft.topic(schema), None),
-            Statement::CreateFromRegistry { schema, key, .. } => (
-                draft.topic(run_now(derive(&self.registry, schema, key))?),
+            Statement::CreateFromRegistry {
+                schema,
+                key,
+                watermark,
+                ..
+            } => (
+                draft.topic(run_now(derive(&self.registry, schema, key, watermark))?),
                 None,
             ),
             Statement::CreateView { query, options, .. } => {

@@ -17,7 +17,7 @@ use crate::registry::derive;
 use crate::report::{JobState, Report};
 use crate::schema::TopicSchema;
 use crate::secret::hide_passwords;
-use crate::statement::{Name, Options, same_text};
+use crate::statement::{Name, Options, WatermarkClause, same_text};
 use crate::topics::{self, create_topic};
 
 /// How long a worker may take to start a new job. After that, the session starts a worker.
@@ -57,6 +57,7 @@ impl Session {
         &mut self,
         name: &Name,
         (schema, key): (TopicSchema, Option<Vec<String>>),
+        watermark: Option<WatermarkClause>,
         statement: String,
     ) -> Result<Outcome, SqlError> {
         let catalog = self.catalog().await?;
@@ -66,7 +67,8 @@ impl Session {
         let schema = match old.and_then(|old| old.schema.clone()) {
             Some(schema) => schema,
             None => {
-                let derived = derive(&Registry::new(self.options.clone()), schema, key).await;
+                let derived =
+                    derive(&Registry::new(self.options.clone()), schema, key, watermark).await;
                 derived.map_err(|error| error.at(name.place))?
             }
         };

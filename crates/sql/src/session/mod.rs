@@ -94,8 +94,14 @@ impl Session {
             Statement::CreateTopic { name, schema } => {
                 self.create_topic_schema(&name, schema, text).await
             }
-            Statement::CreateFromRegistry { name, schema, key } => {
-                self.create_from_registry(&name, (schema, key), text).await
+            Statement::CreateFromRegistry {
+                name,
+                schema,
+                key,
+                watermark,
+            } => {
+                self.create_from_registry(&name, (schema, key), watermark, text)
+                    .await
             }
             Statement::CreateView {
                 name,

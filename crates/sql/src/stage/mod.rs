@@ -64,6 +64,11 @@ pub(crate) struct Time {
     pub(crate) newest: i64,
     /// The clock of the job.
     pub(crate) now: i64,
+    /// The query's watermark before and after this step, in microseconds. It starts at [`mainstem_jobs::Clock::START`].
+    pub(crate) watermark_before: i64,
+    pub(crate) watermark: i64,
+    /// How long windows stay open after their end, in microseconds.
+    pub(crate) lateness: i64,
 }
 
 /// A row that can't be computed.
@@ -82,6 +87,14 @@ pub(crate) enum Place {
     Row { relation: usize, row: usize },
 }
 
+/// The rows of a topic in one step.
+pub(crate) struct Decoded {
+    pub(crate) rows: RecordBatch,
+    pub(crate) deleted: BooleanArray,
+    /// See [`Relation::watermarks`].
+    pub(crate) watermarks: Vec<i64>,
+}
+
 /// What changed in a relation: in the rows of a topic, or in the result of a stage.
 #[derive(Default)]
 pub(crate) struct Relation {
@@ -89,6 +102,8 @@ pub(crate) struct Relation {
     pub(crate) changes: Option<Changes>,
     /// The changed keys of a TABLE, in order.
     pub(crate) touched: Vec<Touched>,
+    /// For each added row of a SOURCE, the watermark that decides whether it is late. Empty without event time.
+    pub(crate) watermarks: Vec<i64>,
 }
 
 /// A step on its way through the stages.
@@ -97,6 +112,8 @@ pub(crate) struct Flow<'a> {
     /// The topics, then the results of the stages so far.
     pub(crate) relations: Vec<Relation>,
     pub(crate) failed: Vec<Failed>,
+    /// Rows of sources that came too late.
+    pub(crate) late: Vec<Place>,
     /// Problems that don't stop the view.
     pub(crate) warnings: Vec<String>,
     pub(crate) time: Time,
@@ -109,16 +126,23 @@ impl Flow<'_> {
     pub(crate) fn read(
         &mut self,
         store: Option<&Store>,
-        rows: RecordBatch,
-        deleted: &BooleanArray,
+        Decoded {
+            rows,
+            deleted,
+            watermarks,
+        }: Decoded,
         needs_rows: bool,
     ) -> Result<(), StepError> {
         let relation = match store {
             Some(store) => {
-                let touched = store.upsert(self.state, &rows, deleted)?;
+                let touched = store.upsert(self.state, &rows, &deleted)?;
                 let changes = needs_rows && !touched.is_empty();
                 let changes = changes.then(|| store.changes(&touched)).transpose()?;
-                Relation { changes, touched }
+                Relation {
+                    changes,
+                    touched,
+                    watermarks,
+                }
             }
             None => Relation {
                 changes: (rows.num_rows() > 0).then(|| Changes {
@@ -126,6 +150,7 @@ impl Flow<'_> {
                     added: rows,
                 }),
                 touched: Vec::new(),
+                watermarks,
             },
         };
         self.relations.push(relation);
@@ -145,7 +170,7 @@ impl Flow<'_> {
     pub(crate) fn finish(&mut self, changes: Changes) {
         self.relations.push(Relation {
             changes: (!changes.is_empty()).then_some(changes),
-            touched: Vec::new(),
+            ..Relation::default()
         });
     }
 }
@@ -160,6 +185,17 @@ pub(crate) enum Stage {
 }
 
 impl Stage {
+    /// True if the stage needs watermarks.
+    pub(crate) fn uses_time(&self) -> bool {
+        match self {
+            Self::Rows(_)
+            | Self::Keyed(_)
+            | Self::Lookup(_)
+            | Self::Aggregate(_)
+            | Self::Dedupe(_) => false,
+        }
+    }
+
     /// Returns what changed in the result of this stage.
     pub(crate) fn step(&mut self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
         match self {

@@ -7,9 +7,17 @@ use mainstem_schema::SchemaType;
 
 use super::input::Input;
 use super::options::Options;
-use super::{Name, Statement};
+use super::{Name, Statement, WatermarkClause};
 use crate::error::SqlError;
 use crate::schema::{Column, ColumnType, Format, SYSTEM_COLUMNS, TimestampUnit, TopicSchema};
+
+/// What a source or table declares in parentheses.
+#[derive(Default)]
+struct List {
+    columns: Vec<Column>,
+    key: Vec<Name>,
+    watermark: Option<WatermarkClause>,
+}
 
 /// The name after `CREATE TABLE` and so on.
 fn new_name(input: &mut Input<'_>) -> Result<Name, SqlError> {
@@ -76,10 +84,20 @@ fn sink(input: &mut Input<'_>) -> Result<Statement, SqlError> {
 fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
     let name = new_name(input)?;
     let has_list = !input.is_next("WITH");
-    let (columns, key) = match has_list {
+    let List {
+        columns,
+        key,
+        watermark,
+    } = match has_list {
         true => columns(input)?,
-        false => Default::default(),
+        false => List::default(),
     };
+    if let Some(watermark) = watermark.as_ref().filter(|_| is_table) {
+        let error =
+            SqlError::new("a TABLE has no WATERMARK, because its rows can change at any time");
+        let hint = "declare a SOURCE over the same topic for its events";
+        return Err(error.hint(hint).at(watermark.column.place));
+    }
     if !is_table && !key.is_empty() {
         let hint = "use CREATE TABLE if a later record replaces an earlier one with the same key";
         return Err(SqlError::new("a SOURCE has no PRIMARY KEY")
@@ -96,14 +114,7 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
         let hint = format!("CREATE TABLE {} (... PRIMARY KEY, ...)", name.text);
         return Err(SqlError::new(message).hint(hint).at(name.place));
     }
-    let units = [
-        ("milliseconds", TimestampUnit::Milliseconds),
-        ("seconds", TimestampUnit::Seconds),
-        ("microseconds", TimestampUnit::Microseconds),
-    ];
-    let time_unit = options
-        .choose("timestamp.unit", &units)?
-        .unwrap_or(TimestampUnit::Milliseconds);
+    let time_unit = time_unit(&mut options)?;
     options.finish()?;
     let mut schema = TopicSchema {
         topic,
@@ -112,10 +123,16 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
         columns,
         primary_key: Vec::new(),
         fallbacks: BTreeMap::new(),
+        watermark: None,
     };
     if schema.columns.is_empty() && format.schema_type().is_some() {
         let key = is_table.then(|| key.into_iter().map(|name| name.text).collect());
-        return Ok(Statement::CreateFromRegistry { name, schema, key });
+        return Ok(Statement::CreateFromRegistry {
+            name,
+            schema,
+            key,
+            watermark,
+        });
     }
     if !has_list {
         let hint = "declare them, or use a format with a schema: avro, protobuf, json-schema";
@@ -130,7 +147,22 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
             .at(name.place));
     }
     set_primary_key(&mut schema, key)?;
+    if let Some(watermark) = watermark {
+        watermark.apply(&mut schema)?;
+    }
     Ok(Statement::CreateTopic { name, schema })
+}
+
+fn time_unit(options: &mut Options) -> Result<TimestampUnit, SqlError> {
+    let units = [
+        ("milliseconds", TimestampUnit::Milliseconds),
+        ("seconds", TimestampUnit::Seconds),
+        ("microseconds", TimestampUnit::Microseconds),
+    ];
+    let time_unit = options
+        .choose("timestamp.unit", &units)?
+        .unwrap_or(TimestampUnit::Milliseconds);
+    Ok(time_unit)
 }
 
 fn set_primary_key(schema: &mut TopicSchema, key: Vec<Name>) -> Result<(), SqlError> {
@@ -191,12 +223,18 @@ fn format(options: &mut Options, columns: &[Column], name: &Name) -> Result<Form
     }
 }
 
-/// `(name TYPE [NOT NULL] [PRIMARY KEY], ..., [PRIMARY KEY (name, ...)])`, with the names of the key's columns.
-fn columns(input: &mut Input<'_>) -> Result<(Vec<Column>, Vec<Name>), SqlError> {
+/// `(name TYPE [NOT NULL] [PRIMARY KEY], ..., [PRIMARY KEY (name, ...)], [WATERMARK FOR ...])`
+fn columns(input: &mut Input<'_>) -> Result<List, SqlError> {
     let (mut columns, mut primary_key) = (Vec::<Column>::new(), Vec::new());
+    let mut watermark = None;
     input.expect("(")?;
     while !input.take(")") {
-        if input.take("PRIMARY") {
+        let place = input.place();
+        if let Some(clause) = WatermarkClause::parse(input)? {
+            if watermark.replace(clause).is_some() {
+                return Err(SqlError::new("a source has only one WATERMARK").at(place));
+            }
+        } else if input.take("PRIMARY") {
             input.expect("KEY")?;
             input.expect("(")?;
             while !input.take(")") {
@@ -217,7 +255,11 @@ fn columns(input: &mut Input<'_>) -> Result<(Vec<Column>, Vec<Name>), SqlError> 
             return Err(input.unexpected("\",\" or \")\""));
         }
     }
-    Ok((columns, primary_key))
+    Ok(List {
+        columns,
+        key: primary_key,
+        watermark,
+    })
 }
 
 fn column(input: &mut Input<'_>, before: &[Column]) -> Result<(Column, bool), SqlError> {

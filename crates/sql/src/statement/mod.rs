@@ -5,6 +5,7 @@ mod dialect;
 mod input;
 mod options;
 mod size;
+mod watermark;
 
 use datafusion::sql::sqlparser::ast::Query;
 use serde::{Deserialize, Serialize};
@@ -14,6 +15,7 @@ use crate::schema::TopicSchema;
 use input::Input;
 pub(crate) use input::{normal, place, same_text};
 pub use options::Options;
+pub(crate) use watermark::{WatermarkClause, span};
 
 #[derive(Clone, Debug)]
 pub enum Statement {
@@ -28,6 +30,7 @@ pub enum Statement {
         schema: TopicSchema,
         /// `None` for a SOURCE. Empty if the schema of the topic's keys has the primary key.
         key: Option<Vec<String>>,
+        watermark: Option<WatermarkClause>,
     },
     /// `CREATE MATERIALIZED VIEW`: a query that stays up to date and writes its changes to a topic.
     CreateView {

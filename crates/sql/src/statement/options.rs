@@ -78,6 +78,14 @@ impl Options {
         value.parse().map(Some).map_err(wrong)
     }
 
+    /// Takes an option that is a length of time. Returns microseconds.
+    pub fn span(&mut self, name: &'static str) -> Result<Option<i64>, SqlError> {
+        let found = self.take(name);
+        found
+            .map(|(text, place)| super::span(&text, place))
+            .transpose()
+    }
+
     /// Takes an option that has one of several values.
     pub fn choose<T: Copy>(
         &mut self,
@@ -148,7 +156,7 @@ fn option_name(input: &mut Input<'_>) -> Result<String, SqlError> {
     Ok(name)
 }
 
-fn option_value(input: &mut Input<'_>) -> Result<String, SqlError> {
+pub(super) fn option_value(input: &mut Input<'_>) -> Result<String, SqlError> {
     let value = match &input.parser.peek_token_ref().token {
         Token::SingleQuotedString(text) => text.clone(),
         Token::Number(number, _) => number.clone(),

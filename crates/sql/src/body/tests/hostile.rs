@@ -1,7 +1,7 @@
 //! What hurts: broken records, nulls everywhere, values out of range, skewed keys, and records that change their form.
 
 use mainstem_client::Record;
-use mainstem_jobs::{Body, Output, State};
+use mainstem_jobs::{Body, Clock, Output, State};
 
 use super::{Change, Running, event, record, view};
 use crate::body::{BodyError, ViewBody};
@@ -192,7 +192,7 @@ fn the_state_of_another_query_is_refused() {
     let mut state = State::default();
     let mut step = |query: &str| {
         let mut body = view(query).expect("plans").0;
-        let done = body.step(&[], 0, &mut state, &mut Output::default());
+        let done = body.step(&[], &mut Clock::at(0), &mut state, &mut Output::default());
         state.commit();
         done.map_err(|error| error.to_string())
     };
@@ -212,7 +212,7 @@ fn row(table: &'static str, id: i64, k: i64) -> Record {
 /// A view that has this much room for its output, and the error of a step.
 fn too_large(body: &mut ViewBody, records: &[Record], state: &mut State, room: usize) -> BodyError {
     let mut output = Output::with_room(room);
-    let done = body.step(records, 0, state, &mut output);
+    let done = body.step(records, &mut Clock::at(0), state, &mut output);
     state.abort();
     let error = done.expect_err("the output is too large");
     assert!(ViewBody::is_too_large(&error), "{error}");

@@ -1,0 +1,64 @@
+//! The event time of one partition, and how much of it was read ahead of the job's watermark.
+
+use std::collections::VecDeque;
+
+use super::Clock;
+use crate::limits::STRETCH_BYTES;
+use crate::log::Place;
+
+/// Consecutive records, and the partition's watermark after them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Stretch {
+    watermark: i64,
+    bytes: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Partition {
+    pub(super) place: Place,
+    pub(super) watermark: i64,
+    /// The wall clock at its last event.
+    pub(super) active_at: i64,
+    pub(super) is_at_end: bool,
+    pub(super) is_idle: bool,
+    /// Records that the job's watermark hasn't reached. Their rows may still be in the state.
+    ahead: VecDeque<Stretch>,
+}
+
+impl Partition {
+    pub(super) fn new(place: Place, now: i64) -> Self {
+        Self {
+            place,
+            watermark: Clock::START,
+            active_at: now,
+            is_at_end: false,
+            is_idle: false,
+            ahead: VecDeque::new(),
+        }
+    }
+
+    /// Adds an event. Returns the watermark before it.
+    pub(super) fn observe(&mut self, watermark: i64, bytes: usize, now: i64) -> i64 {
+        let before = self.watermark;
+        let watermark = before.max(watermark);
+        (self.watermark, self.active_at) = (watermark, now);
+        match self.ahead.back_mut() {
+            Some(last) if last.bytes < STRETCH_BYTES => {
+                last.watermark = watermark;
+                last.bytes += bytes;
+            }
+            _ if bytes == 0 => {}
+            _ => self.ahead.push_back(Stretch { watermark, bytes }),
+        }
+        before
+    }
+
+    /// Stops counting the records that the job's watermark has reached.
+    pub(super) fn release(&mut self, watermark: i64) {
+        self.ahead.retain(|stretch| stretch.watermark > watermark);
+    }
+
+    pub(super) fn bytes_ahead(&self) -> usize {
+        self.ahead.iter().map(|stretch| stretch.bytes).sum()
+    }
+}
