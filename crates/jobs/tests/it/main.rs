@@ -7,4 +7,5 @@ mod crashes;
 mod inputs;
 mod large;
 mod sinks;
+mod time;
 mod totals;

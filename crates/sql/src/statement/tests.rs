@@ -82,3 +82,44 @@ fn a_statement_keeps_its_text() {
     let texts: Vec<&str> = parsed.iter().map(|parsed| parsed.text.as_str()).collect();
     assert_eq!(texts, ["SELECT 'ä;'", "SHOW JOBS", "DROP\nSINK x"]);
 }
+
+#[test]
+fn a_watermark_has_a_column_and_a_delay() {
+    let rows = [
+        ("ts AS ts", "column 1, delay 0"),
+        (
+            "ts AS ts - INTERVAL '2' MINUTE",
+            "column 1, delay 120000000",
+        ),
+        ("TS AS ts - interval '1 day 1 second'", "delay 86401000000"),
+        ("ts AS ts - INTERVAL '0.5' SECOND", "delay 500000"),
+        (
+            "_time AS _time - INTERVAL 5 SECONDS",
+            "column 5, delay 5000000",
+        ),
+        ("ts AS ts - INTERVAL '1' MONTH", "isn't a fixed length"),
+        ("ts AS ts - INTERVAL '-1' HOUR", "isn't a fixed length"),
+        (
+            "ts AS ts - INTERVAL '999999999' DAY",
+            "isn't a fixed length",
+        ),
+        ("ts AS ts + INTERVAL '1' HOUR", "expected \"-\""),
+        ("ts AS now()", "its own column minus an interval"),
+        ("t AS t", "there is no column"),
+        ("watermark AS watermark", "isn't a TIMESTAMP"),
+        ("ts AS ts, WATERMARK FOR ts AS ts", "only one WATERMARK"),
+    ];
+    for (clause, wanted) in rows {
+        let text = format!("CREATE SOURCE o (watermark INT, ts TIMESTAMP, WATERMARK FOR {clause})");
+        let found = match parse(&text).map(|mut parsed| parsed.remove(0).statement) {
+            Ok(Statement::CreateTopic { schema, .. }) => {
+                let found = schema.watermark.expect("declared");
+                format!("column {}, delay {}", found.column, found.delay)
+            }
+            other => other.expect_err(clause).message,
+        };
+        assert!(found.contains(wanted), "{clause}: {found}");
+    }
+    let table = parse("CREATE TABLE t (ts TIMESTAMP PRIMARY KEY, WATERMARK FOR ts AS ts)");
+    assert!(table.is_err_and(|error| error.message.contains("a TABLE has no WATERMARK")));
+}
