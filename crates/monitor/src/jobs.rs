@@ -6,7 +6,9 @@ use std::time::Duration;
 use mainstem_client::Cluster;
 use mainstem_sql::{self as sql, Destination, JobWatch, Kind, Report, SqlError, WatchedJob};
 
-use crate::model::{Job, JobDeadLetters, JobGuarantee, JobInput, JobKind, JobOutput, JobState};
+use crate::model::{
+    Job, JobDeadLetters, JobEventTime, JobGuarantee, JobInput, JobKind, JobOutput, JobState,
+};
 use crate::slope::RecordRates;
 
 /// Collects the jobs of one cluster.
@@ -42,30 +44,31 @@ impl JobCollector {
     }
 }
 
-/// Recent counters of one run of a job: read, written and dead letters.
+/// Recent counters of one run of a job: read, written, dead letters and late records.
 #[derive(Debug, Default)]
 struct Readings {
     run: (String, (u64, u64)),
-    rates: RecordRates,
+    rates: RecordRates<4>,
 }
 
 impl Readings {
     /// Returns the rate of each counter.
     #[allow(clippy::cast_precision_loss, reason = "rates are estimates")]
-    fn add(&mut self, at_ms: i64, report: &Report) -> [Option<f64>; 3] {
+    fn add(&mut self, at_ms: i64, report: &Report) -> [Option<f64>; 4] {
         let letters = report
             .dead_letters
             .values()
             .copied()
             .fold(0, u64::saturating_add);
-        let now = [report.read, report.written, letters];
+        let late = report.event_time.as_ref().map_or(0, |time| time.late);
+        let now = [report.read, report.written, letters, late];
         let run = (report.worker_id.clone(), report.run);
         if run != self.run {
             (self.run, self.rates) = (run, RecordRates::default());
         }
         // A starting job restores its count of dead letters. Those aren't new.
         if report.state == sql::JobState::Starting {
-            return [None; 3];
+            return [None; 4];
         }
         self.rates.add(at_ms, now.map(|count| Some(count as f64)))
     }
@@ -75,8 +78,8 @@ fn seconds(millis: u64) -> f64 {
     Duration::from_millis(millis).as_secs_f64()
 }
 
-fn describe(job: WatchedJob, rates: [Option<f64>; 3], at_ms: i64) -> Job {
-    let [read_rate, write_rate, letter_rate] = rates;
+fn describe(job: WatchedJob, rates: [Option<f64>; 4], at_ms: i64) -> Job {
+    let [read_rate, write_rate, letter_rate, late_rate] = rates;
     let report = job.report.as_ref();
     let committed = report.and_then(|report| report.committed_at_ms);
     let input = |topic| JobInput {
@@ -89,8 +92,17 @@ fn describe(job: WatchedJob, rates: [Option<f64>; 3], at_ms: i64) -> Job {
         Kind::Sink => "The target stores the rows and their offsets in one commit.",
         _ => "Results, state and offsets are committed in one transaction.",
     };
+    let names = mainstem_jobs::Job::new(&job.name, &[]);
+    let time = report.and_then(|report| report.event_time.as_ref());
     Job {
-        group: mainstem_jobs::Job::new(&job.name, &[]).id().to_string(),
+        group: names.id().to_string(),
+        event_time: time.map(|time| JobEventTime {
+            watermark_ms: time.watermark_ms,
+            waits_for: time.awaited(),
+            late: time.late,
+            late_rate,
+            late_topic: names.late_topic().to_string(),
+        }),
         name: job.name,
         kind: match job.kind {
             Kind::Sink => JobKind::Sink,

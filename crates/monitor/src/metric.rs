@@ -108,6 +108,8 @@ metrics! {
     LostInSeconds "lost_in_seconds" Group Seconds "The time until retention deletes unread records.";
     JobUp "job_up" Job Count "0 if the job should run and doesn't, else 1.";
     JobDeadLetters "job_dead_letters" Job PerSecond "New dead letters of a job.";
+    JobLateRecords "job_late_records" Job PerSecond "New late records of a job.";
+    JobWatermarkAge "job_watermark_age" Job Seconds "How far a job's watermark is behind the wall clock.";
     ConnectorUp "connector_up" Connector Count "0 if the connector should run and doesn't, else 1.";
     ConnectorIn "connector_in" Connector PerSecond "Records that a connector reads.";
     ConnectorOut "connector_out" Connector PerSecond "Records that a connector writes.";

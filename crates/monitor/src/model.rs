@@ -15,7 +15,9 @@ pub use health::{
     ApiLoad, ClientTraffic, ErrorCount, Latency, NodeHealth, Throughput, TopicTraffic,
 };
 pub use int64::Int64;
-pub use job::{Job, JobDeadLetters, JobGuarantee, JobInput, JobKind, JobOutput, JobState};
+pub use job::{
+    Job, JobDeadLetters, JobEventTime, JobGuarantee, JobInput, JobKind, JobOutput, JobState,
+};
 pub use node::{Disk, Node};
 pub use snapshot::{Part, Snapshot};
 pub use topic::{Partition, Topic, TopicSettings};

@@ -43,12 +43,18 @@ impl<const WINDOW_MS: i64> Slope<WINDOW_MS> {
     }
 }
 
-/// The rates of a job's or a connector's counters: records read, written and bad.
-#[derive(Debug, Default)]
-pub(crate) struct RecordRates([Slope<RATE_WINDOW_MS>; 3]);
+/// The rates of a job's or a connector's counters, such as records read, written and bad.
+#[derive(Debug)]
+pub(crate) struct RecordRates<const N: usize>([Slope<RATE_WINDOW_MS>; N]);
 
-impl RecordRates {
-    pub(crate) fn add(&mut self, at_ms: i64, counts: [Option<f64>; 3]) -> [Option<f64>; 3] {
+impl<const N: usize> Default for RecordRates<N> {
+    fn default() -> Self {
+        Self(std::array::from_fn(|_| Slope::default()))
+    }
+}
+
+impl<const N: usize> RecordRates<N> {
+    pub(crate) fn add(&mut self, at_ms: i64, counts: [Option<f64>; N]) -> [Option<f64>; N] {
         std::array::from_fn(|at| self.0[at].count(at_ms, counts[at]?))
     }
 }

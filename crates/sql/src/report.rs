@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use mainstem_client::{
     ClientError, Cluster, Deliveries, LogTable, NewRecord, Producer, ProducerOptions,
 };
-use mainstem_jobs::Status;
+use mainstem_jobs::{EventTime, Status};
 use mainstem_protocol::Str;
 use serde::{Deserialize, Serialize};
 
@@ -69,8 +69,39 @@ pub struct Report {
     pub state_bytes: u64,
     /// Dead letters by cause, since the job was created.
     pub dead_letters: BTreeMap<String, u64>,
+    /// `None` if its query doesn't need watermarks.
+    pub event_time: Option<TimeReport>,
     /// Why it failed, or the last problem that needs attention.
     pub problem: Option<String>,
+}
+
+/// Where a job is in event time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimeReport {
+    /// In milliseconds since 1970. `None` until each partition has an event or is idle.
+    pub watermark_ms: Option<i64>,
+    /// The topic and partition that hold the watermark back while others are ahead.
+    pub waits_for: Option<(String, i32)>,
+    /// Late records since the job was created.
+    pub late: u64,
+}
+
+impl TimeReport {
+    fn new(time: EventTime) -> Self {
+        Self {
+            watermark_ms: time.watermark.map(|micros| micros.div_euclid(1000)),
+            waits_for: time
+                .waits_for
+                .map(|(topic, index)| (topic.to_string(), index)),
+            late: time.late,
+        }
+    }
+
+    /// The partition that the job waits for, such as `orders-3`.
+    pub fn awaited(&self) -> Option<String> {
+        let (topic, index) = self.waits_for.as_ref()?;
+        Some(format!("{topic}-{index}"))
+    }
 }
 
 impl Report {
@@ -105,6 +136,7 @@ impl Report {
             committed_at_ms: status.committed_at(),
             state_bytes: status.state_bytes(),
             dead_letters: status.dead_letters(),
+            event_time: status.event_time().map(TimeReport::new),
             problem: failure.or_else(|| status.open_problem()),
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use datafusion::sql::sqlparser::ast;
 use mainstem_client::ClusterOptions;
-use mainstem_jobs::{ClusterLog, Job, JobError, Status};
+use mainstem_jobs::{Body, ClusterLog, Job, JobError, Status};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 
@@ -100,8 +100,25 @@ impl View {
             body.set_key(key);
         }
         (body.lateness, body.idle) = (self.lateness, self.idle);
+        self.check_late_topic(&body)?;
         result.format = self.format;
         Ok((body, result))
+    }
+
+    /// Fails if late records would flow back into the view, or mix with what it writes.
+    fn check_late_topic(&self, body: &ViewBody) -> Result<(), SqlError> {
+        let job = self.job(body);
+        let (late, result) = (job.late_topic(), Str::from(&self.topic));
+        let mut used = job
+            .tables
+            .iter()
+            .chain(&job.streams)
+            .chain([&result, &job.dead_letters]);
+        if body.timing().topics.is_empty() || used.all(|topic| *topic != late) {
+            return Ok(());
+        }
+        let message = format!("the view uses topic {late}, so its late records can't go there");
+        Err(SqlError::new(message).hint("give the view another name"))
     }
 
     /// Registers the schemas of the result, so that a refusal stops the statement before anything is created.

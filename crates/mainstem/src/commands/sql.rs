@@ -74,7 +74,8 @@ pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Fai
 /// The problems of jobs that were already reported.
 #[derive(Default)]
 struct Problems {
-    dead_letters: BTreeMap<String, u64>,
+    /// Dead letters and late records, by job and topic.
+    counts: BTreeMap<(String, String), u64>,
     texts: BTreeMap<String, String>,
 }
 
@@ -96,14 +97,17 @@ impl Problems {
                 return Err(failure);
             }
             let dead = report.dead_letters.values().sum();
-            let before = self.dead_letters.insert(name.clone(), dead);
-            let new = dead - before.unwrap_or(0).min(dead);
-            if new > 0 {
-                let new = counted(i64::try_from(new).unwrap_or(i64::MAX), "record");
-                warn(&format!(
-                    "{name}: {new} can't be processed, see topic {}",
-                    job.dead_letters
-                ));
+            let late = report.event_time.map_or(0, |time| time.late);
+            for (count, what, topic) in [
+                (dead, "can't be processed", job.dead_letters),
+                (late, "came too late", job.late),
+            ] {
+                let before = self.counts.insert((name.clone(), topic.clone()), count);
+                let new = count.saturating_sub(before.unwrap_or(0));
+                if new > 0 {
+                    let new = counted(i64::try_from(new).unwrap_or(i64::MAX), "record");
+                    warn(&format!("{name}: {new} {what}, see topic {topic}"));
+                }
             }
             if let Some(problem) = report.problem
                 && self.texts.get(&name) != Some(&problem)

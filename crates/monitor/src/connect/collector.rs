@@ -16,7 +16,7 @@ pub struct ConnectorCollector {
     client: ConnectClient,
     /// The secret options of each class in use.
     passwords: BTreeMap<String, Vec<String>>,
-    meters: BTreeMap<String, RecordRates>,
+    meters: BTreeMap<String, RecordRates<3>>,
 }
 
 impl ConnectorCollector {

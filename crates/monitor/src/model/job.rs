@@ -1,6 +1,7 @@
 //! SQL views and sinks. No field may contain a secret.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -34,6 +35,8 @@ pub struct Job {
     pub state_bytes: Option<u64>,
     pub guarantee: JobGuarantee,
     pub dead_letters: JobDeadLetters,
+    /// Null if its query doesn't need watermarks.
+    pub event_time: Option<JobEventTime>,
     /// Why it failed, or the last problem that needs attention.
     pub problem: Option<String>,
     /// Its statement, without passwords.
@@ -106,13 +109,33 @@ pub struct JobDeadLetters {
     pub rate: Option<f64>,
 }
 
+/// Where a job is in event time.
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+pub struct JobEventTime {
+    /// In milliseconds since 1970. Null until each partition has an event or is idle.
+    pub watermark_ms: Option<i64>,
+    /// The partition that holds the watermark back, such as `orders-3`.
+    pub waits_for: Option<String>,
+    /// Late records since the job was created.
+    pub late: u64,
+    /// New late records per second.
+    pub late_rate: Option<f64>,
+    /// It is created with the first late record.
+    pub late_topic: String,
+}
+
 impl Job {
     /// The figures for time series and alerts. A starting job is down, because it may wait for its target for ever.
-    pub fn samples(&self) -> impl Iterator<Item = (Metric, &str, f64)> {
+    pub fn samples(&self, at_ms: i64) -> impl Iterator<Item = (Metric, &str, f64)> {
         let is_up = matches!(self.state, JobState::Running | JobState::Paused);
+        let time = self.event_time.as_ref();
+        let watermark = time.and_then(|time| time.watermark_ms);
+        let age = watermark.map(|time| Duration::from_millis(at_ms.abs_diff(time.min(at_ms))));
         [
             (Metric::JobUp, Some(f64::from(is_up))),
             (Metric::JobDeadLetters, self.dead_letters.rate),
+            (Metric::JobLateRecords, time.and_then(|time| time.late_rate)),
+            (Metric::JobWatermarkAge, age.map(|age| age.as_secs_f64())),
         ]
         .into_iter()
         .filter_map(|(metric, value)| Some((metric, self.name.as_str(), value?)))

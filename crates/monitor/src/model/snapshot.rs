@@ -112,7 +112,7 @@ impl Snapshot {
         self.totals()
             .chain(self.health.iter().flat_map(NodeHealth::samples))
             .chain(self.nodes.iter().flat_map(Node::samples))
-            .chain(self.jobs.iter().flat_map(Job::samples))
+            .chain(self.jobs.iter().flat_map(|job| job.samples(self.at_ms)))
             .chain(self.connectors.iter().flat_map(Connector::samples))
             .chain(self.groups.iter().flat_map(Group::samples))
             .chain(self.topics.iter().flat_map(Topic::samples))

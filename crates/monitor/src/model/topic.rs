@@ -99,11 +99,13 @@ impl Topic {
                 (Metric::RecordsIn, self.in_rate),
                 (Metric::RecordsOut, self.out_rate),
                 (Metric::TopicBytes, self.bytes.map(|bytes| bytes as f64)),
-                // A quiet topic of dead letters is good news.
+                // A quiet topic of dead letters or late records is good news.
                 (
                     Metric::IdleSeconds,
-                    self.idle_seconds
-                        .filter(|_| !self.is_internal && !self.name.starts_with("dlq.")),
+                    self.idle_seconds.filter(|_| {
+                        !self.is_internal
+                            && !matches!(self.name.split_once('.'), Some(("dlq" | "late", _)))
+                    }),
                 ),
                 (Metric::OfflinePartitions, Some(self.offline() as f64)),
                 (

@@ -77,6 +77,7 @@ impl Session {
                 name: name.to_owned(),
                 kind: definition.kind,
                 dead_letters: definition.dead_letters.clone(),
+                late: Job::new(name, &[]).late_topic().to_string(),
                 report: reports.remove(name).filter(|report| report.run == run),
             }
         };

@@ -47,6 +47,8 @@ pub struct JobListing {
     pub kind: Kind,
     /// The topic for what it can't process.
     pub dead_letters: String,
+    /// The topic for its late records.
+    pub late: String,
     pub report: Option<Report>,
 }
 

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use datafusion::sql::sqlparser::ast;
+use mainstem_client::when;
 use serde_json::Value;
 
 use super::{JobListing, Outcome, Session, missing, unknown};
 use crate::definitions::Definition;
 use crate::error::SqlError;
-use crate::report::JobState;
-use crate::schema::SYSTEM_COLUMNS;
+use crate::report::{JobState, TimeReport};
+use crate::schema::{ColumnType, SYSTEM_COLUMNS};
 use crate::secret::hide_passwords;
 use crate::statement::{Name, Options};
 use crate::view::View;
@@ -63,6 +64,8 @@ impl Session {
             };
             // A job that doesn't read doesn't know what it has missed.
             let lag = (report.state == JobState::Running).then_some(report.lag);
+            let time = report.event_time.as_ref();
+            let watermark = time.and_then(|time| time.watermark_ms);
             vec![
                 job.name.into(),
                 job.kind.to_string().to_lowercase().into(),
@@ -73,6 +76,9 @@ impl Session {
                 ((delay * 10.0).round() / 10.0).into(),
                 report.dead_letters.values().sum::<u64>().into(),
                 report.state_bytes.div_ceil(1 << 20).into(),
+                watermark.map(when::rfc3339).into(),
+                time.map(|time| time.late).into(),
+                time.and_then(TimeReport::awaited).into(),
                 state.into(),
             ]
         };
@@ -86,6 +92,9 @@ impl Session {
             "delay_seconds",
             "dead_letters",
             "memory_mib",
+            "watermark",
+            "late",
+            "waits_for",
             "state",
         ];
         let listings = self.listings().await?.into_iter();
@@ -114,14 +123,24 @@ impl Session {
                 (false, false) => "not null",
                 (false, true) => "",
             };
-            texts([&column.name, &column.column_type.to_string(), note])
+            (column.name.as_str(), column.column_type, note)
         });
         let system = SYSTEM_COLUMNS
             .iter()
-            .map(|(name, column_type)| texts([name, &column_type.to_string(), "system column"]));
+            .map(|(name, column_type)| (*name, *column_type, "system column"));
+        let row = |(at, (name, column_type, note)): (usize, (&str, ColumnType, &str))| {
+            let note = match schema.watermark.filter(|watermark| watermark.column == at) {
+                Some(watermark) => {
+                    let delay = Duration::from_micros(watermark.delay.unsigned_abs());
+                    format!("event time, watermark {} s behind", delay.as_secs_f64())
+                }
+                None => note.to_owned(),
+            };
+            texts([name, &column_type.to_string(), &note])
+        };
         Ok(Outcome::Listing(
             &["column", "type", "note"],
-            declared.chain(system).collect(),
+            declared.chain(system).enumerate().map(row).collect(),
         ))
     }
 }

@@ -9,7 +9,9 @@ use mainstem_connect::{Connect, TaskMetrics};
 use mainstem_console::Requests;
 use mainstem_monitor::alerts::AlertOptions;
 use mainstem_monitor::{Monitor, MonitorOptions};
-use mainstem_sql::{DEFINITIONS, Files, JobState, Report, Reports, Worker, WorkerOptions};
+use mainstem_sql::{
+    DEFINITIONS, Files, JobState, Report, Reports, TimeReport, Worker, WorkerOptions,
+};
 
 use super::banner::Apis;
 use super::contracts::RegistryChecker;
@@ -213,6 +215,40 @@ fn write_metrics<'a>(
         text.family(name, kind, help);
         for (job, report) in reports.clone() {
             text.sample(name, &[("job", job)], value(report));
+        }
+    }
+    let times = reports.filter_map(|(job, report)| Some((job, report.event_time.as_ref()?)));
+    write_time_metrics(text, &times.collect::<Vec<_>>());
+}
+
+#[allow(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
+fn write_time_metrics(text: &mut MetricsText, times: &[(&String, &TimeReport)]) {
+    let name = "mainstem_job_late_records_total";
+    text.family(name, "counter", "Late records since the job was created.");
+    for (job, time) in times {
+        text.sample(name, &[("job", job)], time.late as f64);
+    }
+    let name = "mainstem_job_watermark_timestamp_seconds";
+    text.family(name, "gauge", "The job's watermark, since 1970.");
+    for (job, time) in times {
+        if let Some(ms) = time.watermark_ms {
+            text.sample(name, &[("job", job)], ms as f64 / 1000.0);
+        }
+    }
+    let name = "mainstem_job_waits_for";
+    text.family(
+        name,
+        "gauge",
+        "1 for the partition that holds the watermark back.",
+    );
+    for (job, time) in times {
+        if let Some((topic, index)) = &time.waits_for {
+            let index = index.to_string();
+            text.sample(
+                name,
+                &[("job", job), ("topic", topic), ("partition", &index)],
+                1.0,
+            );
         }
     }
 }

@@ -144,6 +144,12 @@ function workFacts(stage: Stage): Fact[] {
     ["Last commit", commitAge(stage)],
   );
   if (job?.delay_seconds) facts.push(["Delay", `${format.duration(job.delay_seconds)} from a record to its result`]);
+  if (job?.event_time) {
+    const { watermark_ms, waits_for, late, late_topic } = job.event_time;
+    facts.push(["Watermark", watermark_ms === null ? "None yet" : format.dateTime(watermark_ms)]);
+    if (waits_for) facts.push(["Waits for", safe(waits_for)]);
+    facts.push(["Late", late ? `${format.plural(late, "record")} in ${safe(late_topic)}` : "None"]);
+  }
   if (job?.state_bytes) facts.push(["State", format.bytes(job.state_bytes)]);
   const target = targetOf(stage).join(" · ");
   return target ? [...facts, ["System", safe(target)]] : facts;
