@@ -11,6 +11,8 @@ mod demo;
 mod group;
 mod help;
 mod origins;
+#[cfg(feature = "products")]
+pub(crate) mod pipeline;
 mod records;
 #[cfg(feature = "products")]
 mod schema;
@@ -145,6 +147,10 @@ pub(crate) enum Command {
     #[cfg(feature = "products")]
     /// Query topics with SQL.
     Sql(SqlOptions),
+    #[cfg(feature = "products")]
+    /// Check, test, plan and apply pipelines that are written as files.
+    #[command(subcommand)]
+    Pipeline(pipeline::PipelineCommand),
     #[cfg(feature = "products")]
     /// Move data between topics and databases, lakes, search and files.
     Connector(ConnectorOptions),

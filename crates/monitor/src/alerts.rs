@@ -28,7 +28,7 @@ pub use driver::Alerts;
 pub use feed::Fields;
 pub use observation::Observation;
 pub use options::{AlertOptions, OptionsError};
-pub use quantity::threshold_examples;
+pub use quantity::{parse as parse_quantity, threshold_examples};
 pub use rule::{Rule, RuleError, RuleOrigin};
 pub use rule_set::{RuleSet, RulesFileError};
 pub use silence::Silence;

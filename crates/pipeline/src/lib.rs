@@ -1,1 +1,13 @@
 //! Pipelines as files: a folder declares topics, connectors, SQL, quality rules, alerts and tests. This crate prints nothing.
+
+mod diagnostic;
+mod folder;
+pub mod limits;
+pub mod lint;
+mod load;
+pub mod model;
+mod secrets;
+
+pub use diagnostic::{Diagnostic, Diagnostics, Level, Place};
+pub use folder::{Folder, FolderError, MANIFEST};
+pub use model::{Pipeline, Vars};

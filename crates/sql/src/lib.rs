@@ -51,6 +51,7 @@ pub use mainstem_jobs::background;
 pub use mainstem_sinks::{PostgresOptions, query_postgres};
 pub use plan::{ColumnLineage, Explained, Origin};
 pub use query::Rows;
+pub use registry::schema_fields;
 pub use report::{JobState, Report, TimeReport};
 pub use scanned::Scanned;
 pub use schema::{Column, ColumnType, Format, TopicSchema};

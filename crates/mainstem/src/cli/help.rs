@@ -13,6 +13,9 @@ fn used(path: &str) -> &'static [&'static str] {
         "demo" => &["bootstrap"],
         "schema" | "schema delete" => &["timeout", "json", "quiet", "yes"],
         _ if path.starts_with("schema ") => &["timeout", "json", "quiet"],
+        "pipeline init" | "pipeline lint" | "pipeline test" | "pipeline lineage" => {
+            &["json", "quiet"]
+        }
         "verify" => &["bootstrap", "json", "quiet"],
         "config docs" | "log" | "log dump" | "storage random-uuid" => &["json"],
         "storage" | "storage info" | "storage format" => &["json", "quiet"],

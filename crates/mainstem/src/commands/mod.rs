@@ -19,6 +19,8 @@ mod man;
 #[cfg(feature = "products")]
 mod monitoring;
 mod own_process;
+#[cfg(feature = "products")]
+mod pipeline;
 mod produce;
 #[cfg(feature = "products")]
 mod schema;
@@ -64,6 +66,8 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Failure
         Command::Connector(options) => connector::run(global, options).await,
         #[cfg(feature = "products")]
         Command::Console(options) => console::run(global, options).await,
+        #[cfg(feature = "products")]
+        Command::Pipeline(command) => pipeline::run(global, command).await,
         Command::Verify(options) => verify::run(global, &options).await,
         Command::Group(command) => group::run(global, command).await,
         Command::Txn(command) => txn::run(global, command).await,

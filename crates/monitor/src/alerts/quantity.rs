@@ -4,6 +4,14 @@ use super::RuleError;
 use crate::Unit;
 
 const KIB: f64 = 1024.0;
+/// These are read, but never written.
+const DECIMAL_BYTES: [(&str, f64); 5] = [
+    ("kB", 1e3),
+    ("KB", 1e3),
+    ("MB", 1e6),
+    ("GB", 1e9),
+    ("TB", 1e12),
+];
 
 /// The suffixes of a unit and their factors, smallest first.
 fn scale(unit: Unit) -> &'static [(&'static str, f64)] {
@@ -40,13 +48,15 @@ pub fn threshold_examples(unit: Unit) -> &'static str {
     }
 }
 
-pub(super) fn parse(text: &str, unit: Unit) -> Result<f64, RuleError> {
+/// Reads a number with one of the unit's suffixes.
+pub fn parse(text: &str, unit: Unit) -> Result<f64, RuleError> {
     let (number, suffix) = text.split_at(
         text.find(|c: char| !c.is_ascii_digit() && c != '.')
             .unwrap_or(text.len()),
     );
     let factor = scale(unit)
         .iter()
+        .chain(DECIMAL_BYTES.iter().filter(|_| unit == Unit::Bytes))
         .chain(&[("", 1.0)])
         .find(|(name, _)| *name == suffix.trim());
     let value = number

@@ -101,14 +101,25 @@ async fn latest(
     if Some(schema.schema_type()) != topic.format.schema_type() {
         return Err(unfit(&format!("a schema of type {}", schema.schema_type())));
     }
-    let fields = match &*schema {
-        Schema::Avro(schema) => of_avro(schema, topic.format.is_debezium()),
-        Schema::Json(schema) => of_json(schema.document()),
-        Schema::Protobuf(schema) => of_protobuf(schema),
-    };
-    fields
+    fields(&schema, topic.format.is_debezium())
         .filter(|fields| !fields.is_empty())
         .ok_or_else(|| unfit("a schema without fields"))
+}
+
+/// The top-level fields of a schema, with the types that their columns would have.
+pub fn schema_fields(schema: &Schema) -> Vec<(String, ColumnType)> {
+    let fields = fields(schema, false).into_iter().flatten();
+    fields
+        .map(|field| (field.name, field.column_type))
+        .collect()
+}
+
+fn fields(schema: &Schema, is_debezium: bool) -> Option<Vec<Field>> {
+    match schema {
+        Schema::Avro(schema) => of_avro(schema, is_debezium),
+        Schema::Json(schema) => of_json(schema.document()),
+        Schema::Protobuf(schema) => of_protobuf(schema),
+    }
 }
 
 fn of_avro(schema: &avro::Schema, is_debezium: bool) -> Option<Vec<Field>> {

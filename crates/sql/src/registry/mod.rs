@@ -8,6 +8,7 @@ use mainstem_registry::RegistryError;
 
 use crate::error::{SqlError, Unavailable};
 pub(crate) use columns::derive;
+pub use columns::schema_fields;
 pub(crate) use output::{AvroIds, avro_record};
 
 /// A job waits for a registry that can't be reached. Its records aren't at fault.

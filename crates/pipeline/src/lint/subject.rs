@@ -1,0 +1,81 @@
+//! A topic, with what the rest of the pipeline shows about it.
+
+use mainstem_sql::{Format, Planned};
+
+use crate::diagnostic::Diagnostic;
+use crate::model::{Direction, Pipeline, Topic};
+
+pub(super) struct Subject<'a> {
+    pub(super) topic: &'a Topic,
+    /// The sources, tables and views over it.
+    pub(super) relations: Vec<&'a Planned>,
+    /// Applications write it. Otherwise SQL, a connector or a database decides what its records look like.
+    pub(super) is_designed: bool,
+}
+
+impl<'a> Subject<'a> {
+    pub(super) fn new(pipeline: &'a Pipeline, topic: &'a Topic) -> Self {
+        let definitions = pipeline.script.definitions().iter();
+        let relations: Vec<_> = definitions
+            .filter(|planned| planned.topic() == Some(&topic.name))
+            .collect();
+        let mut schemas = relations
+            .iter()
+            .filter_map(|planned| planned.schema.as_ref());
+        let mut sources = pipeline
+            .connectors
+            .iter()
+            .filter(|connector| connector.direction == Direction::Source);
+        let is_copied = schemas
+            .any(|schema| matches!(schema.format, Format::Debezium | Format::DebeziumAvro))
+            || sources.any(|source| source.topics.contains(&topic.name));
+        let is_derived =
+            is_side_topic(&topic.name) || pipeline.derived_topics().any(|name| name == topic.name);
+        // A connector also delivers the events of an outbox.
+        let is_designed = !is_derived && (!is_copied || !topic.events.is_empty());
+        Self {
+            topic,
+            relations,
+            is_designed,
+        }
+    }
+
+    /// Whether a property that is a list has this item.
+    pub(super) fn lists(&self, property: &str, item: &str) -> bool {
+        let list = self.topic.configs.get(property);
+        list.is_some_and(|list| list.split(',').any(|found| found.trim() == item))
+    }
+
+    pub(super) fn is_compacted(&self) -> bool {
+        self.lists("cleanup.policy", "compact")
+    }
+
+    /// The fields of the schema, or else the columns in SQL.
+    pub(super) fn fields(&self) -> Vec<&str> {
+        match &self.topic.schema {
+            Some(schema) => schema.fields.iter().map(String::as_str).collect(),
+            None => self
+                .relations
+                .iter()
+                .flat_map(|planned| planned.columns())
+                .map(|column| &*column.name)
+                .collect(),
+        }
+    }
+
+    /// A finding at one of the topic's keys. `predicate` continues the topic's name.
+    pub(super) fn finding(&self, key: &str, predicate: &str, remedy: &str) -> Diagnostic {
+        Diagnostic::error(
+            &self.topic.place_of(key),
+            format!("topic {} {predicate}", self.topic.name),
+            remedy,
+        )
+    }
+}
+
+/// Mainstem names and writes these topics itself.
+pub(super) fn is_side_topic(name: &str) -> bool {
+    ["dlq.", "late.", "quality."]
+        .iter()
+        .any(|start| name.starts_with(start))
+}
