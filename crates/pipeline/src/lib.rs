@@ -7,7 +7,9 @@ pub mod lint;
 mod load;
 pub mod model;
 mod secrets;
+mod template;
 
 pub use diagnostic::{Diagnostic, Diagnostics, Level, Place};
 pub use folder::{Folder, FolderError, MANIFEST};
 pub use model::{Pipeline, Vars};
+pub use template::Template;

@@ -2,14 +2,32 @@
 
 use std::path::PathBuf;
 
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
+use mainstem_pipeline::Template;
 
 #[derive(Debug, Subcommand)]
 #[command(before_help = "Examples:
+  mainstem pipeline init shop
   mainstem pipeline lint shop")]
 pub(crate) enum PipelineCommand {
+    /// Start a pipeline from a template. Never replaces a file.
+    Init(InitOptions),
     /// Check the files, and the design of events and topics. Needs no node.
     Lint(LintOptions),
+}
+
+#[derive(Debug, Args)]
+#[command(before_help = "Examples:
+  mainstem pipeline init shop
+  mainstem pipeline init warehouse --template cdc-to-warehouse")]
+pub(crate) struct InitOptions {
+    /// The folder for the files.
+    #[arg(default_value = ".")]
+    pub(crate) folder: PathBuf,
+    /// The pipeline to start from.
+    #[arg(long, value_name = "NAME", default_value = Template::STARTER.name, value_parser = template(|_| true))]
+    pub(crate) template: Template,
 }
 
 /// Which pipeline to load.
@@ -37,6 +55,15 @@ pub(crate) struct LintOptions {
     /// List the rules with their reasons.
     #[arg(long, conflicts_with_all = ["strict", "folder", "vars"])]
     pub(crate) rules: bool,
+}
+
+/// Parses the name of a template. The help lists each offered one with its summary.
+pub(super) fn template(
+    is_offered: fn(&Template) -> bool,
+) -> impl TypedValueParser<Value = Template> {
+    let offered = Template::ALL.into_iter().filter(is_offered);
+    let names = offered.map(|template| PossibleValue::new(template.name).help(template.summary));
+    PossibleValuesParser::new(names).try_map(|name| Template::find(&name).ok_or("no such template"))
 }
 
 fn variable(text: &str) -> Result<(String, String), &'static str> {

@@ -1,5 +1,6 @@
 //! `mainstem pipeline`, with one file for each verb.
 
+mod init;
 mod lint;
 
 use mainstem_pipeline::{Diagnostics, Folder, FolderError, Level, Pipeline};
@@ -11,6 +12,7 @@ use crate::output::{counted, print};
 
 pub(crate) async fn run(global: &Global, command: PipelineCommand) -> Result<(), Failure> {
     match command {
+        PipelineCommand::Init(options) => init::run(global, &options.folder, options.template),
         PipelineCommand::Lint(options) => lint::run(global, &options),
     }
 }
