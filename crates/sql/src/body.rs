@@ -92,13 +92,16 @@ impl ViewBody {
             primary_key,
             is_source,
             explained,
+            watermark,
+            closed,
             lineage,
         } = run_now(crate::plan::plan(query, topics))?;
         let schema = TopicSchema {
             topic: topic.to_owned(),
             format: Format::Json,
             fallbacks: BTreeMap::new(),
-            watermark: None,
+            watermark,
+            closed,
             time_unit: TimestampUnit::Milliseconds,
             columns,
             primary_key: if is_source {
@@ -335,6 +338,9 @@ impl Body for ViewBody {
         let stepped = self.pipeline.step(inputs, (clocks, output.room()), state)?;
         if let Some(changes) = &stepped.changes {
             self.write(changes, time, output)?;
+        }
+        if stepped.is_unfinished {
+            output.ask_for_step();
         }
         let warnings = stepped.warnings.into_iter();
         warnings.for_each(|warning| output.warn(warning));

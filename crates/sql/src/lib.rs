@@ -36,6 +36,7 @@ mod statement;
 mod topics;
 mod view;
 mod watch;
+mod window;
 mod worker;
 
 pub use abilities::Files;

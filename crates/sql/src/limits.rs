@@ -38,3 +38,9 @@ pub const EVENT_AHEAD_MAX: i64 = 24 * 60 * 60 * 1_000_000;
 pub const EVENT_TIME_END: i64 = 253_370_764_800_000_000;
 /// By default, a partition is idle after this time without an event.
 pub const IDLE_TIME: std::time::Duration = std::time::Duration::from_secs(5);
+/// Entries of the state that a stage closes in one step. The others follow in further steps.
+pub const CLOSED_MAX: usize = 50_000;
+/// These entries may fill this fraction of a step's output. Their records are larger than they are.
+pub const CLOSED_SHARE: usize = 16;
+/// Windows that HOP copies a row into.
+pub const HOPS_MAX: usize = 360;

@@ -20,7 +20,10 @@ pub(crate) fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
         DataFusionError::SchemaError(schema, _) => unknown_column(schema),
         DataFusionError::External(cause) => match cause.downcast_ref::<ClientError>() {
             Some(error) => error.clone().into(),
-            None => SqlError::new(cause.to_string()),
+            None => cause
+                .downcast_ref()
+                .cloned()
+                .unwrap_or_else(|| SqlError::new(cause.to_string())),
         },
         DataFusionError::Plan(message) => plan(message, tables),
         DataFusionError::NotImplemented(message) => {

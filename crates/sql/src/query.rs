@@ -9,7 +9,7 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::Schema;
 use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{Result, exec_err};
+use datafusion::common::{DataFusionError, Result, exec_err};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::physical_plan::coop::CooperativeExec;
@@ -26,6 +26,7 @@ use mainstem_sinks::LakeTable;
 use tokio::sync::mpsc::Sender;
 
 use crate::broken::Broken;
+use crate::error::SqlError;
 use crate::exact;
 use crate::history::History;
 use crate::json;
@@ -34,6 +35,8 @@ use crate::limits::{BATCH_ROWS, BATCHES_AHEAD};
 use crate::memory;
 use crate::scanned::Scanned;
 use crate::schema::{SYSTEM_COLUMNS, TopicSchema};
+use crate::statement::Emit;
+use crate::window;
 
 /// The result of a query, batch by batch.
 pub struct Rows {
@@ -52,6 +55,15 @@ pub(crate) async fn start(
     lakes: Vec<(String, LakeTable)>,
     cluster: &ClusterOptions,
 ) -> Result<Rows> {
+    if let Some(emit) = Emit::of(&query) {
+        let error = SqlError::new(format!(
+            "{} needs a view, because a SELECT ends with the last record",
+            emit.clause()
+        ));
+        return Err(DataFusionError::External(Box::new(
+            error.hint("CREATE MATERIALIZED VIEW name AS SELECT ..."),
+        )));
+    }
     let broken = Arc::new(Broken::default());
     let scanned = Arc::new(Scanned::default());
     let with_system_columns = names_system_column(&query);
@@ -160,6 +172,9 @@ pub(crate) fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
     parser.map_string_types_to_utf8view = false;
     let mut context = SessionContext::new_with_config_rt(config, memory);
     exact::install(&context);
+    if let Err(error) = window::install(&context) {
+        tracing::warn!(%error, "TUMBLE and HOP aren't available");
+    }
     if let Err(error) = json::install(&mut context) {
         tracing::warn!(%error, "-> and ->> aren't available");
     }
@@ -179,13 +194,17 @@ fn is_system_column(name: &ast::Ident) -> bool {
 
 /// Whether a query names a system column. Other queries don't have these columns, so that `SELECT *` leaves them out.
 pub(crate) fn names_system_column(query: &ast::Query) -> bool {
+    names_column(query, is_system_column)
+}
+
+pub(crate) fn names_column(query: &ast::Query, is_wanted: fn(&ast::Ident) -> bool) -> bool {
     let found = ast::visit_expressions(query, |expr| {
         let name = match expr {
             ast::Expr::Identifier(name) => Some(name),
             ast::Expr::CompoundIdentifier(parts) => parts.last(),
             _ => None,
         };
-        match name.is_some_and(is_system_column) {
+        match name.is_some_and(is_wanted) {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),
         }

@@ -157,6 +157,15 @@ pub struct Watermark {
     pub delay: i64,
 }
 
+/// Rows that are written once, in the order of their windows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClosedWindows {
+    /// The columns that identify a row. Empty if the query leaves them out.
+    pub key: Vec<usize>,
+    /// The columns that have a bound of the window, and how many microseconds each is before the watermark's column.
+    pub bounds: Vec<(usize, i64)>,
+}
+
 /// A topic with the columns of its records.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicSchema {
@@ -169,6 +178,9 @@ pub struct TopicSchema {
     /// By column name. Only columns that come from an Avro schema have one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub fallbacks: BTreeMap<String, Fallback>,
+    /// Set for the result of a view that writes closed windows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub closed: Option<ClosedWindows>,
     /// Only a SOURCE can have one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watermark: Option<Watermark>,
@@ -186,6 +198,15 @@ impl TopicSchema {
     /// True for a TABLE: a later record replaces the row with the same key.
     pub fn is_table(&self) -> bool {
         !self.primary_key.is_empty()
+    }
+
+    /// The columns that follow the watermark, and by how many microseconds each may trail it.
+    pub(crate) fn event_times(&self) -> impl Iterator<Item = (usize, i64)> {
+        let bounds = self
+            .closed
+            .iter()
+            .flat_map(|closed| closed.bounds.iter().copied());
+        bounds.chain(self.watermark.map(|watermark| (watermark.column, 0)))
     }
 
     /// The declared columns, then the system columns.

@@ -60,7 +60,7 @@ impl SinkJob {
     /// Reads the options. Paths are relative to `directory`.
     pub(crate) fn new(
         name: &Name,
-        from: TopicSchema,
+        mut from: TopicSchema,
         mut options: Options,
         directory: &Path,
     ) -> Result<Self, SqlError> {
@@ -71,6 +71,12 @@ impl SinkJob {
             ("iceberg", Connector::Iceberg),
         ];
         let connector = options.require_choice("connector", &connectors)?;
+        // In a database, a window replaces the row that an earlier version of its view wrote.
+        if let Some(closed) = &from.closed
+            && !matches!(connector, Connector::Iceberg)
+        {
+            from.primary_key.clone_from(&closed.key);
+        }
         let table = options.take("table").map(|(table, _)| table);
         let table = table.unwrap_or_else(|| name.text.clone());
         let (target, interval) = match connector {

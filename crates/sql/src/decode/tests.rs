@@ -23,6 +23,7 @@ fn schema(format: Format, columns: &[(&str, ColumnType, bool)]) -> TopicSchema {
         format,
         fallbacks: Default::default(),
         watermark: None,
+        closed: None,
         time_unit: TimestampUnit::Milliseconds,
         columns: columns.iter().map(column).collect(),
         primary_key: Vec::new(),

@@ -2,19 +2,22 @@
 
 use std::collections::BTreeMap;
 
+use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::prelude::SessionContext;
 use mainstem_jobs::State;
 
 use super::check::may_fail;
 use super::fragment::{Fragment, Input};
+use super::time::TICKET;
 use super::walk::{Relation, Spec, Walker, failed};
+use super::windows::copies;
 use crate::decode::Decoder;
 use crate::encode::Cells;
 use crate::error::SqlError;
 use crate::schema::TopicSchema;
 use crate::stage::{
     Aggregate, Changes, Decoded, Dedupe, Failed, Flow, Keyed, KeyedInput, Lookup, Place, Runner,
-    Stage, StepError, Store, Streamed, Time, Unkeyed,
+    Stage, StepError, Store, Streamed, Tickets, Time, Unkeyed,
 };
 
 /// A topic that the query reads.
@@ -28,6 +31,8 @@ pub(crate) struct Source {
     store: Option<Store>,
     /// True if a stage reads the changed rows.
     needs_rows: bool,
+    /// Its columns with the ticket, if its rows get one.
+    ticketed: Option<SchemaRef>,
 }
 
 impl Source {
@@ -47,6 +52,8 @@ pub(crate) struct Stepped {
     /// Rows that can't be computed.
     pub(crate) failed: Vec<Failed>,
     pub(crate) late: Vec<Place>,
+    /// More has closed than fits into this step.
+    pub(crate) is_unfinished: bool,
     pub(crate) warnings: Vec<String>,
 }
 
@@ -83,11 +90,20 @@ impl Pipeline {
             failed: Vec::new(),
             late: Vec::new(),
             warnings: Vec::new(),
-            time,
+            // For stages, lateness is only a watermark that comes later.
+            time: Time {
+                watermark_before: time.watermark_before.saturating_sub(time.lateness),
+                watermark: time.watermark.saturating_sub(time.lateness),
+                ..time
+            },
             room,
+            is_unfinished: false,
         };
         for (source, mut input) in self.sources.iter().zip(inputs) {
             input.rows = input.rows.project(&source.columns)?;
+            if let Some(schema) = &source.ticketed {
+                input.rows = Tickets::issue(flow.relations.len(), &input.rows, schema.clone())?;
+            }
             flow.read(source.store.as_ref(), input, source.needs_rows)?;
         }
         for stage in &mut self.stages {
@@ -107,6 +123,7 @@ impl Pipeline {
             changes: result.map(|changes| changes.project(columns)).transpose()?,
             failed,
             late: flow.late,
+            is_unfinished: flow.is_unfinished,
             warnings: flow.warnings,
         })
     }
@@ -175,6 +192,7 @@ pub(super) async fn build(
                         input.relation == relation && !builder.is_shared(fragment, at, input)
                     })
                 }
+                Spec::PerWindow(stage) => stage.closing.relation == relation,
                 Spec::Aggregate { relation: read, .. } | Spec::Dedupe { relation: read, .. } => {
                     *read == relation
                 }
@@ -187,12 +205,18 @@ pub(super) async fn build(
             name: relation.name.clone(),
             schema: topics.get(&relation.name)?.clone(),
             columns: relation.topic_columns.clone(),
+            ticketed: relation.ticket().map(|_| relation.schema.clone()),
             store,
             needs_rows,
         })
     });
     let identities = walker.relations.iter().map(|relation| {
-        let all = || (0..relation.schema.fields().len()).collect();
+        let is_visible = |at: &usize| relation.schema.field(*at).name() != TICKET;
+        let all = || {
+            (0..relation.schema.fields().len())
+                .filter(is_visible)
+                .collect()
+        };
         relation.identity.clone().unwrap_or_else(all)
     });
     Ok(Pipeline {
@@ -279,6 +303,13 @@ impl Builder<'_> {
                 let runner = Runner::new(plan, leaves.collect(), context.task_ctx(), schema);
                 self.planned(fragment, runner, tables)
             }
+            Spec::PerWindow(stage) => {
+                let store = self.reserve(stage.layout());
+                stage
+                    .build(context, self.relations, schema, store)
+                    .await
+                    .map(Stage::Windowed)
+            }
             Spec::Aggregate {
                 relation,
                 groups,
@@ -314,7 +345,11 @@ impl Builder<'_> {
         if fragment.key.is_none() {
             let inputs = fragment.inputs.iter();
             let inputs = inputs.map(|input| (input.relation, input.columns.clone()));
-            return Ok(Stage::Rows(Unkeyed::new(inputs.collect(), runner)));
+            return Ok(Stage::Rows(Unkeyed::new(
+                inputs.collect(),
+                runner,
+                copies(&fragment.plan),
+            )));
         }
         let mut stored = Vec::new();
         let mut streamed = None;

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
-use datafusion::logical_expr::{Expr, LogicalPlan, Volatility};
+use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Volatility};
 
 use super::unsupported;
 use crate::error::SqlError;
 use crate::schema::TopicSchema;
+use crate::window::Bound;
 
 /// Checks a plan before the optimizer replaces `now()` by a constant.
 pub(super) fn check(plan: &LogicalPlan) -> Result<(), SqlError> {
@@ -57,7 +58,7 @@ pub(super) fn check_distinct(
             return Ok(TreeNodeRecursion::Continue);
         };
         let mut calls = aggregate.aggr_expr.iter();
-        if !calls.any(|call| is_distinct(call).unwrap_or(false)) {
+        if !calls.any(|call| is_distinct(call).unwrap_or(false)) || is_per_window(aggregate) {
             return Ok(TreeNodeRecursion::Continue);
         }
         aggregate.input.apply(|input| {
@@ -74,6 +75,19 @@ pub(super) fn check_distinct(
         let message = format!("DISTINCT values of SOURCE {source} would be stored forever");
         Err(SqlError::new(message).hint("declare it as a TABLE with a PRIMARY KEY"))
     })
+}
+
+/// True if an aggregate reads windows and groups by a time.
+fn is_per_window(aggregate: &Aggregate) -> bool {
+    let mut groups = aggregate
+        .schema
+        .fields()
+        .iter()
+        .take(aggregate.group_expr.len());
+    let has_windows = aggregate
+        .input
+        .exists(|node| Ok(!Bound::starts(node).is_empty()));
+    has_windows.unwrap_or(false) && groups.any(|group| group.data_type().is_temporal())
 }
 
 /// True if some rows may not be computable, such as after a division by zero.

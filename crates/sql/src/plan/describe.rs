@@ -27,6 +27,7 @@ pub(super) fn describe(walker: &Walker) -> Vec<Explained> {
     let stages = walker.stages.iter().zip(results);
     let stages = stages.map(|(stage, result)| match stage {
         Spec::Plan(fragment) => planned(fragment, result, &walker.relations),
+        Spec::PerWindow(stage) => stage.explain(result, &walker.relations),
         Spec::Aggregate {
             relation, groups, calls,
         } => {
@@ -53,7 +54,7 @@ pub(super) fn describe(walker: &Walker) -> Vec<Explained> {
     sources.iter().map(source).chain(stages).collect()
 }
 
-fn names(relation: &Relation, columns: &[usize]) -> Vec<String> {
+pub(super) fn names(relation: &Relation, columns: &[usize]) -> Vec<String> {
     let names = columns
         .iter()
         .map(|at| relation.schema.field(*at).name().clone());

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::LogicalPlan;
 
+use super::time::EventTime;
 use crate::stage::Leaf;
+use crate::window::Windows;
 
 /// For each input of a fragment, the column that a value is copied from.
 pub(super) type Origin = Vec<usize>;
@@ -40,6 +42,12 @@ pub(super) struct Column {
     pub(super) is_null_free: bool,
     /// The value of `row_number()`.
     pub(super) is_row_number: bool,
+    /// `None` if the watermark says nothing about its values.
+    pub(super) time: Option<EventTime>,
+    /// The windows whose start or end it is.
+    pub(super) windows: Option<Windows>,
+    /// The hidden column of [`super::time`].
+    pub(super) is_ticket: bool,
 }
 
 impl Column {

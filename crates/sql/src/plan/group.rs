@@ -16,11 +16,7 @@ use super::{totals, unsupported};
 use crate::error::SqlError;
 
 impl Walker {
-    pub(super) fn aggregate(
-        &mut self,
-        plan: &LogicalPlan,
-        aggregate: &Aggregate,
-    ) -> Result<Fragment, SqlError> {
+    pub(super) fn aggregate(&mut self, aggregate: &Aggregate) -> Result<Fragment, SqlError> {
         if aggregate
             .group_expr
             .iter()
@@ -34,8 +30,7 @@ impl Walker {
         }
         let input = self.walk(&aggregate.input)?;
         let schema = input.plan.schema().clone();
-        let groups = aggregate.group_expr.iter();
-        let groups: Vec<usize> = groups.filter_map(|expr| index_of(&schema, expr)).collect();
+        let groups = indexes(&schema, &aggregate.group_expr);
         if !input.growth.is_bounded
             && input.growth.is_append_only
             && self.may_forget(aggregate)
@@ -43,31 +38,18 @@ impl Walker {
         {
             return self.first_rows(aggregate, input, &groups, columns);
         }
+        if let Some(window) = groups
+            .iter()
+            .position(|at| input.columns[*at].windows.is_some())
+        {
+            return self.window_groups(aggregate, input, &groups, window);
+        }
         if (!input.growth.is_bounded || !input.key_is_in(&groups))
             && let Some(calls) = totals::calls(aggregate, &schema)
         {
             return self.totals(aggregate, input, &groups, calls);
         }
-        let input = self.grouped(input, &groups, "GROUP BY")?;
-        let columns = groups.iter().map(|at| input.columns[*at].clone());
-        // All rows of a group have the same value in a column of the group.
-        let computed = aggregate.aggr_expr.iter().map(|expr| {
-            let copied = totals::first_value(expr).and_then(|expr| index_of(&schema, expr));
-            let copied = copied.filter(|at| groups.contains(at));
-            copied.map_or_else(Column::default, |at| input.columns[at].clone())
-        });
-        let columns = columns.chain(computed).collect();
-        let mut result = Fragment {
-            columns,
-            unique: Vec::new(),
-            missing: Vec::new(),
-            ambiguous: Vec::new(),
-            ..over(plan, input)?
-        };
-        result.combines_rows();
-        result.keep_key_only();
-        result.add_unique((0..groups.len()).collect());
-        Ok(result)
+        aggregated(aggregate, self.grouped(input, &groups, "GROUP BY")?)
     }
 
     pub(super) fn window(&mut self, window: &Window) -> Result<Fragment, SqlError> {
@@ -76,46 +58,20 @@ impl Walker {
         }
         let input = self.walk(&window.input)?;
         let schema = input.plan.schema().clone();
-        let functions = window.window_expr.iter().filter_map(function);
-        let partitions = functions.map(|function| {
-            let columns = function.params.partition_by.iter();
-            columns.filter_map(|expr| index_of(&schema, expr)).collect()
-        });
-        let partitions: Vec<Vec<usize>> = partitions.collect();
+        let partitions = partitions(window, &schema);
         let (first, others) = partitions
             .split_first()
             .ok_or_else(|| unsupported("OVER"))?;
         let is_common = |at: &usize| others.iter().all(|other| other.contains(at));
-        let common: Vec<usize> = first.iter().copied().filter(is_common).collect();
-        let input = self.grouped(input, &common, "PARTITION BY")?;
-
-        let mut is_tie_sensitive = input.is_tie_sensitive;
-        let mut functions = Vec::new();
-        let (mut columns, mut unique) = (input.columns.clone(), input.unique.clone());
-        for (expr, partition) in window.window_expr.iter().zip(partitions) {
-            let (expr, is_sensitive) = with_settled_ties(expr, &schema)?;
-            is_tie_sensitive |= is_sensitive;
-            let is_row_number = function(&expr).is_some_and(|call| call.fun.name() == "row_number");
-            if is_row_number {
-                unique.insert(0, partition.into_iter().chain([columns.len()]).collect());
-            }
-            columns.push(Column {
-                is_row_number,
-                ..Column::default()
-            });
-            functions.push(expr);
+        let mut common: Vec<usize> = first.iter().copied().filter(is_common).collect();
+        if let Some(time) = common
+            .iter()
+            .position(|at| input.columns[*at].time.is_some())
+        {
+            common.swap(0, time);
+            return self.window_rows(input, &common, |rows| partitioned(window, rows));
         }
-        let plan = Window::try_new(functions, Arc::new(input.plan)).map_err(failed)?;
-        let mut result = Fragment {
-            plan: LogicalPlan::Window(plan),
-            columns,
-            unique,
-            is_tie_sensitive,
-            ..input
-        };
-        result.combines_rows();
-        result.keep_key_only();
-        Ok(result)
+        partitioned(window, self.grouped(input, &common, "PARTITION BY")?)
     }
 
     /// Makes sure that a fragment has the key that these columns need.
@@ -129,6 +85,7 @@ impl Walker {
             let message = format!("this {clause} would store all rows of a SOURCE forever");
             return Err(SqlError::new(message).hint("declare it as a TABLE with a PRIMARY KEY"));
         }
+        input.drop_time();
         if input.key_is_in(columns) {
             return Ok(input);
         }
@@ -153,6 +110,79 @@ impl Walker {
         input.key = Some(key);
         Ok(input)
     }
+}
+
+/// Puts an aggregate on top of a fragment that has all rows of each group.
+pub(super) fn aggregated(aggregate: &Aggregate, input: Fragment) -> Result<Fragment, SqlError> {
+    let schema = input.plan.schema().clone();
+    let groups = indexes(&schema, &aggregate.group_expr);
+    let columns = groups.iter().map(|at| input.columns[*at].clone());
+    // All rows of a group have the same value in a column of the group.
+    let computed = aggregate.aggr_expr.iter().map(|expr| {
+        let copied = totals::first_value(expr).and_then(|expr| index_of(&schema, expr));
+        let copied = copied.filter(|at| groups.contains(at));
+        copied.map_or_else(Column::default, |at| input.columns[at].clone())
+    });
+    let columns = columns.chain(computed).collect();
+    let mut result = Fragment {
+        columns,
+        unique: Vec::new(),
+        missing: Vec::new(),
+        ambiguous: Vec::new(),
+        ..over(&LogicalPlan::Aggregate(aggregate.clone()), input)?
+    };
+    result.combines_rows();
+    result.keep_key_only();
+    result.add_unique((0..groups.len()).collect());
+    Ok(result)
+}
+
+/// Puts window functions on top of a fragment that has all rows of each partition.
+fn partitioned(window: &Window, input: Fragment) -> Result<Fragment, SqlError> {
+    let schema = input.plan.schema().clone();
+    let partitions = partitions(window, &schema);
+    let mut is_tie_sensitive = input.is_tie_sensitive;
+    let mut functions = Vec::new();
+    let (mut columns, mut unique) = (input.columns.clone(), input.unique.clone());
+    for (expr, partition) in window.window_expr.iter().zip(partitions) {
+        let (expr, is_sensitive) = with_settled_ties(expr, &schema)?;
+        is_tie_sensitive |= is_sensitive;
+        let is_row_number = function(&expr).is_some_and(|call| call.fun.name() == "row_number");
+        if is_row_number {
+            unique.insert(0, partition.into_iter().chain([columns.len()]).collect());
+        }
+        columns.push(Column {
+            is_row_number,
+            ..Column::default()
+        });
+        functions.push(expr);
+    }
+    let plan = Window::try_new(functions, Arc::new(input.plan)).map_err(failed)?;
+    let mut result = Fragment {
+        plan: LogicalPlan::Window(plan),
+        columns,
+        unique,
+        is_tie_sensitive,
+        ..input
+    };
+    result.combines_rows();
+    result.keep_key_only();
+    Ok(result)
+}
+
+/// The columns of each function's PARTITION BY.
+fn partitions(window: &Window, schema: &DFSchema) -> Vec<Vec<usize>> {
+    let functions = window.window_expr.iter().filter_map(function);
+    functions
+        .map(|function| indexes(schema, &function.params.partition_by))
+        .collect()
+}
+
+fn indexes(schema: &DFSchema, columns: &[Expr]) -> Vec<usize> {
+    columns
+        .iter()
+        .filter_map(|expr| index_of(schema, expr))
+        .collect()
 }
 
 /// Groups by expressions by adding them as columns first.

@@ -24,6 +24,10 @@ impl Walker {
         }
         let (mut left, mut right) = (self.walk(&join.left)?, self.walk(&join.right)?);
         check_streams(join.join_type, &left, &right)?;
+        let sides = [&mut left, &mut right].into_iter();
+        sides
+            .filter(|side| side.growth.is_bounded)
+            .for_each(Fragment::drop_time);
         let (schemas, mut pairs) = (
             (left.plan.schema().clone(), right.plan.schema().clone()),
             Pairs::new(),
@@ -350,6 +354,9 @@ fn side_column(column: &Column, key: Option<Origin>, share: Share) -> Column {
         constant: column.constant.clone().filter(|_| is_whole),
         is_null_free: column.is_null_free && is_whole,
         is_row_number: column.is_row_number && is_whole,
+        time: column.time.filter(|_| is_whole),
+        is_ticket: column.is_ticket,
+        windows: column.windows.filter(|_| is_whole),
     }
 }
 

@@ -6,7 +6,9 @@ use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Projecti
 
 use super::fragment::{Column, Fragment, Share};
 use super::walk::{index_of, over};
+use super::windows::bound_column;
 use crate::error::SqlError;
+use crate::window::Bound;
 
 /// Learns from a condition: which columns have only one value, and which have no nulls.
 pub(super) fn note_conditions(fragment: &mut Fragment, predicate: &Expr) {
@@ -87,9 +89,12 @@ pub(super) fn project(
 }
 
 /// What is known about an expression.
-fn computed(schema: &DFSchema, input: &Fragment, expr: &Expr) -> Column {
+pub(super) fn computed(schema: &DFSchema, input: &Fragment, expr: &Expr) -> Column {
     if let Some(at) = index_of(schema, expr) {
         return input.columns[at].clone();
+    }
+    if let Some((bound, argument)) = Bound::of(expr) {
+        return bound_column(bound, &computed(schema, input, argument));
     }
     match expr {
         Expr::Alias(alias) => computed(schema, input, &alias.expr),

@@ -11,8 +11,11 @@ mod join;
 mod known;
 mod lineage;
 mod result;
+mod time;
 mod totals;
 mod walk;
+mod window_stage;
+mod windows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,7 +32,8 @@ use crate::error::SqlError;
 use crate::memory;
 use crate::planner_error::explain;
 use crate::query::{hide_system_columns, names_system_column, planner_with, quoted};
-use crate::schema::{Column, TopicSchema};
+use crate::schema::{ClosedWindows, Column, TopicSchema, Watermark};
+use crate::statement::Emit;
 pub(crate) use build::Pipeline;
 pub use describe::Explained;
 use fragment::{Fragment, Growth};
@@ -46,6 +50,9 @@ pub(crate) struct Plan {
     pub(crate) primary_key: Vec<usize>,
     /// True if rows are only added, without a bound. Readers must not store them all, even if they have a key.
     pub(crate) is_source: bool,
+    /// Set if the rows are written in the order of their event time.
+    pub(crate) watermark: Option<Watermark>,
+    pub(crate) closed: Option<ClosedWindows>,
     pub(crate) explained: Vec<Explained>,
     pub(crate) lineage: Vec<ColumnLineage>,
 }
@@ -72,10 +79,18 @@ pub(crate) async fn plan(
     let mut walker = Walker {
         relations,
         stages: Vec::new(),
+        emit: Emit::of(query),
         distinct_on: totals::distinct_on(&before),
     };
-    let result = walker.walk(&plan)?;
+    let result = walker.walk(&plan)?.without_ticket()?;
+    if walker.emit == Some(Emit::Final) && !result.growth.is_append_only {
+        return Err(SqlError::new(
+            "EMIT FINAL needs windows that close, and these rows can always change",
+        )
+        .hint("GROUP BY the window_start of TUMBLE or HOP, or leave out EMIT FINAL"));
+    }
     let primary_key = primary_key(&result)?;
+    let (watermark, closed) = time::of_result(&result, &primary_key).unzip();
     // A view's key can be null, such as the group of rows without a status.
     let mut never_null = primary_key.clone();
     never_null.retain(|at| result.columns[*at].is_null_free);
@@ -89,6 +104,8 @@ pub(crate) async fn plan(
         columns,
         primary_key,
         is_source,
+        watermark,
+        closed,
     })
 }
 
@@ -161,7 +178,12 @@ fn relations(
         let null_free = topic_columns.iter().enumerate();
         let null_free = null_free.filter(|(_, column)| is_null_free(column));
         let null_free = null_free.map(|(at, _)| at).collect();
+        let times: Vec<(usize, i64)> = schema
+            .event_times()
+            .filter_map(|(at, trail)| Some((place(&at)?, trail)))
+            .collect();
         let fields = topic_columns.iter().map(|at| all.field(*at).clone());
+        let fields = fields.chain(times.first().map(|_| time::ticket_field()));
         Some(Relation {
             name,
             schema: Arc::new(Schema::new(fields.collect::<Vec<_>>())),
@@ -172,6 +194,7 @@ fn relations(
                 is_append_only: !schema.is_table(),
             },
             topic_columns,
+            times,
         })
     };
     Ok(used.into_iter().filter_map(relation).collect())

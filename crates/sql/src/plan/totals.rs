@@ -11,6 +11,7 @@ use datafusion::logical_expr::{
 };
 
 use super::fragment::{Column, Fragment, Growth};
+use super::time::with_ticket;
 use super::walk::{Spec, Walker, failed, index_of};
 use crate::codec::Kind;
 use crate::error::SqlError;
@@ -125,24 +126,13 @@ impl Walker {
         groups: &[usize],
         planned: Vec<Planned>,
     ) -> Result<Fragment, SqlError> {
-        let needed = planned
-            .iter()
-            .flat_map(|call| [&call.argument, &call.filter]);
-        let needed: Vec<Expr> = needed.flatten().cloned().collect();
         let null_free = groups.iter().map(|at| input.columns[*at].is_null_free);
         let null_free: Vec<bool> = null_free.collect();
-        let (relation, columns) = self.columns(input, groups, &needed)?;
-        let (groups, arguments) = columns.split_at(groups.len());
-        let mut arguments = arguments.iter().copied();
-        let calls = planned.into_iter().map(|call| Call {
-            function: call.function,
-            argument: call.argument.and_then(|_| arguments.next()),
-            filter: call.filter.and_then(|_| arguments.next()),
-        });
+        let (relation, columns, calls) = self.arguments(input, groups, planned)?;
         let stage = Spec::Aggregate {
             relation,
-            groups: groups.to_vec(),
-            calls: calls.collect(),
+            groups: columns,
+            calls,
         };
         let growth = Growth {
             is_bounded: true,
@@ -157,15 +147,44 @@ impl Walker {
         Ok(totals)
     }
 
+    /// The relation that has the groups and the arguments of the calls, the groups' columns there, and the calls.
+    pub(super) fn arguments(
+        &mut self,
+        input: Fragment,
+        groups: &[usize],
+        planned: Vec<Planned>,
+    ) -> Result<(usize, Vec<usize>, Vec<Call>), SqlError> {
+        let needed = planned
+            .iter()
+            .flat_map(|call| [&call.argument, &call.filter]);
+        let needed: Vec<Expr> = needed.flatten().cloned().collect();
+        let (relation, columns) = self.columns(input, groups, &needed)?;
+        let (groups, arguments) = columns.split_at(groups.len());
+        let mut arguments = arguments.iter().copied();
+        let calls = planned.into_iter().map(|call| Call {
+            function: call.function,
+            argument: call.argument.and_then(|_| arguments.next()),
+            filter: call.filter.and_then(|_| arguments.next()),
+        });
+        Ok((relation, groups.to_vec(), calls.collect()))
+    }
+
     pub(super) fn first_rows(
         &mut self,
         aggregate: &Aggregate,
         input: Fragment,
         groups: &[usize],
-        values: Vec<Expr>,
+        mut values: Vec<Expr>,
     ) -> Result<Fragment, SqlError> {
+        let names = with_ticket(&aggregate.schema, input.ticket().is_some())?;
+        values.extend(input.ticket().map(|at| input.column(at)));
         let growth = input.growth;
         let schema = input.plan.schema().clone();
+        let read = values.iter().map(|value| index_of(&schema, value));
+        let read = groups.iter().copied().map(Some).chain(read);
+        let known: Vec<Column> = read
+            .map(|at| at.map_or_else(Column::default, |at| input.columns[at].clone()))
+            .collect();
         let copies = values.iter().map(|value| {
             let copied = index_of(&schema, value);
             groups.iter().position(|group| Some(*group) == copied)
@@ -179,8 +198,13 @@ impl Walker {
             key,
         };
         let identity = Some((0..key).collect());
-        let result = self.add(stage, &aggregate.schema, identity, growth)?;
-        let mut first = self.read_again(result, &aggregate.schema)?;
+        let result = self.add(stage, &names, identity, growth)?;
+        let mut first = self.read_again(result, &names)?;
+        for (column, known) in first.columns.iter_mut().zip(known) {
+            column.time = known.time;
+            column.windows = known.windows;
+            column.is_ticket = known.is_ticket;
+        }
         for (at, copied) in copies.into_iter().enumerate() {
             if let Some(group) = copied {
                 first.columns[key + at] = first.columns[group].clone();

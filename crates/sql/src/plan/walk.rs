@@ -12,11 +12,14 @@ use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan,
 use super::check::is_fallible;
 use super::fragment::{Column, Fragment, Growth, Input, Share};
 use super::known::{note_conditions, project};
+use super::time::{EventTime, align_tickets, with_ticket};
 use super::unsupported;
+use super::windows::PerWindow;
 use crate::codec::Kind;
 use crate::error::SqlError;
 use crate::planner_error::explain;
 use crate::stage::{Call, Leaf};
+use crate::statement::Emit;
 
 /// The rows of a topic, or the result of a stage.
 #[derive(Clone)]
@@ -30,12 +33,22 @@ pub(super) struct Relation {
     pub(super) growth: Growth,
     /// The columns of the topic that are read. Empty for the result of a stage.
     pub(super) topic_columns: Vec<usize>,
+    /// The columns of a source that have event time, with their trails. If there are any, the last column has tickets.
+    pub(super) times: Vec<(usize, i64)>,
+}
+
+impl Relation {
+    /// The column of a source that has its tickets.
+    pub(super) fn ticket(&self) -> Option<usize> {
+        self.times.first().map(|_| self.topic_columns.len())
+    }
 }
 
 pub(super) struct Walker {
     /// The topics, then the results of `stages`.
     pub(super) relations: Vec<Relation>,
     pub(super) stages: Vec<Spec>,
+    pub(super) emit: Option<Emit>,
     /// The keys of the query's `DISTINCT ON` clauses.
     pub(super) distinct_on: Vec<BTreeSet<String>>,
 }
@@ -44,6 +57,8 @@ pub(super) struct Walker {
 pub(super) enum Spec {
     /// Runs a plan.
     Plan(Box<Fragment>),
+    /// Keeps partial results or rows until their window closes.
+    PerWindow(PerWindow),
     /// Keeps partial results of each group.
     Aggregate {
         relation: usize,
@@ -85,7 +100,7 @@ impl Walker {
             }
             LogicalPlan::Filter(filter) => {
                 let input = self.walk(&filter.input)?;
- let input = self.isolate(input, std::slice::from_ref(&filter.predicate))?;
+                let input = self.isolate(input, std::slice::from_ref(&filter.predicate))?;
                 let mut filtered = over(plan, input)?;
                 filtered.is_scan = false;
                 note_conditions(&mut filtered, &filter.predicate);
@@ -93,12 +108,14 @@ impl Walker {
             }
             LogicalPlan::Projection(projection) => {
                 let input = self.walk(&projection.input)?;
- let input = self.isolate(input, &projection.expr)?;
-                project(plan, projection, input)
+                let input = self.before_windows(plan, input)?;
+                let input = self.isolate(input, &projection.expr)?;
+                match input.ticket() { Some(_) => input.select_with_ticket(projection.expr.clone()), None => project(plan, projection, input), }
             }
+            LogicalPlan::Unnest(unnest) => self.hop(unnest),
             LogicalPlan::Union(union) => self.union(plan, union),
             LogicalPlan::Join(join) => self.join(plan, join),
-            LogicalPlan::Aggregate(aggregate) => self.aggregate(plan, aggregate),
+            LogicalPlan::Aggregate(aggregate) => self.aggregate(aggregate),
             LogicalPlan::Window(window) => self.window(window),
             // Without a limit, the order of a subquery has no effect.
             LogicalPlan::Sort(sort) if sort.fetch.is_none() => self.walk(&sort.input),
@@ -121,15 +138,16 @@ impl Walker {
         let relation = relation.ok_or_else(|| unsupported(&format!("reading {name}")))?;
         let read = &self.relations[relation];
         // For count(*), the planner reads no column. But a row needs one.
-        let columns = match &scan.projection {
+        let mut columns = match &scan.projection {
             Some(columns) if columns.is_empty() => vec![0],
             Some(columns) => {
                 let stored = read.topic_columns.iter();
                 let stored = |at: &usize| stored.clone().position(|column| column == at);
                 columns.iter().filter_map(stored).collect()
             }
-            None => (0..read.schema.fields().len()).collect(),
+            None => (0..read.topic_columns.len()).collect(),
         };
+        columns.extend(read.ticket());
         let fields = columns.iter().map(|at| read.schema.field(*at).clone());
         let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
         let made = leaf(scan.table_name.clone(), schema, read.growth);
@@ -150,6 +168,15 @@ impl Walker {
         let known = (0..columns.len()).map(|at| Column {
             origin: Some((vec![at], Share::Whole)),
             is_null_free: read.null_free.contains(&columns[at]),
+            time: read
+                .times
+                .iter()
+                .find(|(time, _)| *time == columns[at])
+                .map(|&(_, trail)| EventTime {
+                    trail,
+                    is_sorted: false,
+                }),
+            is_ticket: read.ticket() == Some(columns[at]),
             ..Column::default()
         });
         let mut fragment = Fragment {
@@ -225,21 +252,10 @@ impl Walker {
         relation: usize,
         names: &DFSchema,
     ) -> Result<Fragment, SqlError> {
-        let stored = &self.relations[relation].schema;
-        let fields = stored.fields().iter().enumerate();
-        let fields =
-            fields.map(|(at, field)| Field::new(format!("c{at}"), field.data_type().clone(), true));
-        let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
-        let table = self.relations[relation].name.clone();
-        let made = leaf(table.clone(), schema, self.relations[relation].growth);
-        let (leaf, builder) = made.map_err(failed)?;
-        let renamed = names.iter().enumerate().map(|(at, (qualifier, field))| {
-            let column = Expr::Column(Name::new(Some(table.clone()), format!("c{at}")));
-            column.alias_qualified(qualifier.cloned(), field.name())
-        });
-        let plan = builder.project(renamed).and_then(LogicalPlanBuilder::build);
-        let columns = (0..stored.fields().len()).collect();
-        Ok(self.read(relation, columns, leaf, plan.map_err(failed)?))
+        let stored = &self.relations[relation];
+        let (leaf, plan) = renamed_leaf(&stored.name, names, stored.growth)?;
+        let columns = (0..stored.schema.fields().len()).collect();
+        Ok(self.read(relation, columns, leaf, plan))
     }
 
     /// The relation that has the result of the query, and its columns there.
@@ -286,6 +302,7 @@ impl Walker {
             null_free: Vec::new(),
             growth,
             topic_columns: Vec::new(),
+            times: Vec::new(),
         });
         self.stages.push(stage);
         Ok(self.relations.len() - 1)
@@ -301,9 +318,12 @@ impl Walker {
                 input
             });
         }
+        let width = plan.schema().fields().len();
+        let has_tickets = parts.iter().any(|part| part.ticket().is_some());
+        let parts = align_tickets(parts, width)?;
         let unique = shared_identity(&parts);
         let total: usize = parts.iter().map(|part| part.inputs.len()).sum();
-        let mut columns = vec![Vec::new(); plan.schema().fields().len()];
+        let mut columns = vec![Vec::new(); width + usize::from(has_tickets)];
         for part in &parts {
             for (sources, column) in columns.iter_mut().zip(&part.columns) {
                 sources.extend(column.source().cloned().unwrap_or_default());
@@ -312,6 +332,13 @@ impl Walker {
         let columns = columns.into_iter().enumerate().map(|(at, origin)| Column {
             origin: (origin.len() == total).then_some((origin, Share::Whole)),
             is_null_free: parts.iter().all(|part| part.columns[at].is_null_free),
+            time: EventTime::of_union(&parts, at),
+            is_ticket: at == width,
+            windows: parts
+                .iter()
+                .map(|part| part.columns[at].windows)
+                .reduce(|one, other| one.filter(|_| one == other))
+                .flatten(),
             ..Column::default()
         });
         let columns = columns.collect();
@@ -319,6 +346,10 @@ impl Walker {
             is_bounded: parts.iter().all(|part| part.growth.is_bounded),
             is_append_only: parts.iter().all(|part| part.growth.is_append_only),
         };
+        let plan = LogicalPlan::Union(Union {
+            inputs: union.inputs.clone(),
+            schema: with_ticket(plan.schema(), has_tickets)?.into(),
+        });
         let plans = parts.iter().map(|part| part.plan.clone()).collect();
         let plan = plan.with_new_exprs(Vec::new(), plans).map_err(failed)?;
         let mut union = Fragment {
@@ -357,6 +388,25 @@ fn shared_identity(parts: &[Fragment]) -> Option<Vec<usize>> {
     let mut found = unique.next()?.clone();
     found.push(constant);
     Some(found)
+}
+
+/// A leaf, and a plan that reads it under these names.
+pub(super) fn renamed_leaf(
+    table: &str,
+    names: &DFSchema,
+    growth: Growth,
+) -> Result<(Arc<Leaf>, LogicalPlan), SqlError> {
+    let fields = names.fields().iter().enumerate();
+    let fields =
+        fields.map(|(at, field)| Field::new(format!("c{at}"), field.data_type().clone(), true));
+    let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+    let (leaf, builder) = leaf(table, schema, growth).map_err(failed)?;
+    let renamed = names.iter().enumerate().map(|(at, (qualifier, field))| {
+        let column = Expr::Column(Name::new(Some(table), format!("c{at}")));
+        column.alias_qualified(qualifier.cloned(), field.name())
+    });
+    let plan = builder.project(renamed).and_then(LogicalPlanBuilder::build);
+    Ok((leaf, plan.map_err(failed)?))
 }
 
 /// A leaf, and a plan that reads it.

@@ -1,15 +1,14 @@
 //! Aggregates whose groups can have many rows. The state has partial results, not the rows.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use datafusion::arrow::array::{Array, AsArray, BooleanArray, RecordBatch};
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type, SchemaRef};
 use datafusion::arrow::error::ArrowError;
+use datafusion::common::HashMap;
 use mainstem_jobs::State;
 
-use super::store::PREFIX;
+use super::store::{PREFIX, prefix};
 use super::total::{Function, Total};
 use super::{Changes, Failed, Flow, Place, StepError};
 use crate::codec::{self, ColumnReader, Corrupt, Kind, RowWriter};
@@ -66,6 +65,18 @@ struct Group {
     stale: Vec<usize>,
 }
 
+impl Group {
+    /// Its value in the state.
+    fn written(&self) -> Vec<u8> {
+        let mut stored = Vec::new();
+        codec::write_integer(self.rows.into(), &mut stored);
+        self.totals
+            .iter()
+            .for_each(|total| total.write(&mut stored));
+        stored
+    }
+}
+
 /// The arguments of a call, row by row.
 enum Argument {
     Any,
@@ -81,33 +92,19 @@ struct Rows {
     arguments: Vec<(Argument, Option<BooleanArray>)>,
 }
 
-fn prefix(store: u16) -> [u8; PREFIX] {
-    let [high, low] = store.to_be_bytes();
-    [codec::VERSION, high, low]
-}
-
 impl Aggregate {
     pub(super) fn step(&mut self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
-        let mut groups = BTreeMap::new();
-        // Without GROUP BY there is a row from the beginning: count(*) is 0.
-        let all = prefix(self.store).to_vec();
-        if self.groups.is_empty() && flow.state.get(&all).is_none() {
-            let group = Group {
-                before: None,
-                rows: 0,
-                totals: self.totals(),
-                stale: Vec::new(),
-            };
-            groups.insert(all, group);
-        }
-        let changes = flow.relations[self.relation].changes.as_ref();
-        let changes = changes.map(|changes| [(&changes.removed, -1), (&changes.added, 1)]);
-        for (rows, weight) in changes.into_iter().flatten() {
-            let read = self.read(rows)?;
-            for row in 0..rows.num_rows() {
-                self.add(&read, row, weight, &mut groups, flow.state)?;
-            }
-        }
+        let changes = flow.relations[self.relation].changes.clone();
+        self.apply(changes.as_ref(), flow)
+    }
+
+    /// Stores the changes, and returns those of the result.
+    pub(super) fn apply(
+        &self,
+        changes: Option<&Changes>,
+        flow: &mut Flow<'_>,
+    ) -> Result<Changes, StepError> {
+        let groups = self.changed(changes, flow.state)?;
         let (mut removed, mut added) = (Vec::new(), Vec::new());
         for (key, mut group) in groups {
             self.refresh(&key, &mut group, flow.state)?;
@@ -122,6 +119,82 @@ impl Aggregate {
         Ok(Changes {
             removed: self.batch(&removed)?,
             added: self.batch(&added)?,
+        })
+    }
+
+    /// Stores added rows without computing results.
+    pub(super) fn accumulate(
+        &self,
+        changes: Option<&Changes>,
+        state: &mut State,
+    ) -> Result<(), StepError> {
+        for (key, group) in self.changed(changes, state)? {
+            state.put(key.into(), group.written().into());
+        }
+        Ok(())
+    }
+
+    /// The results of stored groups, as added rows.
+    pub(super) fn results(
+        &self,
+        entries: Vec<(Bytes, Bytes)>,
+        flow: &mut Flow<'_>,
+    ) -> Result<Changes, StepError> {
+        let mut rows = Vec::with_capacity(entries.len());
+        for (key, stored) in entries {
+            match self.cells(&self.load(Some(&stored))?.1) {
+                Ok(cells) => rows.push((key.into(), cells)),
+                Err(cause) => flow.failed.push(Failed {
+                    place: Place::Key(self.show(&key)?),
+                    cause: cause.to_owned(),
+                }),
+            }
+        }
+        Ok(Changes {
+            added: self.batch(&rows)?,
+            ..Changes::none(&self.schema)
+        })
+    }
+
+    /// The groups of these rows with their new totals, in the order of their keys.
+    fn changed(
+        &self,
+        changes: Option<&Changes>,
+        state: &mut State,
+    ) -> Result<Vec<(Vec<u8>, Group)>, StepError> {
+        let mut groups = HashMap::new();
+        let mut key = prefix(self.store).to_vec();
+        // Without GROUP BY there is a row from the beginning: count(*) is 0.
+        if self.groups.is_empty() && state.get(&key).is_none() {
+            groups.insert(key.clone(), self.group(None)?);
+        }
+        let changes = changes.map(|changes| [(&changes.removed, -1), (&changes.added, 1)]);
+        for (rows, weight) in changes.into_iter().flatten() {
+            let read = self.read(rows)?;
+            for row in 0..rows.num_rows() {
+                key.truncate(PREFIX);
+                read.keys.write(row, &mut key);
+                let group = match groups.get_mut(&key) {
+                    Some(group) => group,
+                    None => groups
+                        .entry(key.clone())
+                        .or_insert(self.group(state.get(&key))?),
+                };
+                self.add(&read, row, weight, group, state)?;
+            }
+        }
+        let mut groups = Vec::from_iter(groups);
+        groups.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        Ok(groups)
+    }
+
+    fn group(&self, before: Option<&[u8]>) -> Result<Group, Corrupt> {
+        let (rows, totals) = self.load(before)?;
+        Ok(Group {
+            before: before.map(Bytes::copy_from_slice),
+            rows,
+            totals,
+            stale: Vec::new(),
         })
     }
 
@@ -175,24 +248,9 @@ impl Aggregate {
         rows: &Rows,
         row: usize,
         weight: i64,
-        groups: &mut BTreeMap<Vec<u8>, Group>,
+        group: &mut Group,
         state: &mut State,
     ) -> Result<(), StepError> {
-        let mut key = prefix(self.store).to_vec();
-        rows.keys.write(row, &mut key);
-        let group = match groups.entry(key) {
-            std::collections::btree_map::Entry::Occupied(found) => found.into_mut(),
-            std::collections::btree_map::Entry::Vacant(new) => {
-                let before = state.get(new.key());
-                let (rows, totals) = self.load(before)?;
-                new.insert(Group {
-                    before: before.map(Bytes::copy_from_slice),
-                    rows,
-                    totals,
-                    stale: Vec::new(),
-                })
-            }
-        };
         group.rows += weight;
         for (at, (argument, filter)) in rows.arguments.iter().enumerate() {
             if filter
@@ -301,12 +359,7 @@ impl Aggregate {
             }
             return Ok(None);
         }
-        let mut stored = Vec::new();
-        codec::write_integer(group.rows.into(), &mut stored);
-        group
-            .totals
-            .iter()
-            .for_each(|total| total.write(&mut stored));
+        let stored = group.written();
         if group.before.as_deref() != Some(&stored) {
             flow.state.put(entry, Bytes::from(stored));
         }

@@ -239,10 +239,24 @@ impl Keyed {
     pub(super) fn step(&mut self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
         let own = self.inputs.iter().map(|input| input.store(flow));
         let own: Vec<Vec<Touched>> = own.collect::<Result<_, _>>()?;
+        self.compute(&own, flow)
+    }
+
+    /// The key in an entry of the first input.
+    pub(super) fn key_of<'a>(&self, entry: &'a [u8]) -> Result<&'a [u8], Corrupt> {
+        self.inputs.first().ok_or(Corrupt)?.key_of(entry)
+    }
+
+    /// `own` has the changed entries of each input that the stage stores itself.
+    pub(super) fn compute(
+        &mut self,
+        own: &[Vec<Touched>],
+        flow: &mut Flow<'_>,
+    ) -> Result<Changes, StepError> {
         let touched = self
             .inputs
             .iter()
-            .zip(&own)
+            .zip(own)
             .map(|(input, own)| match input.rows {
                 Rows::Shared => &flow.relations[input.relation].touched[..],
                 Rows::Own(_) => own,

@@ -12,7 +12,10 @@ mod rows;
 mod run;
 mod store;
 mod sums;
+mod tickets;
+mod timers;
 mod total;
+mod windowed;
 
 use datafusion::arrow::array::{BooleanArray, RecordBatch};
 use datafusion::arrow::error::ArrowError;
@@ -29,7 +32,10 @@ pub(crate) use lookup::{Lookup, Streamed};
 pub(crate) use rows::Unkeyed;
 pub(crate) use run::{Leaf, Runner};
 pub(crate) use store::{Store, Touched};
+pub(crate) use tickets::Tickets;
+pub(crate) use timers::Timers;
 pub(crate) use total::Function;
+pub(crate) use windowed::{Closing, WindowRows, WindowState, Windowed};
 
 /// Why a step failed. Rows that can't be computed are no reason: the others pass.
 #[derive(Debug, thiserror::Error)]
@@ -119,6 +125,8 @@ pub(crate) struct Flow<'a> {
     pub(crate) time: Time,
     /// Bytes of rows that each stage may change.
     pub(crate) room: usize,
+    /// A stage has more to close than fits into this step.
+    pub(crate) is_unfinished: bool,
 }
 
 impl Flow<'_> {
@@ -166,6 +174,12 @@ impl Flow<'_> {
         }
     }
 
+    /// Leaves what is due at `time` or later to the next step. Later stages must not close it either, because some of its rows are still to come.
+    pub(crate) fn hold_back(&mut self, time: i64) {
+        self.time.watermark = self.time.watermark.min(time.saturating_sub(1));
+        self.is_unfinished = true;
+    }
+
     /// Adds the result of a stage.
     pub(crate) fn finish(&mut self, changes: Changes) {
         self.relations.push(Relation {
@@ -180,6 +194,7 @@ pub(crate) enum Stage {
     Rows(Unkeyed),
     Keyed(Keyed),
     Lookup(Lookup),
+    Windowed(Windowed),
     Aggregate(Aggregate),
     Dedupe(Dedupe),
 }
@@ -188,6 +203,7 @@ impl Stage {
     /// True if the stage needs watermarks.
     pub(crate) fn uses_time(&self) -> bool {
         match self {
+            Self::Windowed(_) => true,
             Self::Rows(_)
             | Self::Keyed(_)
             | Self::Lookup(_)
@@ -202,6 +218,7 @@ impl Stage {
             Self::Rows(stage) => stage.step(flow),
             Self::Keyed(stage) => stage.step(flow),
             Self::Lookup(stage) => stage.step(flow),
+            Self::Windowed(stage) => stage.step(flow),
             Self::Aggregate(stage) => stage.step(flow),
             Self::Dedupe(stage) => stage.step(flow),
         }

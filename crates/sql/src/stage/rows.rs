@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use datafusion::arrow::array::RecordBatch;
 
-use super::run::Runner;
+use super::run::{Runner, size};
 use super::{Changes, Failed, Flow, Place, StepError};
 use crate::planner_error::explain;
 
@@ -12,11 +12,17 @@ pub(crate) struct Unkeyed {
     /// The relation that each leaf reads, and its columns there.
     inputs: Vec<(usize, Vec<usize>)>,
     runner: Runner,
+    /// The most copies that HOP makes of a row.
+    copies: usize,
 }
 
 impl Unkeyed {
-    pub(crate) fn new(inputs: Vec<(usize, Vec<usize>)>, runner: Runner) -> Self {
-        Self { inputs, runner }
+    pub(crate) fn new(inputs: Vec<(usize, Vec<usize>)>, runner: Runner, copies: usize) -> Self {
+        Self {
+            inputs,
+            runner,
+            copies,
+        }
     }
 
     pub(super) fn step(&mut self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
@@ -29,6 +35,9 @@ impl Unkeyed {
             let removed = changes.removed.project(columns)?;
             let removed = self.run(leaf, &removed, 0..removed.num_rows(), &mut |_, _| ())?;
             let added = changes.added.project(columns)?;
+            if self.copies > 1 {
+                flow.check_room(size(&added).saturating_mul(self.copies))?;
+            }
             let failed = &mut flow.failed;
             let added = self.run(leaf, &added, 0..added.num_rows(), &mut |row, cause| {
                 let relation = *relation;

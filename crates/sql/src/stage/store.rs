@@ -15,6 +15,12 @@ use crate::codec::{self, ColumnReader, Corrupt, Kind, RowWriter};
 /// The bytes before the row in an entry's key: the version of the codec, and the number of the store.
 pub(crate) const PREFIX: usize = 3;
 
+/// The start of all keys of a store.
+pub(super) fn prefix(store: u16) -> [u8; PREFIX] {
+    let [high, low] = store.to_be_bytes();
+    [codec::VERSION, high, low]
+}
+
 /// An entry that changed in this step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Touched {
@@ -23,6 +29,7 @@ pub(crate) struct Touched {
     pub(crate) now: Option<Bytes>,
 }
 
+#[derive(Clone)]
 pub(crate) struct Store {
     pub(crate) prefix: [u8; PREFIX],
     schema: SchemaRef,
@@ -50,9 +57,8 @@ impl Store {
                 key.push(*column);
             }
         }
-        let [high, low] = number.to_be_bytes();
         Self {
-            prefix: [codec::VERSION, high, low],
+            prefix: prefix(number),
             value: all.into_iter().filter(|at| !key.contains(at)).collect(),
             schema,
             key,

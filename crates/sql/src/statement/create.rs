@@ -124,6 +124,7 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
         primary_key: Vec::new(),
         fallbacks: BTreeMap::new(),
         watermark: None,
+        closed: None,
     };
     if schema.columns.is_empty() && format.schema_type().is_some() {
         let key = is_table.then(|| key.into_iter().map(|name| name.text).collect());

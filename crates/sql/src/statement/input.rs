@@ -5,7 +5,7 @@ use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 use datafusion::sql::sqlparser::tokenizer::{Span, Token, Tokenizer};
 
 use super::dialect::Mainstem;
-use super::{Name, size};
+use super::{Emit, Name, size, windows};
 use crate::error::{Place, SqlError};
 use crate::limits::{OPERATORS_MAX, TABLES_MAX};
 
@@ -36,10 +36,11 @@ pub(crate) fn place(span: Span) -> Option<Place> {
 impl Input<'_> {
     pub(super) fn new(text: &str) -> Result<Self, SqlError> {
         let tokens = Tokenizer::new(&Mainstem, text).tokenize_with_location();
-        let tokens = tokens.map_err(|error| {
+        let mut tokens = tokens.map_err(|error| {
             let at = Span::new(error.location, error.location);
             SqlError::new(lower_first(&error.message)).at(place(at))
         })?;
+        windows::prepare(&mut tokens);
         let scanner = Parser::new(&Mainstem).with_tokens_with_locations(tokens.clone());
         if let Some(span) = size::excess_operator(scanner) {
             let message = format!("the statement has more than {OPERATORS_MAX} operators");
@@ -123,10 +124,14 @@ impl Input<'_> {
     pub(super) fn query(&mut self) -> Result<Box<Query>, SqlError> {
         let place = self.place();
         let query = self.parser.parse_query();
-        let query = query.map_err(|error| self.syntax(error))?;
+        let mut query = query.map_err(|error| self.syntax(error))?;
         if size::has_too_many_tables(&query) {
             let message = format!("the query reads more than {TABLES_MAX} tables");
             return Err(SqlError::new(message).at(place));
+        }
+        windows::rewrite(&mut query)?;
+        if let Some(emit) = Emit::ALL.into_iter().find(|emit| self.take(emit.clause())) {
+            query.settings = Some(vec![emit.setting()]);
         }
         Ok(query)
     }

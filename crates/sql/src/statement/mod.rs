@@ -6,6 +6,7 @@ mod input;
 mod options;
 mod size;
 mod watermark;
+mod windows;
 
 use datafusion::sql::sqlparser::ast::Query;
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,7 @@ use input::Input;
 pub(crate) use input::{normal, place, same_text};
 pub use options::Options;
 pub(crate) use watermark::{WatermarkClause, span};
+pub(crate) use windows::{Emit, WindowCall};
 
 #[derive(Clone, Debug)]
 pub enum Statement {

@@ -1,0 +1,266 @@
+//! Plans what a view computes per window: GROUP BY or PARTITION BY with a window's start or end.
+
+use std::sync::Arc;
+
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::logical_expr::builder::unnest_with_options;
+use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Unnest};
+
+use super::fragment::{Column, Fragment, Growth};
+use super::group::aggregated;
+use super::known::computed;
+use super::time::EventTime;
+use super::walk::{Spec, Walker, failed, renamed_leaf};
+use super::{totals, unsupported};
+use crate::error::SqlError;
+use crate::stage::{Call, Closing, Leaf};
+use crate::statement::Emit;
+use crate::window::Bound;
+
+/// How the rows of open windows grow.
+const OPEN: Growth = Growth {
+    is_bounded: true,
+    is_append_only: false,
+};
+
+/// A stage that stores something for each open window.
+pub(super) struct PerWindow {
+    pub(super) closing: Closing,
+    /// The columns of the relation whose equal values are computed together. The window comes first.
+    pub(super) key: Vec<usize>,
+    pub(super) stored: Stored,
+}
+
+pub(super) enum Stored {
+    /// Partial results.
+    Totals(Vec<Call>),
+    /// These columns of the rows. A plan computes the result, which has the window in the column `order`.
+    Rows {
+        columns: Vec<usize>,
+        leaf: Arc<Leaf>,
+        result: Box<Fragment>,
+        order: usize,
+    },
+}
+
+impl Walker {
+    /// Prepares the input of a projection that puts rows into windows. Fails if nothing would close them.
+    pub(super) fn before_windows(
+        &mut self,
+        node: &LogicalPlan,
+        mut input: Fragment,
+    ) -> Result<Fragment, SqlError> {
+        for (windows, time) in Bound::starts(node) {
+            if !input.growth.is_append_only {
+                return Err(SqlError::new("windows need rows that never change, and those of a TABLE or an aggregate do")
+                    .hint("read the topic as a SOURCE with a WATERMARK, or GROUP BY date_trunc('minute', ts)"));
+            }
+            if computed(input.plan.schema(), &input, &time).time.is_none() {
+                let name = time.try_as_col().map_or("ts", |column| column.name());
+                return Err(SqlError::new(format!(
+                    "{time} has no watermark, so its windows would never close"
+                ))
+                .hint(format!(
+                    "declare it in a source: WATERMARK FOR {name} AS {name} - INTERVAL '5' SECOND"
+                )));
+            }
+            // Only a stage without lookups checks its room before it copies rows.
+            if windows.hops() > 1 && input.key.is_some() {
+                input = self.cut(input)?;
+            }
+        }
+        Ok(input)
+    }
+
+    /// Copies each row into its windows.
+    pub(super) fn hop(&mut self, unnest: &Unnest) -> Result<Fragment, SqlError> {
+        let mut rows = self.walk(&unnest.input)?;
+        let start = unnest
+            .exec_columns
+            .first()
+            .and_then(|list| rows.plan.schema().maybe_index_of_column(list));
+        let start = start.filter(|at| rows.columns[*at].windows.is_some());
+        let start = start.ok_or_else(|| unsupported("UNNEST"))?;
+        rows.unique.iter_mut().for_each(|unique| unique.push(start));
+        rows.plan = unnest_with_options(
+            rows.plan,
+            unnest.exec_columns.clone(),
+            unnest.options.clone(),
+        )
+        .map_err(failed)?;
+        self.cut(rows)
+    }
+
+    /// GROUP BY, where `groups[window]` is a bound of windows.
+    pub(super) fn window_groups(
+        &mut self,
+        aggregate: &Aggregate,
+        input: Fragment,
+        groups: &[usize],
+        window: usize,
+    ) -> Result<Fragment, SqlError> {
+        let (mut groups, mut names) = (groups.to_vec(), aggregate.group_expr.clone());
+        groups.swap(0, window);
+        names.swap(0, window);
+        let swapped =
+            Aggregate::try_new(aggregate.input.clone(), names, aggregate.aggr_expr.clone())
+                .map_err(failed)?;
+        let result = match totals::calls(&swapped, input.plan.schema()) {
+            Some(calls) => self.window_totals(&swapped, input, &groups, calls)?,
+            None => self.window_rows(input, &groups, |rows| aggregated(&swapped, rows))?,
+        };
+        result.select(aggregate.schema.iter().map(Expr::from).collect())
+    }
+
+    fn window_totals(
+        &mut self,
+        aggregate: &Aggregate,
+        input: Fragment,
+        groups: &[usize],
+        calls: Vec<totals::Planned>,
+    ) -> Result<Fragment, SqlError> {
+        let known: Vec<Column> = groups.iter().map(|at| input.columns[*at].clone()).collect();
+        let read: Vec<usize> = groups.iter().copied().chain(input.ticket()).collect();
+        let (relation, mut key, calls) = self.arguments(input, &read, calls)?;
+        let ticket = key.split_off(groups.len()).pop();
+        let closing = self.closing(relation, (key[0], &known[0]), ticket);
+        let stage = Spec::PerWindow(PerWindow {
+            closing,
+            key,
+            stored: Stored::Totals(calls),
+        });
+        let identity = Some((0..groups.len()).collect());
+        let result = self.add(stage, &aggregate.schema, identity, self.window_growth())?;
+        Ok(with_known(
+            self.read_again(result, &aggregate.schema)?,
+            &known,
+            0,
+        ))
+    }
+
+    /// Stores the rows of open windows by `key`, which starts with the window. `compute` puts a plan on top of the rows of whole keys.
+    pub(super) fn window_rows(
+        &mut self,
+        input: Fragment,
+        key: &[usize],
+        compute: impl FnOnce(Fragment) -> Result<Fragment, SqlError>,
+    ) -> Result<Fragment, SqlError> {
+        let (window, ticket) = (input.column(key[0]), input.ticket());
+        let visible = input.clone().without_ticket()?;
+        let (relation, mut columns) = self.result(input)?;
+        let key: Vec<usize> = key.iter().map(|at| columns[*at]).collect();
+        let ticket = ticket.map(|at| columns.remove(at));
+        let (leaf, plan) =
+            renamed_leaf(&self.relations[relation].name, visible.plan.schema(), OPEN)?;
+        let result = compute(Fragment { plan, ..visible })?;
+        let schema = result.plan.schema().clone();
+        let order =
+            super::walk::index_of(&schema, &window).expect("the result has the columns of its key");
+        let (known, unique, identity) = (
+            result.columns.clone(),
+            result.unique.clone(),
+            result.identity().cloned(),
+        );
+        let closing = self.closing(relation, (key[0], &known[order]), ticket);
+        let stored = Stored::Rows {
+            columns,
+            leaf,
+            result: Box::new(result),
+            order,
+        };
+        let stage = Spec::PerWindow(PerWindow {
+            closing,
+            key,
+            stored,
+        });
+        let result = self.add(stage, &schema, identity, self.window_growth())?;
+        let result = Fragment {
+            unique,
+            ..self.read_again(result, &schema)?
+        };
+        Ok(with_known(result, &known, order))
+    }
+
+    fn closing(
+        &self,
+        relation: usize,
+        (window, known): (usize, &Column),
+        ticket: Option<usize>,
+    ) -> Closing {
+        let time = known.time.expect("a window has event time");
+        Closing {
+            relation,
+            window,
+            ticket,
+            delay: time.trail.saturating_add(1),
+            emit: self.emit.unwrap_or(Emit::Final),
+        }
+    }
+
+    fn window_growth(&self) -> Growth {
+        match self.emit {
+            Some(Emit::Changes) => OPEN,
+            Some(Emit::Final) | None => Growth {
+                is_bounded: false,
+                is_append_only: true,
+            },
+        }
+    }
+}
+
+/// Carries what is known about columns over to the result of a stage. Only the bounds of the `window` still follow the watermark.
+fn with_known(mut result: Fragment, known: &[Column], window: usize) -> Fragment {
+    let windows = known[window].windows;
+    let is_bound =
+        |at: &usize| *at == window || (windows.is_some() && known[*at].windows == windows);
+    let bounds: Vec<usize> = (0..known.len()).filter(is_bound).collect();
+    let is_sorted = result.growth.is_append_only;
+    for (at, (column, known)) in result.columns.iter_mut().zip(known).enumerate() {
+        let time = known.time.filter(|_| bounds.contains(&at));
+        *column = Column {
+            origin: column.origin.take(),
+            time: time.map(|time| EventTime { is_sorted, ..time }),
+            windows: time.and(windows),
+            ..known.clone()
+        };
+    }
+    // Any one bound identifies the window.
+    for unique in result.unique.clone() {
+        let others: Vec<usize> = unique
+            .into_iter()
+            .filter(|at| !bounds.contains(at))
+            .collect();
+        for bound in &bounds {
+            result.add_unique([&others[..], &[*bound]].concat());
+        }
+    }
+    result
+}
+
+/// What is known about a bound of windows, from what is known about its argument.
+pub(super) fn bound_column(bound: &Bound, argument: &Column) -> Column {
+    let time = argument.time.map(|time| EventTime {
+        trail: time.trail.saturating_sub(bound.shift()),
+        is_sorted: time.is_sorted && !bound.is_list(),
+    });
+    Column {
+        time,
+        windows: time.map(|_| bound.windows),
+        is_null_free: true,
+        ..Column::default()
+    }
+}
+
+/// The most copies that a plan makes of a row.
+pub(super) fn copies(plan: &LogicalPlan) -> usize {
+    let mut copies = 1;
+    // The closure never fails, so the walk can't either.
+    let _ = plan.apply(|node| {
+        copies = Bound::starts(node)
+            .iter()
+            .map(|(windows, _)| windows.hops())
+            .fold(copies, usize::max);
+        Ok(TreeNodeRecursion::Continue)
+    });
+    copies
+}

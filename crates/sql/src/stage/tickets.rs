@@ -1,0 +1,61 @@
+//! A ticket leads from a row back to the record that it comes from, through filters, unions and lookups.
+//!
+//! A stage needs it to judge a row by the watermark of its own partition, and to put the record aside if it's late. A ticket is valid only
+//! during its step, so it's never stored.
+
+use std::sync::Arc;
+
+use datafusion::arrow::array::{Array, AsArray, Int64Array, RecordBatch};
+use datafusion::arrow::datatypes::{Int64Type, SchemaRef};
+use datafusion::arrow::error::ArrowError;
+use mainstem_jobs::Clock;
+
+use super::{Flow, Place};
+
+/// The low bits of a ticket have the row, and the others have the source.
+const ROW_BITS: u32 = 32;
+
+/// The tickets of some rows.
+pub(crate) struct Tickets(Option<Int64Array>);
+
+impl Tickets {
+    /// Adds the last column of `schema` to the rows of a source.
+    pub(crate) fn issue(
+        source: usize,
+        rows: &RecordBatch,
+        schema: SchemaRef,
+    ) -> Result<RecordBatch, ArrowError> {
+        let tickets = ((source as i64) << ROW_BITS..).take(rows.num_rows());
+        let mut columns = rows.columns().to_vec();
+        columns.push(Arc::new(Int64Array::from_iter_values(tickets)));
+        RecordBatch::try_new(schema, columns)
+    }
+
+    pub(crate) fn new(rows: &RecordBatch, column: Option<usize>) -> Self {
+        Self(column.and_then(|at| rows.column(at).as_primitive_opt::<Int64Type>().cloned()))
+    }
+
+    /// The source of a row, and its index there.
+    fn origin(&self, row: usize) -> Option<(usize, usize)> {
+        let tickets = self.0.as_ref().filter(|tickets| tickets.is_valid(row))?;
+        let ticket = usize::try_from(tickets.value(row)).ok()?;
+        Some((ticket >> ROW_BITS, ticket & ((1 << ROW_BITS) - 1)))
+    }
+
+    /// The watermark when a row arrived, less the view's lateness. A row without a ticket is the result of an earlier stage, and is never late.
+    pub(crate) fn watermark(&self, row: usize, flow: &Flow<'_>) -> i64 {
+        let origin = self.origin(row);
+        let found =
+            origin.and_then(|(source, row)| flow.relations.get(source)?.watermarks.get(row));
+        found.map_or(Clock::START, |watermark| {
+            watermark.saturating_sub(flow.time.lateness)
+        })
+    }
+
+    /// Puts the record of a row aside.
+    pub(crate) fn report_late(&self, row: usize, flow: &mut Flow<'_>) {
+        let origin = self.origin(row);
+        flow.late
+            .extend(origin.map(|(relation, row)| Place::Row { relation, row }));
+    }
+}

@@ -1,0 +1,86 @@
+//! What closes when: a store whose keys start with a time. A step reads only the entries that are due.
+
+use bytes::Bytes;
+use mainstem_jobs::State;
+
+use super::Flow;
+use super::store::{PREFIX, prefix};
+use crate::codec::{self, Corrupt};
+use crate::limits::{CLOSED_MAX, CLOSED_SHARE};
+
+#[derive(Clone, Copy)]
+pub(crate) struct Timers {
+    prefix: [u8; PREFIX],
+}
+
+impl Timers {
+    pub(crate) fn new(store: u16) -> Self {
+        Self {
+            prefix: prefix(store),
+        }
+    }
+
+    fn entry(self, time: i64, key: &[u8]) -> Bytes {
+        let mut entry = self.prefix.to_vec();
+        codec::write_integer(time.into(), &mut entry);
+        entry.extend_from_slice(key);
+        entry.into()
+    }
+
+    /// Makes a key due when the watermark reaches `time`.
+    pub(crate) fn set(self, state: &mut State, time: i64, key: &[u8]) {
+        state.put(self.entry(time, key), Bytes::new());
+    }
+
+    pub(crate) fn cancel(self, state: &mut State, time: i64, key: &[u8]) {
+        state.remove(self.entry(time, key));
+    }
+
+    /// Removes the keys that are due, and returns them with their times, the oldest first.
+    pub(crate) fn take_due(self, flow: &mut Flow<'_>) -> Result<Vec<(i64, Bytes)>, Corrupt> {
+        let entries = self.take_entries(flow, 0, |entry| Ok(entry))?.into_iter();
+        let due =
+            entries.map(|(entry, _)| split(&entry).map(|(time, key)| (time, entry.slice_ref(key))));
+        due.collect()
+    }
+
+    /// Removes and returns the entries whose time plus `delay` the watermark has reached, the oldest first.
+    ///
+    /// If they are too many for a step, the rest stays for the next one. Entries with the same `group` always go together.
+    pub(super) fn take_entries(
+        self,
+        flow: &mut Flow<'_>,
+        delay: i64,
+        group: impl Fn(&[u8]) -> Result<&[u8], Corrupt>,
+    ) -> Result<Vec<(Bytes, Bytes)>, Corrupt> {
+        let (mut taken, mut bytes, mut left) = (Vec::<(Bytes, Bytes)>::new(), 0, None);
+        for (entry, value) in flow.state.scan(&self.prefix) {
+            let due = split(entry)?.0.saturating_add(delay);
+            if due > flow.time.watermark {
+                break;
+            }
+            if (taken.len() >= CLOSED_MAX || bytes >= flow.room / CLOSED_SHARE)
+                && let Some((last, _)) = taken.last()
+                && group(last)? != group(entry)?
+            {
+                left = Some(due);
+                break;
+            }
+            bytes += entry.len() + value.len();
+            taken.push((Bytes::copy_from_slice(entry), Bytes::copy_from_slice(value)));
+        }
+        for (entry, _) in &taken {
+            flow.state.remove(entry.clone());
+        }
+        if let Some(due) = left {
+            flow.hold_back(due);
+        }
+        Ok(taken)
+    }
+}
+
+/// The time of an entry, and the rest of its key.
+fn split(entry: &[u8]) -> Result<(i64, &[u8]), Corrupt> {
+    let (time, key) = codec::read_integer(entry.get(PREFIX..).ok_or(Corrupt)?)?;
+    Ok((time.try_into().map_err(|_| Corrupt)?, key))
+}

@@ -1,0 +1,137 @@
+//! Results per window. The keys of the state start with the window, so closed windows are its first entries and need no other index.
+
+use datafusion::arrow::array::{AsArray, BooleanArray, RecordBatch};
+use datafusion::arrow::buffer::BooleanBuffer;
+use datafusion::arrow::compute::{filter_record_batch, sort_to_indices, take_record_batch};
+use datafusion::arrow::datatypes::TimestampMicrosecondType;
+use datafusion::arrow::error::ArrowError;
+
+use super::{Aggregate, Changes, Flow, Keyed, StepError, Store, Tickets, Timers, Touched};
+use crate::statement::Emit;
+
+/// Where a stage finds the window of a row, and when that closes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Closing {
+    pub(crate) relation: usize,
+    /// The column that has the start or end of the window.
+    pub(crate) window: usize,
+    pub(crate) ticket: Option<usize>,
+    /// A window is closed once the watermark reaches that column plus so many microseconds.
+    pub(crate) delay: i64,
+    pub(crate) emit: Emit,
+}
+
+pub(crate) struct Windowed {
+    pub(crate) closing: Closing,
+    pub(crate) state: WindowState,
+}
+
+/// What is stored for an open window.
+pub(crate) enum WindowState {
+    Totals(Aggregate),
+    Rows(Box<WindowRows>),
+}
+
+impl Windowed {
+    pub(super) fn step(&mut self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
+        let mut changes = flow.relations[self.closing.relation].changes.clone();
+        if let Some(changes) = &mut changes {
+            changes.added = self.closing.on_time(&changes.added, flow)?;
+        }
+        match &mut self.state {
+            WindowState::Totals(totals) => self.closing.totals(totals, changes.as_ref(), flow),
+            WindowState::Rows(rows) => rows.step(self.closing, changes, flow),
+        }
+    }
+}
+
+impl Closing {
+    /// Leaves out and reports the rows whose window was closed when they arrived.
+    fn on_time(self, rows: &RecordBatch, flow: &mut Flow<'_>) -> Result<RecordBatch, ArrowError> {
+        let tickets = Tickets::new(rows, self.ticket);
+        let windows = rows
+            .column(self.window)
+            .as_primitive::<TimestampMicrosecondType>();
+        let is_open = BooleanBuffer::collect_bool(rows.num_rows(), |row| {
+            let is_open =
+                windows.value(row).saturating_add(self.delay) > tickets.watermark(row, flow);
+            if !is_open {
+                tickets.report_late(row, flow);
+            }
+            is_open
+        });
+        filter_record_batch(rows, &BooleanArray::new(is_open, None))
+    }
+
+    fn totals(
+        self,
+        totals: &Aggregate,
+        changes: Option<&Changes>,
+        flow: &mut Flow<'_>,
+    ) -> Result<Changes, StepError> {
+        let close = |store, flow: &mut Flow<'_>| {
+            Timers::new(store).take_entries(flow, self.delay, |entry| Ok(entry))
+        };
+        match self.emit {
+            Emit::Final => {
+                totals.accumulate(changes, flow.state)?;
+                let closed = close(totals.store, flow)?;
+                totals.results(closed, flow)
+            }
+            Emit::Changes => {
+                let changed = totals.apply(changes, flow)?;
+                close(totals.store, flow)?;
+                close(totals.store + 1, flow)?;
+                Ok(changed)
+            }
+        }
+    }
+}
+
+/// For results that need all rows of a window, such as percentiles and top-N.
+pub(crate) struct WindowRows {
+    /// The columns of the relation that are stored.
+    pub(crate) columns: Vec<usize>,
+    pub(crate) store: Store,
+    /// Reads the same entries as `store`.
+    pub(crate) timers: Timers,
+    /// Its only input is `store`.
+    pub(crate) keyed: Keyed,
+    /// The column of the result that has the window.
+    pub(crate) order: usize,
+}
+
+impl WindowRows {
+    fn step(
+        &mut self,
+        closing: Closing,
+        changes: Option<Changes>,
+        flow: &mut Flow<'_>,
+    ) -> Result<Changes, StepError> {
+        let touched = match changes {
+            Some(changes) => self
+                .store
+                .apply(flow.state, &changes.project(&self.columns)?)?,
+            None => Vec::new(),
+        };
+        if closing.emit == Emit::Changes {
+            let changed = self.keyed.compute(&[touched], flow)?;
+            self.timers
+                .take_entries(flow, closing.delay, |entry| Ok(entry))?;
+            return Ok(changed);
+        }
+        let closed = self
+            .timers
+            .take_entries(flow, closing.delay, |entry| self.keyed.key_of(entry))?;
+        // For the plan, all rows of a closed window arrive at once.
+        let closed = closed.into_iter().map(|(key, value)| Touched {
+            key,
+            before: None,
+            now: Some(value),
+        });
+        let mut result = self.keyed.compute(&[closed.collect()], flow)?;
+        let order = sort_to_indices(result.added.column(self.order), None, None)?;
+        result.added = take_record_batch(&result.added, &order)?;
+        Ok(result)
+    }
+}

@@ -1,0 +1,243 @@
+//! The syntax of windows: `TUMBLE`, `HOP` and `EMIT`.
+//!
+//! `TUMBLE(o, ts, size)` becomes the table `o` with the other arguments as hints. So whatever looks for the tables of a query finds `o`.
+
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{
+    self, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, Query,
+    TableFactor, VisitMut, VisitorMut,
+};
+use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
+
+use super::place;
+use crate::error::SqlError;
+
+/// When a view writes the rows of a window.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Emit {
+    /// Once, when the window closes.
+    Final,
+    /// Whenever they change.
+    Changes,
+}
+
+impl Emit {
+    pub(super) const ALL: [Self; 2] = [Self::Final, Self::Changes];
+
+    pub(crate) fn clause(self) -> &'static str {
+        match self {
+            Self::Final => "EMIT FINAL",
+            Self::Changes => "EMIT CHANGES",
+        }
+    }
+
+    /// sqlparser has no such clause, so a query carries it as a setting.
+    pub(super) fn setting(self) -> ast::Setting {
+        ast::Setting {
+            key: Ident::new(self.clause()),
+            value: Expr::value(ast::Value::Boolean(true)),
+        }
+    }
+
+    /// The clause that a query ends with.
+    pub(crate) fn of(query: &Query) -> Option<Self> {
+        let settings = query.settings.as_ref()?;
+        Self::ALL
+            .into_iter()
+            .find(|emit| settings.contains(&emit.setting()))
+    }
+}
+
+/// A call of `TUMBLE` or `HOP`, without its table.
+pub(crate) struct WindowCall {
+    pub(crate) time: Expr,
+    pub(crate) slide: Expr,
+    pub(crate) size: Expr,
+    /// True if the query names `window_time`. Other queries don't have this column, so that `SELECT *` leaves it out.
+    pub(crate) has_window_time: bool,
+    pub(crate) name: Ident,
+}
+
+impl WindowCall {
+    fn into_hints(self) -> Vec<Expr> {
+        let flag = Expr::value(ast::Value::Boolean(self.has_window_time));
+        vec![
+            Expr::Identifier(self.name),
+            self.time,
+            self.slide,
+            self.size,
+            flag,
+        ]
+    }
+
+    pub(crate) fn from_hints(hints: &[Expr]) -> Option<Self> {
+        let [Expr::Identifier(name), time, slide, size, Expr::Value(flag)] = hints else {
+            return None;
+        };
+        Some(Self {
+            time: time.clone(),
+            slide: slide.clone(),
+            size: size.clone(),
+            has_window_time: flag.value == ast::Value::Boolean(true),
+            name: name.clone(),
+        })
+    }
+}
+
+/// Functions that add windows to a table, here or in Flink.
+const FUNCTIONS: [&str; 4] = ["TUMBLE", "HOP", "SESSION", "CUMULATE"];
+
+/// Rewrites the tokens that sqlparser would misread. It drops `TABLE` from Flink's `TUMBLE(TABLE o`. It makes `EMIT FINAL` one token, which
+/// can't be taken for an alias.
+pub(super) fn prepare(tokens: &mut [TokenWithSpan]) {
+    let is_text = |token: &&mut Token| !matches!(token, Token::Whitespace(_));
+    let mut tokens: Vec<_> = tokens
+        .iter_mut()
+        .map(|token| &mut token.token)
+        .filter(is_text)
+        .collect();
+    let texts = tokens.iter().map(|token| token.to_string().to_uppercase());
+    let texts: Vec<String> = texts.chain([";".to_owned()]).collect();
+    for (at, three) in texts.windows(3).enumerate() {
+        match [three[0].as_str(), &three[1], &three[2]] {
+            [function, "(", "TABLE"] if FUNCTIONS.contains(&function) => {
+                *tokens[at + 2] = Token::Whitespace(Whitespace::Space);
+            }
+            ["EMIT", when @ ("FINAL" | "CHANGES"), ";"] => {
+                *tokens[at] = Token::Placeholder(format!("EMIT {when}"));
+                *tokens[at + 1] = Token::Whitespace(Whitespace::Space);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Replaces all calls of `TUMBLE` and `HOP` by their tables.
+pub(super) fn rewrite(query: &mut Query) -> Result<(), SqlError> {
+    let has_window_time =
+        crate::query::names_column(query, |name| name.value.eq_ignore_ascii_case("window_time"));
+    query
+        .visit(&mut Calls { has_window_time })
+        .break_value()
+        .map_or(Ok(()), Err)
+}
+
+struct Calls {
+    has_window_time: bool,
+}
+
+impl VisitorMut for Calls {
+    type Break = SqlError;
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<SqlError> {
+        let (call, alias) = match &*factor {
+            TableFactor::Table {
+                name,
+                args: Some(list),
+                alias,
+                ..
+            } => (call(name, &list.args), alias),
+            TableFactor::TableFunction { expr, alias } => (function(expr), alias),
+            _ => return ControlFlow::Continue(()),
+        };
+        let is_window = |name: &Ident| FUNCTIONS.contains(&name.value.to_uppercase().as_str());
+        if let Some((name, arguments)) = call.filter(|(name, _)| is_window(name)) {
+            match self.table(name, &arguments, alias.clone()) {
+                Ok(table) => *factor = table,
+                Err(error) => return ControlFlow::Break(error.at(place(name.span))),
+            }
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+impl Calls {
+    fn table(
+        &self,
+        name: &Ident,
+        arguments: &[&Expr],
+        alias: Option<ast::TableAlias>,
+    ) -> Result<TableFactor, SqlError> {
+        let refuse = |message: &str, hint: &str| Err(SqlError::new(message).hint(hint));
+        let (table, time, slide, size) = match (name.value.to_uppercase().as_str(), arguments) {
+            ("TUMBLE", &[table, time, size]) => (table, time, size, size),
+            ("HOP", &[table, time, slide, size]) => (table, time, slide, size),
+            ("TUMBLE", _) => {
+                return refuse(
+                    "TUMBLE takes a source, its time column and a size",
+                    "TUMBLE(orders, ts, INTERVAL '1' MINUTE)",
+                );
+            }
+            ("HOP", _) => {
+                return refuse(
+                    "HOP takes a source, its time column, a slide and a size",
+                    "HOP(orders, ts, INTERVAL '1' MINUTE, INTERVAL '5' MINUTE)",
+                );
+            }
+            (other, _) => {
+                return refuse(
+                    &format!("{other} windows aren't supported yet"),
+                    "use TUMBLE or HOP",
+                );
+            }
+        };
+        let Expr::Identifier(table) = table else {
+            return refuse(
+                "windows need the name of a source or view",
+                "give a subquery a name: WITH paid AS (SELECT ...)",
+            );
+        };
+        let descriptor =
+            function(time).filter(|(name, _)| name.value.eq_ignore_ascii_case("descriptor"));
+        let time = match descriptor.as_ref().map(|(_, columns)| &columns[..]) {
+            Some(&[column]) => column,
+            _ => time,
+        };
+        let call = WindowCall {
+            time: time.clone(),
+            slide: slide.clone(),
+            size: size.clone(),
+            has_window_time: self.has_window_time,
+            name: name.clone(),
+        };
+        Ok(TableFactor::Table {
+            name: ObjectName::from(vec![table.clone()]),
+            alias,
+            with_hints: call.into_hints(),
+            args: None,
+            version: None,
+            with_ordinality: false,
+            partitions: Vec::new(),
+            json_path: None,
+            sample: None,
+            index_hints: Vec::new(),
+        })
+    }
+}
+
+fn function(expr: &Expr) -> Option<(&Ident, Vec<&Expr>)> {
+    match expr {
+        Expr::Function(ast::Function {
+            name,
+            args: FunctionArguments::List(list),
+            ..
+        }) => call(name, &list.args),
+        _ => None,
+    }
+}
+
+/// The name and the arguments of a call. It has none if one of them is named.
+fn call<'a>(
+    name: &'a ObjectName,
+    arguments: &'a [FunctionArg],
+) -> Option<(&'a Ident, Vec<&'a Expr>)> {
+    let arguments = arguments.iter().map(|argument| match argument {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
+        _ => None,
+    });
+    Some((
+        name.0.last()?.as_ident()?,
+        arguments.collect::<Option<_>>().unwrap_or_default(),
+    ))
+}
