@@ -1,5 +1,6 @@
 //! Problems in a pipeline's files: the place, the cause and the remedy. They never show a secret.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::Serialize;
@@ -119,9 +120,17 @@ impl Diagnostics {
 
     /// Hides secrets that a variable or an alias carried to other places.
     pub(crate) fn without(mut self, found: &secrets::Found) -> Self {
+        // Another problem of the same line could quote a part of the secret.
+        let is_secret = |problem: &Diagnostic| problem.message == secrets::PROBLEM;
+        let secret = self.iter().filter(|problem| is_secret(problem));
+        let places: BTreeSet<_> = secret.map(|problem| problem.place.clone()).collect();
+        self.0
+            .retain(|problem| is_secret(problem) || !places.contains(&problem.place));
         let hide = found.hider();
         for problem in &mut self.0 {
-            problem.message = hide(&problem.message);
+            if !is_secret(problem) {
+                problem.message = hide(&problem.message);
+            }
             problem.source = problem.source.as_deref().map(&hide);
         }
         self

@@ -7,6 +7,8 @@ mod connectors;
 mod quality;
 mod reader;
 mod statements;
+#[cfg(test)]
+mod tests;
 mod topics;
 mod tree;
 mod vars;
@@ -32,11 +34,11 @@ impl Pipeline {
             ..Reader::default()
         };
         let text = folder.get(MANIFEST).unwrap_or_default();
-        // A comment can have a URL too.
+        // A comment can have a URL too. Values with variables are checked after they are expanded.
         for (_, line) in text
             .lines()
             .zip(1..)
-            .filter(|(text, _)| has_url_password(text))
+            .filter(|(text, _)| !text.contains("${") && has_url_password(text))
         {
             reader.report_secret(&Place::new(MANIFEST, line));
         }

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::limits::SHOWN_PROBLEMS;
 
+pub(crate) const PROBLEM: &str = "this line has a secret in plain text";
 /// The endings of secret names, without punctuation.
 const SECRET_NAMES: &str = "password passwd pwd passphrase secret token credential credentials authorization userinfo apikey privatekey secretkey secretaccesskey accountkey keystorekey";
 const QUOTES_AND_SPACE: [char; 4] = ['"', '\'', ' ', '\t'];
@@ -70,9 +71,13 @@ pub(crate) fn shown_line(text: &str, number: usize) -> Option<String> {
         }
         depth = depth.min(indent(above));
     }
-    let line = hide_passwords(line.trim());
-    let start = assignments(&line).next();
-    Some(start.map_or_else(|| line.clone(), |at| format!("{} {HIDDEN}", &line[..at])))
+    let line = line.trim();
+    // A broken URL may lack its `@`, so a port is hidden too.
+    let login = line
+        .split_once("://")
+        .and_then(|(_, url)| Some(line.len() - url.split_once(':')?.1.len()));
+    let start = assignments(line).chain(login).min();
+    Some(start.map_or_else(|| line.to_owned(), |at| format!("{} {HIDDEN}", &line[..at])))
 }
 
 fn is_secret_name(name: &str) -> bool {
@@ -103,10 +108,8 @@ fn replace_references(text: &str, with: &str) -> String {
     let mut parts = text.split("${");
     let mut literal = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        literal.extend(
-            part.split_once('}')
-                .map_or(["${", part], |(_, after)| [with, after]),
-        );
+        let reference = part.split_once('}').filter(|(name, _)| name.contains(':'));
+        literal.extend(reference.map_or(["${", part], |(_, after)| [with, after]));
     }
     literal
 }

@@ -266,6 +266,16 @@ fn the_page_on_connectors_works() {
 }
 
 #[test]
+fn the_reference_of_pipelines_works() {
+    check("docs/pipelines/reference.md", 0);
+}
+
+#[test]
+fn the_page_about_lint_works() {
+    check("docs/pipelines/lint.md", 0);
+}
+
+#[test]
 fn the_tutorial_works() {
     check("docs/tutorial.md", 0);
 }

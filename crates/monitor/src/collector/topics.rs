@@ -189,3 +189,22 @@ fn settings(entries: &[ConfigEntry]) -> TopicSettings {
             .collect(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_topic_that_never_got_a_record_is_idle() {
+        let mut history = History::default();
+        for (at_ms, end, idle) in [(5_000, 0, 0.0), (65_000, 0, 60.0), (66_000, 1, 0.0)] {
+            let mut topic = Topic::default();
+            topic.partitions.push(Partition {
+                end: Some(Int64(end)),
+                ..Partition::default()
+            });
+            history.complete(at_ms, &mut topic);
+            assert_eq!(topic.idle_seconds, Some(idle));
+        }
+    }
+}

@@ -121,13 +121,24 @@ fn rule(
             .replace(|c: char| !c.is_ascii_alphanumeric(), "_")
     };
     if node.key == FRESHNESS {
+        let topic = input.topic()?;
+        if ["dlq.", "mainstem.", "_"]
+            .iter()
+            .any(|start| topic.starts_with(start))
+        {
+            return reader.refuse(
+                node,
+                format!("the monitor doesn't expect records in {topic}"),
+                "remove the rule: dead letters and internal topics may be silent",
+            );
+        }
         let max_silence = Some(reader.parsed(node, TIMES, duration)?);
         let description = format!("a record arrives at least every {}", reader.text(node)?);
         let rule = named(plain(format!("{}_{FRESHNESS}", input.name)), description);
         return Some((
             QualityRule {
                 view: None,
-                topic: input.topic()?.to_owned(),
+                topic: topic.to_owned(),
                 max_silence,
                 ..rule
             },

@@ -41,7 +41,7 @@ impl Reader {
 
     pub(super) fn report_secret(&mut self, place: &Place) {
         let remedy = "write ${env:NAME} or ${file:/path} instead; if the file was ever committed, change the secret";
-        self.report(place, "this line has a secret in plain text", remedy);
+        self.report(place, secrets::PROBLEM, remedy);
     }
 
     /// The entries of a map with free keys.

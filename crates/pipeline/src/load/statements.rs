@@ -10,7 +10,7 @@ use super::vars::Expander;
 use crate::diagnostic::{Place, suggest};
 use crate::folder::MANIFEST;
 use crate::model::Topic;
-use crate::secrets::has_url_password;
+use crate::secrets::{assigns_secret, has_url_password};
 
 #[derive(Clone)]
 enum Origin {
@@ -77,17 +77,26 @@ impl Statements {
 
     /// False if the text doesn't parse.
     fn add(&mut self, reader: &mut Reader, text: &str, origin: &Origin) -> bool {
-        let Ok(statements) =
-            mainstem_sql::parse(text).map_err(|error| origin.report(reader, error))
-        else {
-            return false;
+        let statements = match mainstem_sql::parse(text) {
+            Ok(statements) => statements,
+            Err(mut error) => {
+                // The parser quotes the word that it didn't expect.
+                let line = error
+                    .place
+                    .and_then(|place| text.lines().take(place.line).last());
+                if line.is_some_and(assigns_secret) {
+                    error.message = "this line isn't valid SQL".into();
+                }
+                origin.report(reader, error);
+                return false;
+            }
         };
         for parsed in statements {
             // In a query, `token = 'x'` is a comparison.
             if let (Statement::CreateSink { .. }, Origin::File(path)) = (&parsed.statement, origin)
             {
                 for (line, number) in parsed.text.lines().zip(origin.place(parsed.place).line..) {
-                    if crate::secrets::assigns_secret(line) {
+                    if assigns_secret(line) {
                         reader.report_secret(&Place::new(path, number));
                     }
                 }
