@@ -18,6 +18,8 @@ pub const QUERY_MEMORY_PERCENT: u64 = 20;
 pub const STATE_MEMORY_PERCENT: u64 = 50;
 /// A view that computes so many rows for each change of a key reports the key.
 pub const KEY_ROWS: usize = 10_000;
+/// Rows of a stream that a frame or `lag` may look back.
+pub const FRAME_ROWS_MAX: usize = 10_000;
 /// Rows in one commit of a sink.
 pub const SINK_ROWS_MAX: usize = 100_000;
 /// Bytes of records in one commit of a sink, or in one batch of a table.

@@ -166,6 +166,28 @@ pub struct ClosedWindows {
     pub bounds: Vec<(usize, i64)>,
 }
 
+impl ClosedWindows {
+    /// All sets of columns that identify a row: any bound can stand for its window.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = Vec<usize>> {
+        let bounds = || self.bounds.iter().map(|(at, _)| *at);
+        let with = move |bound| {
+            self.key
+                .iter()
+                .map(|at| {
+                    if bounds().any(|other| other == *at) {
+                        bound
+                    } else {
+                        *at
+                    }
+                })
+                .collect()
+        };
+        std::iter::once(self.key.clone())
+            .chain(bounds().map(with))
+            .filter(|key| !key.is_empty())
+    }
+}
+
 /// A topic with the columns of its records.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicSchema {

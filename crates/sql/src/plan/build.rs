@@ -192,6 +192,7 @@ pub(super) async fn build(
                         input.relation == relation && !builder.is_shared(fragment, at, input)
                     })
                 }
+                Spec::Moving(stage) => stage.input.relation == relation,
                 Spec::PerWindow(stage) => stage.closing.relation == relation,
                 Spec::Aggregate { relation: read, .. } | Spec::Dedupe { relation: read, .. } => {
                     *read == relation
@@ -302,6 +303,10 @@ impl Builder<'_> {
                 let plan = planned.await.map_err(failed)?;
                 let runner = Runner::new(plan, leaves.collect(), context.task_ctx(), schema);
                 self.planned(fragment, runner, tables)
+            }
+            Spec::Moving(stage) => {
+                let stores = stage.layouts().map(|layout| self.reserve(layout));
+                stage.build(context, schema, stores).map_err(failed)
             }
             Spec::PerWindow(stage) => {
                 let store = self.reserve(stage.layout());

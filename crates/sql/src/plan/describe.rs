@@ -27,6 +27,7 @@ pub(super) fn describe(walker: &Walker) -> Vec<Explained> {
     let stages = walker.stages.iter().zip(results);
     let stages = stages.map(|(stage, result)| match stage {
         Spec::Plan(fragment) => planned(fragment, result, &walker.relations),
+        Spec::Moving(stage) => stage.explain(result, &walker.relations),
         Spec::PerWindow(stage) => stage.explain(result, &walker.relations),
         Spec::Aggregate {
             relation, groups, calls,

@@ -11,6 +11,7 @@ use datafusion::logical_expr::{
 };
 
 use super::fragment::{Column, Fragment, Origin};
+use super::moving::is_moving;
 use super::walk::{Walker, failed, index_of, over};
 use super::{totals, unsupported};
 use crate::error::SqlError;
@@ -70,6 +71,9 @@ impl Walker {
         {
             common.swap(0, time);
             return self.window_rows(input, &common, |rows| partitioned(window, rows));
+        }
+        if is_moving(window, &input) {
+            return self.moving(window, input);
         }
         partitioned(window, self.grouped(input, &common, "PARTITION BY")?)
     }
@@ -248,7 +252,7 @@ fn with_plain_partitions(window: &Window) -> Result<Option<LogicalPlan>, SqlErro
     build().map(Some).map_err(failed)
 }
 
-fn function(expr: &Expr) -> Option<&WindowFunction> {
+pub(super) fn function(expr: &Expr) -> Option<&WindowFunction> {
     match expr {
         Expr::Alias(alias) => function(&alias.expr),
         Expr::WindowFunction(function) => Some(function),

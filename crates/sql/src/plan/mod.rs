@@ -10,6 +10,8 @@ mod group;
 mod join;
 mod known;
 mod lineage;
+mod moving;
+mod reach;
 mod result;
 mod time;
 mod totals;
@@ -178,6 +180,8 @@ fn relations(
         let null_free = topic_columns.iter().enumerate();
         let null_free = null_free.filter(|(_, column)| is_null_free(column));
         let null_free = null_free.map(|(at, _)| at).collect();
+        let keys = schema.closed.iter().flat_map(ClosedWindows::keys);
+        let unique = keys.filter_map(|key| key.iter().map(place).collect());
         let times: Vec<(usize, i64)> = schema
             .event_times()
             .filter_map(|(at, trail)| Some((place(&at)?, trail)))
@@ -189,6 +193,7 @@ fn relations(
             schema: Arc::new(Schema::new(fields.collect::<Vec<_>>())),
             identity: schema.is_table().then_some(identity),
             null_free,
+            unique: unique.collect(),
             growth: Growth {
                 is_bounded: schema.is_table(),
                 is_append_only: !schema.is_table(),

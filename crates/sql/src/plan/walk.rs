@@ -12,6 +12,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan,
 use super::check::is_fallible;
 use super::fragment::{Column, Fragment, Growth, Input, Share};
 use super::known::{note_conditions, project};
+use super::moving::MovingSpec;
 use super::time::{EventTime, align_tickets, with_ticket};
 use super::unsupported;
 use super::windows::PerWindow;
@@ -28,6 +29,8 @@ pub(super) struct Relation {
     pub(super) schema: SchemaRef,
     /// The columns that identify a row. `None` if equal rows can be there several times.
     pub(super) identity: Option<Vec<usize>>,
+    /// The sets of columns that identify a row of another view's closed windows.
+    pub(super) unique: Vec<Vec<usize>>,
     /// Columns without nulls.
     pub(super) null_free: Vec<usize>,
     pub(super) growth: Growth,
@@ -59,6 +62,8 @@ pub(super) enum Spec {
     Plan(Box<Fragment>),
     /// Keeps partial results or rows until their window closes.
     PerWindow(PerWindow),
+    /// Computes window functions in the order of event time.
+    Moving(Box<MovingSpec>),
     /// Keeps partial results of each group.
     Aggregate {
         relation: usize,
@@ -191,8 +196,15 @@ impl Walker {
             is_tie_sensitive: false,
             inputs: Vec::new(),
         };
+        let place = |at: &usize| columns.iter().position(|column| column == at);
+        for unique in read
+            .unique
+            .iter()
+            .filter_map(|key| key.iter().map(place).collect())
+        {
+            fragment.add_unique(unique);
+        }
         if let Some(identity) = &read.identity {
-            let place = |at: &usize| columns.iter().position(|column| column == at);
             match identity.iter().map(place).collect::<Option<Vec<usize>>>() {
                 Some(unique) => fragment.add_unique(unique),
                 None => {
@@ -299,6 +311,7 @@ impl Walker {
             name: format!("stage {}", self.stages.len() + 1),
             schema: Arc::new(Schema::new(fields)),
             identity,
+            unique: Vec::new(),
             null_free: Vec::new(),
             growth,
             topic_columns: Vec::new(),

@@ -8,6 +8,7 @@ mod dedupe;
 mod difference;
 mod keyed;
 mod lookup;
+mod moving;
 mod rows;
 mod run;
 mod store;
@@ -29,6 +30,7 @@ pub(crate) use changes::Changes;
 pub(crate) use dedupe::Dedupe;
 pub(crate) use keyed::{Keyed, KeyedInput};
 pub(crate) use lookup::{Lookup, Streamed};
+pub(crate) use moving::{Moving, MovingInput, Order, Reach};
 pub(crate) use rows::Unkeyed;
 pub(crate) use run::{Leaf, Runner};
 pub(crate) use store::{Store, Touched};
@@ -194,6 +196,7 @@ pub(crate) enum Stage {
     Rows(Unkeyed),
     Keyed(Keyed),
     Lookup(Lookup),
+    Moving(Box<Moving>),
     Windowed(Windowed),
     Aggregate(Aggregate),
     Dedupe(Dedupe),
@@ -203,7 +206,7 @@ impl Stage {
     /// True if the stage needs watermarks.
     pub(crate) fn uses_time(&self) -> bool {
         match self {
-            Self::Windowed(_) => true,
+            Self::Moving(_) | Self::Windowed(_) => true,
             Self::Rows(_)
             | Self::Keyed(_)
             | Self::Lookup(_)
@@ -218,6 +221,7 @@ impl Stage {
             Self::Rows(stage) => stage.step(flow),
             Self::Keyed(stage) => stage.step(flow),
             Self::Lookup(stage) => stage.step(flow),
+            Self::Moving(stage) => stage.step(flow),
             Self::Windowed(stage) => stage.step(flow),
             Self::Aggregate(stage) => stage.step(flow),
             Self::Dedupe(stage) => stage.step(flow),

@@ -23,7 +23,7 @@ pub(crate) use bound::{Bound, Part};
 /// The columns that windows add. They replace those of earlier windows.
 const COLUMNS: [&str; 3] = ["window_start", "window_end", "window_time"];
 /// In microseconds.
-const DAY: i64 = 24 * 60 * 60 * 1_000_000;
+pub(crate) const DAY: i64 = 24 * 60 * 60 * 1_000_000;
 
 /// Windows `[start, start + size)`, whose starts are the multiples of `slide` since 1970. In microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
