@@ -42,6 +42,14 @@ impl State {
         self.changes.insert(key, None);
     }
 
+    /// Removes a key that this step may have added. Then the log gets neither the entry nor a tombstone.
+    pub fn discard(&mut self, key: Bytes) {
+        match self.get_before(&key) {
+            Some(_) => self.remove(key),
+            None => drop(self.changes.remove(&key)),
+        }
+    }
+
     /// The entries whose keys start with `prefix`, in order, with the changes of this step.
     pub fn scan<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
         let mut committed = self.scan_before(prefix).peekable();

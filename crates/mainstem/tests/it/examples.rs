@@ -316,6 +316,11 @@ fn the_semantics_of_sql_work() {
 }
 
 #[test]
+fn time_in_sql_works() {
+    check("docs/sql/time.md", 0);
+}
+
+#[test]
 fn the_guarantees_of_sql_work() {
     check("docs/sql/guarantees.md", 0);
 }

@@ -15,7 +15,7 @@ use super::known::{note_conditions, project};
 use super::moving::MovingSpec;
 use super::time::{EventTime, align_tickets, with_ticket};
 use super::unsupported;
-use super::windows::PerWindow;
+use super::windows::{PerWindow, shared_windows};
 use crate::codec::Kind;
 use crate::error::SqlError;
 use crate::planner_error::explain;
@@ -112,8 +112,7 @@ impl Walker {
                 Ok(filtered)
             }
             LogicalPlan::Projection(projection) => {
-                let input = self.walk(&projection.input)?;
-                let input = self.before_windows(plan, input)?;
+                let input = self.before_windows(plan, &projection.input)?;
                 let input = self.isolate(input, &projection.expr)?;
                 match input.ticket() { Some(_) => input.select_with_ticket(projection.expr.clone()), None => project(plan, projection, input), }
             }
@@ -347,11 +346,7 @@ impl Walker {
             is_null_free: parts.iter().all(|part| part.columns[at].is_null_free),
             time: EventTime::of_union(&parts, at),
             is_ticket: at == width,
-            windows: parts
-                .iter()
-                .map(|part| part.columns[at].windows)
-                .reduce(|one, other| one.filter(|_| one == other))
-                .flatten(),
+            windows: shared_windows(&parts, at),
             ..Column::default()
         });
         let columns = columns.collect();

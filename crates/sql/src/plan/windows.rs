@@ -6,16 +6,16 @@ use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::builder::unnest_with_options;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Unnest};
 
-use super::fragment::{Column, Fragment, Growth};
+use super::fragment::{Column, Fragment, Growth, Share};
 use super::group::aggregated;
 use super::known::computed;
 use super::time::EventTime;
-use super::walk::{Spec, Walker, failed, renamed_leaf};
+use super::walk::{Spec, Walker, failed, index_of, renamed_leaf};
 use super::{totals, unsupported};
 use crate::error::SqlError;
 use crate::stage::{Call, Closing, Leaf};
 use crate::statement::Emit;
-use crate::window::Bound;
+use crate::window::{Bound, Windows};
 
 /// How the rows of open windows grow.
 const OPEN: Growth = Growth {
@@ -44,13 +44,18 @@ pub(super) enum Stored {
 }
 
 impl Walker {
-    /// Prepares the input of a projection that puts rows into windows. Fails if nothing would close them.
+    /// Walks the input of a projection. Fails if the projection starts windows that nothing would close.
     pub(super) fn before_windows(
         &mut self,
         node: &LogicalPlan,
-        mut input: Fragment,
+        input: &LogicalPlan,
     ) -> Result<Fragment, SqlError> {
-        for (windows, time) in Bound::starts(node) {
+        let (starts, emit) = (Bound::starts(node), self.emit);
+        // EMIT is about the last windows of a query. Their input must not change.
+        self.emit = emit.filter(|_| starts.is_empty());
+        let mut input = self.walk(input)?;
+        self.emit = emit;
+        for (windows, time) in starts {
             if !input.growth.is_append_only {
                 return Err(SqlError::new("windows need rows that never change, and those of a TABLE or an aggregate do")
                     .hint("read the topic as a SOURCE with a WATERMARK, or GROUP BY date_trunc('minute', ts)"));
@@ -146,16 +151,22 @@ impl Walker {
         compute: impl FnOnce(Fragment) -> Result<Fragment, SqlError>,
     ) -> Result<Fragment, SqlError> {
         let (window, ticket) = (input.column(key[0]), input.ticket());
-        let visible = input.clone().without_ticket()?;
+        let mut visible = input.clone().without_ticket()?;
+        for (at, column) in visible.columns.iter_mut().enumerate() {
+            column.origin = Some((vec![at], Share::Whole));
+        }
         let (relation, mut columns) = self.result(input)?;
         let key: Vec<usize> = key.iter().map(|at| columns[*at]).collect();
         let ticket = ticket.map(|at| columns.remove(at));
         let (leaf, plan) =
             renamed_leaf(&self.relations[relation].name, visible.plan.schema(), OPEN)?;
-        let result = compute(Fragment { plan, ..visible })?;
+        let result = compute(Fragment {
+            plan,
+            key: None,
+            ..visible
+        })?;
         let schema = result.plan.schema().clone();
-        let order =
-            super::walk::index_of(&schema, &window).expect("the result has the columns of its key");
+        let order = index_of(&schema, &window).expect("the result has the columns of its key");
         let (known, unique, identity) = (
             result.columns.clone(),
             result.unique.clone(),
@@ -215,10 +226,16 @@ fn with_known(mut result: Fragment, known: &[Column], window: usize) -> Fragment
         |at: &usize| *at == window || (windows.is_some() && known[*at].windows == windows);
     let bounds: Vec<usize> = (0..known.len()).filter(is_bound).collect();
     let is_sorted = result.growth.is_append_only;
+    // DISTINCT ON returns copies of the columns of its key.
+    let original = |copy: &Column| {
+        known
+            .iter()
+            .position(|column| copy.source().is_some() && column.source() == copy.source())
+    };
     for (at, (column, known)) in result.columns.iter_mut().zip(known).enumerate() {
         let time = known.time.filter(|_| bounds.contains(&at));
         *column = Column {
-            origin: column.origin.take(),
+            origin: Some((vec![original(known).unwrap_or(at)], Share::Whole)),
             time: time.map(|time| EventTime { is_sorted, ..time }),
             windows: time.and(windows),
             ..known.clone()
@@ -249,6 +266,14 @@ pub(super) fn bound_column(bound: &Bound, argument: &Column) -> Column {
         is_null_free: true,
         ..Column::default()
     }
+}
+
+/// A column of a union is a bound of windows if all parts have the same windows there.
+pub(super) fn shared_windows(parts: &[Fragment], column: usize) -> Option<Windows> {
+    let mut all = parts.iter().map(|part| part.columns[column].windows);
+    let first = all.next()??;
+    let is_same = |other: Windows| (other.slide, other.size) == (first.slide, first.size);
+    all.all(|other| other.is_some_and(is_same)).then_some(first)
 }
 
 /// The most copies that a plan makes of a row.

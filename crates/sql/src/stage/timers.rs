@@ -70,7 +70,7 @@ impl Timers {
             taken.push((Bytes::copy_from_slice(entry), Bytes::copy_from_slice(value)));
         }
         for (entry, _) in &taken {
-            flow.state.remove(entry.clone());
+            flow.state.discard(entry.clone());
         }
         if let Some(due) = left {
             flow.hold_back(due);

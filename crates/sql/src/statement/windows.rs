@@ -130,6 +130,16 @@ struct Calls {
 impl VisitorMut for Calls {
     type Break = SqlError;
 
+    /// Flink's older spelling is `GROUP BY TUMBLE(ts, size)`.
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<SqlError> {
+        let Some((name, _)) = function(expr).filter(|(name, _)| is_window(name)) else {
+            return ControlFlow::Continue(());
+        };
+        let error = SqlError::new(format!("{name} belongs in FROM"))
+            .hint("FROM TUMBLE(orders, ts, INTERVAL '1' MINUTE) GROUP BY window_start");
+        ControlFlow::Break(error.at(place(name.span)))
+    }
+
     fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<SqlError> {
         let (call, alias) = match &*factor {
             TableFactor::Table {
@@ -141,7 +151,7 @@ impl VisitorMut for Calls {
             TableFactor::TableFunction { expr, alias } => (function(expr), alias),
             _ => return ControlFlow::Continue(()),
         };
-        let is_window = |name: &Ident| FUNCTIONS.contains(&name.value.to_uppercase().as_str());
+
         if let Some((name, arguments)) = call.filter(|(name, _)| is_window(name)) {
             match self.table(name, &arguments, alias.clone()) {
                 Ok(table) => *factor = table,
@@ -214,6 +224,10 @@ impl Calls {
             index_hints: Vec::new(),
         })
     }
+}
+
+fn is_window(name: &Ident) -> bool {
+    FUNCTIONS.contains(&name.value.to_uppercase().as_str())
 }
 
 fn function(expr: &Expr) -> Option<(&Ident, Vec<&Expr>)> {

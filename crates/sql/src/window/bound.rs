@@ -92,7 +92,7 @@ impl Bound {
 
     /// The starts of all windows of each row, from the start of its last one.
     fn lists(&self, last: &Times) -> Result<ArrayRef> {
-        let Windows { slide, size } = self.windows;
+        let Windows { slide, size, .. } = self.windows;
         let all = |last: i64| {
             (0..size / slide)
                 .rev()
@@ -143,6 +143,7 @@ impl ScalarUDFImpl for Bound {
     }
 }
 
+/// Example: `60s`.
 fn show(micros: i64) -> String {
     format!(
         "{:?}",

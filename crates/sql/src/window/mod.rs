@@ -13,6 +13,7 @@ use datafusion::logical_expr::planner::{
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, ident};
 use datafusion::prelude::SessionContext;
 use datafusion::sql::sqlparser::ast::TableFactor;
+use datafusion::sql::sqlparser::tokenizer::Span;
 
 use crate::error::SqlError;
 use crate::limits::{HOPS_MAX, SPAN_DAYS_MAX};
@@ -30,16 +31,18 @@ pub(crate) const DAY: i64 = 24 * 60 * 60 * 1_000_000;
 pub(crate) struct Windows {
     pub(crate) slide: i64,
     pub(crate) size: i64,
+    /// The place in the query. Two calls can put a row into different windows of the same size.
+    call: Span,
 }
 
 impl Windows {
-    fn new(slide: &Expr, size: &Expr) -> Result<Self, SqlError> {
+    fn new(slide: &Expr, size: &Expr, call: Span) -> Result<Self, SqlError> {
         let (slide, size) = (length(slide)?, length(size)?);
         if size % slide != 0 {
             return Err(SqlError::new("the size of HOP must be a multiple of its slide")
                 .hint("the slide comes first: HOP(orders, ts, INTERVAL '1' MINUTE, INTERVAL '5' MINUTE)"));
         }
-        let windows = Self { slide, size };
+        let windows = Self { slide, size, call };
         match windows.hops() {
             ..=HOPS_MAX => Ok(windows),
             hops => {
@@ -131,7 +134,7 @@ fn with_windows(
         |error: SqlError| DataFusionError::External(Box::new(error.at(place(call.name.span))));
     let slide = context.sql_to_expr(call.slide, &DFSchema::empty())?;
     let size = context.sql_to_expr(call.size, &DFSchema::empty())?;
-    let windows = Windows::new(&slide, &size).map_err(refused)?;
+    let windows = Windows::new(&slide, &size, call.name.span).map_err(refused)?;
     let schema = table.schema().clone();
     let time = context.sql_to_expr(call.time, &schema)?;
     if !matches!(time.get_type(&schema)?, DataType::Timestamp(..)) {
@@ -160,3 +163,6 @@ fn with_windows(
         .map(|(bound, name)| bound.alias(name));
     rows.project(kept.into_iter().chain(added))
 }
+
+#[cfg(test)]
+mod tests;
