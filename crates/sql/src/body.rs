@@ -20,7 +20,7 @@ use crate::codec;
 use crate::decode::Decoder;
 use crate::encode::Cells;
 use crate::error::SqlError;
-use crate::limits::IDLE_TIME;
+use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
 use crate::now::run_now;
 use crate::plan::{ColumnLineage, Explained, Pipeline, Plan};
 use crate::registry::{AvroIds, avro_record, job_error};
@@ -75,6 +75,8 @@ pub struct ViewBody {
     avro: Option<AvroIds>,
     /// In microseconds.
     pub(crate) lateness: i64,
+    /// In microseconds.
+    pub(crate) dedupe_within: i64,
     /// See [`Timing::idle`].
     pub(crate) idle: Option<Duration>,
 }
@@ -127,6 +129,7 @@ impl ViewBody {
             format: Format::Json,
             avro: None,
             lateness: 0,
+            dedupe_within: DEDUPE_WITHIN,
             idle: Some(IDLE_TIME),
         };
         Ok((body, schema))

@@ -31,6 +31,7 @@ mod script;
 mod secret;
 mod session;
 mod sink;
+mod span;
 mod stage;
 mod statement;
 mod topics;

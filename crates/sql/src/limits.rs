@@ -44,5 +44,9 @@ pub const IDLE_TIME: std::time::Duration = std::time::Duration::from_secs(5);
 pub const CLOSED_MAX: usize = 50_000;
 /// These entries may fill this fraction of a step's output. Their records are larger than they are.
 pub const CLOSED_SHARE: usize = 16;
+/// Bytes of a join's rows that share one timer.
+pub const TIMER_BYTES: usize = 2048;
+/// By default, `DISTINCT ON` stores a key for this long, in microseconds.
+pub const DEDUPE_WITHIN: i64 = crate::span::DAY;
 /// Windows that HOP copies a row into.
 pub const HOPS_MAX: usize = 360;

@@ -12,7 +12,7 @@ use mainstem_registry::Registry;
 
 use crate::body::{Input, ViewBody};
 use crate::error::SqlError;
-use crate::limits::IDLE_TIME;
+use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
 use crate::schema::{Column, Format, TopicSchema};
 use crate::statement::{Name, Options, span};
 
@@ -27,6 +27,8 @@ pub(crate) struct View {
     pub(crate) dead_letters: String,
     /// How long windows stay open after their end, in microseconds.
     lateness: i64,
+    /// How long `DISTINCT ON` stores a key, in microseconds.
+    dedupe_within: i64,
     /// When a silent partition stops holding the watermark back. `None`: never.
     idle: Option<Duration>,
     pub(crate) query: Box<ast::Query>,
@@ -49,6 +51,7 @@ impl View {
         let format = options.choose("format", &[("json", Format::Json), ("avro", Format::AVRO)])?;
         let dead_letters = options.dead_letters(&name.text);
         let lateness = options.span("lateness")?.unwrap_or(0);
+        let dedupe_within = options.span("dedupe.within")?.unwrap_or(DEDUPE_WITHIN);
         let idle = idle_time(&mut options)?;
         options.finish()?;
         Ok(Self {
@@ -57,6 +60,7 @@ impl View {
             format: format.unwrap_or(Format::Json),
             dead_letters,
             lateness,
+            dedupe_within,
             idle,
             query,
             topics,
@@ -77,6 +81,7 @@ impl View {
         let target = target.ok_or_else(|| missing().at(into.place))?;
         let dead_letters = options.dead_letters(name);
         let lateness = options.span("lateness")?.unwrap_or(0);
+        let dedupe_within = options.span("dedupe.within")?.unwrap_or(DEDUPE_WITHIN);
         let idle = idle_time(&mut options)?;
         options.finish()?;
         Ok(Self {
@@ -85,6 +90,7 @@ impl View {
             format: target.format,
             dead_letters,
             lateness,
+            dedupe_within,
             idle,
             query,
             topics,
@@ -100,6 +106,7 @@ impl View {
             body.set_key(key);
         }
         (body.lateness, body.idle) = (self.lateness, self.idle);
+        body.dedupe_within = self.dedupe_within;
         self.check_late_topic(&body)?;
         result.format = self.format;
         Ok((body, result))

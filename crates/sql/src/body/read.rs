@@ -73,6 +73,7 @@ impl ViewBody {
             watermark_before: clock.watermark(),
             watermark: clock.advance(),
             lateness: self.lateness,
+            dedupe_within: self.dedupe_within,
         }
     }
 }

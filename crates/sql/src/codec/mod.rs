@@ -19,7 +19,7 @@ mod write;
 
 use datafusion::arrow::datatypes::DataType;
 
-pub(crate) use read::{ColumnReader, read_integer};
+pub(crate) use read::{ColumnReader, read_integer, read_time};
 pub(crate) use write::{RowWriter, write_double, write_integer, write_null};
 
 /// The first byte of every key in the state.

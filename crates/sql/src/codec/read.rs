@@ -191,3 +191,9 @@ fn text(bytes: &[u8]) -> Result<(Cow<'_, [u8]>, &[u8]), Corrupt> {
         }
     }
 }
+
+/// Reads a timestamp that isn't null, and returns the rest.
+pub(crate) fn read_time(bytes: &[u8]) -> Result<(i64, &[u8]), Corrupt> {
+    let (time, rest) = read_integer(bytes)?;
+    Ok((time.try_into().map_err(|_| Corrupt)?, rest))
+}

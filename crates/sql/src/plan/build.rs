@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use datafusion::arrow::array::AsArray;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::prelude::SessionContext;
 use mainstem_jobs::State;
@@ -87,6 +88,7 @@ impl Pipeline {
         let mut flow = Flow {
             state,
             relations: Vec::new(),
+            event_times: Vec::new(),
             failed: Vec::new(),
             late: Vec::new(),
             warnings: Vec::new(),
@@ -100,6 +102,12 @@ impl Pipeline {
             is_unfinished: false,
         };
         for (source, mut input) in self.sources.iter().zip(inputs) {
+            let times = source
+                .schema
+                .watermark
+                .and_then(|watermark| input.rows.columns().get(watermark.column));
+            flow.event_times
+                .push(times.and_then(AsArray::as_primitive_opt).cloned());
             input.rows = input.rows.project(&source.columns)?;
             if let Some(schema) = &source.ticketed {
                 input.rows = Tickets::issue(flow.relations.len(), &input.rows, schema.clone())?;
@@ -193,6 +201,9 @@ pub(super) async fn build(
                     })
                 }
                 Spec::Moving(stage) => stage.input.relation == relation,
+                Spec::IntervalJoin(join) => {
+                    join.inputs.iter().any(|input| input.relation == relation)
+                }
                 Spec::PerWindow(stage) => stage.closing.relation == relation,
                 Spec::Aggregate { relation: read, .. } | Spec::Dedupe { relation: read, .. } => {
                     *read == relation
@@ -308,6 +319,10 @@ impl Builder<'_> {
                 let stores = stage.layouts().map(|layout| self.reserve(layout));
                 stage.build(context, schema, stores).map_err(failed)
             }
+            Spec::IntervalJoin(join) => {
+                let join = join.build(context, schema, |layout| self.reserve(layout))?;
+                Ok(Stage::IntervalJoin(Box::new(join)))
+            }
             Spec::PerWindow(stage) => {
                 let store = self.reserve(stage.layout());
                 stage
@@ -331,11 +346,16 @@ impl Builder<'_> {
                 relation,
                 columns,
                 key,
+                time,
             } => Ok(Stage::Dedupe(Dedupe {
+                time: *time,
                 relation: *relation,
                 columns: columns.clone(),
                 key: *key,
-                store: self.reserve(format!("first of {key} {columns:?}")),
+                store: self.reserve(match time {
+                    Some(_) => format!("first of {key} {columns:?} by event time"),
+                    None => format!("first of {key} {columns:?}"),
+                }),
                 schema,
             })),
         }

@@ -28,6 +28,7 @@ pub(super) fn describe(walker: &Walker) -> Vec<Explained> {
     let stages = stages.map(|(stage, result)| match stage {
         Spec::Plan(fragment) => planned(fragment, result, &walker.relations),
         Spec::Moving(stage) => stage.explain(result, &walker.relations),
+        Spec::IntervalJoin(join) => join.explain(result, &walker.relations),
         Spec::PerWindow(stage) => stage.explain(result, &walker.relations),
         Spec::Aggregate {
             relation, groups, calls,
@@ -43,13 +44,16 @@ pub(super) fn describe(walker: &Walker) -> Vec<Explained> {
             }
         }
         Spec::Dedupe {
-            relation, columns, key,
+            relation, columns, key, time,
         } => Explained {
             name: result.name.clone(),
             plan: format!("First row of each key\n  {}", walker.relations[*relation].name),
             key: names(&walker.relations[*relation], &columns[..*key]),
-            state: "keys of the last 24 hours, by record time".to_owned(),
-            guarantee: "copies have no effect if they come within 24 hours".to_owned(),
+            state: format!(
+                "keys for dedupe.within (24 hours by default), by {} time",
+                if time.is_some() { "event" } else { "record" }
+            ),
+            guarantee: "copies have no effect if they come within that time".to_owned(),
         },
     });
     sources.iter().map(source).chain(stages).collect()

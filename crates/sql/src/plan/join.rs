@@ -13,6 +13,9 @@ use crate::error::SqlError;
 /// Columns of the left and right side that a join compares.
 type Pairs = Vec<(usize, usize)>;
 
+/// The start of the names of columns that [`with_plain_keys`] adds.
+const JOINED_BY: &str = "joined by";
+
 impl Walker {
     pub(super) fn join(&mut self, plan: &LogicalPlan, join: &Join) -> Result<Fragment, SqlError> {
         if join.null_aware {
@@ -23,6 +26,9 @@ impl Walker {
             return self.walk(&rewritten);
         }
         let (mut left, mut right) = (self.walk(&join.left)?, self.walk(&join.right)?);
+        if !left.growth.is_bounded && !right.growth.is_bounded {
+            return self.interval_join(join, left, right);
+        }
         check_streams(join.join_type, &left, &right)?;
         let sides = [&mut left, &mut right].into_iter();
         sides
@@ -104,7 +110,7 @@ fn with_plain_keys(join: &Join) -> Result<Option<LogicalPlan>, SqlError> {
             if is_plain(expr) {
                 return expr.clone();
             }
-            let name = format!("joined by {side} {at}");
+            let name = format!("{JOINED_BY} {side} {at}");
             added.push(expr.clone().alias(&name));
             Expr::Column(Name::new_unqualified(name))
         };
@@ -136,24 +142,31 @@ fn with_plain_keys(join: &Join) -> Result<Option<LogicalPlan>, SqlError> {
     build().map(Some).map_err(failed)
 }
 
-/// Rows of a SOURCE aren't stored, so they can only look up rows of TABLEs.
+/// The expression that [`with_plain_keys`] has replaced by this column, or else the column.
+pub(super) fn key_expression(side: &LogicalPlan, column: &Expr) -> Expr {
+    let added = column
+        .try_as_col()
+        .filter(|column| column.name.starts_with(JOINED_BY));
+    let at = added.and_then(|column| side.schema().maybe_index_of_column(column));
+    match (side, at) {
+        (LogicalPlan::Projection(projection), Some(at)) => projection.expr[at].clone().unalias(),
+        _ => column.clone(),
+    }
+}
+
+/// The name of a side in the query.
+pub(super) fn table_name(side: &Fragment) -> String {
+    let table = side.plan.schema().iter().find_map(|(table, _)| table);
+    table.map_or("it", |table| table.table()).to_owned()
+}
+
+/// A SOURCE that joins a TABLE isn't stored, so it can only look up rows.
 fn check_streams(join_type: JoinType, left: &Fragment, right: &Fragment) -> Result<(), SqlError> {
-    let names = |side: &Fragment| {
-        let column = side
-            .plan
-            .schema()
-            .iter()
-            .find_map(|(qualifier, _)| qualifier.cloned());
-        column.map_or_else(|| "it".to_owned(), |table| table.table().to_owned())
-    };
-    let remedy = |side: &Fragment| format!("declare {} as a TABLE with a PRIMARY KEY", names(side));
+    let remedy =
+        |side: &Fragment| format!("declare {} as a TABLE with a PRIMARY KEY", table_name(side));
     let (source, keeps) = match (left.growth.is_bounded, right.growth.is_bounded) {
         (true, true) => return Ok(()),
-        (false, false) => {
-            let message = "joining two sources would store all of their rows forever";
-            return Err(SqlError::new(message).hint(remedy(right)));
-        }
-        (false, true) => {
+        (false, _) => {
             let others = [JoinType::Right, JoinType::RightSemi, JoinType::RightAnti];
             (left, !others.contains(&join_type))
         }
@@ -166,7 +179,10 @@ fn check_streams(join_type: JoinType, left: &Fragment, right: &Fragment) -> Resu
         ),
     };
     if !keeps || matches!(join_type, JoinType::Full | JoinType::RightMark) {
-        let message = format!("this join would store all rows of SOURCE {}", names(source));
+        let message = format!(
+            "this join would store all rows of SOURCE {}",
+            table_name(source)
+        );
         return Err(SqlError::new(message).hint(remedy(source)));
     }
     if !source.growth.is_append_only {

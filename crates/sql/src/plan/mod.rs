@@ -7,6 +7,7 @@ mod check;
 mod describe;
 mod fragment;
 mod group;
+mod interval;
 mod join;
 mod known;
 mod lineage;
@@ -70,19 +71,19 @@ pub(crate) async fn plan(
 ) -> Result<Plan, SqlError> {
     let names: Vec<&str> = topics.keys().map(String::as_str).collect();
     let context = planner_with(memory::for_view().map_err(failed)?);
-    let with_system_columns = names_system_column(query);
     let plan = optimized(&context, query, topics).await;
     let plan = plan.map_err(|error| explain(&error, &names))?;
     let (before, plan) = plan;
     check::check(&before)?;
     check::check_distinct(&before, topics)?;
     check::check_optimized(&plan)?;
-    let relations = relations(&plan, topics, with_system_columns).map_err(failed)?;
+    let distinct_on = totals::distinct_on(&before);
+    let relations = relations(&plan, topics, &distinct_on).map_err(failed)?;
     let mut walker = Walker {
         relations,
         stages: Vec::new(),
         emit: Emit::of(query),
-        distinct_on: totals::distinct_on(&before),
+        distinct_on,
     };
     let result = walker.walk(&plan)?.without_ticket()?;
     if walker.emit == Some(Emit::Final) && !result.growth.is_append_only {
@@ -91,6 +92,7 @@ pub(crate) async fn plan(
         )
         .hint("GROUP BY the window_start of TUMBLE or HOP, or leave out EMIT FINAL"));
     }
+    walker.check_outer_joins(&result)?;
     let primary_key = primary_key(&result)?;
     let (watermark, closed) = time::of_result(&result, &primary_key).unzip();
     // A view's key can be null, such as the group of rows without a status.
@@ -150,7 +152,7 @@ fn visible(schema: &TopicSchema, with_system_columns: bool) -> SchemaRef {
 fn relations(
     plan: &LogicalPlan,
     topics: &BTreeMap<String, TopicSchema>,
-    with_system_columns: bool,
+    distinct_on: &[BTreeSet<String>],
 ) -> datafusion::common::Result<Vec<Relation>> {
     let mut used: BTreeMap<String, BTreeSet<usize>> = BTreeMap::new();
     plan.apply(|node| {
@@ -166,10 +168,13 @@ fn relations(
     let relation = |(name, mut columns): (String, BTreeSet<usize>)| {
         let schema = topics.get(&name)?;
         columns.extend(&schema.primary_key);
+        // DISTINCT ON needs the event time, even if the query doesn't name it.
+        let watermark = schema.watermark.filter(|_| !distinct_on.is_empty());
+        columns.extend(watermark.map(|watermark| watermark.column));
         if columns.is_empty() {
             columns.insert(0);
         }
-        let all = visible(schema, with_system_columns);
+        let all = visible(schema, true);
         let topic_columns: Vec<usize> = columns.into_iter().collect();
         let place = |at: &usize| topic_columns.iter().position(|column| column == at);
         let identity: Vec<usize> = schema.primary_key.iter().filter_map(place).collect();

@@ -15,7 +15,7 @@ use super::time::with_ticket;
 use super::walk::{Spec, Walker, failed, index_of};
 use crate::codec::Kind;
 use crate::error::SqlError;
-use crate::stage::{Call, Function};
+use crate::stage::{Call, DedupeTime, Function};
 
 /// An average has four more digits after the point than its argument, and a decimal has at most 38.
 const SCALE_MAX: i8 = 34;
@@ -112,6 +112,20 @@ fn names(key: &[Expr]) -> BTreeSet<String> {
     names.collect()
 }
 
+/// Where the rows of a `DISTINCT ON` have their event time. After a union, some rows can lack a ticket.
+fn dedupe_time(columns: &[Column]) -> Option<DedupeTime> {
+    let ticket = columns
+        .iter()
+        .position(|column| column.is_ticket && column.is_null_free);
+    let mut times = columns.iter().enumerate().filter_map(|(column, known)| {
+        Some(DedupeTime::Column {
+            column,
+            trail: known.time?.trail,
+        })
+    });
+    ticket.map(DedupeTime::Ticket).or_else(|| times.next())
+}
+
 impl Walker {
     /// False for `DISTINCT` and `GROUP BY` without aggregates, which must never forget a key. If a query uses no column of a `DISTINCT ON`,
     /// the optimizer turns it into the same plan.
@@ -196,6 +210,7 @@ impl Walker {
             relation,
             columns,
             key,
+            time: dedupe_time(&known),
         };
         let identity = Some((0..key).collect());
         let result = self.add(stage, &names, identity, growth)?;
@@ -204,6 +219,7 @@ impl Walker {
             column.time = known.time;
             column.windows = known.windows;
             column.is_ticket = known.is_ticket;
+            column.is_null_free = known.is_ticket && known.is_null_free;
         }
         for (at, copied) in copies.into_iter().enumerate() {
             if let Some(group) = copied {

@@ -11,6 +11,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan,
 
 use super::check::is_fallible;
 use super::fragment::{Column, Fragment, Growth, Input, Share};
+use super::interval::JoinSpec;
 use super::known::{note_conditions, project};
 use super::moving::MovingSpec;
 use super::time::{EventTime, align_tickets, with_ticket};
@@ -19,7 +20,7 @@ use super::windows::{PerWindow, shared_windows};
 use crate::codec::Kind;
 use crate::error::SqlError;
 use crate::planner_error::explain;
-use crate::stage::{Call, Leaf};
+use crate::stage::{Call, DedupeTime, Leaf};
 use crate::statement::Emit;
 
 /// The rows of a topic, or the result of a stage.
@@ -75,7 +76,10 @@ pub(super) enum Spec {
         relation: usize,
         columns: Vec<usize>,
         key: usize,
+        time: Option<DedupeTime>,
     },
+    /// Joins two sources within a time bound.
+    IntervalJoin(Box<JoinSpec>),
 }
 
 /// Converts an error of DataFusion that a checked query can't cause.
@@ -171,7 +175,8 @@ impl Walker {
         let read = &self.relations[relation];
         let known = (0..columns.len()).map(|at| Column {
             origin: Some((vec![at], Share::Whole)),
-            is_null_free: read.null_free.contains(&columns[at]),
+            is_null_free: read.null_free.contains(&columns[at])
+                || read.ticket() == Some(columns[at]),
             time: read
                 .times
                 .iter()

@@ -1,6 +1,9 @@
 //! The first row of each key of a SOURCE: `DISTINCT ON (event_id)`.
 //!
-//! Later copies have no effect, also after a restart. Keys are kept for a day of record time, so the state doesn't grow forever.
+//! Later copies have no effect, also after a restart. Keys are kept for `dedupe.within`, so the state doesn't grow forever. Without
+//! event time, the timestamps of the records measure it.
+
+mod by_event_time;
 
 use bytes::Bytes;
 use datafusion::arrow::array::{RecordBatch, UInt32Array};
@@ -10,9 +13,9 @@ use datafusion::arrow::datatypes::SchemaRef;
 use super::store::PREFIX;
 use super::{Changes, Flow, StepError};
 use crate::codec::{self, Corrupt, RowWriter};
+use crate::span::DAY;
+pub(crate) use by_event_time::DedupeTime;
 
-/// How long keys are kept, in milliseconds.
-const KEPT: i64 = 24 * 60 * 60 * 1000;
 /// Keys are forgotten minute by minute.
 const MINUTE: i64 = 60 * 1000;
 /// Keys that a step may forget, however few rows it has.
@@ -35,6 +38,8 @@ pub(crate) struct Dedupe {
     pub(crate) columns: Vec<usize>,
     /// How many columns the key has.
     pub(crate) key: usize,
+    /// `None` if the rows have no event time.
+    pub(crate) time: Option<DedupeTime>,
     pub(crate) schema: SchemaRef,
     /// The number of its first store, which has the minute of each key. The second has the keys of each minute.
     pub(crate) store: u16,
@@ -48,14 +53,38 @@ impl Dedupe {
 
     pub(super) fn step(&mut self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
         let mut found = Changes::none(&self.schema);
-        let Some(changes) = &flow.relations[self.relation].changes else {
-            return Ok(found);
+        let rows = match &flow.relations[self.relation].changes {
+            Some(changes) => changes.added.project(&self.columns)?,
+            None => found.added.clone(),
         };
-        let rows = changes.added.project(&self.columns)?;
+        let first = match self.time {
+            Some(time) => self.by_event_time(time, &rows, flow)?,
+            None if rows.num_rows() == 0 => return Ok(found),
+            None => self.by_record_time(&rows, flow)?,
+        };
+        let rows = take_record_batch(&rows, &UInt32Array::from(first))?;
+        found.added = RecordBatch::try_new(self.schema.clone(), rows.columns().to_vec())?;
+        Ok(found)
+    }
+
+    /// Returns the rows that pass.
+    fn by_record_time(
+        &self,
+        rows: &RecordBatch,
+        flow: &mut Flow<'_>,
+    ) -> Result<Vec<u32>, StepError> {
+        let kept = flow.time.dedupe_within / 1000;
         let clock = self.clock(flow)?;
-        self.forget(clock.reached - KEPT / MINUTE, rows.num_rows(), flow)?;
+        self.forget(
+            clock.reached - (kept + MINUTE - 1) / MINUTE,
+            rows.num_rows(),
+            flow,
+        )?;
         // Of a large step, the newest record decides, or its key would go too early. A wrong clock can't keep keys forever.
-        let newest = flow.time.newest.min(flow.time.records.saturating_add(KEPT));
+        let newest = flow
+            .time
+            .newest
+            .min(flow.time.records.saturating_add(kept.max(DAY / 1000)));
         let newest = newest.min(flow.time.now).div_euclid(MINUTE);
         let minute = clock.reached.max(newest);
         let keys = RowWriter::new(rows.columns().iter().take(self.key))?;
@@ -73,9 +102,7 @@ impl Dedupe {
             flow.state.put(due.into(), Bytes::new());
             first.push(at);
         }
-        let rows = take_record_batch(&rows, &UInt32Array::from(first))?;
-        found.added = RecordBatch::try_new(self.schema.clone(), rows.columns().to_vec())?;
-        Ok(found)
+        Ok(first)
     }
 
     /// Advances the clock by the time of this step. Its entry has no key, so it differs from all others.

@@ -6,6 +6,7 @@ mod aggregate;
 mod changes;
 mod dedupe;
 mod difference;
+mod interval;
 mod keyed;
 mod lookup;
 mod moving;
@@ -18,7 +19,7 @@ mod timers;
 mod total;
 mod windowed;
 
-use datafusion::arrow::array::{BooleanArray, RecordBatch};
+use datafusion::arrow::array::{BooleanArray, RecordBatch, TimestampMicrosecondArray};
 use datafusion::arrow::error::ArrowError;
 use datafusion::error::DataFusionError;
 use mainstem_jobs::State;
@@ -27,7 +28,8 @@ use crate::codec::Corrupt;
 
 pub(crate) use aggregate::{Aggregate, Call};
 pub(crate) use changes::Changes;
-pub(crate) use dedupe::Dedupe;
+pub(crate) use dedupe::{Dedupe, DedupeTime};
+pub(crate) use interval::{IntervalJoin, JoinInput, JoinSide, Singles};
 pub(crate) use keyed::{Keyed, KeyedInput};
 pub(crate) use lookup::{Lookup, Streamed};
 pub(crate) use moving::{Moving, MovingInput, Order, Reach};
@@ -77,6 +79,8 @@ pub(crate) struct Time {
     pub(crate) watermark: i64,
     /// How long windows stay open after their end, in microseconds.
     pub(crate) lateness: i64,
+    /// How long `DISTINCT ON` stores a key, in microseconds.
+    pub(crate) dedupe_within: i64,
 }
 
 /// A row that can't be computed.
@@ -119,6 +123,8 @@ pub(crate) struct Flow<'a> {
     pub(crate) state: &'a mut State,
     /// The topics, then the results of the stages so far.
     pub(crate) relations: Vec<Relation>,
+    /// For each topic, the event times of its rows, if it has a watermark.
+    pub(crate) event_times: Vec<Option<TimestampMicrosecondArray>>,
     pub(crate) failed: Vec<Failed>,
     /// Rows of sources that came too late.
     pub(crate) late: Vec<Place>,
@@ -200,18 +206,16 @@ pub(crate) enum Stage {
     Windowed(Windowed),
     Aggregate(Aggregate),
     Dedupe(Dedupe),
+    IntervalJoin(Box<IntervalJoin>),
 }
 
 impl Stage {
     /// True if the stage needs watermarks.
     pub(crate) fn uses_time(&self) -> bool {
         match self {
-            Self::Moving(_) | Self::Windowed(_) => true,
-            Self::Rows(_)
-            | Self::Keyed(_)
-            | Self::Lookup(_)
-            | Self::Aggregate(_)
-            | Self::Dedupe(_) => false,
+            Self::IntervalJoin(_) | Self::Moving(_) | Self::Windowed(_) => true,
+            Self::Rows(_) | Self::Keyed(_) | Self::Lookup(_) | Self::Aggregate(_) => false,
+            Self::Dedupe(stage) => stage.time.is_some(),
         }
     }
 
@@ -225,6 +229,7 @@ impl Stage {
             Self::Windowed(stage) => stage.step(flow),
             Self::Aggregate(stage) => stage.step(flow),
             Self::Dedupe(stage) => stage.step(flow),
+            Self::IntervalJoin(stage) => stage.step(flow),
         }
     }
 }

@@ -36,7 +36,7 @@ pub(crate) struct Store {
     /// The columns in the key.
     pub(crate) key: Vec<usize>,
     /// The columns in the value. Empty if rows are counted.
-    value: Vec<usize>,
+    pub(super) value: Vec<usize>,
     is_counted: bool,
 }
 

@@ -52,6 +52,14 @@ impl Tickets {
         })
     }
 
+    /// The event time of the record that a row comes from.
+    pub(crate) fn event_time(&self, row: usize, flow: &Flow<'_>) -> i64 {
+        let found = self
+            .origin(row)
+            .and_then(|(source, row)| flow.event_times.get(source)?.as_ref()?.values().get(row));
+        found.copied().unwrap_or(flow.time.watermark)
+    }
+
     /// Puts the record of a row aside.
     pub(crate) fn report_late(&self, row: usize, flow: &mut Flow<'_>) {
         let origin = self.origin(row);

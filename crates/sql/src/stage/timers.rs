@@ -29,7 +29,22 @@ impl Timers {
 
     /// Makes a key due when the watermark reaches `time`.
     pub(crate) fn set(self, state: &mut State, time: i64, key: &[u8]) {
-        state.put(self.entry(time, key), Bytes::new());
+        self.set_with(state, time, key, Bytes::new());
+    }
+
+    /// The same, with a value for [`Self::all`].
+    pub(super) fn set_with(self, state: &mut State, time: i64, key: &[u8], value: Bytes) {
+        state.put(self.entry(time, key), value);
+    }
+
+    /// The times and values, the oldest first.
+    pub(super) fn all<'a>(
+        &self,
+        state: &'a State,
+    ) -> impl Iterator<Item = Result<(i64, &'a [u8]), Corrupt>> {
+        state
+            .scan(&self.prefix)
+            .map(|(entry, value)| Ok((split(entry)?.0, value)))
     }
 
     pub(crate) fn cancel(self, state: &mut State, time: i64, key: &[u8]) {
@@ -81,6 +96,5 @@ impl Timers {
 
 /// The time of an entry, and the rest of its key.
 fn split(entry: &[u8]) -> Result<(i64, &[u8]), Corrupt> {
-    let (time, key) = codec::read_integer(entry.get(PREFIX..).ok_or(Corrupt)?)?;
-    Ok((time.try_into().map_err(|_| Corrupt)?, key))
+    codec::read_time(entry.get(PREFIX..).ok_or(Corrupt)?)
 }

@@ -2,7 +2,7 @@
 
 use datafusion::sql::sqlparser::ast::{Ident, Query};
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
-use datafusion::sql::sqlparser::tokenizer::{Span, Token, Tokenizer};
+use datafusion::sql::sqlparser::tokenizer::{Span, Token, TokenWithSpan, Tokenizer};
 
 use super::dialect::Mainstem;
 use super::{Emit, Name, size, windows};
@@ -33,6 +33,24 @@ pub(crate) fn place(span: Span) -> Option<Place> {
     })
 }
 
+/// Refuses Flink's temporal join by name. To accept it would promise the row that a table had at an earlier time.
+fn refuse_system_time(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
+    let tokens: Vec<_> = tokens
+        .iter()
+        .filter(|token| !matches!(token.token, Token::Whitespace(_)))
+        .collect();
+    let is_clause = |four: &&[&TokenWithSpan]| {
+        let mut words = four.iter().zip(["FOR", "SYSTEM_TIME", "AS", "OF"]);
+        words.all(|(token, word)| token.to_string().eq_ignore_ascii_case(word))
+    };
+    tokens.windows(4).find(is_clause).map_or(Ok(()), |clause| {
+        let message =
+            "FOR SYSTEM_TIME AS OF isn't supported, because a TABLE stores no old versions";
+        let hint = "leave it out: a JOIN of a SOURCE with a TABLE looks up the current row";
+        Err(SqlError::new(message).hint(hint).at(place(clause[0].span)))
+    })
+}
+
 impl Input<'_> {
     pub(super) fn new(text: &str) -> Result<Self, SqlError> {
         let tokens = Tokenizer::new(&Mainstem, text).tokenize_with_location();
@@ -40,6 +58,7 @@ impl Input<'_> {
             let at = Span::new(error.location, error.location);
             SqlError::new(lower_first(&error.message)).at(place(at))
         })?;
+        refuse_system_time(&tokens)?;
         windows::prepare(&mut tokens);
         let scanner = Parser::new(&Mainstem).with_tokens_with_locations(tokens.clone());
         if let Some(span) = size::excess_operator(scanner) {
