@@ -47,7 +47,7 @@ pub use handlers::{ApiRange, api_ranges, not_served};
 pub use lifecycle::{RunningNode, StartError, StartReport, start};
 pub use log_dirs::DataDirError;
 pub use mainstem_metadata::config::{
-    ConfigError, Contract, Demand, PropertyDoc, Served, markdown, property_docs,
+    ConfigError, Contract, PropertyDoc, Served, markdown, property_docs,
 };
 pub use mainstem_metadata::control::METADATA_VERSION;
 pub use mainstem_storage::Repair;

@@ -183,6 +183,6 @@ pub(crate) fn one_of<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -
 }
 
 /// A file must not control the terminal.
-fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     text.replace(char::is_control, " ")
 }

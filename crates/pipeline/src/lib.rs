@@ -3,11 +3,13 @@
 mod diagnostic;
 mod folder;
 pub mod limits;
+pub mod lineage;
 pub mod lint;
 mod load;
 pub mod model;
 mod secrets;
 mod template;
+pub mod testing;
 
 pub use diagnostic::{Diagnostic, Diagnostics, Level, Place};
 pub use folder::{Folder, FolderError, MANIFEST};

@@ -5,12 +5,12 @@
 mod alerts;
 mod connectors;
 mod quality;
-mod reader;
+pub(crate) mod reader;
 mod statements;
 #[cfg(test)]
 mod tests;
 mod topics;
-mod tree;
+pub(crate) mod tree;
 mod vars;
 mod violations;
 mod wiring;
@@ -42,7 +42,7 @@ impl Pipeline {
         {
             reader.report_secret(&Place::new(MANIFEST, line));
         }
-        let root = tree::parse(text, &mut reader.problems);
+        let root = tree::parse(MANIFEST, text, &mut reader.problems);
         match root.and_then(|root| read(&mut reader, root, vars)) {
             Some(pipeline) if reader.problems.is_empty() => Ok(pipeline),
             _ => Err(Diagnostics::new(reader.problems, &reader.folder).without(&reader.secrets)),

@@ -105,12 +105,12 @@ pub enum Format {
 impl Format {
     pub(crate) const AVRO: Self = Self::Registry(SchemaType::Avro);
 
-    pub(crate) fn is_debezium(self) -> bool {
+    pub fn is_debezium(self) -> bool {
         matches!(self, Self::Debezium | Self::DebeziumAvro)
     }
 
     /// `None` if the format doesn't use the schema registry.
-    pub(crate) fn schema_type(self) -> Option<SchemaType> {
+    pub fn schema_type(self) -> Option<SchemaType> {
         match self {
             Self::Registry(schema_type) => Some(schema_type),
             Self::DebeziumAvro => Some(SchemaType::Avro),

@@ -46,8 +46,7 @@ impl View {
         mut options: Options,
         topics: BTreeMap<String, TopicSchema>,
     ) -> Result<Self, SqlError> {
-        let topic = options.take("topic").map(|(topic, _)| topic);
-        let topic = topic.unwrap_or_else(|| name.text.clone());
+        let topic = Self::topic(name, &mut options);
         let format = options.choose("format", &[("json", Format::Json), ("avro", Format::AVRO)])?;
         let dead_letters = options.dead_letters(&name.text);
         let lateness = options.span("lateness")?.unwrap_or(0);
@@ -66,6 +65,13 @@ impl View {
             topics,
             into: None,
         })
+    }
+
+    /// Takes the option for the topic of the result.
+    pub(crate) fn topic(name: &Name, options: &mut Options) -> String {
+        options
+            .take("topic")
+            .map_or_else(|| name.text.clone(), |(topic, _)| topic)
     }
 
     /// A query that writes to a source or table. `name` is that of the job.

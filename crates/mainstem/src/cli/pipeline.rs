@@ -15,6 +15,10 @@ pub(crate) enum PipelineCommand {
     Init(InitOptions),
     /// Check the files, and the design of events and topics. Needs no node.
     Lint(LintOptions),
+    /// Run the tests, also shuffled, duplicated and crashed. Needs no node.
+    Test(TestOptions),
+    /// Show where data comes from and where it goes. Needs no node.
+    Lineage(LineageOptions),
 }
 
 #[derive(Debug, Args)]
@@ -64,6 +68,37 @@ pub(super) fn template(
     let offered = Template::ALL.into_iter().filter(is_offered);
     let names = offered.map(|template| PossibleValue::new(template.name).help(template.summary));
     PossibleValuesParser::new(names).try_map(|name| Template::find(&name).ok_or("no such template"))
+}
+
+#[derive(Debug, Args)]
+#[command(before_help = "Examples:
+  mainstem pipeline test
+  mainstem pipeline test shop --name refund --seed 7")]
+pub(crate) struct TestOptions {
+    #[command(flatten)]
+    pub(crate) folder: FolderOptions,
+    /// Run only the tests whose names contain this text.
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) name: Option<String>,
+    /// Choose other orders and crashes. The same seed repeats a run.
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    pub(crate) seed: u64,
+}
+
+#[derive(Debug, Args)]
+#[command(before_help = "Examples:
+  mainstem pipeline lineage
+  mainstem pipeline lineage shop --column orders.amount
+  mainstem pipeline lineage shop --mermaid")]
+pub(crate) struct LineageOptions {
+    #[command(flatten)]
+    pub(crate) folder: FolderOptions,
+    /// Show only what this column comes from and flows into.
+    #[arg(long, value_name = "NAME.COLUMN")]
+    pub(crate) column: Option<String>,
+    /// Print a Mermaid flowchart.
+    #[arg(long)]
+    pub(crate) mermaid: bool,
 }
 
 fn variable(text: &str) -> Result<(String, String), &'static str> {

@@ -1,7 +1,9 @@
 //! `mainstem pipeline`, with one file for each verb.
 
 mod init;
+mod lineage;
 mod lint;
+mod test;
 
 use mainstem_pipeline::{Diagnostics, Folder, FolderError, Level, Pipeline};
 
@@ -14,6 +16,8 @@ pub(crate) async fn run(global: &Global, command: PipelineCommand) -> Result<(),
     match command {
         PipelineCommand::Init(options) => init::run(global, &options.folder, options.template),
         PipelineCommand::Lint(options) => lint::run(global, &options),
+        PipelineCommand::Test(options) => test::run(global, &options),
+        PipelineCommand::Lineage(options) => lineage::run(global, &options),
     }
 }
 

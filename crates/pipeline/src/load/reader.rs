@@ -12,14 +12,14 @@ use crate::model::Switches;
 use crate::secrets;
 
 #[derive(Default)]
-pub(super) struct Reader {
-    pub(super) folder: Folder,
-    pub(super) problems: Vec<Diagnostic>,
-    pub(super) secrets: secrets::Found,
+pub(crate) struct Reader {
+    pub(crate) folder: Folder,
+    pub(crate) problems: Vec<Diagnostic>,
+    pub(crate) secrets: secrets::Found,
 }
 
 impl Reader {
-    pub(super) fn report(
+    pub(crate) fn report(
         &mut self,
         place: &Place,
         message: impl Into<String>,
@@ -29,7 +29,7 @@ impl Reader {
             .push(Diagnostic::error(place, message, remedy));
     }
 
-    pub(super) fn refuse<T>(
+    pub(crate) fn refuse<T>(
         &mut self,
         node: &Node,
         message: impl Into<String>,
@@ -39,13 +39,13 @@ impl Reader {
         None
     }
 
-    pub(super) fn report_secret(&mut self, place: &Place) {
+    pub(crate) fn report_secret(&mut self, place: &Place) {
         let remedy = "write ${env:NAME} or ${file:/path} instead; if the file was ever committed, change the secret";
         self.report(place, secrets::PROBLEM, remedy);
     }
 
     /// The entries of a map with free keys.
-    pub(super) fn entries<'a>(&mut self, node: Option<&'a Node>) -> &'a [Node] {
+    pub(crate) fn entries<'a>(&mut self, node: Option<&'a Node>) -> &'a [Node] {
         let Some(node) = node else { return &[] };
         if matches!(node.value, Value::Text(_) | Value::List(_)) {
             self.report(
@@ -59,7 +59,7 @@ impl Reader {
     }
 
     /// Checks that a map has only these keys, which are separated by spaces.
-    pub(super) fn keys(&mut self, node: &Node, known: &str) {
+    pub(crate) fn keys(&mut self, node: &Node, known: &str) {
         for entry in self.entries(Some(node)) {
             if !known.split(' ').any(|key| key == entry.key) {
                 self.report(
@@ -71,7 +71,7 @@ impl Reader {
         }
     }
 
-    pub(super) fn require<'a>(
+    pub(crate) fn require<'a>(
         &mut self,
         node: &'a Node,
         key: &str,
@@ -86,7 +86,7 @@ impl Reader {
         })
     }
 
-    pub(super) fn text(&mut self, node: &Node) -> Option<String> {
+    pub(crate) fn text(&mut self, node: &Node) -> Option<String> {
         match &node.value {
             Value::Text(text) => Some(text.clone()),
             Value::Null => self.refuse(
@@ -102,23 +102,23 @@ impl Reader {
         }
     }
 
-    pub(super) fn optional(&mut self, node: &Node, key: &str) -> Option<String> {
+    pub(crate) fn optional(&mut self, node: &Node, key: &str) -> Option<String> {
         self.text(node.get(key)?)
     }
 
-    pub(super) fn texts(&mut self, items: &[Node]) -> Vec<String> {
+    pub(crate) fn texts(&mut self, items: &[Node]) -> Vec<String> {
         items.iter().filter_map(|item| self.text(item)).collect()
     }
 
     /// A map of texts. A list becomes a text with commas, as Kafka's properties have it.
-    pub(super) fn properties(&mut self, node: Option<&Node>) -> BTreeMap<String, String> {
+    pub(crate) fn properties(&mut self, node: Option<&Node>) -> BTreeMap<String, String> {
         let entries = self.entries(node).iter();
         entries
             .map(|entry| (entry.key.clone(), self.texts(entry.items()).join(",")))
             .collect()
     }
 
-    pub(super) fn parsed<T>(
+    pub(crate) fn parsed<T>(
         &mut self,
         node: &Node,
         examples: &str,
@@ -134,7 +134,7 @@ impl Reader {
         })
     }
 
-    pub(super) fn choice<T: Copy>(
+    pub(crate) fn choice<T: Copy>(
         &mut self,
         node: Option<&Node>,
         choices: &[(&str, T)],
@@ -153,11 +153,11 @@ impl Reader {
         }
     }
 
-    pub(super) fn flag(&mut self, node: Option<&Node>) -> Option<bool> {
+    pub(crate) fn flag(&mut self, node: Option<&Node>) -> Option<bool> {
         self.choice(node, &[("true", true), ("false", false)])
     }
 
-    pub(super) fn check_name(&mut self, node: &Node, name: &str) {
+    pub(crate) fn check_name(&mut self, node: &Node, name: &str) {
         let is_legal = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
         if name.len() > NAME_BYTES
             || !name.starts_with(char::is_alphanumeric)
@@ -174,7 +174,7 @@ impl Reader {
         }
     }
 
-    pub(super) fn switches(&mut self, parent: &Node) -> Switches {
+    pub(crate) fn switches(&mut self, parent: &Node) -> Switches {
         let mut switches = Switches::new();
         for entry in self.entries(parent.get("lint")) {
             if !RULES.iter().any(|rule| rule.name == entry.key) {
@@ -192,7 +192,7 @@ impl Reader {
     }
 
     /// Reads a file that `node` names. Returns its path and text.
-    pub(super) fn file(&mut self, node: &Node, path: &str) -> Option<(String, String)> {
+    pub(crate) fn file(&mut self, node: &Node, path: &str) -> Option<(String, String)> {
         let path = self.folder.fetch(path);
         let path = self.found(node, path)?;
         let text = self.folder.get(&path)?.to_owned();
@@ -200,7 +200,7 @@ impl Reader {
     }
 
     /// Reads the files and directories under a key, or else the default directories.
-    pub(super) fn files(
+    pub(crate) fn files(
         &mut self,
         root: &Node,
         key: &str,
@@ -247,7 +247,7 @@ impl Reader {
 }
 
 /// A duration above zero. It needs a unit: `retention: 7` must not mean seven seconds.
-pub(super) fn duration(text: &str) -> Option<Duration> {
+pub(crate) fn duration(text: &str) -> Option<Duration> {
     let duration = mainstem_client::when::duration(text).ok()?;
     let fits = i64::try_from(duration.as_micros()).is_ok_and(|micros| micros > 0);
     (fits && text.ends_with(char::is_alphabetic)).then_some(duration)

@@ -3,26 +3,29 @@
 //! Serde stops at the first mistake, and reads `1.10` as a number and `off` as false. In this tree, every scalar stays as it was written.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, StrInput};
 
 use crate::diagnostic::{Diagnostic, Place};
-use crate::folder::MANIFEST;
 use crate::limits::{FILE_BYTES, YAML_DEPTH};
 
 /// What a node costs besides its text.
 const NODE_BYTES: usize = 16;
 
 #[derive(Clone, Debug)]
-pub(super) struct Node {
+pub(crate) struct Node {
     /// Its key, or the key of the list that it is in.
-    pub(super) key: String,
-    pub(super) line: usize,
-    pub(super) value: Value,
+    pub(crate) key: String,
+    file: Rc<str>,
+    pub(crate) line: usize,
+    /// Tells `"1"` from `1`.
+    pub(crate) is_quoted: bool,
+    pub(crate) value: Value,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Value {
+pub(crate) enum Value {
     Null,
     Text(String),
     List(Vec<Node>),
@@ -30,11 +33,11 @@ pub(super) enum Value {
 }
 
 impl Node {
-    pub(super) fn place(&self) -> Place {
-        Place::new(MANIFEST, self.line)
+    pub(crate) fn place(&self) -> Place {
+        Place::new(&*self.file, self.line)
     }
 
-    pub(super) fn get(&self, key: &str) -> Option<&Self> {
+    pub(crate) fn get(&self, key: &str) -> Option<&Self> {
         let Value::Map(entries) = &self.value else {
             return None;
         };
@@ -42,7 +45,7 @@ impl Node {
     }
 
     /// The items of a list. Any other value is a list of one.
-    pub(super) fn items(&self) -> &[Self] {
+    pub(crate) fn items(&self) -> &[Self] {
         match &self.value {
             Value::Null => &[],
             Value::List(items) => items,
@@ -51,11 +54,11 @@ impl Node {
     }
 
     /// The items under a key.
-    pub(super) fn list(&self, key: &str) -> &[Self] {
+    pub(crate) fn list(&self, key: &str) -> &[Self] {
         self.get(key).map_or(&[], Self::items)
     }
 
-    pub(super) fn children(&self) -> &[Self] {
+    pub(crate) fn children(&self) -> &[Self] {
         match &self.value {
             Value::List(nodes) | Value::Map(nodes) => nodes,
             Value::Null | Value::Text(_) => &[],
@@ -65,23 +68,25 @@ impl Node {
 
 struct Builder<'a> {
     parser: Parser<'a, StrInput<'a>>,
+    file: Rc<str>,
     line: usize,
     anchors: BTreeMap<usize, Node>,
     bytes: usize,
     problems: &'a mut Vec<Diagnostic>,
 }
 
-/// Parses the manifest. Duplicate keys go to `problems`; any other mistake ends the parsing.
-pub(super) fn parse(text: &str, problems: &mut Vec<Diagnostic>) -> Option<Node> {
+/// Parses a file. Duplicate keys go to `problems`; any other mistake ends the parsing.
+pub(crate) fn parse(file: &str, text: &str, problems: &mut Vec<Diagnostic>) -> Option<Node> {
     let mut builder = Builder {
         parser: Parser::new_from_str(text),
+        file: file.into(),
         line: 1,
         anchors: BTreeMap::new(),
         bytes: 0,
         problems,
     };
-    let root = builder.node(MANIFEST, 0).ok()?;
-    if builder.node(MANIFEST, 0).ok()?.is_some() {
+    let root = builder.node(file, 0).ok()?;
+    if builder.node(file, 0).ok()?.is_some() {
         builder.report(
             "the file has a second document",
             "remove \"---\": a folder holds one pipeline",
@@ -89,8 +94,10 @@ pub(super) fn parse(text: &str, problems: &mut Vec<Diagnostic>) -> Option<Node> 
         return None;
     }
     root.or(Some(Node {
-        key: MANIFEST.into(),
+        key: file.into(),
+        file: file.into(),
         line: 1,
+        is_quoted: false,
         value: Value::Null,
     }))
 }
@@ -109,16 +116,21 @@ impl Builder<'_> {
             })?;
             let line = span.start.line();
             self.charge(key.len(), depth)?;
+            let is_quoted = match &event {
+                Event::Scalar { style, .. } => !matches!(style, ScalarStyle::Plain { .. }),
+                Event::Alias { anchor_id, .. } => self
+                    .anchors
+                    .get(anchor_id)
+                    .is_some_and(|node| node.is_quoted),
+                _ => false,
+            };
             let (value, anchor) = match event {
                 Event::Scalar {
-                    value,
-                    style,
-                    anchor_id,
-                    ..
+                    value, anchor_id, ..
                 } => {
                     self.line = line;
                     let is_null =
-                        matches!(style, ScalarStyle::Plain { .. }) && matches!(&*value, "" | "~");
+                        !is_quoted && matches!(&*value, "" | "~");
                     (
                         if is_null {
                             Value::Null
@@ -139,6 +151,8 @@ impl Builder<'_> {
             };
             let node = Node {
                 key: key.to_owned(),
+                file: self.file.clone(),
+                is_quoted,
                 line,
                 value,
             };
@@ -221,7 +235,7 @@ impl Builder<'_> {
 
     fn report(&mut self, message: &str, remedy: &str) -> Reported {
         self.problems.push(Diagnostic::error(
-            &Place::new(MANIFEST, self.line),
+            &Place::new(&*self.file, self.line),
             message,
             remedy,
         ));

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use mainstem_metadata::config::{Contract, Demand};
 use mainstem_protocol::batch::RecordRef;
 use mainstem_schema::event::{self, Attribute};
 use mainstem_schema::{Schema, SchemaType, Violation, wire};
@@ -23,6 +24,21 @@ pub struct Terms {
     pub key: Option<Depth>,
     pub value: Option<Depth>,
     pub event: Vec<Attribute>,
+}
+
+impl From<&Contract> for Terms {
+    fn from(contract: &Contract) -> Self {
+        let depth = |demand| match demand {
+            Demand::Id => Depth::Id,
+            Demand::Payload => Depth::Payload,
+        };
+        let names = contract.event.iter().copied();
+        Self {
+            key: contract.key.map(depth),
+            value: contract.value.map(depth),
+            event: names.filter_map(Attribute::of_field).collect(),
+        }
+    }
 }
 
 /// Why a record violates a contract.

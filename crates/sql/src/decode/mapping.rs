@@ -102,7 +102,7 @@ pub(crate) fn without_null(schema: &avro::Schema, id: avro::TypeId) -> &avro::Ty
 }
 
 /// Finds a name exactly, or else in another case.
-pub(crate) fn named<'a, T>(all: &'a [T], name: &str, name_of: fn(&T) -> &str) -> Option<&'a T> {
+pub fn named<'a, T>(all: &'a [T], name: &str, name_of: fn(&T) -> &str) -> Option<&'a T> {
     let exact = all.iter().find(|item| name_of(item) == name);
     exact.or_else(|| {
         all.iter()

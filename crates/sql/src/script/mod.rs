@@ -1,6 +1,8 @@
 //! Plans a set of statements without a cluster, with the same checks as a session.
 
 mod order;
+mod rehearsal;
+mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -17,12 +19,16 @@ use crate::plan::{ColumnLineage, Explained};
 use crate::registry::derive;
 use crate::schema::{Column, TopicSchema};
 use crate::statement::{Kind, Name, Parsed, Statement};
+use crate::view::View;
 use crate::watch::Destination;
+pub use rehearsal::{Rehearsal, Scene, Trouble};
+pub use rows::{TextRow, text_row};
 
 /// Definitions that fit together.
 #[derive(Clone, Debug)]
 pub struct Script {
     definitions: Vec<Planned>,
+    views: Vec<View>,
     catalog: Catalog,
     registry: Registry,
 }
@@ -65,6 +71,7 @@ impl Default for Script {
     fn default() -> Self {
         Self {
             definitions: Vec::new(),
+            views: Vec::new(),
             catalog: Catalog::default(),
             registry: Registry::in_memory(),
         }
@@ -168,6 +175,7 @@ impl Script {
             planned.explained = body.explain().to_vec();
             planned.lineage.clone_from(&body.lineage);
             run_now(view.register(body, self.registry.clone()))?;
+            self.views.push(view);
         }
         self.definitions.push(planned);
         self.catalog.push(name.text, definition);

@@ -8,6 +8,7 @@ use datafusion::sql::sqlparser::ast::{self, Visit, Visitor};
 use super::ScriptError;
 use crate::error::SqlError;
 use crate::statement::{Name, Parsed, Statement, normal};
+use crate::view::View;
 
 /// The name that a statement creates.
 pub(super) fn created(statement: &Statement) -> Option<&Name> {
@@ -26,14 +27,22 @@ pub(super) fn needs(statements: &[Parsed]) -> Vec<Vec<usize>> {
         let mut names = statements.iter().map(|parsed| created(&parsed.statement));
         names.position(|created| created.is_some_and(|created| created.text == *name))
     };
-    let needs = |parsed: &Parsed| uses(&parsed.statement).iter().filter_map(creator).collect();
+    let needs = |parsed: &Parsed| match &parsed.statement {
+        // A view must exist before a source over its topic.
+        Statement::CreateTopic { schema, .. } | Statement::CreateFromRegistry { schema, .. } => {
+            let writes = |other: &Parsed| written(&other.statement).as_ref() == Some(&schema.topic);
+            statements.iter().position(writes).into_iter().collect()
+        }
+        other => uses(other).iter().filter_map(creator).collect(),
+    };
     statements.iter().map(needs).collect()
 }
 
 /// Returns indexes: sources and tables first, the others as written where that is possible.
 pub(super) fn sort(statements: &[Parsed], needs: &[Vec<usize>]) -> Result<Vec<usize>, ScriptError> {
     let mut left: BTreeSet<usize> = (0..statements.len()).collect();
-    let is_input = |at: &usize| uses(&statements[*at].statement).is_empty();
+    let is_input =
+        |at: &usize| needs[*at].is_empty() && uses(&statements[*at].statement).is_empty();
     let mut sorted: Vec<usize> = left.extract_if(.., is_input).collect();
     while let Some(&first) = left.first() {
         let awaited = |at: usize| needs[at].iter().copied().find(|need| left.contains(need));
@@ -57,9 +66,19 @@ fn cycle(statements: &[Parsed], members: &[usize]) -> ScriptError {
     let names = names.filter_map(|at| created(&statements[*at].statement));
     let names: Vec<&str> = names.map(|name| name.text.as_str()).collect();
     let error = SqlError::new(format!("there is a cycle: {}", names.join(" reads ")))
-        .hint("a view can't depend on its own result; read a source or table instead")
+        .hint("a view can't depend on its own result; read something else, or write to another topic: WITH (topic = '...')")
         .at(statements[index].place);
     ScriptError { index, error }
+}
+
+/// The topic of a view.
+fn written(statement: &Statement) -> Option<String> {
+    match statement {
+        Statement::CreateView { name, options, .. } => {
+            Some(View::topic(name, &mut options.clone()))
+        }
+        _ => None,
+    }
 }
 
 fn uses(statement: &Statement) -> BTreeSet<String> {

@@ -1,26 +1,14 @@
 //! Lets the node check contracts with the registry's schemas. Neither of the two crates depends on the other.
 
-use mainstem_broker::{Breach, CatchUp, Contract, ContractChecker, Demand, RecordCheck};
+use mainstem_broker::{Breach, CatchUp, Contract, ContractChecker, RecordCheck};
 use mainstem_registry::Registry;
-use mainstem_registry::contract::{Depth, Terms};
-use mainstem_schema::event::Attribute;
 
 #[derive(Debug)]
 pub(super) struct RegistryChecker(pub(super) Registry);
 
 impl ContractChecker for RegistryChecker {
     fn begin<'a>(&'a self, topic: &'a str, contract: &'a Contract) -> RecordCheck<'a> {
-        let depth = |demand| match demand {
-            Demand::Id => Depth::Id,
-            Demand::Payload => Depth::Payload,
-        };
-        let names = contract.event.iter().copied();
-        let terms = Terms {
-            key: contract.key.map(depth),
-            value: contract.value.map(depth),
-            event: names.filter_map(Attribute::of_field).collect(),
-        };
-        let mut check = self.0.begin_check(topic, terms);
+        let mut check = self.0.begin_check(topic, contract.into());
         Box::new(move |record| {
             check.record(record).map_err(|breach| Breach {
                 reason: breach.to_string(),

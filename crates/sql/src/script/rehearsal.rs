@@ -1,0 +1,267 @@
+//! Runs the views of a script on the log in memory, one after the other. Sinks don't run.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use mainstem_client::{NewRecord, Record};
+use mainstem_jobs::{
+    Body, Clock, Faults, Job, JobError, Log, MemoryLog, Output, State, Status, Timing,
+};
+use mainstem_protocol::Str;
+use mainstem_stdx::Dice;
+
+use super::Script;
+use crate::body::{BodyError, ViewBody};
+use crate::error::SqlError;
+use crate::now::run_now;
+
+/// How far the watermark jumps past the newest record when the input ends: ten years, in milliseconds.
+const CLOSING_JUMP: i64 = 3653 * 24 * 60 * 60 * 1000;
+/// A job with crashes gets this many starts. Then the faults stop, so that it can finish.
+const FAULTY_STARTS: u32 = 4;
+/// One in this many calls to the log fails. A start takes about ten.
+const CALLS_PER_FAULT: u64 = 30;
+/// The most steps that one read is cut into.
+const PIECES_MAX: u32 = 8;
+
+/// What goes wrong while jobs run. None of it may change their results.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trouble {
+    None,
+    SmallSteps,
+    /// In addition, partitions interleave at random.
+    Interleaved,
+    /// In addition, calls to the log fail, and each job loses a step that it has computed.
+    Crashes,
+}
+
+/// The jobs of a script. Each is planned once, and can run on many logs.
+pub struct Rehearsal {
+    /// Writers come before readers.
+    jobs: Vec<Prepared>,
+}
+
+struct Prepared {
+    job: Job,
+    output: Str,
+    body: Mutex<ViewBody>,
+}
+
+/// The log and the conditions of one run.
+#[derive(Debug)]
+pub struct Scene {
+    pub log: MemoryLog,
+    pub trouble: Trouble,
+    pub dice: Dice,
+    /// Counts the failures after which a job started again.
+    pub crashes: u32,
+}
+
+impl Scene {
+    /// Writes records to topics that exist.
+    pub fn produce<'a>(
+        &self,
+        records: impl Iterator<Item = NewRecord<'a>>,
+    ) -> Result<(), SqlError> {
+        let mut client = self.log.client(Faults::None);
+        let written = run_now(async {
+            client.claim(&Str::from("producer")).await?;
+            client.commit(records).await
+        });
+        written.map_err(|error| SqlError::new(error.to_string()))
+    }
+}
+
+impl Rehearsal {
+    pub fn new(script: &Script) -> Result<Self, SqlError> {
+        let mut left = Vec::new();
+        for view in &script.views {
+            let (body, result) = view.plan()?;
+            left.push(Prepared {
+                job: view.job(&body),
+                output: Str::from(&view.topic),
+                body: Mutex::new(body.with_registry(script.registry.clone(), result.format)),
+            });
+        }
+        let mut jobs = Vec::new();
+        while !left.is_empty() {
+            let is_ready = |reader: &Prepared| !left.iter().any(|writer| writer.feeds(reader));
+            jobs.push(left.remove(left.iter().position(is_ready).unwrap_or(0)));
+        }
+        Ok(Self { jobs })
+    }
+
+    pub fn jobs(&self) -> impl Iterator<Item = &Job> {
+        self.jobs.iter().map(|prepared| &prepared.job)
+    }
+
+    /// Lets every job process all records. The topics must exist.
+    pub fn catch_up(&self, scene: &mut Scene) -> Result<(), SqlError> {
+        self.jobs.iter().try_for_each(|job| job.run(scene, &[]))
+    }
+
+    /// Ends the input: all windows close, and joins stop waiting for partners.
+    pub fn close(&self, scene: &mut Scene) -> Result<(), SqlError> {
+        for job in &self.jobs {
+            job.run(scene, &[])?;
+            let events = job.closing_events(&scene.log);
+            if !events.is_empty() {
+                job.run(scene, &events)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Prepared {
+    fn body(&self) -> MutexGuard<'_, ViewBody> {
+        self.body.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn feeds(&self, reader: &Self) -> bool {
+        let written = [&self.output, &self.job.dead_letters, &self.job.late_topic()];
+        let mut read = reader.job.tables.iter().chain(&reader.job.streams);
+        read.any(|topic| written.contains(&topic))
+    }
+
+    /// An event of the far future for each partition with a watermark.
+    fn closing_events(&self, log: &MemoryLog) -> Vec<Record> {
+        let topics = self.body().timing().topics;
+        let records = topics.iter().flat_map(|topic| log.records(topic));
+        let Some(newest) = records.max_by_key(|record| record.timestamp) else {
+            return Vec::new();
+        };
+        let timestamp = newest.timestamp.saturating_add(CLOSING_JUMP);
+        let mut client = log.client(Faults::None);
+        let found = topics
+            .iter()
+            .filter_map(|topic| run_now(client.find(topic)).ok()?);
+        let places =
+            found.flat_map(|topic| std::iter::repeat(topic.name).zip(topic.partitions.into_keys()));
+        places
+            .map(|(topic, partition)| Record {
+                topic,
+                partition,
+                timestamp,
+                ..newest.clone()
+            })
+            .collect()
+    }
+
+    fn run(&self, scene: &mut Scene, closing: &[Record]) -> Result<(), SqlError> {
+        let seed = scene.dice.bits();
+        if scene.trouble == Trouble::Crashes {
+            self.run_with(
+                scene,
+                Faults::Often {
+                    seed,
+                    every: CALLS_PER_FAULT,
+                },
+                closing,
+            )?;
+        }
+        let faults = match scene.trouble {
+            Trouble::None | Trouble::SmallSteps => Faults::None,
+            // No run makes that many calls.
+            Trouble::Interleaved | Trouble::Crashes => Faults::Once {
+                seed,
+                call: u64::MAX,
+                has_effect: false,
+            },
+        };
+        self.run_with(scene, faults, closing)
+    }
+
+    fn run_with(
+        &self,
+        scene: &mut Scene,
+        faults: Faults,
+        closing: &[Record],
+    ) -> Result<(), SqlError> {
+        let status = Status::default();
+        status.finish();
+        let is_faulty = matches!(faults, Faults::Often { .. });
+        let mut starts = 0;
+        let start = || {
+            starts += 1;
+            if is_faulty && starts > FAULTY_STARTS {
+                status.stop();
+            }
+            Staged {
+                prepared: self,
+                closing,
+                dice: (scene.trouble != Trouble::None).then(|| Dice::new(scene.dice.bits())),
+                step_records: usize::MAX,
+                unread: 0,
+                to_fence: (is_faulty && starts == 1).then_some(&scene.log),
+            }
+        };
+        let ended = run_now(mainstem_jobs::run(
+            &mut scene.log.client(faults),
+            &self.job,
+            start,
+            &status,
+        ));
+        scene.crashes += starts - 1;
+        ended.map_err(|error| SqlError::new(format!("{} has failed: {error}", self.job.name)))
+    }
+}
+
+/// One start of a view. Starts can share a body, because all that it remembers is in the state.
+struct Staged<'a> {
+    prepared: &'a Prepared,
+    /// Only the clock gets these events.
+    closing: &'a [Record],
+    /// `None` if nothing goes wrong.
+    dice: Option<Dice>,
+    /// The most records of one step.
+    step_records: usize,
+    /// The records of the last read that no step has had yet.
+    unread: usize,
+    /// If set, the commit of one step fails.
+    to_fence: Option<&'a MemoryLog>,
+}
+
+impl Body for Staged<'_> {
+    type Error = BodyError;
+
+    fn timing(&self) -> Timing {
+        self.prepared.body().timing()
+    }
+
+    fn prepare(&mut self, records: &[Record]) -> impl Future<Output = Result<(), JobError>> {
+        self.unread = records.len();
+        if let Some(dice) = &mut self.dice {
+            self.step_records = records.len().div_ceil(1 + dice.below(PIECES_MAX) as usize);
+        }
+        std::future::ready(run_now(self.prepared.body().prepare(records)))
+    }
+
+    fn step(
+        &mut self,
+        records: &[Record],
+        clock: &mut Clock,
+        state: &mut State,
+        output: &mut Output,
+    ) -> Result<(), BodyError> {
+        if records.len() > self.step_records {
+            // The runtime tries again with half of the records.
+            return Err(BodyError::TooLarge { room: 0 });
+        }
+        self.unread = self.unread.saturating_sub(records.len());
+        let is_due = self.unread == 0 || self.dice.as_mut().is_some_and(|dice| dice.is_one_in(3));
+        if let Some(log) = self.to_fence.take_if(|_| is_due) {
+            log.fence(&self.prepared.job.id());
+        }
+        for event in self.closing {
+            let end = event.timestamp.saturating_mul(1000);
+            if clock.watermark() < end {
+                clock.observe(event, end);
+            }
+        }
+        self.prepared.body().step(records, clock, state, output)
+    }
+
+    fn is_too_large(error: &BodyError) -> bool {
+        ViewBody::is_too_large(error)
+    }
+}

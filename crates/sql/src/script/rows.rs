@@ -1,0 +1,115 @@
+//! Rows in a form that can be compared: equal values of a column have the same JSON text.
+
+use std::collections::BTreeMap;
+
+use datafusion::arrow::array::{AsArray, RecordBatch};
+use datafusion::arrow::datatypes::TimestampMicrosecondType;
+use mainstem_client::Record;
+use mainstem_protocol::Str;
+use serde_json::value::RawValue;
+
+use super::Script;
+use crate::decode::Decoder;
+use crate::encode::Cells;
+use crate::error::SqlError;
+use crate::latest::Latest;
+use crate::now::run_now;
+use crate::schema::{Column, ColumnType, Format, TimestampUnit, TopicSchema};
+
+/// The JSON text of each value, by column. A parsed number would lose the digits of a long decimal.
+pub type TextRow = BTreeMap<String, String>;
+
+impl Script {
+    /// The rows that a query finds in these records. Like a query, it leaves out broken ones.
+    pub fn rows(&self, schema: &TopicSchema, records: &[Record]) -> Result<Vec<TextRow>, SqlError> {
+        let batches = if schema.is_table() {
+            let mut latest = Latest::new(schema.clone()).map_err(failed)?;
+            run_now(latest.decoder().prepare(&self.registry, records))?;
+            for record in records {
+                let _ = latest.push(record).map_err(failed)?;
+            }
+            latest.finish().map_err(failed)?
+        } else {
+            let mut decoder = Decoder::new(schema.clone());
+            run_now(decoder.prepare(&self.registry, records))?;
+            for record in records {
+                let _ = decoder.push(record);
+            }
+            vec![decoder.finish().map_err(failed)?.rows]
+        };
+        let declared: Vec<usize> = (0..schema.columns.len()).collect();
+        let mut rows = Vec::new();
+        for batch in batches {
+            rows.extend(texts(&batch.project(&declared).map_err(failed)?)?);
+        }
+        Ok(rows)
+    }
+}
+
+impl ColumnType {
+    /// The JSON that a column of this type has for `json`. `None` if the value doesn't fit. Example: `12.50` for `12.5`.
+    pub fn normalize(self, json: &str) -> Option<String> {
+        let cell = cell(self, TimestampUnit::Milliseconds, json)?;
+        texts(&cell).ok()?.pop()?.into_values().next()
+    }
+}
+
+impl TimestampUnit {
+    /// Reads a JSON value as a `TIMESTAMP` column does. Returns microseconds since 1970.
+    pub fn read(self, json: &str) -> Option<i64> {
+        let cell = cell(ColumnType::Timestamp, self, json)?;
+        cell.column(0)
+            .as_primitive::<TimestampMicrosecondType>()
+            .iter()
+            .next()?
+    }
+}
+
+fn cell(column_type: ColumnType, time_unit: TimestampUnit, json: &str) -> Option<RecordBatch> {
+    let mut decoder = Decoder::declared(TopicSchema {
+        topic: String::new(),
+        format: Format::Json,
+        time_unit,
+        columns: vec![Column {
+            name: "value".to_owned(),
+            column_type,
+            nullable: true,
+        }],
+        primary_key: Vec::new(),
+        fallbacks: BTreeMap::new(),
+        watermark: None,
+        closed: None,
+    });
+    let record = Record {
+        topic: Str::EMPTY,
+        partition: 0,
+        offset: 0,
+        timestamp: 0,
+        key: None,
+        value: Some(format!(r#"{{"value":{json}}}"#).into()),
+        headers: Vec::new(),
+    };
+    decoder.push(&record).ok()?;
+    Some(decoder.finish().ok()?.rows)
+}
+
+/// Splits a JSON object. `None` for anything else.
+pub fn text_row(json: &[u8]) -> Option<TextRow> {
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(json).ok()?;
+    Some(
+        fields
+            .into_iter()
+            .map(|(name, value)| (name, value.get().to_owned()))
+            .collect(),
+    )
+}
+
+fn texts(batch: &RecordBatch) -> Result<Vec<TextRow>, SqlError> {
+    let cells = Cells::new(batch).map_err(failed)?;
+    let row = |at| Ok(text_row(cells.json(at).map_err(failed)?.as_bytes()).unwrap_or_default());
+    (0..batch.num_rows()).map(row).collect()
+}
+
+fn failed(error: impl std::error::Error) -> SqlError {
+    SqlError::new(error.to_string())
+}
