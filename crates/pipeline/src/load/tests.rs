@@ -8,6 +8,7 @@ use std::path::Path;
 use mainstem_stdx::transcript;
 
 use crate::limits::FILE_BYTES;
+use crate::testing::Suite;
 use crate::{Folder, MANIFEST, Pipeline, Vars, lint};
 
 fn load(case: &str) -> Result<Pipeline, String> {
@@ -82,6 +83,20 @@ fn files_are_lowered_or_refused() {
     for name in ["manifest", "wiring", "secrets", "quality"] {
         check(name, lowered);
     }
+}
+
+#[test]
+fn quality_rules_find_violations() {
+    check("violations", |pipeline| {
+        let suite = Suite::load(pipeline).unwrap();
+        let outcomes = suite.cases().iter().map(|case| suite.run(case, 1));
+        outcomes
+            .map(|outcome| match outcome.failure {
+                Some(failure) => format!("{failure:?}"),
+                None => format!("passed: {}", outcome.name),
+            })
+            .collect()
+    });
 }
 
 #[test]
