@@ -1,5 +1,6 @@
 //! Pipelines as files: a folder declares topics, connectors, SQL, quality rules, alerts and tests. This crate prints nothing.
 
+pub mod deploy;
 mod diagnostic;
 mod folder;
 pub mod limits;

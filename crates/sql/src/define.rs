@@ -56,17 +56,14 @@ impl Draft<'_> {
         Ok((definition, Query { view, body, result }))
     }
 
-    /// The name of the job with this statement, or else the first free one of `insert_into_t`, `insert_into_t_2` and so on.
+    /// The name of the job with this statement, or else a free one.
     pub(crate) fn name_of_insert(&self, into: &Name) -> Name {
-        let first = format!("insert_into_{}", into.text);
-        let names = (2..).map(|number| format!("{first}_{number}"));
-        let mut names = std::iter::once(first.clone()).chain(names);
         let mut jobs = self.catalog.jobs().into_iter();
         let running = jobs.find(|(_, job)| same_text(&job.statement, self.statement));
         let running = running.map(|(name, _)| name.to_owned());
-        let name = running.or_else(|| names.find(|name| self.catalog.get(name).is_none()));
+        let is_taken = |name: &str| self.catalog.get(name).is_some();
         Name {
-            text: name.unwrap_or(first),
+            text: running.unwrap_or_else(|| free_insert_name(&into.text, is_taken)),
             place: into.place,
         }
     }
@@ -227,4 +224,12 @@ fn check_topic(
     let message = format!("topic {topic} is used by a source or table");
     let hint = "write the view to another topic: WITH (topic = '...')";
     Err(SqlError::new(message).hint(hint).at(name.place))
+}
+
+/// The first free one of `insert_into_t`, `insert_into_t_2` and so on.
+pub fn free_insert_name(target: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let first = format!("insert_into_{target}");
+    let names = (2..).map(|number| format!("{first}_{number}"));
+    let mut names = std::iter::once(first.clone()).chain(names);
+    names.find(|name| !is_taken(name)).unwrap_or(first)
 }

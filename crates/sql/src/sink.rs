@@ -53,6 +53,7 @@ pub(crate) struct SinkJob {
     target: Target,
     /// How often rows are committed.
     interval: Duration,
+    refills: bool,
     pub(crate) dead_letters: String,
 }
 
@@ -120,6 +121,10 @@ impl SinkJob {
             }
         };
         let interval = options.number("commit.interval.ms")?.unwrap_or(interval);
+        let refills = match connector {
+            Connector::Iceberg => None,
+            _ => options.choose("refill", &[("true", true), ("false", false)])?,
+        };
         let dead_letters = options.dead_letters(&name.text);
         options.finish()?;
         Ok(Self {
@@ -127,6 +132,7 @@ impl SinkJob {
             from,
             target,
             interval: Duration::from_millis(interval),
+            refills: refills.unwrap_or(false),
             dead_letters,
         })
     }
@@ -192,6 +198,7 @@ impl SinkJob {
             name: self.name.clone(),
             topic: self.from.topic.clone(),
             topic_id,
+            refills: self.refills,
         };
         Ok(match &self.target {
             Target::Sqlite(options) => Box::new(SqliteSink::open(options, job, self.layout())?),

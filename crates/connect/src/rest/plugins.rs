@@ -78,6 +78,11 @@ pub(super) async fn validate(
         });
     }
     let checked = check(&service.environment, &given);
+    let guarantee = checked
+        .plan
+        .as_ref()
+        .ok()
+        .map(|plan| (plan.connector.guarantee)(&plan.config).name());
     problems.extend(checked.plan.err().unwrap_or_default());
     if in_body.is_none() {
         return Err(RequestError::Invalid(problems));
@@ -92,6 +97,7 @@ pub(super) async fn validate(
     let mut response = json!({"name": own, "error_count": problems.len(), "groups": groups, "configs": rows(&checked.sections, &given, &problems)});
     if query.flag("warnings") {
         response["warnings"] = checked.warnings.into();
+        response["guarantee"] = guarantee.into();
     }
     Ok(Json(response))
 }

@@ -1,5 +1,7 @@
 //! The grammar of `mainstem pipeline`.
 
+pub(crate) mod deploy;
+
 use std::path::PathBuf;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
@@ -19,6 +21,14 @@ pub(crate) enum PipelineCommand {
     Test(TestOptions),
     /// Show where data comes from and where it goes. Needs no node.
     Lineage(LineageOptions),
+    /// Show what apply would change, what could break, and what each path guarantees.
+    Plan(deploy::PlanOptions),
+    /// Make the cluster match the files. Safe to repeat and to interrupt.
+    Apply(deploy::ApplyOptions),
+    /// Show how pipelines are doing. Exits with 1 if one is broken.
+    Status(deploy::StatusOptions),
+    /// Remove a pipeline from the cluster. Its topics stay by default.
+    Delete(deploy::DeleteOptions),
 }
 
 #[derive(Debug, Args)]

@@ -4,6 +4,7 @@ mod init;
 mod lineage;
 mod lint;
 mod test;
+mod plan;mod apply;mod status;mod delete;mod target;
 
 use mainstem_pipeline::{Diagnostics, Folder, FolderError, Level, Pipeline};
 
@@ -18,6 +19,7 @@ pub(crate) async fn run(global: &Global, command: PipelineCommand) -> Result<(),
         PipelineCommand::Lint(options) => lint::run(global, &options),
         PipelineCommand::Test(options) => test::run(global, &options),
         PipelineCommand::Lineage(options) => lineage::run(global, &options),
+        PipelineCommand::Plan(options) => plan::run(global, &options).await,PipelineCommand::Apply(options) => apply::run(global, &options).await,PipelineCommand::Status(options) => status::run(global, &options).await,PipelineCommand::Delete(options) => delete::run(global, &options).await,
     }
 }
 

@@ -196,7 +196,7 @@ fn report(records: &BrokenRecords) {
 const CONTEXT: (usize, usize) = (40, 30);
 
 /// Formats an error with its line and a mark below its place.
-fn failure(error: &SqlError, text: &str) -> Failure {
+pub(super) fn failure(error: &SqlError, text: &str) -> Failure {
     let mut message = error.message.clone();
     if let Some(place) = error.place
         && let Some(line) = text.lines().nth(place.line - 1)

@@ -14,7 +14,7 @@ use crate::node::{Node, run};
 const SECRET: &str = "open-sesame";
 
 /// A node that works in a directory, and may use no other.
-fn start(dir: &Path, listen: &str) -> Node {
+pub(crate) fn start(dir: &Path, listen: &str) -> Node {
     let mut command = Node::server(&dir.join("data"), listen);
     command
         .args(["--files", "."])

@@ -286,6 +286,11 @@ fn the_page_about_schemas_works() {
 }
 
 #[test]
+fn the_page_about_apply_works() {
+    check("docs/pipelines/apply.md", 0);
+}
+
+#[test]
 fn the_page_about_groups_works() {
     check("docs/groups.md", 0);
 }

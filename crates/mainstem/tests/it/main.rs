@@ -33,6 +33,8 @@ mod many_connections;
 mod metric_names;
 mod node;
 mod outputs;
+#[cfg(feature = "products")]
+mod pipeline_apply;
 mod prompts;
 mod records;
 #[cfg(feature = "products")]

@@ -129,8 +129,7 @@ impl Builder<'_> {
                     value, anchor_id, ..
                 } => {
                     self.line = line;
-                    let is_null =
-                        !is_quoted && matches!(&*value, "" | "~");
+                    let is_null = !is_quoted && matches!(&*value, "" | "~");
                     (
                         if is_null {
                             Value::Null

@@ -207,6 +207,7 @@ mod tests {
             name: "live".to_owned(),
             topic: "t".to_owned(),
             topic_id: "a".to_owned(),
+            refills: false,
         };
         let layout = Layout {
             schema: Arc::new(Schema::new(vec![Field::new("id", DataType::Int64, false)])),

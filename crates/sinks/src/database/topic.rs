@@ -83,8 +83,21 @@ impl TopicCopy {
         let is_new = driver.columns(&self.table).await?.is_empty();
         match raised[..] {
             [Some(epoch), same_topic] if is_new || same_topic.is_some() => Ok(epoch),
+            [Some(epoch), None] if self.job.refills => {
+                driver
+                    .script(&format!("DELETE FROM {}", self.table.quoted))
+                    .await?;
+                self.start_over(driver).await.map(|()| epoch)
+            }
             _ => Err(SinkError::topic_replaced(&self.job)),
         }
+    }
+
+    async fn start_over(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        driver
+            .query(SET_TOPIC, &[&self.job.topic, &self.job.topic_id, &self.id])
+            .await?;
+        driver.query(FORGET_POSITIONS, &[&self.id]).await.map(drop)
     }
 
     /// Creates or widens the table.
@@ -92,10 +105,7 @@ impl TopicCopy {
         self.table.found = driver.columns(&self.table).await?.into();
         if self.table.found.is_empty() {
             driver.script(&self.table.create()).await?;
-            driver
-                .query(SET_TOPIC, &[&self.job.topic, &self.job.topic_id, &self.id])
-                .await?;
-            driver.query(FORGET_POSITIONS, &[&self.id]).await?;
+            self.start_over(driver).await?;
         } else {
             self.table.check_layout(&self.layout)?;
             driver.script(&self.table.widen()).await?;

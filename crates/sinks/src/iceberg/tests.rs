@@ -35,6 +35,7 @@ fn open_with(dir: &tempfile::TempDir, layout: &Layout) -> IcebergSink {
         name: "lake".to_owned(),
         topic: "t".to_owned(),
         topic_id: "a".to_owned(),
+        refills: false,
     };
     IcebergSink::open(&options(dir), job, layout).expect("opens")
 }

@@ -29,6 +29,7 @@ pub fn job(name: &str) -> Job {
         name: name.to_owned(),
         topic: "t".to_owned(),
         topic_id: "a".to_owned(),
+        refills: false,
     }
 }
 
@@ -170,7 +171,22 @@ pub async fn a_recreated_topic_is_detected(target: &impl Target) -> Result<()> {
     ensure!(next.claim().await? == Positions::new());
     next.commit(&[changes(&[(1, Some("b"))])], &at(1)).await?;
     ensure!(next.claim().await? == at(1));
-    Ok(())
+    // A refill empties the table once, and fences the old worker.
+    let third = Job {
+        topic_id: "c".to_owned(),
+        refills: true,
+        ..other
+    };
+    let mut third = target.open("replaced", third, orders(&[0]))?;
+    ensure!(third.claim().await? == Positions::new());
+    ensure!(
+        next.commit(&[changes(&[(3, Some("b"))])], &at(2))
+            .await
+            .is_err()
+    );
+    third.commit(&[changes(&[(2, Some("c"))])], &at(1)).await?;
+    ensure!(third.claim().await? == at(1));
+    check(target, "SELECT id FROM replaced", &["2"]).await
 }
 
 pub async fn a_column_that_would_round_is_refused(target: &impl Target) -> Result<()> {

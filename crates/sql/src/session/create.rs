@@ -173,6 +173,9 @@ impl Session {
     /// Waits until a worker runs a job. If that fails at once, a new job is removed again, so that its statement can be corrected.
     pub(super) async fn started(&mut self, name: &Name, is_new: bool) -> Result<Outcome, SqlError> {
         self.jobs.insert(name.text.clone());
+        if !self.awaits_start {
+            return Ok(Outcome::Done(format!("{} is defined", name.text)));
+        }
         let report = self.first_report(&name.text).await?;
         if let Some(cause) = report.failure() {
             let error = SqlError::new(format!("{} has failed: {cause}", name.text)).at(name.place);

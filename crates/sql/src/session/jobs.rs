@@ -182,7 +182,12 @@ impl Session {
         if !found.is_some_and(|found| found.is_job()) {
             return Ok(());
         }
-        let cluster = connected.cluster.clone();
+        self.remove_state(name).await
+    }
+
+    /// Deletes what a removed job has left: its report, its offsets and its state.
+    pub(super) async fn remove_state(&mut self, name: &Name) -> Result<(), SqlError> {
+        let cluster = self.connected().await?.cluster.clone();
         let began = Instant::now();
         while self.reports().await?.contains_key(&name.text) && began.elapsed() < STOP {
             tokio::time::sleep(GLANCE).await;

@@ -3,6 +3,7 @@
 //! If the cluster has no worker, the session starts one. Then views and sinks run as long as the session.
 
 mod create;
+mod declared;
 mod jobs;
 mod lakes;
 mod show;
@@ -26,6 +27,7 @@ use crate::query::{self, Rows};
 use crate::report::{JobState, Report};
 use crate::statement::{Kind, Name, Parsed, Statement, normal};
 use crate::worker::Worker;
+pub use declared::Defined;
 
 /// How often to check the progress of a job.
 const GLANCE: Duration = Duration::from_millis(10);
@@ -73,6 +75,8 @@ pub struct Session {
     pub may_work: bool,
     /// Whether queries wait until their views have processed everything.
     pub waits: bool,
+    /// Whether `CREATE` waits until a worker has started the job.
+    pub awaits_start: bool,
 }
 
 impl Session {
@@ -86,6 +90,7 @@ impl Session {
             worker: None,
             may_work: true,
             waits: false,
+            awaits_start: true,
         }
     }
 

@@ -1,0 +1,98 @@
+//! What `plan`, `apply`, `status` and `delete` share: the connection, progress lines, and hints for errors.
+
+use std::path::Path;
+
+use mainstem_pipeline::MANIFEST;
+use mainstem_pipeline::deploy::{DeployError, Endpoints, Obstacle, Progress, Target};
+use serde_json::json;
+
+use crate::cli::Global;
+use crate::cli::pipeline::FolderOptions;
+use crate::cli::pipeline::deploy::TargetOptions;
+use crate::commands::{schema, sql};
+use crate::failure::Failure;
+use crate::output::{print, say};
+
+pub(super) async fn connect(global: &Global, options: &TargetOptions) -> Result<Target, Failure> {
+    // The default registry may be absent or belong to another cluster. That matters only to pipelines with schemas.
+    let has_registry = options.registry.registry_url.is_some()
+        || schema::client_for_cluster(global, &options.registry)
+            .await
+            .is_ok();
+    let endpoints = Endpoints {
+        bootstrap: global.bootstrap.clone(),
+        registry: has_registry.then(|| options.registry.url().to_owned()),
+        connect: Some(options.connect_url.clone()),
+    };
+    Ok(Target::connect_with(endpoints, global.timeout).await?)
+}
+
+/// The name of an applied pipeline wins over a folder, so broken files don't get in the way.
+pub(super) async fn name(
+    global: &Global,
+    target: &Target,
+    argument: &str,
+) -> Result<String, Failure> {
+    let is_folder = argument == "." || Path::new(argument).join(MANIFEST).exists();
+    if !is_folder || target.has_pipeline(argument).await? {
+        return Ok(argument.to_owned());
+    }
+    let options = FolderOptions {
+        folder: argument.into(),
+        vars: Vec::new(),
+    };
+    Ok(super::load(global, &options)?.name)
+}
+
+pub(super) fn report(global: &Global, progress: Progress<'_>) {
+    let line = match progress {
+        Progress::Waiting(other) => {
+            return say(
+                global,
+                &format!("waiting: another process is changing pipeline {other}"),
+            );
+        }
+        Progress::Done(step) if global.json => json!(step).to_string(),
+        Progress::Done(step) => step.to_string(),
+    };
+    // A closed pipe is no reason to stop halfway.
+    let _ = print(&format!("{line}\n"));
+}
+
+impl From<DeployError> for Failure {
+    fn from(error: DeployError) -> Self {
+        let message = error.to_string();
+        match error {
+            DeployError::Refused(plan) => {
+                let mut advice: Vec<_> = plan.obstacles.iter().map(Obstacle::advice).collect();
+                advice.dedup();
+                Self::with_hint(message, advice.join("   ·   "))
+            }
+            DeployError::Stopped { cause, .. } => {
+                let failure = match Self::from(*cause) {
+                    Self::Unreachable { hint, .. } => Self::Unreachable { message, hint },
+                    Self::No { hint, .. } | Self::Use { hint, .. } => Self::No { message, hint },
+                    other => other,
+                };
+                failure.after("the finished steps stay, and the same command does the rest")
+            }
+            DeployError::JobFailed { job, .. } => Self::with_hint(
+                message,
+                format!(
+                    "correct the files and apply again   ·   or retry: mainstem sql -e 'RESTART {job}'"
+                ),
+            ),
+            DeployError::Unknown {
+                near: Some(near), ..
+            } => Self::with_hint(message, format!("did you mean \"{near}\"?")),
+            DeployError::Unknown { .. } => {
+                Self::with_hint(message, "list them: mainstem pipeline status")
+            }
+            DeployError::Cluster(error) => error.into(),
+            DeployError::Registry(error) => error.into(),
+            DeployError::Connect(error) => error.into(),
+            DeployError::Sql(error) => sql::failure(&error, ""),
+            _ => Self::no(message),
+        }
+    }
+}

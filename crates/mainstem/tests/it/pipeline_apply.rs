@@ -1,0 +1,204 @@
+//! Applies to a real node: changed views, competing applies, and a node that disappears.
+
+use std::path::Path;
+use std::time::Duration;
+
+use mainstem_pipeline::deploy::{Consent, DeployError, Endpoints, Target};
+use mainstem_pipeline::{Folder, Pipeline, Vars};
+use tempfile::TempDir;
+
+use crate::connect::{start, until};
+use crate::node::{Done, Node, run};
+
+const YAML: &str = "name: shop
+vars: {least: 0, segment: 1000000, class: FileStreamSink}
+topics:
+  orders: {partitions: 2, key: id, schema: order.json, contract: divert, config: {segment.ms: '${segment}'}}
+sinks:
+  live: {from: large, connector: sqlite, path: live.db, refill: true}
+  file: {connector.class: '${class}', topics: orders, file: out.txt, key.converter: StringConverter, value.converter: StringConverter}
+quality:
+  orders: [range: {column: id, max: 2}, freshness: 1h]
+";
+const SQL: &str = "CREATE SOURCE orders (id BIGINT);
+CREATE MATERIALIZED VIEW large AS SELECT id FROM orders WHERE id > ${least};";
+const SCHEMA: &str = r#"{"type":"object","properties":{"id":{"type":"integer"}}}"#;
+
+fn shop() -> (TempDir, Node) {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::create_dir(dir.path().join("shop")).unwrap();
+    for (name, text) in [
+        ("pipeline.yaml", YAML),
+        ("shop.sql", SQL),
+        ("order.json", SCHEMA),
+    ] {
+        std::fs::write(dir.path().join("shop").join(name), text).unwrap();
+    }
+    let mut node = start(dir.path(), "127.0.0.1:0");
+    node.listen();
+    (dir, node)
+}
+
+fn pipeline(node: &Node, dir: &Path, arguments: &str) -> Done {
+    let mut command = node.command(&["pipeline"]);
+    command.args(arguments.split(' ')).current_dir(dir);
+    run(command, "")
+}
+
+#[track_caller]
+fn check(done: Done, code: i32, text: &str) {
+    assert!(
+        done.code == Some(code) && (done.out.contains(text) || done.err.contains(text)),
+        "{done:?}"
+    );
+}
+
+fn await_rows(dir: &Path, expected: &str) {
+    let read = || {
+        let query = "SELECT group_concat(id) FROM (SELECT id FROM live ORDER BY id)";
+        rusqlite::Connection::open(dir.join("live.db"))?
+            .query_row(query, [], |row| row.get::<_, String>(0))
+    };
+    until(expected, || read().is_ok_and(|rows| rows == expected));
+}
+
+/// Applies a pipeline of three topics, and calls `disturb` after the first step.
+fn disturbed_apply(bootstrap: String, disturb: impl FnOnce()) -> DeployError {
+    let folder =
+        Folder::from_files([("pipeline.yaml", "name: shop\ntopics: {a: {}, b: {}, c: {}}")]);
+    let (pipeline, mut disturb) = (
+        Pipeline::load(&folder, &Vars::new()).unwrap(),
+        Some(disturb),
+    );
+    tokio::runtime::Runtime::new()
+        .unwrap()
+        .block_on(async {
+            let target = Target::connect_with(
+                Endpoints {
+                    bootstrap,
+                    ..Endpoints::default()
+                },
+                Duration::from_secs(4),
+            )
+            .await?;
+            target
+                .apply(&pipeline, Consent::default(), |_| {
+                    disturb.take().map_or((), |disturb| disturb())
+                })
+                .await
+        })
+        .unwrap_err()
+}
+
+#[test]
+fn a_pipeline_is_planned_changed_repaired_and_deleted() {
+    let (dir, node) = shop();
+    let run = |arguments| pipeline(&node, dir.path(), arguments);
+    let topics = node.must("topic list --internal").out;
+    check(
+        run("plan shop --check"),
+        1,
+        "at least once: file may repeat",
+    );
+    check(run("status"), 0, "no pipelines");
+    assert_eq!(node.must("topic list --internal").out, topics);
+    check(
+        run("apply shop --var segment=soon"),
+        1,
+        "nothing was changed",
+    );
+    check(
+        run("apply shop --var class=Unknown"),
+        1,
+        "nothing was changed",
+    );
+    check(run("apply shop"), 0, "create view large");
+    check(run("apply shop"), 0, "is unchanged");
+    node.run_with(
+        &["produce", "orders"],
+        "{\"id\":1}\n{\"id\":2}\n{\"id\":3}\nbroken\n",
+    );
+    await_rows(dir.path(), "1,2,3");
+    check(run("apply shop --var least=1"), 0, "delete topic large");
+    await_rows(dir.path(), "2,3");
+    until("the violation", || {
+        run("status shop").out.contains("violations: 1")
+    });
+    node.run_with(&["sql", "-e", "DROP SINK live"], "");
+    check(run("status shop"), 1, "drift: apply would create sink live");
+    check(run("apply shop"), 0, "create sink live");
+    await_rows(dir.path(), "1,2,3");
+    node.run_with(&["produce", "orders"], &"{\"id\":0}\n".repeat(300));
+    check(
+        run("plan shop --check"),
+        0,
+        "100% of 303 recent records have no key",
+    );
+    check(run("delete shoq --yes"), 1, "did you mean \"shop\"?");
+    check(run("delete shop --yes"), 0, "keep topic orders");
+    check(run("apply shop"), 1, "--allow-data-loss");
+    check(run("apply shop --allow-data-loss"), 0, "adopt topic orders");
+    check(
+        run("delete shop --yes --with-data"),
+        0,
+        "delete topic dlq.contract.orders",
+    );
+    assert!(!node.must("topic list --internal").out.contains("orders"));
+}
+
+#[test]
+fn applies_at_the_same_time_run_one_after_another() {
+    let (dir, node) = shop();
+    let run = |verb, version| {
+        let arguments = format!("{verb} shop --var least={version} --var segment={version}000000");
+        pipeline(&node, dir.path(), &arguments)
+    };
+    std::thread::scope(|scope| {
+        for version in 1..=3 {
+            scope.spawn(move || check(run("apply", version), 0, "is applied"));
+        }
+    });
+    assert_eq!(
+        (1..=3)
+            .filter(|version| run("plan --check", *version).code == Some(0))
+            .count(),
+        1
+    );
+}
+
+/// To others, a frozen apply looks like a killed one.
+#[test]
+fn a_frozen_apply_is_overtaken_and_runs_no_further_step() {
+    let (dir, node) = shop();
+    std::fs::write(
+        dir.path().join("pipeline.yaml"),
+        "name: shop\nsql: []\ntopics: {z: {}}",
+    )
+    .unwrap();
+    let run = |arguments| pipeline(&node, dir.path(), arguments);
+    let frozen = disturbed_apply(node.address.clone(), || {
+        check(run("status"), 1, "hasn't finished");
+        check(run("apply"), 0, "delete topic a\ncreate topic z\n");
+    });
+    let error = frozen.to_string();
+    assert!(
+        error.contains("\"create topic b\": another apply has taken over"),
+        "{error}"
+    );
+    check(run("plan --check"), 0, "no changes");
+    assert_eq!(node.run("topic describe b").code, Some(1));
+}
+
+#[test]
+fn a_lost_node_stops_an_apply_with_its_progress() {
+    let (_dir, node) = shop();
+    let error = disturbed_apply(node.address.clone(), || node.kill());
+    assert!(
+        error.to_string().starts_with("stopped after 1 of 3 steps"),
+        "{error}"
+    );
+    assert!(
+        matches!(&error, DeployError::Stopped { cause, .. } if matches!(**cause, DeployError::Cluster(_))),
+        "{error:?}"
+    );
+}

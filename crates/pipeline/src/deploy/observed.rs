@@ -1,0 +1,67 @@
+//! The state of a cluster, as far as one pipeline's plan depends on it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mainstem_monitor::alerts::RuleDefinition;
+use mainstem_schema::SchemaType;
+use mainstem_sql::Defined;
+
+use super::manifest::{Applied, Properties};
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Observed {
+    pub pipelines: BTreeMap<String, Applied>,
+    pub topics: BTreeMap<String, ObservedTopic>,
+    pub subjects: BTreeMap<String, ObservedSubject>,
+    /// All definitions, in the order of their creation.
+    pub definitions: Vec<Defined>,
+    /// The jobs that have a state topic or committed offsets.
+    pub job_states: BTreeSet<String>,
+    pub connectors: BTreeMap<String, Properties>,
+    pub alerts: BTreeMap<String, RuleDefinition>,
+    /// True for Apache Kafka.
+    pub lacks_contracts: bool,
+    pub lacks_workers: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct ObservedTopic {
+    pub partitions: i32,
+    /// The values that the topic sets itself.
+    pub configs: Properties,
+    /// The cluster's values for the other properties.
+    pub defaults: Properties,
+    pub has_records: bool,
+    /// Some partition doesn't start at offset 0 any more.
+    pub is_truncated: bool,
+    /// The groups with committed offsets, except those of SQL jobs.
+    pub groups: BTreeSet<String>,
+}
+
+impl ObservedTopic {
+    pub fn value(&self, property: &str) -> Option<&str> {
+        self.configs
+            .get(property)
+            .or(self.defaults.get(property))
+            .map(String::as_str)
+    }
+
+    pub fn has_policy(&self, policy: &str) -> bool {
+        self.value("cleanup.policy")
+            .unwrap_or("delete")
+            .contains(policy)
+    }
+}
+
+/// A subject with its latest version.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct ObservedSubject {
+    pub version: i32,
+    pub kind: SchemaType,
+    pub text: String,
+    pub compatibility: String,
+    /// The version that equals the pipeline's schema.
+    pub matching: Option<i32>,
+    /// Why the registry would reject the pipeline's schema at the current level.
+    pub objections: Vec<String>,
+}

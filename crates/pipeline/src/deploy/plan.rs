@@ -1,0 +1,189 @@
+//! Compares a manifest with a cluster, and decides on the steps. Pure.
+//!
+//! Readers are removed before their inputs, and created after them. So the pipeline is consistent after every step, only incomplete.
+
+mod definitions;
+mod obstacle;
+mod ownership;
+mod replay;
+mod schemas;
+mod services;
+#[cfg(test)]
+mod tests;
+mod text;
+mod topics;
+
+use std::collections::BTreeSet;
+
+use mainstem_sql::Defined;
+use serde::Serialize;
+
+use super::guarantee::PathGuarantee;
+use super::manifest::{Applied, Manifest};
+use super::observed::Observed;
+use super::step::{Action, Operation, Step};
+pub use obstacle::{Consent, Obstacle, Risk};
+pub use schemas::SchemaImpact;
+
+/// What an apply would do.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Plan {
+    pub pipeline: String,
+    pub steps: Vec<Step>,
+    pub obstacles: Vec<Obstacle>,
+    pub schema_changes: Vec<SchemaImpact>,
+    pub guarantees: Vec<PathGuarantee>,
+    pub notes: Vec<String>,
+    /// The manifest to record, with the cluster's names for its inserts.
+    #[serde(skip)]
+    pub(super) manifest: Manifest,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Goal {
+    Apply,
+    Delete,
+    DeleteWithData,
+}
+
+struct Planner<'a> {
+    goal: Goal,
+    wanted: &'a Manifest,
+    cluster: &'a Observed,
+    /// Empty for a new pipeline.
+    applied: &'a Applied,
+    /// The wanted definitions that start from nothing.
+    fresh: BTreeSet<&'a str>,
+    /// The topics that the plan deletes. It may create them again.
+    deleted: BTreeSet<String>,
+    plan: Plan,
+}
+
+pub(super) const UNFINISHED: &str =
+    "an apply or delete hasn't finished; if it has stopped, run it again";
+pub(super) const NO_WORKER: &str =
+    "no worker runs, so views and sinks wait; start one: mainstem worker";
+
+impl Plan {
+    /// To delete a pipeline, pass an empty manifest.
+    pub(super) fn new(goal: Goal, wanted: &Manifest, cluster: &Observed) -> Self {
+        let mut plan = compare(goal, wanted, cluster);
+        match cluster.pipelines.get(&wanted.name) {
+            Some(applied) if applied.previous.is_some() => {
+                plan.notes.push(UNFINISHED.to_owned());
+            }
+            Some(applied) if goal == Goal::Apply => plan.mark_drift(applied, cluster),
+            _ => {}
+        }
+        plan
+    }
+
+    /// A step is drift if the files of the last apply need it too.
+    fn mark_drift(&mut self, applied: &Applied, cluster: &Observed) {
+        let repairs = compare(Goal::Apply, &applied.manifest, cluster).steps;
+        // The registry was asked only about the new schemas.
+        let has_same_schemas = applied.manifest.schemas == self.manifest.schemas;
+        for step in &mut self.steps {
+            let is_same = |repair: &Step| {
+                (repair.action, repair.kind, &repair.name) == (step.action, step.kind, &step.name)
+            };
+            let is_known = has_same_schemas || !matches!(step.operation, Operation::PutSchema(_));
+            step.is_drift = is_known && repairs.iter().any(is_same);
+        }
+    }
+
+    /// True if the cluster matches the files.
+    pub fn is_empty(&self) -> bool {
+        self.steps.is_empty() && self.obstacles.is_empty()
+    }
+
+    pub(super) fn causes(&self) -> String {
+        let causes: Vec<_> = self
+            .obstacles
+            .iter()
+            .map(|obstacle| obstacle.cause.as_str())
+            .collect();
+        causes.join(", and ")
+    }
+
+    pub(super) fn object(&mut self, risk: Risk, cause: String, remedy: impl Into<String>) {
+        if self.obstacles.iter().all(|known| known.cause != cause) {
+            self.obstacles.push(Obstacle {
+                risk,
+                cause,
+                remedy: remedy.into(),
+            });
+        }
+    }
+}
+
+fn compare(goal: Goal, wanted: &Manifest, cluster: &Observed) -> Plan {
+    let none = Applied::default();
+    let applied = cluster.pipelines.get(&wanted.name).unwrap_or(&none);
+    let manifest = definitions::name_inserts(wanted, applied, cluster);
+    let mut planner = Planner {
+        goal,
+        wanted: &manifest,
+        cluster,
+        applied,
+        fresh: definitions::fresh(&manifest, cluster),
+        deleted: BTreeSet::new(),
+        plan: Plan::default(),
+    };
+    planner.check_owners();
+    if planner.plan.obstacles.is_empty() {
+        planner.add_steps();
+    }
+    let plan = planner.plan;
+    Plan {
+        pipeline: wanted.name.clone(),
+        manifest,
+        ..plan
+    }
+}
+
+impl Planner<'_> {
+    fn add_steps(&mut self) {
+        self.remove_services();
+        self.remove_definitions();
+        self.remove_old_results();
+        self.remove_topics();
+        self.remove_schemas();
+        // A contract needs its schema, and a source may take its columns from it.
+        self.put_schemas();
+        self.put_topics();
+        self.put_definitions();
+        self.put_services();
+        let is_recorded = self.applied.previous.is_none() && self.applied.manifest == *self.wanted;
+        if self.goal == Goal::Apply && self.plan.steps.is_empty() && !is_recorded {
+            self.step(
+                Action::Change,
+                "record of",
+                &self.wanted.name,
+                Operation::Record,
+            );
+        }
+        if self.cluster.lacks_workers && self.wanted.definitions.iter().any(Defined::is_job) {
+            self.plan.notes.push(NO_WORKER.to_owned());
+        }
+    }
+
+    /// Adds a step, and returns its details.
+    fn step(
+        &mut self,
+        action: Action,
+        kind: &'static str,
+        name: &str,
+        operation: Operation,
+    ) -> &mut Vec<String> {
+        let step = Step {
+            action,
+            kind,
+            name: name.to_owned(),
+            details: Vec::new(),
+            is_drift: false,
+            operation,
+        };
+        &mut self.plan.steps.push_mut(step).details
+    }
+}

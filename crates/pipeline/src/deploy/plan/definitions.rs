@@ -1,0 +1,171 @@
+//! Steps for SQL definitions. A definition never changes in place: it is removed and created again, with everything that depends on it.
+
+use std::collections::BTreeSet;
+
+use mainstem_sql::{Defined, Kind, hide_passwords};
+
+use super::{Planner, Risk};
+use crate::deploy::manifest::{Applied, Manifest, ResourceKind, find, label, noun, result_topic};
+use crate::deploy::observed::Observed;
+use crate::deploy::step::{Action, Operation};
+
+/// An `INSERT` has no name in the files. One that runs keeps its name, so removing another one doesn't restart it.
+pub(super) fn name_inserts(wanted: &Manifest, applied: &Applied, cluster: &Observed) -> Manifest {
+    let stays = |old: &&Defined| {
+        !applied
+            .claims
+            .contains(&ResourceKind::Definition.named(&old.name))
+            || wanted.definitions.iter().any(|new| new.is_same(old))
+    };
+    let named = wanted
+        .definitions
+        .iter()
+        .filter(|new| new.kind != Kind::Insert);
+    let taken = cluster.definitions.iter().filter(stays).chain(named);
+    let mut taken: BTreeSet<String> = taken.map(|definition| definition.name.clone()).collect();
+    let mut manifest = wanted.clone();
+    for insert in &mut manifest.definitions {
+        let Some(target) = &insert.writes else {
+            continue;
+        };
+        insert.name = match cluster.definitions.iter().find(|old| old.is_same(insert)) {
+            Some(running) => running.name.clone(),
+            None => mainstem_sql::free_insert_name(target, |name| taken.contains(name)),
+        };
+        taken.insert(insert.name.clone());
+    }
+    manifest
+}
+
+/// The definitions that are new, changed or without their topic, and all that depend on them.
+pub(super) fn fresh<'a>(wanted: &'a Manifest, cluster: &Observed) -> BTreeSet<&'a str> {
+    let (mut names, mut topics) = (BTreeSet::new(), BTreeSet::new());
+    loop {
+        let count = names.len();
+        for new in &wanted.definitions {
+            let is_intact = find(&cluster.definitions, &new.name)
+                .is_some_and(|old| old.is_same(new))
+                && result_topic(new).is_none_or(|topic| cluster.topics.contains_key(topic));
+            let has_fresh_input = new.uses().any(|name| names.contains(name))
+                || new.topic().is_some_and(|topic| topics.contains(topic));
+            if !is_intact || has_fresh_input {
+                names.insert(new.name.as_str());
+                topics.extend(result_topic(new));
+            }
+        }
+        if names.len() == count {
+            return names;
+        }
+    }
+}
+
+impl Planner<'_> {
+    pub(super) fn remove_definitions(&mut self) {
+        let existing = &self.cluster.definitions;
+        for old in existing.iter().rev() {
+            if !self.owns(ResourceKind::Definition, &old.name) || self.keeps(&old.name) {
+                continue;
+            }
+            for user in existing
+                .iter()
+                .filter(|user| user.uses().any(|name| name == old.name))
+            {
+                if !self.owns(ResourceKind::Definition, &user.name) {
+                    let cause = format!(
+                        "{} uses {}, and isn't part of the pipeline",
+                        label(user),
+                        label(old)
+                    );
+                    self.plan.object(
+                        Risk::Conflict,
+                        cause,
+                        format!("first: DROP {} {}", user.kind, user.name),
+                    );
+                }
+            }
+            self.step(
+                Action::Delete,
+                noun(old.kind),
+                &old.name,
+                Operation::Undefine,
+            );
+        }
+        // A new job would continue from the state that an interrupted removal has left.
+        for job in &self.cluster.job_states {
+            let is_ours =
+                self.owns(ResourceKind::Definition, job) || self.fresh.contains(job.as_str());
+            if is_ours && find(existing, job).is_none() {
+                self.step(Action::Delete, "state of", job, Operation::Undefine);
+            }
+        }
+    }
+
+    pub(super) fn put_definitions(&mut self) {
+        for new in &self.wanted.definitions {
+            let old = find(&self.cluster.definitions, &new.name);
+            if old.is_some() && !self.owns(ResourceKind::Definition, &new.name) {
+                self.adopt(noun(new.kind), &new.name, self.keeps(&new.name));
+            } else if !self.keeps(&new.name) {
+                self.check_inputs(new);
+                self.check_replay(new);
+                let details = old
+                    .map(|old| self.differences(old, new))
+                    .unwrap_or_default();
+                *self.step(
+                    Action::Create,
+                    noun(new.kind),
+                    &new.name,
+                    Operation::Define(Box::new(new.clone())),
+                ) = details;
+            }
+        }
+    }
+
+    pub(super) fn keeps(&self, name: &str) -> bool {
+        find(&self.wanted.definitions, name).is_some() && !self.fresh.contains(name)
+    }
+
+    fn check_inputs(&mut self, job: &Defined) {
+        let all = &self.wanted.definitions;
+        for topic in job.reads.iter().filter_map(|name| find(all, name)?.topic()) {
+            let writes = |writer: &Defined| {
+                let target = writer
+                    .writes
+                    .as_ref()
+                    .and_then(|name| find(all, name)?.topic());
+                target.or(result_topic(writer)) == Some(topic)
+            };
+            let exists = self.cluster.topics.contains_key(topic) && !self.deleted.contains(topic);
+            if !exists && !self.wanted.topics.contains_key(topic) && !all.iter().any(writes) {
+                let remedy =
+                    "apply the pipeline that owns it first, or declare it as a topic of this one";
+                self.plan.object(
+                    Risk::Conflict,
+                    format!("topic {topic} doesn't exist"),
+                    remedy,
+                );
+            }
+        }
+    }
+
+    /// Why a definition is created again.
+    fn differences(&self, old: &Defined, new: &Defined) -> Vec<String> {
+        let only = |sign: char, one: &Defined, other: &Defined| -> Vec<String> {
+            let [one, other] = [one, other].map(|definition| hide_passwords(&definition.text));
+            let shared: BTreeSet<_> = other.lines().map(str::trim).collect();
+            let lines = one
+                .lines()
+                .map(str::trim)
+                .filter(|line| !shared.contains(line));
+            lines.map(|line| format!("{sign} {line}")).collect()
+        };
+        if old.text != new.text && !old.is_same(new) {
+            return [only('-', old, new), only('+', new, old)].concat();
+        }
+        vec![match new.uses().find(|name| self.fresh.contains(name)) {
+            Some(input) => format!("because {input} is created again"),
+            None if old.is_same(new) => "because its topic is created again".to_owned(),
+            None => "because its columns change with the schema".to_owned(),
+        }]
+    }
+}

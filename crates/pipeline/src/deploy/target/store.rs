@@ -1,0 +1,187 @@
+//! The records of all pipelines, and the lease that lets one process at a time change them.
+//!
+//! One lease covers the whole cluster, because two pipelines can compete for a name. Its holder rewrites it regularly. A waiter takes over
+//! when it has seen no change for a while, so clocks needn't agree. That fences the old holder, which renews before every step.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
+
+use mainstem_client::{Cluster, LogTable, TableError, TableWriter};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::deploy::error::DeployError;
+use crate::deploy::limits::{
+    GLANCE, LEASE_EXPIRY, LEASE_RENEWAL, LEASE_RETURN, LEASE_WAIT, RECORD_BYTES,
+};
+use crate::deploy::manifest::Applied;
+
+/// The topic of applied pipelines, and the transactional id of its writers.
+pub const PIPELINES: &str = "mainstem.pipelines";
+
+const LEASE: &[u8] = b"lease";
+const RECORD: &str = "pipeline/";
+/// Small segments, because the active one isn't compacted.
+const CONFIGS: [(&str, &str); 2] = [
+    ("max.message.bytes", RECORD_BYTES),
+    ("segment.bytes", RECORD_BYTES),
+];
+
+pub(super) type Pipelines = BTreeMap<String, Applied>;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Holder {
+    id: u64,
+    pipeline: String,
+    renewals: u64,
+}
+
+pub(super) struct Lease {
+    writer: TableWriter,
+    holder: Holder,
+}
+
+/// Reads all records. It doesn't create the topic.
+pub(super) async fn read(cluster: &Cluster) -> Result<Pipelines, DeployError> {
+    match LogTable::open(cluster, PIPELINES).await {
+        Err(TableError::Missing { .. }) => Ok(Pipelines::new()),
+        table => records(&table?),
+    }
+}
+
+pub(super) fn find<'a>(pipelines: &'a Pipelines, name: &str) -> Result<&'a Applied, DeployError> {
+    pipelines.get(name).ok_or_else(|| DeployError::Unknown {
+        name: name.to_owned(),
+        near: mainstem_stdx::nearest(name, pipelines.keys().map(String::as_str)).map(str::to_owned),
+    })
+}
+
+impl Lease {
+    /// Waits until the lease is free or has expired. If it has to wait, it calls `on_wait` with the holder's pipeline.
+    pub async fn take(
+        cluster: &Cluster,
+        pipeline: &str,
+        on_wait: impl FnOnce(&str),
+    ) -> Result<Self, DeployError> {
+        let table = LogTable::create(cluster, PIPELINES, &CONFIGS).await?;
+        let me = Holder {
+            id: RandomState::new().hash_one(std::process::id()),
+            pipeline: pipeline.to_owned(),
+            renewals: 0,
+        };
+        let (began, mut on_wait) = (Instant::now(), Some(on_wait));
+        let (mut seen, mut seen_at) = (None, began);
+        while began.elapsed() < LEASE_WAIT {
+            let current = holder(&table);
+            if current != seen {
+                (seen, seen_at) = (current, Instant::now());
+            }
+            match &seen {
+                Some(other) if seen_at.elapsed() < LEASE_EXPIRY => {
+                    if let Some(on_wait) = on_wait.take() {
+                        on_wait(&other.pipeline);
+                    }
+                }
+                _ => match Self::replace(&table, seen.as_ref(), me.clone()).await {
+                    Err(DeployError::TakenOver | DeployError::Table(TableError::Fenced { .. })) => {
+                    }
+                    taken => return taken,
+                },
+            }
+            // Pauses of different lengths keep two waiters from fencing each other forever.
+            sleep(GLANCE * (1 + RandomState::new().hash_one(me.id) as u32 % 8)).await;
+        }
+        Err(DeployError::Busy {
+            pipeline: seen.unwrap_or(me).pipeline,
+        })
+    }
+
+    async fn replace(
+        table: &LogTable,
+        old: Option<&Holder>,
+        new: Holder,
+    ) -> Result<Self, DeployError> {
+        let writer = table.claim(PIPELINES).await?;
+        if holder(table).as_ref() != old {
+            return Err(DeployError::TakenOver);
+        }
+        let mut lease = Self {
+            writer,
+            holder: new,
+        };
+        lease.renew().await?;
+        Ok(lease)
+    }
+
+    pub fn pipelines(&self) -> Result<Pipelines, DeployError> {
+        records(self.writer.table())
+    }
+
+    /// Renews the lease before the work starts and while it runs. Drops the work if the lease is lost.
+    pub async fn during<T>(
+        &mut self,
+        work: impl Future<Output = Result<T, DeployError>>,
+    ) -> Result<T, DeployError> {
+        let mut work = Box::pin(work);
+        loop {
+            self.renew().await?;
+            if let Ok(result) = timeout(LEASE_RENEWAL, &mut work).await {
+                return result;
+            }
+        }
+    }
+
+    /// Stores or removes the record of the holder's pipeline.
+    pub async fn record(&mut self, applied: Option<&Applied>) -> Result<(), DeployError> {
+        let key = format!("{RECORD}{}", self.holder.pipeline);
+        self.write(key.as_bytes(), applied.map(encode).as_deref())
+            .await
+    }
+
+    pub async fn give_back(mut self) {
+        // After a failure, the lease expires.
+        let _ = timeout(LEASE_RETURN, self.write(LEASE, None)).await;
+    }
+
+    async fn renew(&mut self) -> Result<(), DeployError> {
+        self.holder.renewals += 1;
+        self.write(LEASE, Some(&encode(&self.holder))).await
+    }
+
+    /// A competitor fences the writer even if it then finds the lease taken. So only the table shows who holds it.
+    async fn write(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), DeployError> {
+        loop {
+            match self.writer.write(&[(key, value)]).await {
+                Err(TableError::Fenced { .. }) => {}
+                written => return Ok(written?),
+            }
+            let writer = self.writer.table().claim(PIPELINES).await?;
+            if holder(writer.table()).is_none_or(|holder| holder.id != self.holder.id) {
+                return Err(DeployError::TakenOver);
+            }
+            self.writer = writer;
+        }
+    }
+}
+
+fn holder(table: &LogTable) -> Option<Holder> {
+    serde_json::from_slice(&table.get(LEASE)?).ok()
+}
+
+/// Fails on a record that it can't read. Skipping it would leave the pipeline's topics without protection.
+fn records(table: &LogTable) -> Result<Pipelines, DeployError> {
+    table.read(|entries| {
+        let records = entries.iter().filter_map(|(key, value)| {
+            let name = str::from_utf8(key).ok()?.strip_prefix(RECORD)?.to_owned();
+            Some(match serde_json::from_slice(value) {
+                Ok(applied) => Ok((name, applied)),
+                Err(cause) => Err(DeployError::Unreadable { name, cause }),
+            })
+        });
+        records.collect()
+    })
+}
+
+fn encode(entry: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(entry).expect("all keys are text")
+}

@@ -1,0 +1,117 @@
+//! Definitions as values, for callers that compare a script with a cluster.
+
+use serde::{Deserialize, Serialize};
+
+use super::Session;
+use crate::error::SqlError;
+use crate::schema::TopicSchema;
+use crate::script::Planned;
+use crate::statement::{Kind, Name, Statement, parse, same_text};
+
+/// A definition of a script or a cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Defined {
+    pub name: String,
+    pub kind: Kind,
+    /// The statement. It may contain a password.
+    pub text: String,
+    /// `None` for an `INSERT` and a sink.
+    pub schema: Option<TopicSchema>,
+    pub reads: Vec<String>,
+    /// The target of an `INSERT`.
+    pub writes: Option<String>,
+}
+
+impl Defined {
+    /// Ignores white space and comments.
+    pub fn is_same(&self, other: &Self) -> bool {
+        match self.is_job() {
+            true => self.kind == other.kind && same_text(&self.text, &other.text),
+            false => {
+                (&self.name, self.kind, &self.schema) == (&other.name, other.kind, &other.schema)
+            }
+        }
+    }
+
+    pub fn is_job(&self) -> bool {
+        !matches!(self.kind, Kind::Source | Kind::Table)
+    }
+
+    pub fn topic(&self) -> Option<&str> {
+        Some(&self.schema.as_ref()?.topic)
+    }
+
+    /// The names that it reads or writes.
+    pub fn uses(&self) -> impl Iterator<Item = &str> {
+        self.reads.iter().chain(&self.writes).map(String::as_str)
+    }
+
+    /// An option of a sink.
+    pub fn option(&self, name: &'static str) -> Option<String> {
+        match parse(&self.text).ok()?.pop()?.statement {
+            Statement::CreateSink { mut options, .. } => Some(options.take(name)?.0),
+            _ => None,
+        }
+    }
+}
+
+impl From<&Planned> for Defined {
+    fn from(planned: &Planned) -> Self {
+        Self {
+            name: planned.name.clone(),
+            kind: planned.kind,
+            text: planned.text.clone(),
+            schema: planned.schema.clone(),
+            reads: planned.reads.clone(),
+            writes: planned.writes.clone(),
+        }
+    }
+}
+
+impl Session {
+    /// The cluster's definitions, in the order of their creation. It creates no topic.
+    pub async fn defined(&mut self) -> Result<Vec<Defined>, SqlError> {
+        let catalog = self.catalog().await?;
+        let all = catalog
+            .in_order()
+            .into_iter()
+            .map(|(name, stored)| Defined {
+                name: name.to_owned(),
+                kind: stored.kind,
+                text: stored.statement.clone(),
+                schema: stored.schema.clone(),
+                reads: stored.reads.clone(),
+                writes: stored.writes.clone(),
+            });
+        Ok(all.collect())
+    }
+
+    /// Creates a definition. A source or table gets the planned columns, even if the registry has a newer schema.
+    pub async fn define(&mut self, new: &Defined) -> Result<(), SqlError> {
+        if let Some(schema) = new.schema.clone().filter(|_| !new.is_job()) {
+            return self
+                .create_topic_schema(&unplaced(&new.name), schema, new.text.clone())
+                .await
+                .map(drop);
+        }
+        for parsed in parse(&new.text)? {
+            self.run(parsed).await?;
+        }
+        Ok(())
+    }
+
+    /// Like `DROP`, but it also completes a removal that was interrupted.
+    pub async fn undefine(&mut self, name: &str) -> Result<(), SqlError> {
+        match self.catalog().await?.get(name) {
+            Some(_) => self.remove(&unplaced(name)).await,
+            None => self.remove_state(&unplaced(name)).await,
+        }
+    }
+}
+
+fn unplaced(name: &str) -> Name {
+    Name {
+        text: name.to_owned(),
+        place: None,
+    }
+}
