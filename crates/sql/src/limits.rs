@@ -35,7 +35,7 @@ pub const INLINE_SCHEMAS_MAX: usize = 4;
 /// The longest delay of a watermark, and the longest time in an option.
 pub const SPAN_DAYS_MAX: u32 = 3650;
 /// How far an event time may be after the timestamp of its record, in microseconds: one day.
-pub const EVENT_AHEAD_MAX: i64 = 24 * 60 * 60 * 1_000_000;
+pub const EVENT_AHEAD_MAX: i64 = crate::span::DAY;
 /// Event times end before the year 9999, whose dates often mean "never". In microseconds since 1970.
 pub const EVENT_TIME_END: i64 = 253_370_764_800_000_000;
 /// By default, a partition is idle after this time without an event.

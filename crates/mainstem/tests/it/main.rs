@@ -46,6 +46,7 @@ mod serving;
 mod sql;
 #[cfg(feature = "products")]
 mod sql_jobs;
+mod sql_time;
 mod storage;
 mod terminal;
 mod txn;

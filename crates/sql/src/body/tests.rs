@@ -20,6 +20,7 @@ use crate::schema::TopicSchema;
 use crate::statement::{Statement, parse};
 
 mod hostile;
+mod replay;
 
 const TOPICS: &str = "
     CREATE TABLE a (id BIGINT PRIMARY KEY, k BIGINT, x TEXT);
@@ -31,7 +32,11 @@ const TOPICS: &str = "
 ";
 
 fn topics() -> BTreeMap<String, TopicSchema> {
-    let statements = parse(TOPICS).expect("valid").into_iter();
+    topics_of(TOPICS)
+}
+
+fn topics_of(script: &str) -> BTreeMap<String, TopicSchema> {
+    let statements = parse(script).expect("valid").into_iter();
     let topics = statements.map(|parsed| match parsed.statement {
         Statement::CreateTopic { name, schema } => (name.text, schema),
         other => panic!("{other:?}"),

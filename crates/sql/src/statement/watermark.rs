@@ -1,8 +1,7 @@
 //! `WATERMARK FOR ts AS ts - INTERVAL '2' MINUTE`, and lengths of time in options.
 
-use std::time::Duration;
-
 use datafusion::arrow::compute::kernels::cast_utils::parse_interval_month_day_nano;
+use datafusion::common::ScalarValue;
 use mainstem_client::when;
 
 use super::Name;
@@ -10,8 +9,7 @@ use super::input::Input;
 use crate::error::{Place, SqlError};
 use crate::limits::SPAN_DAYS_MAX;
 use crate::schema::{ColumnType, TopicSchema, Watermark};
-
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+use crate::span::{LONGEST, micros};
 
 /// A watermark as it was written. The columns may not be known yet.
 #[derive(Clone, Debug)]
@@ -87,15 +85,15 @@ fn delay(input: &mut Input<'_>, column: &Name) -> Result<i64, SqlError> {
 
 /// Reads `90 seconds` or `90s` as microseconds. Months and years have no fixed length, so they are refused.
 pub(crate) fn span(text: &str, place: Option<Place>) -> Result<i64, SqlError> {
-    let in_words = || {
-        let interval = parse_interval_month_day_nano(text).ok()?;
-        let rest = Duration::from_nanos(interval.nanoseconds.try_into().ok()?);
-        (interval.months == 0).then_some(DAY * u32::try_from(interval.days).ok()? + rest)
+    let found = match when::duration(text) {
+        Ok(short) => short.as_micros().try_into().ok(),
+        Err(_) => {
+            let interval = parse_interval_month_day_nano(text).ok();
+            micros(&ScalarValue::IntervalMonthDayNano(interval))
+        }
     };
-    let found = when::duration(text).ok().or_else(in_words);
-    let found = found.filter(|found| *found <= DAY * SPAN_DAYS_MAX);
-    let micros = found.and_then(|found| found.as_micros().try_into().ok());
-    micros.ok_or_else(|| {
+    let found = found.filter(|found| (0..=LONGEST).contains(found));
+    found.ok_or_else(|| {
         let message =
             format!("'{text}' isn't a fixed length of time between 0 and {SPAN_DAYS_MAX} days");
         let hint = "use seconds, minutes, hours or days, such as '90 seconds'";

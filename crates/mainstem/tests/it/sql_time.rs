@@ -1,0 +1,58 @@
+//! Windows and time-bounded joins on a real node, with its real clock.
+
+use crate::node::Node;
+use crate::sql::{check, sql};
+
+const VIEWS: &str = "
+    CREATE SOURCE o (order_id BIGINT, amount BIGINT, ts TIMESTAMP, WATERMARK FOR ts AS ts - INTERVAL '2' MINUTE) WITH (topic='o', format='json');
+    CREATE SOURCE p (order_id BIGINT, status TEXT, ts TIMESTAMP, WATERMARK FOR ts AS ts - INTERVAL '2' MINUTE) WITH (topic='p', format='json');
+    CREATE MATERIALIZED VIEW w AS SELECT window_start, count(*) AS n, sum(amount) AS s FROM TUMBLE(o, ts, INTERVAL '1' MINUTE) GROUP BY window_start;
+    CREATE MATERIALIZED VIEW paid AS SELECT o.order_id, o.amount, p.status FROM o JOIN p ON o.order_id = p.order_id AND p.ts BETWEEN o.ts AND o.ts + INTERVAL '1' MINUTE;
+";
+
+fn produce(node: &Node, topic: &str, events: &[(u32, &str)]) {
+    let line = |(id, time): &(u32, &str)| {
+        format!(r#"{{"order_id":{id},"amount":10,"status":"OK","ts":"2020-01-01T{time}Z"}}"#)
+    };
+    let lines: Vec<String> = events.iter().map(line).collect();
+    let arguments = ["produce", topic, "--format", "json", "--key", "order_id"];
+    let done = node.run_with(&arguments, &lines.join("\n"));
+    assert_eq!(done.code, Some(0), "{done:?}");
+}
+
+#[test]
+fn waiting_includes_the_windows_that_close_when_partitions_are_idle() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    node.must("topic create o --partitions 12");
+    node.must("topic create p --partitions 12");
+    produce(
+        &node,
+        "o",
+        &[(1, "12:00:10"), (2, "12:00:20"), (3, "12:05:00")],
+    );
+    produce(&node, "p", &[(1, "12:00:30"), (2, "12:01:21")]);
+    check(&node, VIEWS, &[]);
+    let window = r#"{"window_start":"2020-01-01T12:00:00Z","n":2,"s":20}"#;
+    let paid = r#"{"order_id":1,"amount":10,"status":"OK"}"#;
+    let results = "SELECT * FROM w; SELECT * FROM paid";
+    check(&node, results, &[window, paid]);
+
+    node.kill();
+    let node = Node::start(dir.path());
+    produce(&node, "o", &[(4, "12:00:40")]);
+    let done = sql(&node, &["--wait"], VIEWS);
+    assert!(
+        done.err
+            .contains("w: 1 record came too late, see topic late.w"),
+        "{done:?}"
+    );
+    check(&node, results, &[window, paid]);
+    let shown = sql(&node, &["--json"], "SHOW JOBS; DESCRIBE o").out;
+    for part in [
+        r#""watermark":"2020-01-01T12:03:00.000Z","late":1"#,
+        "event time, watermark 120 s behind",
+    ] {
+        assert!(shown.contains(part), "{shown}");
+    }
+}
