@@ -149,6 +149,7 @@ impl Input<'_> {
             return Err(SqlError::new(message).at(place));
         }
         windows::rewrite(&mut query)?;
+        super::named_windows::resolve(&mut query)?;
         if let Some(emit) = Emit::ALL.into_iter().find(|emit| self.take(emit.clause())) {
             query.settings = Some(vec![emit.setting()]);
         }

@@ -3,6 +3,7 @@
 mod create;
 mod dialect;
 mod input;
+mod named_windows;
 mod options;
 mod size;
 mod watermark;
