@@ -1,6 +1,7 @@
 //! Compares windows with batch queries, whatever the steps, the order of partitions and the crashes.
 
 mod harness;
+mod moving;
 
 use mainstem_client::Record;
 use mainstem_jobs::{Faults, Job, MemoryLog, Status, run};
@@ -133,25 +134,29 @@ fn closed_windows_are_a_source_for_the_next_view() {
 #[test]
 fn crashes_change_nothing() {
     for (seed, sql) in (0..6).zip(queries()) {
-        let log = MemoryLog::default();
-        log.create("o", 1);
-        log.create("v", 2);
-        let records = events(&mut Dice::new(seed), 1);
-        for part in records.chunks(25) {
-            for record in part {
-                log.write("o", None, record.value.as_deref());
-            }
-            let status = Status::default();
-            status.finish();
-            let mut client = log.client(Faults::Often { seed, every: 25 });
-            let body = || Running::new(sql, &topics()).body;
-            futures::executor::block_on(run(&mut client, &Job::new("v", &["o"]), body, &status))
-                .unwrap();
-        }
-        let wanted = batch_answer(sql, &records);
-        assert_eq!(log.records("v").len(), wanted.len(), "{sql}");
-        assert_eq!(rows(&log.records("v")), wanted, "{sql}");
+        check_crashes(sql, seed);
     }
+}
+
+fn check_crashes(sql: &str, seed: u64) {
+    let log = MemoryLog::default();
+    log.create("o", 1);
+    log.create("v", 2);
+    let records = events(&mut Dice::new(seed), 1);
+    for part in records.chunks(25) {
+        for record in part {
+            log.write("o", None, record.value.as_deref());
+        }
+        let status = Status::default();
+        status.finish();
+        let mut client = log.client(Faults::Often { seed, every: 25 });
+        let body = || Running::new(sql, &topics()).body;
+        futures::executor::block_on(run(&mut client, &Job::new("v", &["o"]), body, &status))
+            .unwrap();
+    }
+    let wanted = batch_answer(sql, &records);
+    assert_eq!(log.records("v").len(), wanted.len(), "{sql}");
+    assert_eq!(rows(&log.records("v")), wanted, "{sql}");
 }
 
 #[test]
