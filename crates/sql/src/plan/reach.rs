@@ -6,8 +6,8 @@ use datafusion::logical_expr::{Expr, WindowFrame, WindowFrameBound, WindowFrameU
 
 use crate::error::SqlError;
 use crate::limits::FRAME_ROWS_MAX;
+use crate::span::DAY;
 use crate::stage::Reach;
-use crate::window::DAY;
 
 const BOUNDED: &str = "use a frame such as ROWS BETWEEN 9 PRECEDING AND CURRENT ROW";
 

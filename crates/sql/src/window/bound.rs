@@ -16,6 +16,7 @@ use datafusion::logical_expr::{
 
 use super::Windows;
 use crate::schema::ColumnType;
+use crate::span::show;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Part {
@@ -141,12 +142,4 @@ impl ScalarUDFImpl for Bound {
             false => Arc::new(bounds),
         }))
     }
-}
-
-/// Example: `60s`.
-fn show(micros: i64) -> String {
-    format!(
-        "{:?}",
-        std::time::Duration::from_micros(micros.unsigned_abs())
-    )
 }

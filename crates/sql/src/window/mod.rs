@@ -18,13 +18,12 @@ use datafusion::sql::sqlparser::tokenizer::Span;
 use crate::error::SqlError;
 use crate::limits::{HOPS_MAX, SPAN_DAYS_MAX};
 use crate::schema::ColumnType;
+use crate::span;
 use crate::statement::{WindowCall, place};
 pub(crate) use bound::{Bound, Part};
 
 /// The columns that windows add. They replace those of earlier windows.
 const COLUMNS: [&str; 3] = ["window_start", "window_end", "window_time"];
-/// In microseconds.
-pub(crate) const DAY: i64 = 24 * 60 * 60 * 1_000_000;
 
 /// Windows `[start, start + size)`, whose starts are the multiples of `slide` since 1970. In microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -64,7 +63,8 @@ impl Windows {
 fn length(interval: &Expr) -> Result<i64, SqlError> {
     let refuse =
         |message: &str| Err(SqlError::new(message).hint("for example: INTERVAL '1' MINUTE"));
-    let Expr::Literal(ScalarValue::IntervalMonthDayNano(Some(interval)), _) = interval else {
+    let Expr::Literal(value @ ScalarValue::IntervalMonthDayNano(Some(interval)), _) = interval
+    else {
         return refuse("the length of a window must be an INTERVAL");
     };
     if interval.months != 0 {
@@ -73,18 +73,15 @@ fn length(interval: &Expr) -> Result<i64, SqlError> {
                 .hint("use days, or GROUP BY date_trunc('month', ts)"),
         );
     }
-    let micros = DAY
-        .saturating_mul(interval.days.into())
-        .saturating_add(interval.nanoseconds / 1000);
-    if micros <= 0 || interval.nanoseconds % 1000 != 0 {
-        return refuse("the length of a window must be above zero, in whole microseconds");
-    }
-    if micros > i64::from(SPAN_DAYS_MAX) * DAY {
-        return refuse(&format!(
+    match span::micros(value) {
+        None | Some(..=0) => {
+            refuse("the length of a window must be above zero, in whole microseconds")
+        }
+        Some(micros @ 1..=span::LONGEST) => Ok(micros),
+        Some(_) => refuse(&format!(
             "a window can't be longer than {SPAN_DAYS_MAX} days"
-        ));
+        )),
     }
-    Ok(micros)
 }
 
 pub(crate) fn install(context: &SessionContext) -> Result<()> {

@@ -132,6 +132,18 @@ fn closed_windows_are_a_source_for_the_next_view() {
 }
 
 #[test]
+fn closed_windows_can_be_joined() {
+    let sql = format!(
+        "WITH c AS ({COUNTS}) SELECT a.*, b.n AS other FROM c a JOIN c b ON a.window_start = b.window_start AND a.k < b.k"
+    );
+    let mut dice = Dice::new(5);
+    let records = events(&mut dice, 2);
+    let view = in_steps(&sql, &records, 10, &mut dice);
+    assert_eq!(rows(&view.written), batch_answer(&sql, &records));
+    assert_eq!(view.entries(), 3, "the layout, and a counter for each side");
+}
+
+#[test]
 fn crashes_change_nothing() {
     for (seed, sql) in (0..6).zip(queries()) {
         check_crashes(sql, seed);
