@@ -3,6 +3,7 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use crate::pipelines::order;
 use crate::site::Site;
 
 const RULES: &str = "/api/alerts/rules";
@@ -56,12 +57,40 @@ async fn a_stored_rule_is_pending_then_fires_and_resolves() {
 }
 
 #[tokio::test]
+async fn the_rows_of_a_view_raise_an_alert() {
+    let site = start().await;
+    site.create_topic("orders", 1).await;
+    site.sql("CREATE SOURCE orders (amount BIGINT) WITH (topic = 'orders'); CREATE MATERIALIZED VIEW large AS SELECT amount FROM orders WHERE amount > 99").await;
+    for (name, topic) in [("large", "large"), ("secret", mainstem_sql::DEFINITIONS)] {
+        site.post(
+            RULES,
+            json!({"name": name, "topic": topic, "summary": "{value}: {amount}"}),
+        )
+        .await;
+    }
+    assert_eq!(site.get("/api/alerts").await["alerts"], json!([]));
+    for amount in [100, 5, 700] {
+        order(&site, &json!({"amount": amount}).to_string()).await;
+    }
+    let found = site
+        .until("/api/alerts", |found| {
+            found["alerts"][0]["summary"] == "2: 700"
+        })
+        .await;
+    assert_eq!(found["alerts"][0]["state"], "firing");
+}
+
+#[tokio::test]
 async fn an_invalid_rule_is_refused_with_its_cause() {
     let site = Site::start().await;
     for (rule, cause) in [
         (json!({"name": "disk-ful", "above": "1%"}), "did you mean"),
         (json!({"name": "disk-full", "above": "85"}), "85% or 0.85"),
         (json!({"name": "new", "metric": "job_up"}), "either"),
+        (
+            json!({"name": "new", "metric": "job_up", "topic": "t"}),
+            "without",
+        ),
         (
             json!({"name": "job-down", "summary": "x".repeat(5_000)}),
             "can't be stored",

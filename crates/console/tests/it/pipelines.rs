@@ -21,7 +21,7 @@ async fn shop() -> Site {
 }
 
 /// The record's header tries to send its dead letter elsewhere.
-async fn order(site: &Site, value: &str) {
+pub(crate) async fn order(site: &Site, value: &str) {
     let (producer, topic) = (
         Producer::new(&site.cluster, ProducerOptions::default()),
         "orders".into(),

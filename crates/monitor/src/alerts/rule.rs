@@ -38,7 +38,9 @@ pub enum RuleError {
     #[error("a new rule needs the key \"metric\"")]
     NoMetric,
     /// A rule on records has the keys of a rule on a metric, or lacks its topic.
-    #[error("to raise an alert from records, write \"topic\" without \"metric\" and \"subject\"")]
+    #[error(
+        "to raise an alert from records, name one \"topic\", without \"metric\" and \"subject\""
+    )]
     Topic,
     /// The definition seems to change a rule, but its name has a typo.
     #[error("there is no such rule to change; did you mean {0:?}?")]
@@ -97,7 +99,11 @@ impl Rule {
     ) -> Result<Self, RuleError> {
         check_names(&definition)?;
         let metric = match (definition.metric, &definition.topic, &definition.subject) {
-            (None | Some(Metric::NewRecords), Some(_), None) => Metric::NewRecords,
+            (None | Some(Metric::NewRecords), Some(topic), None)
+                if !topic.is_empty() && !topic.contains('*') =>
+            {
+                Metric::NewRecords
+            }
             (_, Some(_), _) | (Some(Metric::NewRecords), ..) => return Err(RuleError::Topic),
             (metric, None, _) => metric.ok_or(RuleError::NoMetric)?,
         };

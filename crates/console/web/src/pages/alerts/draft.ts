@@ -5,14 +5,17 @@ import type { Api } from "../../kit";
 type Definition = Partial<Api["RuleDefinition"]>;
 export type Draft = ReturnType<typeof draftOf>;
 
+/** The metric of rules that follow the records of one topic. */
+export const RECORDS = "new_records";
+
 export function draftOf(rule: Definition) {
   return {
     name: rule.name ?? "",
-    metric: rule.metric ?? "behind_seconds",
-    subject: rule.subject ?? "",
+    metric: rule.metric ?? (rule.topic ? RECORDS : "behind_seconds"),
+    subject: rule.topic ?? rule.subject ?? "",
     except: rule.except?.join(", ") ?? "",
     side: rule.below == null ? "above" : "below",
-    threshold: rule.below ?? rule.above ?? "",
+    threshold: rule.below ?? rule.above ?? (rule.topic ? "0" : ""),
     for: rule.for ?? "",
     severity: rule.severity ?? "warning",
     summary: rule.summary ?? "",
@@ -27,10 +30,10 @@ export function changeOf(draft: Draft, rule: Definition): Definition {
   return Object.fromEntries(Object.entries(definitionOf(draft)).filter(differs));
 }
 
-function definitionOf({ side, threshold, ...draft }: Draft): Definition {
+function definitionOf({ side, threshold, subject, ...draft }: Draft): Definition {
   return {
     ...draft,
-    subject: draft.subject.trim() || "*",
+    ...(draft.metric === RECORDS ? { topic: subject.trim() } : { subject: subject.trim() || "*" }),
     except: draft.except
       .split(",")
       .map((pattern) => pattern.trim())

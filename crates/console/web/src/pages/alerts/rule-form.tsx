@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import { Confirm, SEVERITIES, Select, TextField, curl, send, toast, type Api } from "../../kit";
-import { changeOf, draftOf, type Draft } from "./draft";
+import { changeOf, draftOf, RECORDS, type Draft } from "./draft";
 
 export const RULES = "/api/alerts/rules";
 
@@ -49,7 +49,8 @@ export function RuleForm({ known, rule, onClose }: Props) {
           <TextField wide label="Threshold" placeholder={metric?.examples} {...field("threshold")} />
         </div>
         <TextField label="For at least" placeholder="0s" {...field("for")} />
-        {hasSubjects && (
+        {draft.metric === RECORDS && <TextField label="Topic" {...field("subject")} />}
+        {hasSubjects && draft.metric !== RECORDS && (
           <TextField label="Only" placeholder="a name, or a pattern such as billing-*" {...field("subject")} />
         )}
         {hasSubjects && <TextField label="Except" placeholder="patterns, separated by commas" {...field("except")} />}

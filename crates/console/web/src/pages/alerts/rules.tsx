@@ -74,7 +74,7 @@ function RuleList({ known }: { known: Api["AlertRules"] }) {
 }
 
 function RuleDetails({ rule }: { rule: Rule }) {
-  const { subject, except, regular_only, summary, remedy, labels } = rule.definition;
+  const { topic, subject, except, regular_only, summary, remedy, labels } = rule.definition;
   const toggle = useAction(async () => {
     await send("POST", RULES, { name: rule.name, enabled: !rule.enabled });
     toast(`${rule.enabled ? "Disabled" : "Enabled"} ${rule.name}.`);
@@ -85,7 +85,7 @@ function RuleDetails({ rule }: { rule: Rule }) {
       <Facts
         facts={[
           ["Fires if", condition(rule)],
-          ["Subjects", `${subject ?? "all"}${regular_only ? " that get records regularly" : ""}`],
+          ["Subjects", `${topic ?? subject ?? "all"}${regular_only ? " that get records regularly" : ""}`],
           ["Except", except?.join(", ") || "–"],
           ["Severity", SEVERITIES[rule.severity].word],
           ["Summary", summary || "–"],
