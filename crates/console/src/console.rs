@@ -18,6 +18,8 @@ pub struct ConsoleOptions {
     pub cluster: ClusterOptions,
     pub registry_url: Option<String>,
     pub connect_url: Option<String>,
+    /// The topic with the configurations of connectors, if it is known.
+    pub connect_configs: Option<String>,
 }
 
 struct Shared {

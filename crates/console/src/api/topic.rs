@@ -107,7 +107,7 @@ impl Budget {
         partition: Option<i32>,
         uncommitted: bool,
     ) -> Result<Source, ApiError> {
-        refuse_secrets(topic)?;
+        refuse_secrets(topic, console.options().connect_configs.as_deref())?;
         Ok(Source {
             readers: self.readers.clone(),
             cluster: console.cluster().await?,
@@ -147,15 +147,17 @@ async fn partitions(
     }
 }
 
-/// Connect doesn't tell where it stores configurations, so this goes by the usual names.
-fn refuse_secrets(topic: &str) -> Result<(), ApiError> {
+/// A Connect in another process doesn't tell where it stores configurations, so the usual names count, too.
+fn refuse_secrets(topic: &str, connect_configs: Option<&str>) -> Result<(), ApiError> {
     let words: Vec<_> = topic.split(['-', '_', '.']).collect();
+    let is_usual =
+        words.contains(&"connect") && matches!(words.last(), Some(&("config" | "configs")));
     let (why, instead) = if topic == mainstem_sql::DEFINITIONS {
         (
             "SQL stores its statements there, with their passwords.",
             "Use SHOW CREATE in SQL",
         )
-    } else if words.contains(&"connect") && matches!(words.last(), Some(&("config" | "configs"))) {
+    } else if is_usual || connect_configs == Some(topic) {
         (
             "Connect stores configurations there, with their secrets.",
             "Open Connectors",

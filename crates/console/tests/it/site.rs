@@ -222,6 +222,7 @@ async fn start_services(node: &RunningNode, cluster: ClusterOptions) -> ConsoleO
         cluster,
         registry_url,
         connect_url: Some(format!("http://{address}")),
+        connect_configs: Some("shop-configs".to_owned()),
     }
 }
 

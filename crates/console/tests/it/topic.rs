@@ -189,7 +189,7 @@ async fn schemas_encode_and_decode_exactly() {
 #[tokio::test]
 async fn topics_with_secrets_show_no_records() {
     let site = Site::start().await;
-    for topic in [mainstem_sql::DEFINITIONS, "connect-configs"] {
+    for topic in [mainstem_sql::DEFINITIONS, "connect-configs", "shop-configs"] {
         for call in ["messages", "messages/0/0", "messages/0/0/value", "tail"] {
             let path = format!("/api/topics/{topic}/{call}");
             assert_eq!(

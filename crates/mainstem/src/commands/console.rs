@@ -50,7 +50,7 @@ pub(crate) async fn run(global: &Global, options: ConsoleOptions) -> Result<(), 
         alerts,
     };
     let (router, requests) = mainstem_console::gateway();
-    let monitoring = Monitoring::start(watched, options.registry_url, Some(requests))?;
+    let monitoring = Monitoring::start(watched, options.registry_url, None, Some(requests))?;
     let monitor = monitoring.monitor.clone();
     let router = router
         .route("/healthz", get("ok\n"))

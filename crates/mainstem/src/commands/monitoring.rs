@@ -33,11 +33,13 @@ impl Monitoring {
     pub(super) fn start(
         options: MonitorOptions,
         registry_url: Option<String>,
+        connect_configs: Option<String>,
         requests: Option<Requests>,
     ) -> std::io::Result<Self> {
         let shown = ConsoleOptions {
             cluster: options.cluster.clone(),
             registry_url,
+            connect_configs,
             connect_url: options.connect_url.clone(),
         };
         let monitor = Monitor::new(options);

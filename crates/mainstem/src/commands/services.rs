@@ -103,6 +103,7 @@ impl Sockets {
             registry_url: registry_url.clone(),
             connect: None,
             connect_url: self.connect.url(),
+            connect_configs: format!("{}-configs", self.topic_prefix),
             threads: Vec::new(),
         };
         let thread = ServiceThread::spawn("registry", Priority::Normal, async move |stop| {
@@ -154,6 +155,7 @@ pub(super) struct Services {
     pub(super) registry_url: Option<String>,
     pub(super) connect: Option<Connect>,
     pub(super) connect_url: Option<String>,
+    pub(super) connect_configs: String,
     /// They stop in this order. Connect is first, because its last commits may need the registry.
     threads: Vec<ServiceThread>,
 }

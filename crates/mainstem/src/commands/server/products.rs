@@ -132,7 +132,12 @@ impl Products {
             metrics_url: http.map(|url| url + "/metrics"),
             alerts: self.alerts,
         };
-        let monitoring = Monitoring::start(watched, services.registry_url.clone(), requests)?;
+        let monitoring = Monitoring::start(
+            watched,
+            services.registry_url.clone(),
+            Some(services.connect_configs.clone()),
+            requests,
+        )?;
         self.started
             .get_or_init(|| (services.connect.clone(), monitoring.monitor.clone()));
         Ok((
