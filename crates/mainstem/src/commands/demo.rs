@@ -1,40 +1,32 @@
-//! `mainstem demo`: copies orders and payments to a live table and a lake, and checks the totals at the end.
+//! `mainstem demo`: runs templates with generated events, and checks the results at the end.
 
 mod chaos;
+mod clicks;
 mod events;
 mod live;
+mod pipelines;
 mod reconcile;
 mod screen;
+mod shop;
+mod traffic;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use mainstem_client::{
-    ClientError, Cluster, ClusterOptions, Deliveries, NewRecord, NewTopic, Producer,
-    ProducerOptions,
-};
+use mainstem_client::{Cluster, ClusterOptions};
+use mainstem_pipeline::Template;
 use mainstem_protocol::Str;
-use mainstem_sql::{Session, SqlError};
+use mainstem_sql::Session;
 
 use super::own_process::{Node, OwnProcess, Scratch, free_address};
 use crate::cli::{DemoOptions, Global};
 use crate::failure::Failure;
-use chaos::Chaos;
-use events::Generator;
 use live::Live;
-use screen::Screen;
+use shop::Shop;
 
-const PIPELINE: &str = include_str!("demo/pipeline.sql");
-/// Partitions of the input topics.
-const PARTITIONS: i32 = 3;
-/// Events are sent in this many steps per second.
-const TICKS: u64 = 50;
 /// How long the pipeline may take to process the remaining events.
 const DRAIN_MAX: Duration = Duration::from_secs(120);
-
-/// How long to wait for the numbers on the screen.
-const SHOW_MAX: Duration = Duration::from_millis(200);
 
 /// The state of a run.
 struct Run {
@@ -45,6 +37,7 @@ struct Run {
     /// With `--bootstrap`, the console is a process of its own.
     _console: Option<OwnProcess>,
     http: SocketAddr,
+    templates: Vec<Template>,
     live: Live,
     cluster: Cluster,
     bootstrap: String,
@@ -57,13 +50,23 @@ struct Run {
 pub(crate) async fn run(global: &Global, options: &DemoOptions) -> Result<(), Failure> {
     let run = Run::begin(global, options).await?;
     run.introduce();
-    let result = run.pipeline(options).await;
+    let result = Shop::play(&run, options).await;
     let finished = run.finish().await;
     result.and(finished)
 }
 
 impl Run {
     async fn begin(global: &Global, options: &DemoOptions) -> Result<Self, Failure> {
+        let templates = match options.template {
+            Some(Template::ANOMALY_DETECTION) if options.postgres.is_some() => {
+                return Err(Failure::usage(
+                    "this template has no database",
+                    "remove --postgres",
+                ));
+            }
+            Some(template) => vec![template],
+            None => vec![Template::ORDERS_PAYMENTS, Template::ANOMALY_DETECTION],
+        };
         let dir = Scratch::new("demo", options.keep)?;
         let http = free_address(options.http)?;
         let (node, bootstrap, prefix) = if global.names_cluster() {
@@ -84,7 +87,8 @@ impl Run {
         let console = node
             .is_none()
             .then(|| OwnProcess::console(&dir.path, &bootstrap, http));
-        let run = Self {
+        Ok(Self {
+            templates,
             _console: console.transpose()?,
             http,
             live: Live::new(&dir.path, options.postgres.as_deref()),
@@ -94,17 +98,16 @@ impl Run {
             cluster,
             bootstrap,
             prefix,
-        };
-        for topic in ["orders", "payments"] {
-            let topic = NewTopic {
-                name: format!("{}{topic}", run.prefix),
-                partitions: Some(PARTITIONS),
-                replication_factor: None,
-                configs: Vec::new(),
-            };
-            run.cluster.create_topic(&topic, false).await?;
-        }
-        Ok(run)
+        })
+    }
+
+    /// The name of a topic, job or rule in this run.
+    fn name(&self, name: &str) -> Str {
+        Str::from(&format!("{}{name}", self.prefix))
+    }
+
+    fn session(&self) -> Session {
+        Session::new(cluster_options(&self.bootstrap), self.dir.path.clone())
     }
 
     fn introduce(&self) {
@@ -126,115 +129,6 @@ impl Run {
         );
     }
 
-    /// Sends events through the pipeline, and checks the results.
-    async fn pipeline(&self, options: &DemoOptions) -> Result<(), Failure> {
-        let cluster = cluster_options(&self.bootstrap);
-        let mut session = Session::new(cluster, self.dir.path.clone());
-        self.start_pipeline(&mut session).await?;
-        let mut generator = Generator::new(options.seed);
-        let mut screen = Screen::new(options.headless, self.live.name());
-        let mut chaos = Chaos::new(options);
-        self.send(options, &mut generator, async |generator| {
-            chaos.strike(self);
-            // Without an answer in time, the screen stays as it is.
-            if let Ok(Ok(jobs)) = tokio::time::timeout(SHOW_MAX, session.jobs()).await {
-                screen.show(generator, &jobs, 1);
-            }
-        })
-        .await?;
-        let drained = tokio::time::timeout(DRAIN_MAX, session.catch_up()).await;
-        let drained = drained.map_err(|_| Failure::no("the pipeline didn't finish in time"))?;
-        drained.map_err(|error| Failure::no(error.message))?;
-        let jobs = session.jobs().await;
-        let jobs = jobs.map_err(|error| Failure::no(error.message))?;
-        screen.finish(&generator, &jobs, options.seconds);
-        for job in &jobs {
-            let report = job.report.as_ref();
-            if let Some(cause) = report.and_then(|report| report.failure()) {
-                return Err(Failure::no(format!("{} has failed: {cause}", job.name)));
-            }
-        }
-        generator.ledger.write(&self.dir.path)?;
-        reconcile::run(
-            (&self.dir.path, &self.live),
-            &self.cluster,
-            &self.prefix,
-            &generator.ledger,
-        )
-        .await
-    }
-
-    /// Runs the statements that create the view and the sinks.
-    async fn start_pipeline(&self, session: &mut Session) -> Result<(), Failure> {
-        let failed = |error: SqlError| Failure::no(error.message);
-        let dir = self.dir.path.display().to_string().replace('\'', "''");
-        let script = PIPELINE
-            .replace("{live}", &self.live.options())
-            .replace("{dir}", &dir)
-            .replace("{prefix}", &self.prefix);
-        for statement in mainstem_sql::parse(&script).map_err(failed)? {
-            session.run(statement).await.map_err(failed)?;
-        }
-        Ok(())
-    }
-
-    /// Sends events at the requested rate, and waits until all are stored.
-    async fn send(
-        &self,
-        options: &DemoOptions,
-        generator: &mut Generator,
-        mut each_second: impl AsyncFnMut(&Generator),
-    ) -> Result<(), Failure> {
-        let producer = Producer::new(&self.cluster, ProducerOptions::default());
-        let mut deliveries = Deliveries::default();
-        let began = Instant::now();
-        for tick in 1..=options.seconds * TICKS {
-            let now = jiff::Timestamp::now();
-            while generator.ledger.events < options.rate * tick / TICKS {
-                for event in generator.next(&now.to_string()) {
-                    let topic = Str::from(&format!("{}{}", self.prefix, event.topic));
-                    let (key, value) = (event.key.as_bytes(), event.value.as_bytes());
-                    let record = NewRecord {
-                        timestamp: now.as_millisecond(),
-                        ..NewRecord::new(&topic, Some(key), Some(value))
-                    };
-                    let sent = producer.send(record).await.map_err(ClientError::from);
-                    deliveries.push(sent?);
-                }
-            }
-            deliveries.check().map_err(ClientError::from)?;
-            if tick % TICKS == 0 {
-                each_second(generator).await;
-            }
-            let next = began + Duration::from_millis(1000 * tick / TICKS);
-            tokio::time::sleep_until(next.into()).await;
-        }
-        deliveries.settle().await.map_err(ClientError::from)?;
-        Ok(())
-    }
-
-    /// Removes the definitions from a cluster that others use, the last one first.
-    async fn drop_pipeline(&self) -> Result<(), Failure> {
-        let failed = |error: SqlError| Failure::no(error.message);
-        let drops = [
-            ("MATERIALIZED VIEW", "payment_counts"),
-            ("SOURCE", "payment_events"),
-            ("SINK", "lake"),
-            ("SINK", "live"),
-            ("MATERIALIZED VIEW", "order_payment_status"),
-            ("TABLE", "payments"),
-            ("TABLE", "orders"),
-        ];
-        let mut session = Session::new(cluster_options(&self.bootstrap), self.dir.path.clone());
-        for (kind, name) in drops {
-            let drop = format!("DROP {kind} IF EXISTS \"{}{name}\"", self.prefix);
-            for statement in mainstem_sql::parse(&drop).map_err(failed)? {
-                session.run(statement).await.map_err(failed)?;
-            }
-        }
-        Ok(())
-    }
-
     /// Cleans up, or tells the user where the data is.
     async fn finish(&self) -> Result<(), Failure> {
         let processes = [
@@ -249,7 +143,9 @@ impl Run {
         }
         if self.dir.is_kept {
             println!("\nkept in {}", self.dir.path.display());
-            if let Live::Sqlite(path) = &self.live {
+            if let Live::Sqlite(path) = &self.live
+                && path.exists()
+            {
                 println!(
                     "  sqlite3 {} 'SELECT * FROM order_payment_status LIMIT 5'",
                     path.display()
@@ -257,20 +153,10 @@ impl Run {
             }
             return Ok(());
         }
-        if self.node.is_some() {
-            return self.live.drop().await;
+        if self.node.is_none() {
+            self.delete().await?;
         }
-        self.drop_pipeline().await?;
-        self.live.drop().await?;
-        for topic in self.cluster.topics().await? {
-            let is_ours = topic.name.starts_with(&self.prefix)
-                || topic.name.starts_with(&format!("dlq.{}", self.prefix))
-                || topic.name.starts_with(&format!("mainstem.{}", self.prefix));
-            if is_ours {
-                self.cluster.delete_topic(&topic.name).await?;
-            }
-        }
-        Ok(())
+        self.live.drop().await
     }
 }
 

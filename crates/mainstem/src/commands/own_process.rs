@@ -172,6 +172,9 @@ pub(super) fn free_address(wanted: Option<SocketAddr>) -> Result<SocketAddr, Fai
 pub(super) struct Node {
     pub(super) address: String,
     pub(super) process: OwnProcess,
+    /// The addresses of the registry and of Connect.
+    #[cfg(feature = "products")]
+    services: Option<[String; 2]>,
 }
 
 impl Node {
@@ -180,8 +183,14 @@ impl Node {
         let address = free_address(None)?.to_string();
         let http = console.map_or_else(|| "off".to_owned(), |http| http.to_string());
         let mut arguments = vec!["server", "--with-parent", "--http", &http];
-        if console.is_some() {
-            arguments.extend(["--registry=127.0.0.1:0", "--connect=127.0.0.1:0"]);
+        let services = match console {
+            Some(_) => {
+                Some([free_address(None)?, free_address(None)?].map(|free| free.to_string()))
+            }
+            None => None,
+        };
+        if let Some([registry, connect]) = &services {
+            arguments.extend(["--registry", registry, "--connect", connect]);
         }
         let arguments = arguments.into_iter().chain(["--listen", &address]);
         // Chaos kills the node every three seconds. With Kafka's default delay, no group would ever form.
@@ -189,7 +198,26 @@ impl Node {
         let mut arguments: Vec<OsString> = arguments.map(OsString::from).collect();
         arguments.extend(["--data-dir".into(), dir.join("node").into()]);
         let process = OwnProcess::start(arguments, dir.join("node.log"))?;
-        Ok(Self { address, process })
+        Ok(Self {
+            address,
+            process,
+            #[cfg(feature = "products")]
+            services,
+        })
+    }
+
+    #[cfg(feature = "products")]
+    pub(super) fn endpoints(&self) -> mainstem_pipeline::deploy::Endpoints {
+        let mut urls = self
+            .services
+            .iter()
+            .flatten()
+            .map(|address| format!("http://{address}"));
+        mainstem_pipeline::deploy::Endpoints {
+            bootstrap: self.address.clone(),
+            registry: urls.next(),
+            connect: urls.next(),
+        }
     }
 
     /// Connects, once the node accepts connections.

@@ -6,7 +6,8 @@ use crate::node::{BINARY, Node, run};
 
 #[test]
 fn the_demo_reconciles_and_cleans_up() {
-    check(&[]);
+    let out = check(&[]);
+    assert!(out.contains("ALERT error-spike"), "{out}");
 }
 
 #[test]
@@ -43,7 +44,7 @@ fn check(arguments: &[&str]) -> String {
         .lines()
         .into_iter()
         .filter(|line| line.starts_with('✓'));
-    assert_eq!(marks.count(), 7, "{}", done.out);
+    assert_eq!(marks.count(), 11, "{}", done.out);
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
     done.out
 }

@@ -83,7 +83,7 @@ fn disturbed_apply(bootstrap: String, disturb: impl FnOnce()) -> DeployError {
             .await?;
             target
                 .apply(&pipeline, Consent::default(), |_| {
-                    disturb.take().map_or((), |disturb| disturb())
+                    disturb.take().map_or((), |disturb| disturb());
                 })
                 .await
         })

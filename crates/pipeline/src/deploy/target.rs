@@ -144,7 +144,7 @@ impl Target {
         mut report: impl FnMut(Progress<'_>),
     ) -> Result<Plan, DeployError> {
         let mut lease = Lease::take(&self.cluster, &manifest.name, |other| {
-            report(Progress::Waiting(other))
+            report(Progress::Waiting(other));
         })
         .await?;
         let changed = Box::pin(async {

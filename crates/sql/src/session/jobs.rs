@@ -68,6 +68,11 @@ impl Session {
         Ok(listings)
     }
 
+    /// Adds jobs that somebody else created to those of this session.
+    pub fn follow(&mut self, names: impl IntoIterator<Item = String>) {
+        self.jobs.extend(names);
+    }
+
     pub(super) async fn listings(&mut self) -> Result<Vec<JobListing>, SqlError> {
         let catalog = self.catalog().await?;
         let mut reports = self.reports().await?;

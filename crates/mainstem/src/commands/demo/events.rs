@@ -63,7 +63,7 @@ impl Checksum {
         Self { count, sum }
     }
 
-    pub(super) fn of(rows: impl IntoIterator<Item = Row>) -> Self {
+    pub(super) fn of(rows: impl IntoIterator<Item = impl std::fmt::Display>) -> Self {
         let mut total = Self::default();
         rows.into_iter()
             .for_each(|row| total.add(row.to_string().as_bytes()));
@@ -218,8 +218,8 @@ impl Generator {
 }
 
 impl Event {
-    fn new(topic: &'static str, order_id: i64, value: String) -> Self {
-        let key = order_id.to_string();
+    pub(super) fn new(topic: &'static str, key: i64, value: String) -> Self {
+        let key = key.to_string();
         Self { topic, key, value }
     }
 }

@@ -7,6 +7,7 @@ use mainstem_sql::{PostgresOptions, query_postgres};
 use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 
 use super::events::{Checksum, Row};
+use super::reconcile::failed;
 use crate::failure::Failure;
 
 /// How long chaos locks the SQLite file.
@@ -21,10 +22,6 @@ pub(super) enum Live {
     },
 }
 
-fn failed(error: impl std::fmt::Display) -> Failure {
-    Failure::no(error.to_string())
-}
-
 impl Live {
     pub(super) fn new(dir: &Path, postgres: Option<&str>) -> Self {
         let Some(url) = postgres else {
@@ -34,23 +31,6 @@ impl Live {
         let separator = if url.contains('?') { '&' } else { '?' };
         let url = format!("{url}{separator}application_name={table}");
         Self::Postgres { url, table }
-    }
-
-    /// The options of the sink.
-    pub(super) fn options(&self) -> String {
-        let quoted = |text: &str| text.replace('\'', "''");
-        match self {
-            Self::Sqlite(path) => {
-                let path = quoted(&path.display().to_string());
-                format!("connector = 'sqlite', path = '{path}', table = 'order_payment_status'")
-            }
-            Self::Postgres { url, table } => {
-                format!(
-                    "connector = 'postgres', url = '{}', table = '{table}'",
-                    quoted(url)
-                )
-            }
-        }
     }
 
     pub(super) fn name(&self) -> &'static str {

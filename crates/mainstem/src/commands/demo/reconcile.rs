@@ -21,7 +21,7 @@ const WAIT: Duration = Duration::from_secs(1);
 
 const COLUMNS: [&str; 4] = ["order_id", "customer", "amount", "status"];
 
-fn failed(error: impl std::fmt::Display) -> Failure {
+pub(super) fn failed(error: impl std::fmt::Display) -> Failure {
     Failure::no(error.to_string())
 }
 
@@ -70,7 +70,7 @@ async fn changes(warehouse: &Path) -> Result<Checksum, Failure> {
 }
 
 /// The committed records of a topic with one partition.
-async fn committed(cluster: &Cluster, topic: &str) -> Result<Vec<Record>, Failure> {
+pub(super) async fn committed(cluster: &Cluster, topic: &str) -> Result<Vec<Record>, Failure> {
     let mut records = Vec::new();
     if cluster.find_topic(topic).await?.is_none() {
         return Ok(records);
@@ -121,19 +121,26 @@ fn header(letter: &Record, what: &str) -> String {
 }
 
 /// One line of the comparison.
-struct Line {
+pub(super) struct Line {
     name: String,
     sent: Checksum,
     found: Checksum,
 }
 
-/// Prints the comparison. A difference is an error.
-pub(super) async fn run(
+impl Line {
+    pub(super) fn new(name: &str, sent: Checksum, found: Checksum) -> Self {
+        let name = name.to_owned();
+        Self { name, sent, found }
+    }
+}
+
+/// Says what was sent, and compares the results of the template `orders-payments` with it.
+pub(super) async fn orders(
     (dir, live): (&Path, &Live),
     cluster: &Cluster,
     prefix: &str,
     ledger: &Ledger,
-) -> Result<(), Failure> {
+) -> Result<Vec<Line>, Failure> {
     let sent = Checksum::of(ledger.rows());
     let view = format!("{prefix}order_payment_status");
     let letters = by_cause(&committed(cluster, &format!("dlq.{view}")).await?);
@@ -141,11 +148,7 @@ pub(super) async fn run(
     for record in committed(cluster, &view).await? {
         written.add(record.offset.to_string().as_bytes());
     }
-    let line = |name: &str, sent, found| Line {
-        name: name.to_owned(),
-        sent,
-        found,
-    };
+    let line = Line::new;
     let warehouse = dir.join("lake");
     let (lake, changes) = (lake(&warehouse).await?, changes(&warehouse).await?);
     let mut lines = vec![
@@ -170,12 +173,17 @@ pub(super) async fn run(
     }
     let broken: u64 = ledger.broken.values().map(|cause| cause.count).sum();
     println!(
-        "\n{} sent, of which {} were copies and {} were broken\n\n{}",
+        "\n{} sent, of which {} were copies and {} were broken",
         counted(count(ledger.events), "event"),
         thousands(count(ledger.copies)),
         thousands(count(broken)),
-        table(&lines)
     );
+    Ok(lines)
+}
+
+/// Prints the comparison. A difference is an error.
+pub(super) fn verdict(lines: &[Line]) -> Result<(), Failure> {
+    println!("\n{}", table(lines));
     match lines.iter().filter(|line| line.sent != line.found).count() {
         0 => {
             println!("\nEverything that was sent has arrived, and counts exactly once.");

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use mainstem_sql::JobListing;
 
+use super::Run;
 use super::events::Generator;
 use crate::output::thousands;
 
 /// The numbers on the screen.
 #[derive(Clone, Debug, Default)]
-struct Flow {
+pub(super) struct Flow {
     /// The name of the database.
     database: &'static str,
     orders: u64,
@@ -28,29 +29,41 @@ struct Stage {
 }
 
 impl Flow {
-    fn new(database: &'static str, generator: &Generator, jobs: &[JobListing]) -> Self {
+    pub(super) fn new(run: &Run, generator: &Generator, jobs: &[JobListing]) -> Self {
         let topic = |name| generator.ledger.by_topic.get(name).copied().unwrap_or(0);
-        let stage = |at: usize| {
-            let report = jobs.get(at).and_then(|job| job.report.as_ref());
-            report.map_or_else(Stage::default, |report| Stage {
+        let report = |name| {
+            jobs.iter()
+                .find(|job| *job.name == *run.name(name))?
+                .report
+                .as_ref()
+        };
+        let stage = |name| {
+            report(name).map_or_else(Stage::default, |report| Stage {
                 rows: report.written,
                 lag: Duration::from_millis(report.delay_ms).as_secs_f64(),
             })
         };
-        let letters = jobs.first().and_then(|view| view.report.as_ref());
+        let letters = report("order_payment_status");
         let letters = letters.map(|report| report.dead_letters.clone());
         Self {
-            database,
+            database: run.live.name(),
             orders: topic("orders"),
             payments: topic("payments"),
-            view: stage(0),
-            live: stage(1),
-            lake: stage(2),
+            view: stage("order_payment_status"),
+            live: stage("live"),
+            lake: stage("lake"),
             dead_letters: letters.unwrap_or_default().into_iter().collect(),
         }
     }
 
-    /// The block for a terminal. `before` is the flow a few seconds ago.
+    /// `before` is the flow so many seconds ago.
+    pub(super) fn panel(&self, before: &Self, seconds: u64) -> Panel {
+        Panel {
+            block: self.drawn(before, seconds),
+            line: self.line(),
+        }
+    }
+
     fn drawn(&self, before: &Self, seconds: u64) -> Vec<String> {
         let rate = |now: u64, before: u64| {
             let rate = now.saturating_sub(before) / seconds.max(1);
@@ -86,7 +99,6 @@ impl Flow {
         lines
     }
 
-    /// One line for a log.
     fn line(&self) -> String {
         let dead: u64 = self.dead_letters.iter().map(|(_, count)| count).sum();
         format!(
@@ -105,43 +117,36 @@ impl Flow {
     }
 }
 
-fn number(count: u64) -> String {
+pub(super) fn number(count: u64) -> String {
     thousands(i64::try_from(count).unwrap_or(i64::MAX))
+}
+
+/// One pipeline on the screen.
+pub(super) struct Panel {
+    /// For a terminal.
+    pub(super) block: Vec<String>,
+    /// For a log.
+    pub(super) line: String,
 }
 
 pub(super) struct Screen {
     redraws: bool,
     /// Lines of the block that is on the screen.
     height: usize,
-    before: Flow,
 }
 
 impl Screen {
-    pub(super) fn new(headless: bool, database: &'static str) -> Self {
+    pub(super) fn new(headless: bool) -> Self {
         Self {
             redraws: !headless && std::io::stdout().is_terminal(),
             height: 0,
-            before: Flow {
-                database,
-                ..Flow::default()
-            },
         }
     }
 
-    /// Shows the whole run, with average rates.
-    pub(super) fn finish(&mut self, generator: &Generator, jobs: &[JobListing], seconds: u64) {
-        self.before = Flow {
-            database: self.before.database,
-            ..Flow::default()
-        };
-        self.show(generator, jobs, seconds);
-    }
-
-    /// Shows what has happened since the last call.
-    pub(super) fn show(&mut self, generator: &Generator, jobs: &[JobListing], seconds: u64) {
-        let flow = Flow::new(self.before.database, generator, jobs);
+    pub(super) fn show(&mut self, panels: &[Panel]) {
         let text = if self.redraws {
-            let lines = flow.drawn(&self.before, seconds);
+            let blocks: Vec<_> = panels.iter().map(|panel| &*panel.block).collect();
+            let lines = blocks.join(&String::new());
             let up = match self.height {
                 0 => "\n".to_owned(),
                 height => format!("\x1b[{height}A"),
@@ -153,9 +158,9 @@ impl Screen {
                 .collect();
             up + &lines
         } else {
-            flow.line() + "\n"
+            let lines: Vec<_> = panels.iter().map(|panel| &*panel.line).collect();
+            lines.join(" · ") + "\n"
         };
-        self.before = flow;
         // Continue if the screen can't be written. Only the result counts.
         let mut out = std::io::stdout().lock();
         let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());

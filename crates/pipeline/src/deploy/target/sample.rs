@@ -56,7 +56,7 @@ pub(super) async fn key_findings(
         };
         let mut sample = KeySample::default();
         read_end(cluster, &topic, SAMPLE_RECORDS, |record| {
-            sample.add(record.key.as_deref())
+            sample.add(record.key.as_deref());
         })
         .await?;
         let partitions = spec

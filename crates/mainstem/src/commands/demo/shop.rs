@@ -1,0 +1,174 @@
+//! Plays the shop: sends orders, payments and clicks, shows their way, and checks the results.
+
+use std::time::{Duration, Instant};
+
+use mainstem_client::when::now_ms;
+use mainstem_client::{ClientError, Deliveries, NewRecord, Producer, ProducerOptions};
+use mainstem_pipeline::Template;
+use mainstem_sql::{JobListing, Session};
+use tokio::time::timeout;
+
+use super::chaos::Chaos;
+use super::clicks::{self, Clicks};
+use super::events::{Event, Generator};
+use super::reconcile::{self, failed};
+use super::screen::{Flow, Screen};
+use super::traffic::Traffic;
+use super::{DRAIN_MAX, Run};
+use crate::cli::DemoOptions;
+use crate::failure::Failure;
+
+/// Events are sent in this many steps per second.
+const TICKS: u64 = 50;
+/// How long to wait for the numbers on the screen.
+const SHOW_MAX: Duration = Duration::from_millis(200);
+
+pub(super) struct Shop<'a> {
+    run: &'a Run,
+    options: &'a DemoOptions,
+    /// Each part exists if its template runs.
+    orders: Option<Generator>,
+    traffic: Option<Traffic>,
+    session: Session,
+    screen: Screen,
+    shown: Flow,
+}
+
+impl<'a> Shop<'a> {
+    pub(super) async fn play(run: &'a Run, options: &'a DemoOptions) -> Result<(), Failure> {
+        let session = run.apply().await?;
+        let runs = |template| run.templates.contains(&template);
+        let traffic = || Traffic::new(run, Clicks::new(options.seed, options.seconds, now_ms()));
+        let mut shop = Self {
+            run,
+            options,
+            orders: runs(Template::ORDERS_PAYMENTS).then(|| Generator::new(options.seed)),
+            traffic: runs(Template::ANOMALY_DETECTION)
+                .then(traffic)
+                .transpose()?,
+            session,
+            screen: Screen::new(options.headless),
+            shown: Flow::default(),
+        };
+        shop.send().await?;
+        shop.drain().await?;
+        shop.reconcile().await
+    }
+
+    /// Sends events at the requested rate, and waits until all are stored.
+    async fn send(&mut self) -> Result<(), Failure> {
+        let (run, mut chaos, mut deliveries) =
+            (self.run, Chaos::new(self.options), Deliveries::default());
+        let producer = Producer::new(&run.cluster, ProducerOptions::default());
+        let send = async |event: Event, partition| {
+            let topic = run.name(event.topic);
+            let record = NewRecord::new(
+                &topic,
+                Some(event.key.as_bytes()),
+                Some(event.value.as_bytes()),
+            );
+            producer
+                .send(NewRecord {
+                    partition,
+                    timestamp: now_ms(),
+                    ..record
+                })
+                .await
+                .map_err(ClientError::from)
+        };
+        let (began, ticks) = (Instant::now(), self.options.seconds.saturating_mul(TICKS));
+        for tick in 1..=ticks {
+            for event in self.events(tick, ticks) {
+                deliveries.push(send(event, None).await?);
+            }
+            deliveries.check().map_err(ClientError::from)?;
+            if tick % TICKS == 0 {
+                self.glance().await;
+                chaos.strike(run);
+            }
+            tokio::time::sleep_until((began + Duration::from_millis(1000 * tick / TICKS)).into())
+                .await;
+        }
+        deliveries.settle().await.map_err(ClientError::from)?;
+        if let Some(traffic) = &mut self.traffic {
+            for partition in 0..clicks::PARTITIONS {
+                deliveries.push(send(traffic.clicks.closing_click(), Some(partition)).await?);
+            }
+        }
+        Ok(deliveries.settle().await.map_err(ClientError::from)?)
+    }
+
+    fn events(&mut self, tick: u64, ticks: u64) -> Vec<Event> {
+        let (now, mut events) = (jiff::Timestamp::now().to_string(), Vec::new());
+        if let Some(orders) = &mut self.orders {
+            while orders.ledger.events < self.options.rate * tick / TICKS {
+                events.extend(orders.next(&now));
+            }
+        }
+        if let Some(traffic) = &mut self.traffic {
+            events.extend(traffic.clicks.until(tick as f64 / ticks as f64));
+        }
+        events
+    }
+
+    /// Without an answer in time, the screen stays as it is.
+    async fn glance(&mut self) {
+        if let Some(traffic) = &mut self.traffic {
+            let _ = timeout(SHOW_MAX, traffic.look(self.run)).await;
+        }
+        if let Ok(Ok(jobs)) = timeout(SHOW_MAX, self.session.jobs()).await {
+            self.show(&jobs, 1);
+        }
+    }
+
+    fn show(&mut self, jobs: &[JobListing], seconds: u64) {
+        let mut panels = Vec::new();
+        if let Some(orders) = &self.orders {
+            let flow = Flow::new(self.run, orders, jobs);
+            panels.push(flow.panel(&self.shown, seconds));
+            self.shown = flow;
+        }
+        panels.extend(self.traffic.as_ref().map(Traffic::panel));
+        self.screen.show(&panels);
+    }
+
+    /// Waits for the jobs, then shows the whole run with average rates.
+    async fn drain(&mut self) -> Result<(), Failure> {
+        let drained = timeout(DRAIN_MAX, self.session.catch_up()).await;
+        drained
+            .map_err(|_| Failure::no("the pipeline didn't finish in time"))?
+            .map_err(failed)?;
+        let jobs = self.session.jobs().await.map_err(failed)?;
+        for job in &jobs {
+            if let Some(cause) = job.report.as_ref().and_then(|report| report.failure()) {
+                return Err(Failure::no(format!("{} has failed: {cause}", job.name)));
+            }
+        }
+        if let Some(traffic) = &mut self.traffic {
+            traffic.wait_for_alert(self.run).await;
+        }
+        self.shown = Flow::default();
+        self.show(&jobs, self.options.seconds);
+        Ok(())
+    }
+
+    async fn reconcile(&self) -> Result<(), Failure> {
+        let (run, mut lines) = (self.run, Vec::new());
+        if let Some(Generator { ledger, .. }) = &self.orders {
+            ledger.write(&run.dir.path)?;
+            lines.extend(
+                reconcile::orders(
+                    (&run.dir.path, &run.live),
+                    &run.cluster,
+                    &run.prefix,
+                    ledger,
+                )
+                .await?,
+            );
+        }
+        if let Some(traffic) = &self.traffic {
+            lines.extend(traffic.compare(run).await?);
+        }
+        reconcile::verdict(&lines)
+    }
+}

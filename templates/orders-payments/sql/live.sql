@@ -1,0 +1,3 @@
+-- For PostgreSQL, write connector = 'postgres' and a url in place of the path.
+CREATE SINK "${prefix}live" FROM "${prefix}order_payment_status"
+WITH (connector = 'sqlite', path = '${data}/live.db', table = 'order_payment_status');
