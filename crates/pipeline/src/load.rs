@@ -8,7 +8,7 @@ mod quality;
 pub(crate) mod reader;
 mod statements;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod topics;
 pub(crate) mod tree;
 mod vars;

@@ -329,3 +329,8 @@ fn time_in_sql_works() {
 fn the_guarantees_of_sql_work() {
     check("docs/sql/guarantees.md", 0);
 }
+
+#[test]
+fn the_page_about_testing_pipelines_works() {
+    check("docs/pipelines/testing.md", 0);
+}

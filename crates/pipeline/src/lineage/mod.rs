@@ -185,3 +185,6 @@ fn reach<'a>(
     }
     found
 }
+
+#[cfg(test)]
+mod tests;

@@ -11,7 +11,7 @@ use crate::limits::FILE_BYTES;
 use crate::testing::Suite;
 use crate::{Folder, MANIFEST, Pipeline, Vars, lint};
 
-fn load(case: &str) -> Result<Pipeline, String> {
+pub(crate) fn load(case: &str) -> Result<Pipeline, String> {
     let case = format!("{MANIFEST}\n{case}");
     let files: BTreeMap<_, _> = case
         .split("\n== ")
@@ -25,7 +25,7 @@ fn load(case: &str) -> Result<Pipeline, String> {
         .map_err(|problems| problems.to_string().replace("\n\n", "\n"))
 }
 
-fn golden(path: &str, rewrite: impl Fn(&str) -> String) {
+pub(crate) fn golden(path: &str, rewrite: impl Fn(&str) -> String) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
     let old = std::fs::read_to_string(&path).unwrap();
     let new = rewrite(&old);

@@ -105,30 +105,7 @@ fn step(reader: &mut Reader, pipeline: &Pipeline, node: &Node) -> Option<Step> {
 
 fn record(reader: &mut Reader, inlet: &Inlet<'_>, partitions: i32, node: &Node) -> Option<Given> {
     let (deleted, raw) = (node.get("_delete"), node.get("_raw"));
-    let mut row: Vec<&Node> = node
-        .children()
-        .iter()
-        .filter(|entry| !SPECIAL.contains(&entry.key.as_str()))
-        .collect();
-    if row
-        .first()
-        .copied()
-        .into_iter()
-        .chain(deleted)
-        .chain(raw)
-        .count()
-        > 1
-    {
-        return reader.refuse(
-            node,
-            "a record has either fields, or _delete, or _raw",
-            "write one record for each",
-        );
-    }
-    row.extend(reader.entries(deleted));
-    for entry in &row {
-        check_field(reader, entry, &inlet.fields(), &SPECIAL);
-    }
+    let row = fields(reader, inlet, node)?;
     let key = node.get("_key").map(plain).or_else(|| inlet.key(&row));
     let value = match (deleted, raw) {
         (Some(_), _) if key.is_none() => {
@@ -182,6 +159,37 @@ fn record(reader: &mut Reader, inlet: &Inlet<'_>, partitions: i32, node: &Node) 
         breach: inlet.breach(value.as_deref()),
         value,
     })
+}
+
+/// The fields of a record, or those of the key that it deletes.
+fn fields<'a>(reader: &mut Reader, inlet: &Inlet<'_>, node: &'a Node) -> Option<Vec<&'a Node>> {
+    let (deleted, raw) = (node.get("_delete"), node.get("_raw"));
+    let known = inlet.fields();
+    let mut row: Vec<&Node> = node
+        .children()
+        .iter()
+        .filter(|entry| !SPECIAL.contains(&entry.key.as_str()))
+        .collect();
+    if row
+        .first()
+        .copied()
+        .into_iter()
+        .chain(deleted)
+        .chain(raw)
+        .count()
+        > 1
+    {
+        return reader.refuse(
+            node,
+            "a record has either fields, or _delete, or _raw",
+            "write one record for each",
+        );
+    }
+    row.extend(reader.entries(deleted));
+    for entry in &row {
+        check_field(reader, entry, &known, &SPECIAL);
+    }
+    Some(row)
 }
 
 fn event_time(schema: &TopicSchema, row: &[&Node], written: Option<i64>) -> Option<EventTime> {

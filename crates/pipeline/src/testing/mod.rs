@@ -81,3 +81,6 @@ impl<'a> Suite<'a> {
         outcome
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -65,7 +65,7 @@ impl<'a> Inlet<'a> {
             .map_or(Format::Json, |schema| schema.format)
     }
 
-    pub(super) fn is_debezium(&self) -> bool {
+    fn is_debezium(&self) -> bool {
         self.format().is_debezium()
     }
 

@@ -1,6 +1,7 @@
 //! Runs the views of a script on the log in memory, one after the other. Sinks don't run.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use mainstem_client::{NewRecord, Record};
 use mainstem_jobs::{
@@ -57,12 +58,18 @@ pub struct Scene {
 }
 
 impl Scene {
-    /// Writes records to topics that exist.
+    /// Writes records to topics that exist. The clock moves on to the newest one, because a record from the future expires nothing.
     pub fn produce<'a>(
         &self,
-        records: impl Iterator<Item = NewRecord<'a>>,
+        records: impl Iterator<Item = NewRecord<'a>> + Clone,
     ) -> Result<(), SqlError> {
         let mut client = self.log.client(Faults::None);
+        let ahead = records
+            .clone()
+            .map(|record| record.timestamp.saturating_sub(client.now()));
+        self.log.advance(Duration::from_millis(
+            ahead.fold(0, i64::max).unsigned_abs(),
+        ));
         let written = run_now(async {
             client.claim(&Str::from("producer")).await?;
             client.commit(records).await
