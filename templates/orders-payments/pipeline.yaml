@@ -13,11 +13,15 @@ topics:
     partitions: 3
     key: order_id
     retention: forever
+    schema: schemas/order.json
+    events: [OrderPlaced]
     load: 1MB/s
   ${prefix}payments:
     partitions: 3
     key: order_id
     retention: forever
+    schema: schemas/payment.json
+    events: [PaymentAttempted]
     load: 1MB/s
 
 sinks:

@@ -155,11 +155,18 @@ impl Generator {
 
     /// The next event. One in fifty is sent twice.
     pub(super) fn next(&mut self, now: &str) -> Vec<Event> {
-        let (event, cause) = match self.random(100) {
+        let (mut event, cause) = match self.random(100) {
             0..2 => self.broken(now),
             2..55 => (self.order(now), None),
             _ => (self.payment(now), None),
         };
+        // Every event has these fields, unless it was cut off.
+        if let Some(fields) = event.value.strip_suffix('}') {
+            let id = self.ledger.events;
+            event.value = format!(
+                r#"{fields},"event_id":"shop-{id}","event_time":"{now}","source":"demo-shop","schema_version":1}}"#
+            );
+        }
         let copies = if self.random(50) == 0 { 2 } else { 1 };
         self.ledger.note(&event, copies, cause);
         (0..copies).map(|_| event.clone()).collect()
