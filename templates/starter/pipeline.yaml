@@ -24,6 +24,7 @@ sinks:
     from: customer_totals
     connector: sqlite
     path: ${data}/shop.db
+    refill: true                # after the view changes, empty the table and fill it again
 
 # A row that breaks a rule raises an alert.
 quality:

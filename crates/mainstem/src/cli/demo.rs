@@ -24,7 +24,7 @@ pub(crate) struct DemoOptions {
     /// Print a line every second instead of redrawing the screen.
     #[arg(long)]
     pub(crate) headless: bool,
-    /// Write the live table to a PostgreSQL database instead of SQLite.
+    /// Write the live table to a PostgreSQL database instead of SQLite. For cdc-to-warehouse: the server to use.
     #[arg(long, value_name = "URL")]
     pub(crate) postgres: Option<String>,
     /// Kill the node and the worker again and again with kill -9, and disturb the database.

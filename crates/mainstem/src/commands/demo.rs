@@ -8,6 +8,7 @@ mod pipelines;
 mod reconcile;
 mod screen;
 mod shop;
+mod templates;
 mod traffic;
 
 use std::net::SocketAddr;
@@ -48,6 +49,16 @@ struct Run {
 }
 
 pub(crate) async fn run(global: &Global, options: &DemoOptions) -> Result<(), Failure> {
+    match options.template {
+        Some(Template::CDC_TO_WAREHOUSE) => templates::cdc_to_warehouse(global, options).await,
+        Some(Template::MICROSERVICE_FANOUT) => {
+            templates::microservice_fanout(global, options).await
+        }
+        _ => run_shop(global, options).await,
+    }
+}
+
+async fn run_shop(global: &Global, options: &DemoOptions) -> Result<(), Failure> {
     let run = Run::begin(global, options).await?;
     run.introduce();
     let result = Shop::play(&run, options).await;

@@ -97,6 +97,13 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
     must(example("postgres")?.arg(server.dir.path()))?;
     if which == Which::Mainstem {
         demo(&server, profile)?;
+        let capture = [
+            "demo",
+            "--template=cdc-to-warehouse",
+            "--chaos",
+            "--seconds=10",
+        ];
+        must(Command::new(binary(profile)?).args(capture))?;
     }
     sink(&server, which, profile)
 }

@@ -18,7 +18,7 @@ pub(super) async fn run(global: &Global, options: &ApplyOptions) -> Result<(), F
     };
     let plan = target
         .apply(&pipeline, consent, |progress| {
-            target::report(global, progress)
+            target::report(global, progress);
         })
         .await?;
     for note in &plan.notes {

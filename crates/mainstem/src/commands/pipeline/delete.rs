@@ -22,7 +22,7 @@ pub(super) async fn run(global: &Global, options: &DeleteOptions) -> Result<(), 
     confirm(global, &format!("delete pipeline {name} {scope}")).await?;
     target
         .delete(&name, options.with_data, |progress| {
-            target::report(global, progress)
+            target::report(global, progress);
         })
         .await?;
     say(global, &format!("deleted pipeline {name} {scope}"));

@@ -1,0 +1,148 @@
+//! Runs the templates that involve other systems, such as a database or services. A [`Scenario`] plays those systems.
+
+mod cdc;
+mod fanout;
+
+use std::time::{Duration, Instant};
+
+use mainstem_client::Cluster;
+use mainstem_pipeline::deploy::{Consent, Target};
+use mainstem_pipeline::{Pipeline, Template, Vars};
+use mainstem_sql::Session;
+
+use super::reconcile::{Line, failed, verdict};
+use super::{DRAIN_MAX, cluster_options};
+use crate::cli::{DemoOptions, Global};
+use crate::commands::own_process::{Node, Scratch, free_address};
+use crate::failure::Failure;
+
+pub(super) use cdc::run as cdc_to_warehouse;
+pub(super) use fanout::run as microservice_fanout;
+
+/// The workload runs in this many steps per second. Each step is a database transaction.
+const TICKS: u64 = 10;
+const TICK: Duration = Duration::from_millis(1000 / TICKS);
+/// Chaos kills the node every three seconds.
+const TICKS_PER_KILL: u64 = 3 * TICKS;
+
+/// The systems around a pipeline, with a ledger of the expected results.
+trait Scenario {
+    /// Runs the workload until it has made this many events in all.
+    async fn advance(&mut self, events: u64) -> Result<(), Failure>;
+
+    /// One line of progress.
+    fn status(&self) -> String;
+
+    /// Whether the topics have all events, and the scenario's own consumers have read them.
+    fn is_drained(&self) -> bool;
+
+    /// Compares the results with the ledger.
+    async fn compare(&self) -> Result<Vec<Line>, Failure>;
+}
+
+/// A node that runs a template.
+struct Deployment {
+    cluster: Cluster,
+    session: Session,
+    node: Node,
+}
+
+/// Creates the directory of a run.
+fn scratch(global: &Global, options: &DemoOptions) -> Result<Scratch, Failure> {
+    if global.names_cluster() {
+        return Err(Failure::usage(
+            "the demo of this template starts its own node",
+            "remove --bootstrap and MAINSTEM_BOOTSTRAP   ·   for your cluster: mainstem pipeline init --template NAME",
+        ));
+    }
+    let dir = Scratch::new("demo", options.keep)?;
+    if options.keep {
+        println!("data is kept in {}", dir.path.display());
+    }
+    Ok(dir)
+}
+
+impl Deployment {
+    async fn start(
+        template: Template,
+        vars: &Vars,
+        dir: &Scratch,
+        options: &DemoOptions,
+    ) -> Result<Self, Failure> {
+        let http = free_address(options.http)?;
+        let node = Node::start(&dir.path, Some(http))?;
+        let pipeline = Pipeline::load(&template.folder(), vars).map_err(failed)?;
+        let cluster = node.connect().await?;
+        let target = Target::connect(node.endpoints()).await.map_err(failed)?;
+        let applied = target.apply(&pipeline, Consent::default(), |_| {}).await;
+        applied.map_err(failed)?;
+        println!(
+            "node {}   ·   console http://{http} until the demo ends",
+            node.address
+        );
+        println!(
+            "{}   ·   get its files: mainstem pipeline init --template {}\n",
+            template.summary, template.name
+        );
+        let mut session = Session::new(cluster_options(&node.address), dir.path.clone());
+        session.follow(pipeline.places.into_keys());
+        Ok(Self {
+            session,
+            cluster,
+            node,
+        })
+    }
+
+    /// Runs the workload at the requested rate, then reconciles.
+    async fn play(
+        &mut self,
+        scenario: &mut impl Scenario,
+        options: &DemoOptions,
+    ) -> Result<(), Failure> {
+        let began = Instant::now();
+        let mut ticks = tokio::time::interval(TICK);
+        for tick in 1..=options.seconds.saturating_mul(TICKS) {
+            ticks.tick().await;
+            scenario.advance(options.rate * tick / TICKS).await?;
+            if tick % TICKS == 0 {
+                show(scenario, began);
+            }
+            if options.chaos && tick % TICKS_PER_KILL == 0 {
+                announce("the node is killed, and starts again");
+                self.node.process.kill();
+            }
+        }
+        let drained = tokio::time::timeout(DRAIN_MAX, self.drain(scenario)).await;
+        show(scenario, began);
+        // After a timeout, the table shows what is missing.
+        let is_late = drained.ok().transpose()?.is_none();
+        verdict(&scenario.compare().await?)?;
+        match is_late {
+            true => Err(Failure::no("the pipeline didn't finish in time")),
+            false => Ok(()),
+        }
+    }
+
+    async fn drain(&mut self, scenario: &impl Scenario) -> Result<(), Failure> {
+        while !scenario.is_drained() {
+            tokio::time::sleep(TICK).await;
+        }
+        self.session
+            .catch_up()
+            .await
+            .map_err(|error| Failure::no(error.message))
+    }
+}
+
+fn show(scenario: &impl Scenario, began: Instant) {
+    println!(
+        "{:>3.0} s  {}",
+        began.elapsed().as_secs_f64(),
+        scenario.status()
+    );
+}
+
+/// Prints a fault between the lines of progress.
+fn announce(fault: &str) {
+    println!("    !  {fault}");
+}

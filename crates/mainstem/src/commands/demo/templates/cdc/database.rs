@@ -1,0 +1,156 @@
+//! The demo's own database on a PostgreSQL server. The server's other databases stay untouched.
+
+use std::error::Error;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::time::Duration;
+
+use mainstem_pipeline::Vars;
+use tokio_postgres::config::Host;
+use tokio_postgres::{Client, Config, NoTls};
+
+use crate::failure::Failure;
+use crate::output::warn;
+
+const CONNECT_MAX: Duration = Duration::from_secs(10);
+const DEFAULT_PORT: u16 = 5432;
+const NEEDS: &str =
+    "the demo needs a server with wal_level=logical, and a user with CREATEDB and REPLICATION";
+const IS_SUITABLE: &str = "SELECT 1 FROM pg_roles
+    WHERE rolname = current_user AND (rolsuper OR rolreplication) AND current_setting('wal_level') = 'logical'";
+
+/// Exists until it is dropped, also with `--keep`: a forgotten replication slot would fill the server's disk.
+pub(super) struct Database {
+    server: Config,
+    host: String,
+    name: String,
+    client: Client,
+}
+
+impl Database {
+    pub(super) async fn create(url: &str) -> Result<Self, Failure> {
+        let invalid = || {
+            Failure::usage(
+                "--postgres needs a URL with a user and a host",
+                "for example: postgres://user:password@localhost/postgres",
+            )
+        };
+        let mut server: Config = url.parse().map_err(|_| invalid())?;
+        server.connect_timeout(CONNECT_MAX);
+        let ([Host::Tcp(host)], Some(_)) = (server.get_hosts(), server.get_user()) else {
+            return Err(invalid());
+        };
+        let client = connect(&server).await?;
+        if client
+            .query(IS_SUITABLE, &[])
+            .await
+            .map_err(refused)?
+            .is_empty()
+        {
+            return Err(Failure::with_hint(
+                "PostgreSQL doesn't allow logical replication",
+                NEEDS,
+            ));
+        }
+        let name = format!("mainstem_demo_{}", std::process::id());
+        client
+            .batch_execute(&format!("CREATE DATABASE {name}"))
+            .await
+            .map_err(refused)?;
+        println!("PostgreSQL database {name} on {host}, until the demo ends");
+        let mut database = Self {
+            host: host.clone(),
+            server,
+            name,
+            client,
+        };
+        database.client = connect(database.server.clone().dbname(&database.name)).await?;
+        Ok(database)
+    }
+
+    /// The variables of the template. The password goes to a file in `dir`, so that the cluster doesn't store it.
+    pub(super) fn vars(&self, dir: &Path) -> Result<Vars, Failure> {
+        let secret = dir.join("password");
+        let mut file = std::fs::File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&secret)?;
+        file.write_all(self.server.get_password().unwrap_or_default())?;
+        let port = self.server.get_ports().first().unwrap_or(&DEFAULT_PORT);
+        let vars = [
+            ("data", dir.display().to_string()),
+            ("host", self.host.clone()),
+            ("port", port.to_string()),
+            ("database", self.name.clone()),
+            ("slot", self.name.clone()),
+            (
+                "user",
+                self.server.get_user().unwrap_or_default().to_owned(),
+            ),
+            ("password", format!("${{file:{}}}", secret.display())),
+        ];
+        Ok(vars.map(|(name, value)| (name.to_owned(), value)).into())
+    }
+
+    pub(super) async fn execute(&self, script: &str) -> Result<(), Failure> {
+        self.client.batch_execute(script).await.map_err(refused)
+    }
+
+    /// Runs a query with one text column.
+    pub(super) async fn texts(&self, query: &str) -> Result<Vec<String>, Failure> {
+        let rows = self.client.query(query, &[]).await.map_err(refused)?;
+        rows.iter()
+            .map(|row| row.try_get(0).map_err(refused))
+            .collect()
+    }
+
+    /// Drops the database with its slots. PostgreSQL refuses until it notices that the connector is gone.
+    async fn remove(&self) -> Result<(), Failure> {
+        let client = connect(&self.server).await?;
+        let statement = format!("DROP DATABASE {} WITH (FORCE)", self.name);
+        while client.batch_execute(&statement).await.is_err() {
+            tokio::time::sleep(super::TICK).await;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Database {
+    /// This also runs after Ctrl-C. It blocks the command's runtime, so it needs a thread with its own.
+    fn drop(&mut self) {
+        let remove = || {
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()
+                .ok()?;
+            runtime.block_on(async {
+                tokio::time::timeout(CONNECT_MAX, self.remove())
+                    .await
+                    .ok()?
+                    .ok()
+            })
+        };
+        let removed = std::thread::scope(|scope| scope.spawn(remove).join());
+        if !matches!(removed, Ok(Some(()))) {
+            warn(&format!(
+                "the demo's replication slot still holds WAL on {}. Run: DROP DATABASE {}",
+                self.host, self.name
+            ));
+        }
+    }
+}
+
+async fn connect(config: &Config) -> Result<Client, Failure> {
+    let (client, connection) = config.connect(NoTls).await.map_err(refused)?;
+    tokio::spawn(connection);
+    Ok(client)
+}
+
+fn refused(error: impl Error) -> Failure {
+    let cause = error
+        .source()
+        .map_or_else(|| error.to_string(), ToString::to_string);
+    Failure::with_hint(format!("PostgreSQL: {cause}"), NEEDS)
+}
