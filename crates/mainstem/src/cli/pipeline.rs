@@ -11,7 +11,10 @@ use mainstem_pipeline::Template;
 #[derive(Debug, Subcommand)]
 #[command(before_help = "Examples:
   mainstem pipeline init shop
-  mainstem pipeline lint shop")]
+  mainstem pipeline lint shop
+  mainstem pipeline test shop
+  mainstem pipeline plan shop
+  mainstem pipeline apply shop")]
 pub(crate) enum PipelineCommand {
     /// Start a pipeline from a template. Never replaces a file.
     Init(InitOptions),
