@@ -44,6 +44,8 @@ pub(super) struct Column {
     pub(super) is_row_number: bool,
     /// `None` if the watermark says nothing about its values.
     pub(super) time: Option<EventTime>,
+    /// The same, if an outer join has added nulls. Only another join can use it.
+    pub(super) padded_time: Option<EventTime>,
     /// The windows whose start or end it is.
     pub(super) windows: Option<Windows>,
     /// The hidden column of [`super::time`].
@@ -51,6 +53,11 @@ pub(super) struct Column {
 }
 
 impl Column {
+    /// How far the values that aren't null trail the watermark.
+    pub(super) fn trail(&self) -> Option<i64> {
+        self.time.or(self.padded_time).map(|time| time.trail)
+    }
+
     /// Where the whole value comes from.
     pub(super) fn source(&self) -> Option<&Origin> {
         match &self.origin {

@@ -371,6 +371,7 @@ fn side_column(column: &Column, key: Option<Origin>, share: Share) -> Column {
         is_null_free: column.is_null_free && is_whole,
         is_row_number: column.is_row_number && is_whole,
         time: column.time.filter(|_| is_whole),
+        padded_time: column.padded_time,
         is_ticket: column.is_ticket,
         windows: column.windows.filter(|_| is_whole),
     }

@@ -6,7 +6,7 @@ use datafusion::logical_expr::{Expr, WindowFrame, WindowFrameBound, WindowFrameU
 
 use crate::error::SqlError;
 use crate::limits::FRAME_ROWS_MAX;
-use crate::span::DAY;
+use crate::span;
 use crate::stage::Reach;
 
 const BOUNDED: &str = "use a frame such as ROWS BETWEEN 9 PRECEDING AND CURRENT ROW";
@@ -86,15 +86,10 @@ fn rows(count: u64) -> Result<Reach, SqlError> {
     }
 }
 
-/// The length of an interval, rounded up.
+/// The length of an interval.
 fn microseconds(bound: &ScalarValue) -> Result<i64, SqlError> {
-    match bound {
-        ScalarValue::IntervalMonthDayNano(Some(length))
-            if length.months == 0 && length.days >= 0 && length.nanoseconds >= 0 =>
-        {
-            let rest = length.nanoseconds.saturating_add(999) / 1000;
-            Ok(DAY.saturating_mul(length.days.into()).saturating_add(rest))
-        }
+    match span::micros(bound) {
+        Some(length @ 0..) => Ok(length),
         _ => Err(
             SqlError::new("RANGE needs a positive interval of a fixed length")
                 .hint("use days or a shorter unit: INTERVAL '30' DAY PRECEDING"),

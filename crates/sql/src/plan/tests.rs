@@ -47,7 +47,7 @@ fn what_isnt_served_is_refused_with_a_remedy() {
         ),
         (
             "SELECT c.id, v.id AS view FROM clicks c JOIN views v ON c.customer = v.customer",
-            "joining two sources would store all of their rows forever | declare v as a TABLE with a PRIMARY KEY, or add a time bound to ON: v.<time> BETWEEN c.<time> AND c.<time> + INTERVAL '1' HOUR",
+            "joining two sources would store all of their rows forever | declare v as a TABLE with a PRIMARY KEY, or add a time bound to ON: v.ts BETWEEN c.ts AND c.ts + INTERVAL '1' HOUR",
         ),
         (
             "SELECT o.id, c.url FROM orders o LEFT JOIN clicks c ON c.customer = o.id",

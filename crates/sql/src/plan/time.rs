@@ -47,7 +47,7 @@ impl Fragment {
     /// Says that old rows can change again, such as after a join with a TABLE.
     pub(super) fn drop_time(&mut self) {
         for column in &mut self.columns {
-            (column.time, column.windows) = (None, None);
+            (column.time, column.padded_time, column.windows) = (None, None, None);
         }
     }
 

@@ -60,7 +60,15 @@ impl Walker {
                 return Err(SqlError::new("windows need rows that never change, and those of a TABLE or an aggregate do")
                     .hint("read the topic as a SOURCE with a WATERMARK, or GROUP BY date_trunc('minute', ts)"));
             }
-            if computed(input.plan.schema(), &input, &time).time.is_none() {
+            let known = computed(input.plan.schema(), &input, &time);
+            if known.padded_time.is_some() {
+                let message =
+                    format!("{time} is null in rows without a partner, so they have no window");
+                return Err(
+                    SqlError::new(message).hint("use the time of the left side of a LEFT JOIN")
+                );
+            }
+            if known.time.is_none() {
                 let name = time.try_as_col().map_or("ts", |column| column.name());
                 return Err(SqlError::new(format!(
                     "{time} has no watermark, so its windows would never close"
@@ -238,6 +246,7 @@ fn with_known(mut result: Fragment, known: &[Column], window: usize) -> Fragment
             origin: Some((vec![original(known).unwrap_or(at)], Share::Whole)),
             time: time.map(|time| EventTime { is_sorted, ..time }),
             windows: time.and(windows),
+            padded_time: None,
             ..known.clone()
         };
     }

@@ -1,6 +1,7 @@
 //! Compares windows with batch queries, whatever the steps, the order of partitions and the crashes.
 
 mod harness;
+mod joins;
 mod moving;
 
 use mainstem_client::Record;
@@ -151,6 +152,11 @@ fn crashes_change_nothing() {
 }
 
 fn check_crashes(sql: &str, seed: u64) {
+    check_crashes_against(sql, sql, seed);
+}
+
+/// Compares a view that crashes often with the query `batch`.
+fn check_crashes_against(sql: &str, batch: &str, seed: u64) {
     let log = MemoryLog::default();
     log.create("o", 1);
     log.create("v", 2);
@@ -166,7 +172,7 @@ fn check_crashes(sql: &str, seed: u64) {
         futures::executor::block_on(run(&mut client, &Job::new("v", &["o"]), body, &status))
             .unwrap();
     }
-    let wanted = batch_answer(sql, &records);
+    let wanted = batch_answer(batch, &records);
     assert_eq!(log.records("v").len(), wanted.len(), "{sql}");
     assert_eq!(rows(&log.records("v")), wanted, "{sql}");
 }

@@ -71,7 +71,7 @@ impl Conditions {
 fn narrowest(bounds: &[Bound], sides: &[Fragment; 2]) -> Result<([usize; 2], i64, i64), SqlError> {
     let untimed = |columns: [usize; 2]| {
         let mut columns = sides.iter().zip(columns);
-        columns.find(|(side, at)| side.columns[*at].time.is_none())
+        columns.find(|(side, at)| side.columns[*at].trail().is_none())
     };
     let closed = bounds.iter().filter_map(|bound| bound.closed(bounds));
     let best = closed.min_by_key(|(columns, low, high)| (untimed(*columns).is_some(), high - low));
@@ -107,9 +107,7 @@ fn event_time(side: &Fragment) -> Option<String> {
 fn unbounded(open: Option<&Bound>, sides: &[Fragment; 2]) -> SqlError {
     let [left, right] = [0, 1].map(|at| match open {
         Some(bound) => sides[at].name(bound.columns[at]),
-        None => {
-            event_time(&sides[at]).unwrap_or_else(|| format!("{}.<time>", table_name(&sides[at])))
-        }
+        None => event_time(&sides[at]).unwrap_or_else(|| format!("{}.ts", table_name(&sides[at]))),
     });
     let example = format!("{right} BETWEEN {left} AND {left} + INTERVAL '1' HOUR");
     let hint = match open {
