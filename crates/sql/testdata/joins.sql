@@ -39,6 +39,8 @@
 9 0 SELECT b.v, count(*) AS n FROM a LEFT JOIN b ON a.k = b.k AND b.ts BETWEEN a.ts AND a.ts + 9s GROUP BY 1 EMIT CHANGES
 - - , m AS (SELECT window_start, k, count(*) AS n FROM TUMBLE(a, ts, 10s) GROUP BY 1, 2) SELECT m.*, p.n AS before FROM m LEFT JOIN m p ON m.k = p.k AND p.window_start = m.window_start - 10s
 - - SELECT x.window_end, count(*) AS n FROM TUMBLE(a, ts, 10s) x JOIN TUMBLE(b, ts, 10s) y ON x.window_start = y.window_start AND x.window_end = y.window_end GROUP BY 1
+- - SELECT x.window_start, y.window_start AS other, count(*) AS n FROM TUMBLE(a, ts, 10s) x JOIN TUMBLE(b, ts, 10s) y ON y.ts BETWEEN x.ts AND x.ts + 9s GROUP BY 1, 2
+9 0 SELECT window_end, count(*) AS n FROM a JOIN TUMBLE(b, ts, 2s) y ON y.ts BETWEEN a.ts AND a.ts + 9s GROUP BY 1
 9 0 SELECT {pair}, t.name, u.name AS other FROM a LEFT JOIN t ON t.k = a.v JOIN b ON a.k = b.k AND b.ts BETWEEN a.ts AND a.ts + 9s LEFT JOIN t u ON u.k = b.v
 - - , j AS (SELECT ts, v, name FROM a JOIN t USING (k)), m AS (SELECT window_start, name, max(v) AS v FROM TUMBLE(j, ts, 10s) GROUP BY 1, 2) SELECT m.*, t.name AS other FROM m LEFT JOIN t ON t.k = m.v
 9 0 SELECT {pair} FROM (SELECT DISTINCT ON (id) * FROM (SELECT * FROM a UNION ALL SELECT * FROM a)) a JOIN b ON a.k = b.k AND b.ts BETWEEN a.ts AND a.ts + 9s

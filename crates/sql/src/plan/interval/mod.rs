@@ -50,13 +50,14 @@ impl Walker {
             })
         };
         let inputs = [input(0)?, input(1)?];
-        let times = [0, 1].map(|at| {
+        let mut times = [0, 1].map(|at| {
             event_times(
                 &sides[at],
                 &inputs[at],
                 singles[1 - at] == Singles::Unmatched,
             )
         });
+        separate_windows(&mut times, &conditions);
         let names = join
             .left
             .schema()
@@ -151,12 +152,26 @@ fn event_times(side: &Fragment, input: &JoinInput, is_padded: bool) -> Vec<Colum
             },
             false => Column {
                 time,
+                windows: time.and(column.windows),
 
                 ..Column::default()
             },
         }
     });
     columns.collect()
+}
+
+/// Later stages take columns with equal windows for bounds of one window. Across the sides, that holds only if the join equates them.
+fn separate_windows([left, right]: &mut [Vec<Column>; 2], conditions: &Conditions) {
+    let [one, other] = conditions.times;
+    let is_equated = conditions.reaches[0] == -conditions.reaches[1]
+        && left[one].windows == right[other].windows;
+    let shared = left[one].windows.filter(|_| is_equated);
+    for column in right.iter_mut().filter(|column| column.windows != shared) {
+        if left.iter().any(|known| known.windows == column.windows) {
+            column.windows = None;
+        }
+    }
 }
 
 /// How far a column trails the watermark after the join has held its row.
@@ -169,7 +184,7 @@ fn trail_after(side: &Fragment, input: &JoinInput, at: usize) -> Option<i64> {
         // A record's own time has no trail, though it's earlier than `window_end`.
         Some(_) => return None,
         // Otherwise, a column is at most its trail earlier than the other times of its row.
-        None => column.trail()?.max(0) - bounded.trail()?.min(0),
+        None => column.trail()? - bounded.trail()?.min(0),
     };
     Some(input.life.max(input.slack) + earlier)
 }
