@@ -38,8 +38,6 @@ fn waiting_includes_the_windows_that_close_when_partitions_are_idle() {
     let results = "SELECT * FROM w; SELECT * FROM paid";
     check(&node, results, &[window, paid]);
 
-    node.kill();
-    let node = Node::start(dir.path());
     produce(&node, "o", &[(4, "12:00:40")]);
     let done = sql(&node, &["--wait"], VIEWS);
     assert!(
