@@ -166,6 +166,23 @@ fn applies_at_the_same_time_run_one_after_another() {
     );
 }
 
+#[test]
+fn a_view_in_avro_can_change_its_types() {
+    let (dir, node) = shop();
+    std::fs::write(
+        dir.path().join("pipeline.yaml"),
+        "name: avro\ntopics: {t: {}}",
+    )
+    .unwrap();
+    for (column, step) in [("id", "create view v"), ("id > 0", "delete schema v-value")] {
+        let sql = format!(
+            "CREATE SOURCE t (id INT); CREATE MATERIALIZED VIEW v WITH (format = 'avro') AS SELECT {column} AS c FROM t"
+        );
+        std::fs::write(dir.path().join("v.sql"), sql).unwrap();
+        check(pipeline(&node, dir.path(), "apply"), 0, step);
+    }
+}
+
 /// To others, a frozen apply looks like a killed one.
 #[test]
 fn a_frozen_apply_is_overtaken_and_runs_no_further_step() {

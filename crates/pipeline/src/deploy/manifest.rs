@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use mainstem_monitor::alerts::RuleDefinition;
 use mainstem_schema::SchemaType;
-use mainstem_sql::{Defined, Kind};
+use mainstem_sql::{Defined, Format, Kind};
 use serde::{Deserialize, Serialize};
 
 use crate::model::{Direction, Pipeline};
@@ -186,6 +186,11 @@ impl Manifest {
         );
         for definition in &self.definitions {
             all.insert(ResourceKind::Definition.named(&definition.name));
+            all.extend(
+                result_subjects(definition)
+                    .iter()
+                    .map(|name| ResourceKind::Schema.named(name)),
+            );
             all.extend(result_topic(definition).map(|name| ResourceKind::Topic.named(name)));
         }
         all
@@ -277,6 +282,18 @@ pub(super) fn subject(topic: &str) -> String {
 /// The topic that a view writes. `None` for other definitions.
 pub(super) fn result_topic(definition: &Defined) -> Option<&str> {
     definition.topic().filter(|_| definition.kind == Kind::View)
+}
+
+/// The subjects that a view in Avro registers itself.
+pub(super) fn result_subjects(definition: &Defined) -> Vec<String> {
+    let is_registered = definition
+        .schema
+        .as_ref()
+        .is_some_and(|rows| matches!(rows.format, Format::Registry(_)));
+    let topic = result_topic(definition).filter(|_| is_registered);
+    topic.map_or_else(Vec::new, |topic| {
+        vec![subject(topic), format!("{topic}-key")]
+    })
 }
 
 pub(super) fn find<'a>(definitions: &'a [Defined], name: &str) -> Option<&'a Defined> {

@@ -155,7 +155,7 @@ impl Planner<'_> {
         self.put_definitions();
         self.put_services();
         let is_recorded = self.applied.previous.is_none() && self.applied.manifest == *self.wanted;
-        if self.goal == Goal::Apply && self.plan.steps.is_empty() && !is_recorded {
+        if self.goal == Goal::Apply && self.plan.is_empty() && !is_recorded {
             self.step(
                 Action::Change,
                 "record of",

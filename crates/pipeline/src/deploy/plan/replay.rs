@@ -19,6 +19,22 @@ impl<'a> Planner<'a> {
             };
             self.delete_topic(name)
                 .push(format!("{} fills it again", label(view)));
+            // Without results, a view can still have state, such as an open window.
+            if topic.has_records || self.cluster.job_states.contains(&view.name) {
+                for input in view
+                    .reads
+                    .iter()
+                    .filter_map(|name| find(&self.wanted.definitions, name))
+                {
+                    if let Some(gap) = self.gap(input) {
+                        self.plan.object(
+                            Risk::DataLoss,
+                            format!("{} can't be rebuilt in full: {gap}", label(view)),
+                            NEW_VIEW,
+                        );
+                    }
+                }
+            }
             if !topic.has_records {
                 continue;
             }
@@ -30,19 +46,7 @@ impl<'a> Planner<'a> {
                 self.plan
                     .object(Risk::DataLoss, cause, "give the view another topic");
             }
-            for input in view
-                .reads
-                .iter()
-                .filter_map(|name| find(&self.wanted.definitions, name))
-            {
-                if let Some(gap) = self.gap(input) {
-                    self.plan.object(
-                        Risk::DataLoss,
-                        format!("{} can't be rebuilt in full: {gap}", label(view)),
-                        NEW_VIEW,
-                    );
-                }
-            }
+
             for reader in self.applications(name) {
                 self.plan.object(
                     Risk::Duplicates,
@@ -61,6 +65,7 @@ impl<'a> Planner<'a> {
         let rows = input.schema.as_ref()?;
         let name = &rows.topic;
         match self.cluster.topics.get(name) {
+            None if self.earlier_rows(Some(&input.name)).is_none() => None,
             None => Some(format!("topic {name} starts empty")),
             Some(topic) if topic.is_truncated && topic.has_policy("delete") => {
                 Some(format!("records of topic {name} have expired"))
@@ -171,7 +176,7 @@ impl<'a> Planner<'a> {
     }
 
     /// The pipeline's definitions before this plan. An interrupted apply may have removed some from the cluster.
-    fn earlier(&self) -> impl Iterator<Item = &'a Defined> {
+    pub(super) fn earlier(&self) -> impl Iterator<Item = &'a Defined> {
         let existing = self
             .cluster
             .definitions

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_schema::Schema;
-use mainstem_sql::schema_fields;
+use mainstem_sql::{Defined, schema_fields};
 use serde::Serialize;
 
 use super::{Goal, Planner, Risk};
-use crate::deploy::manifest::{ResourceKind, SchemaSpec, label, subject};
+use crate::deploy::manifest::{ResourceKind, SchemaSpec, label, result_subjects, subject};
 use crate::deploy::observed::ObservedSubject;
 use crate::deploy::step::{Action, Operation};
 
@@ -21,7 +21,7 @@ pub struct SchemaImpact {
 }
 
 impl Planner<'_> {
-    /// Records can't be read without their schemas, so a subject goes only with all data.
+    /// Records can't be read without their schemas, so a subject goes only with its data.
     pub(super) fn remove_schemas(&mut self) {
         for name in self.applied.claimed(ResourceKind::Schema) {
             if !self.cluster.subjects.contains_key(name)
@@ -31,6 +31,15 @@ impl Planner<'_> {
                     .keys()
                     .any(|topic| subject(topic) == name)
             {
+                continue;
+            }
+            let registers =
+                |view: &Defined| result_subjects(view).iter().any(|subject| subject == name);
+            if let Some(view) = self.wanted.definitions.iter().find(|view| registers(view)) {
+                // The old results are gone, so the new columns needn't be compatible with them.
+                if !self.keeps(&view.name) && self.earlier().any(registers) {
+                    self.step(Action::Delete, "schema", name, Operation::DeleteSubject);
+                }
                 continue;
             }
             match self.goal {
