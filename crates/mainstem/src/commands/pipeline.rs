@@ -1,10 +1,14 @@
 //! `mainstem pipeline`, with one file for each verb.
 
+mod apply;
+mod delete;
 mod init;
 mod lineage;
 mod lint;
+mod plan;
+mod status;
+mod target;
 mod test;
-mod plan;mod apply;mod status;mod delete;mod target;
 
 use mainstem_pipeline::{Diagnostics, Folder, FolderError, Level, Pipeline};
 
@@ -19,7 +23,10 @@ pub(crate) async fn run(global: &Global, command: PipelineCommand) -> Result<(),
         PipelineCommand::Lint(options) => lint::run(global, &options),
         PipelineCommand::Test(options) => test::run(global, &options),
         PipelineCommand::Lineage(options) => lineage::run(global, &options),
-        PipelineCommand::Plan(options) => plan::run(global, &options).await,PipelineCommand::Apply(options) => apply::run(global, &options).await,PipelineCommand::Status(options) => status::run(global, &options).await,PipelineCommand::Delete(options) => delete::run(global, &options).await,
+        PipelineCommand::Plan(options) => plan::run(global, &options).await,
+        PipelineCommand::Apply(options) => apply::run(global, &options).await,
+        PipelineCommand::Status(options) => status::run(global, &options).await,
+        PipelineCommand::Delete(options) => delete::run(global, &options).await,
     }
 }
 

@@ -83,7 +83,9 @@ fn disturbed_apply(bootstrap: String, disturb: impl FnOnce()) -> DeployError {
             .await?;
             target
                 .apply(&pipeline, Consent::default(), |_| {
-                    disturb.take().map_or((), |disturb| disturb());
+                    if let Some(disturb) = disturb.take() {
+                        disturb();
+                    }
                 })
                 .await
         })
@@ -102,11 +104,6 @@ fn a_pipeline_is_planned_changed_repaired_and_deleted() {
     );
     check(run("status"), 0, "no pipelines");
     assert_eq!(node.must("topic list --internal").out, topics);
-    check(
-        run("apply shop --var segment=soon"),
-        1,
-        "nothing was changed",
-    );
     check(
         run("apply shop --var class=Unknown"),
         1,

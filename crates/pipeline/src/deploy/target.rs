@@ -143,7 +143,7 @@ impl Target {
         consent: Consent,
         mut report: impl FnMut(Progress<'_>),
     ) -> Result<Plan, DeployError> {
-        let mut lease = Lease::take(&self.cluster, &manifest.name, |other| {
+        let mut lease = Lease::take(&self.cluster, &self.options, &manifest.name, |other| {
             report(Progress::Waiting(other));
         })
         .await?;

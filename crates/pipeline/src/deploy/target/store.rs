@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 
-use mainstem_client::{Cluster, LogTable, TableError, TableWriter};
+use mainstem_client::{ClientError, Cluster, ClusterOptions, LogTable, TableError, TableWriter};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -39,6 +39,7 @@ struct Holder {
 pub(super) struct Lease {
     writer: TableWriter,
     holder: Holder,
+    options: ClusterOptions,
 }
 
 /// Reads all records. It doesn't create the topic.
@@ -60,6 +61,7 @@ impl Lease {
     /// Waits until the lease is free or has expired. If it has to wait, it calls `on_wait` with the holder's pipeline.
     pub async fn take(
         cluster: &Cluster,
+        options: &ClusterOptions,
         pipeline: &str,
         on_wait: impl FnOnce(&str),
     ) -> Result<Self, DeployError> {
@@ -82,7 +84,7 @@ impl Lease {
                         on_wait(&other.pipeline);
                     }
                 }
-                _ => match Self::replace(&table, seen.as_ref(), me.clone()).await {
+                _ => match Self::replace(&table, options, seen.as_ref(), me.clone()).await {
                     Err(DeployError::TakenOver | DeployError::Table(TableError::Fenced { .. })) => {
                     }
                     taken => return taken,
@@ -98,6 +100,7 @@ impl Lease {
 
     async fn replace(
         table: &LogTable,
+        options: &ClusterOptions,
         old: Option<&Holder>,
         new: Holder,
     ) -> Result<Self, DeployError> {
@@ -107,6 +110,7 @@ impl Lease {
         }
         let mut lease = Self {
             writer,
+            options: options.clone(),
             holder: new,
         };
         lease.renew().await?;
@@ -151,7 +155,13 @@ impl Lease {
     /// A competitor fences the writer even if it then finds the lease taken. So only the table shows who holds it.
     async fn write(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), DeployError> {
         loop {
-            match self.writer.write(&[(key, value)]).await {
+            // The writer itself would retry for minutes.
+            let written = timeout(self.options.timeout, self.writer.write(&[(key, value)])).await;
+            let written = written.map_err(|_| ClientError::Lost {
+                address: self.options.bootstrap.clone(),
+                cause: format!("no response within {} s", self.options.timeout.as_secs()),
+            });
+            match written? {
                 Err(TableError::Fenced { .. }) => {}
                 written => return Ok(written?),
             }
