@@ -28,7 +28,7 @@ taskmanager.memory.task.heap.size: {heap}m
 taskmanager.memory.task.off-heap.size: 0m
 taskmanager.memory.framework.heap.size: 64m
 taskmanager.memory.framework.off-heap.size: 128m
-taskmanager.memory.managed.size: 16m
+taskmanager.memory.managed.size: 128m
 taskmanager.memory.network.min: 32m
 taskmanager.memory.network.max: 32m
 taskmanager.memory.jvm-metaspace.size: 256m

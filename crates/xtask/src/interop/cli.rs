@@ -29,6 +29,14 @@ impl Mainstem {
         Ok(String::from_utf8(done.stdout)?)
     }
 
+    /// All rows of a source, table or view, as sorted lines.
+    pub fn sorted_rows(&self, name: &str) -> Result<String> {
+        let rows = self.run(&["sql", "--wait", "-e", &format!("SELECT * FROM {name}")])?;
+        let mut rows: Vec<&str> = rows.lines().collect();
+        rows.sort_unstable();
+        Ok(rows.join("\n"))
+    }
+
     /// Sends a record for each line: its key, a tab and its value.
     pub fn produce(&self, topic: &str, lines: impl IntoIterator<Item = String>) -> Result<()> {
         let produce = ["produce", topic, "--key-separator", "\\t"];

@@ -1,8 +1,11 @@
 //! `cargo xtask interop flink`: Flink joins the demo's topics on two task managers, and one of them is killed.
 //!
 //! The demo sends orders and payments, and writes down what the join must give. `interop/flink/join.sql` is the same join in Flink's SQL.
+//! Before that, the same cluster checks our queries over time: see [`time`].
 
 mod cluster;
+pub mod events;
+mod time;
 
 use std::path::Path;
 use std::time::Duration;
@@ -46,6 +49,7 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
         mainstem.run(&["topic", "create", topic, "--partitions", "3"])?;
     }
     let mut flink = Flink::start(dir.path().join("flink"), HEAP, INTERVAL)?;
+    time::compare(&mainstem, &flink).with_context(|| flink.logs())?;
     join(&mainstem, &mut flink).with_context(|| flink.logs())?;
     node.stop()
 }
@@ -95,7 +99,7 @@ fn finish(mainstem: &Mainstem, flink: &Flink, job: Job) -> Result<()> {
     flink.stop(job)
 }
 
-/// Compares what was expected with what Flink has written.
+/// Compares two results line by line.
 fn same(what: &str, expected: &str, found: &str) -> Result<()> {
     let (wanted, found): (Vec<_>, Vec<_>) = (expected.lines().collect(), found.lines().collect());
     let mut pairs = wanted.iter().zip(&found);

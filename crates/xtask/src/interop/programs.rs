@@ -46,7 +46,7 @@ pub enum Program {
     Tools,
     /// The sink for PostgreSQL, with a real server.
     Postgres,
-    /// The demo's join in Flink's SQL, while a task manager is killed.
+    /// Windows and joins beside Flink's SQL, and the demo's join while a task manager is killed.
     Flink,
     /// The demo on three brokers of Apache Kafka, while one is killed.
     Brokers,

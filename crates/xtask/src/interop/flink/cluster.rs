@@ -122,6 +122,14 @@ impl Flink {
         Ok(found["counts"]["completed"].as_u64().unwrap_or(0))
     }
 
+    /// Waits for a checkpoint that starts after this call. The next one to complete may have started before.
+    pub fn wait_for_checkpoint(&self, job: &Job) -> Result<()> {
+        let before = self.checkpoints(job)?;
+        wait("Flink completes a checkpoint", STOP, || {
+            Ok(self.checkpoints(job)? > before + 1)
+        })
+    }
+
     /// True if the job was ever started again.
     pub fn was_restarted(&self, job: &Job) -> Result<bool> {
         let found = self.get(&format!("/jobs/{}", job.id))?;
