@@ -6,18 +6,22 @@
 
 mod delay;
 mod producers;
+mod queries;
 mod state;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use serde_json::json;
 
 use super::process;
 use super::report::Report;
 use crate::interop::flink::Flink;
+use crate::interop::flink::events::{SECOND, closing, event, scattered};
 use crate::interop::running::wait;
 use crate::interop::{Mainstem, Profile, Settings, System, TempDir, Which, binary};
+use queries::{FLINK_TABLES, QUERIES, Query, TABLES};
 
 const MAINSTEM: &str = "mainstem";
 const FLINK: &str = "flink and its node";
@@ -35,58 +39,10 @@ const FLINK_HEAP: u32 = 2048;
 const FLINK_INTERVAL: Duration = Duration::from_secs(10);
 /// How long Flink may take.
 const FLINK_MAX: Duration = Duration::from_secs(600);
-
-const TABLES: &str = "
-    CREATE TABLE orders (order_id BIGINT PRIMARY KEY, customer TEXT, amount DECIMAL(12,2));
-    CREATE TABLE payments (order_id BIGINT PRIMARY KEY, status TEXT);
-    CREATE SOURCE all_orders (order_id BIGINT, customer TEXT, amount DECIMAL(12,2)) WITH (topic = 'orders');";
-
-/// The same for Flink. Blank lines separate the statements.
-const FLINK_TABLES: &str = "
-CREATE TABLE orders (order_id BIGINT, customer STRING, amount DECIMAL(12,2), PRIMARY KEY (order_id) NOT ENFORCED)
-WITH ('connector' = 'upsert-kafka', 'topic' = 'orders', 'key.format' = 'json', 'value.format' = 'json', {common});
-
-CREATE TABLE payments (order_id BIGINT, status STRING, PRIMARY KEY (order_id) NOT ENFORCED)
-WITH ('connector' = 'upsert-kafka', 'topic' = 'payments', 'key.format' = 'json', 'value.format' = 'json', {common});
-
-CREATE TABLE all_orders (order_id BIGINT, customer STRING, amount DECIMAL(12,2))
-WITH ('connector' = 'kafka', 'topic' = 'orders', 'format' = 'json', 'scan.startup.mode' = 'earliest-offset', {common});
-";
 const FLINK_COMMON: &str =
     "'properties.bootstrap.servers' = '{bootstrap}', 'properties.group.id' = '{result}'";
 const FLINK_EXACTLY_ONCE: &str = "'sink.delivery-guarantee' = 'exactly-once', 'sink.transactional-id-prefix' = '{result}', \
      'properties.transaction.timeout.ms' = '600000'";
-
-/// A query that both systems keep up to date, from topic to topic.
-struct Query {
-    name: &'static str,
-    sql: &'static str,
-    /// The statement that lets us read the result of either system.
-    result: &'static str,
-    /// Flink's table for the result.
-    flink_result: &'static str,
-    /// How many events it reads for each order.
-    events: i64,
-}
-
-const QUERIES: [Query; 2] = [
-    Query {
-        name: "orders ⋈ payments",
-        sql: "SELECT o.order_id, o.customer, o.amount, coalesce(p.status, 'PENDING') AS status
-            FROM orders o LEFT JOIN payments p ON o.order_id = p.order_id",
-        result: "CREATE TABLE {result} (order_id BIGINT PRIMARY KEY, customer TEXT, amount DECIMAL(12,2), status TEXT)",
-        flink_result: "(order_id BIGINT, customer STRING, amount DECIMAL(12,2), status STRING, PRIMARY KEY (order_id) NOT ENFORCED)
-            WITH ('connector' = 'upsert-kafka', 'key.format' = 'json', 'value.format' = 'json'",
-        events: 2,
-    },
-    Query {
-        name: "filter",
-        sql: "SELECT order_id, amount FROM all_orders WHERE amount > 50",
-        result: "CREATE SOURCE {result} (order_id BIGINT, amount DECIMAL(12,2))",
-        flink_result: "(order_id BIGINT, amount DECIMAL(12,2)) WITH ('connector' = 'kafka', 'format' = 'json'",
-        events: 1,
-    },
-];
 
 /// Options of `cargo xtask bench sql`.
 #[derive(Debug, clap::Args)]
@@ -100,6 +56,25 @@ pub struct Options {
     /// Measure this build of Mainstem instead of building one.
     #[arg(long, value_name = "PATH")]
     built: Option<PathBuf>,
+    /// Measure only these cases. Example: --only window,time-join
+    #[arg(long, value_name = "CASES", value_delimiter = ',')]
+    only: Vec<Case>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Case {
+    /// A join of two tables, beside Flink.
+    Join,
+    /// A filter, beside Flink.
+    Filter,
+    /// A count per customer and minute, beside Flink.
+    Window,
+    /// A time-bounded join of two streams, beside Flink.
+    TimeJoin,
+    /// The delay of a view, and how long producers wait during queries.
+    Latency,
+    /// A view with ten million keys.
+    State,
 }
 
 struct Bench {
@@ -133,15 +108,24 @@ pub fn run(options: &Options) -> Result<()> {
         node,
         dir,
     };
-    bench.beside_flink(rounds)?;
-    for _ in 0..rounds {
-        delay::measure(&mut bench)?;
-        delay::demo(&mut bench)?;
-        producers::measure(&mut bench)?;
+    let has = |case| options.only.is_empty() || options.only.contains(&case);
+    bench.fill()?;
+    let queries: Vec<&Query> = QUERIES.iter().filter(|query| has(query.case)).collect();
+    if !queries.is_empty() {
+        bench.beside_flink(&queries, rounds)?;
     }
-    bench.print_table();
-    state::measure(&mut bench)?;
-    bench.print_table();
+    if has(Case::Latency) {
+        for _ in 0..rounds {
+            delay::measure(&mut bench)?;
+            delay::demo(&mut bench)?;
+            producers::measure(&mut bench)?;
+        }
+        bench.print_table();
+    }
+    if has(Case::State) {
+        state::measure(&mut bench)?;
+        bench.print_table();
+    }
     bench.node.stop()
 }
 
@@ -162,8 +146,8 @@ impl Bench {
         self.mainstem.produce(topic, lines)
     }
 
-    /// Runs both queries in both systems, in turns.
-    fn beside_flink(&mut self, rounds: usize) -> Result<()> {
+    /// Fills and declares the topics that the queries read.
+    fn fill(&self) -> Result<()> {
         let orders = self.count(ORDERS);
         let ids = || (0..orders).map(spread);
         self.send(
@@ -179,7 +163,26 @@ impl Bench {
                 format!("{{\"order_id\":{id}}}\t{{\"order_id\":{id},\"status\":\"PAID\"}}")
             }),
         )?;
+        // An order every millisecond, up to a second out of order. Every third payment comes too late for the join.
+        let time = |at: i64| at + scattered(at, SECOND);
+        let timed = (0..orders).map(|at| {
+            let id = spread(at);
+            let row =
+                json!({"order_id": id, "customer": format!("c{}", id % 1000), "amount": id % 100});
+            event("order_id", time(at), row)
+        });
+        self.send("timed_orders", timed.chain(closing("order_id")))?;
+        let timed = (0..orders).map(|at| {
+            let row = json!({"order_id": spread(at), "status": "PAID"});
+            event("order_id", time(at) + (9 + at % 3) * SECOND, row)
+        });
+        self.send("timed_payments", timed.chain(closing("order_id")))?;
         self.mainstem.run(&["sql", "-e", TABLES])?;
+        Ok(())
+    }
+
+    /// Runs each query in both systems, in turns.
+    fn beside_flink(&mut self, queries: &[&Query], rounds: usize) -> Result<()> {
         let flink = Flink::start(self.dir.path().join("flink"), FLINK_HEAP, FLINK_INTERVAL)?;
         let rounds = if self.quick {
             1
@@ -187,7 +190,7 @@ impl Bench {
             rounds + WARM_UP_ROUNDS
         };
         for round in 1..=rounds {
-            for (at, query) in QUERIES.iter().enumerate() {
+            for (at, query) in queries.iter().enumerate() {
                 eprintln!("{}, round {round}", query.name);
                 let result = format!("result_{at}_{round}");
                 self.run_view(query, &result)?;
@@ -236,7 +239,8 @@ impl Bench {
         let script = format!(
             "{FLINK_TABLES}\nCREATE TABLE {{result}} {}, 'topic' = '{{result}}', {{common}}, {FLINK_EXACTLY_ONCE});\n\n\
              INSERT INTO {{result}} {};\n",
-            query.flink_result, query.sql
+            query.flink_result,
+            query.flink_sql.unwrap_or(query.sql)
         );
         let script = script
             .trim_start()
@@ -260,8 +264,8 @@ impl Bench {
     fn compare(&self, query: &Query, ours: &str, theirs: &str) -> Result<()> {
         let rows = |topic: &str| {
             let create = query.result.replace("{result}", topic);
-            let script = format!("{create}; SELECT * FROM {topic} ORDER BY order_id");
-            self.mainstem.run(&["sql", "-e", &script])
+            self.mainstem.run(&["sql", "-e", &create])?;
+            self.mainstem.sorted_rows(topic)
         };
         let (ours, theirs) = (rows(ours)?, rows(theirs)?);
         ensure!(
