@@ -20,7 +20,7 @@ use crate::{Changes, Job, Layout, Positions, Sink, SinkError};
 /// Where the table is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SqliteOptions {
-    /// The database file. Created if it doesn't exist.
+    /// The database file. It and its directory are created if they don't exist.
     pub path: PathBuf,
     /// Created if it doesn't exist.
     pub table: String,
@@ -75,6 +75,12 @@ pub(crate) struct Sqlite {
 
 impl Sqlite {
     pub(crate) fn open(path: &Path) -> Result<Self, SinkError> {
+        if let Some(directory) = path.parent() {
+            std::fs::create_dir_all(directory).map_err(|cause| SinkError::File {
+                path: directory.display().to_string(),
+                cause,
+            })?;
+        }
         let connection = Connection::open(path)?;
         connection.busy_timeout(Duration::from_secs(10))?;
         Ok(Self {
@@ -200,7 +206,7 @@ mod tests {
 
     fn open(dir: &tempfile::TempDir) -> (SqliteOptions, SqliteSink) {
         let options = SqliteOptions {
-            path: dir.path().join("live.db"),
+            path: dir.path().join("new/directory/live.db"),
             table: "orders".to_owned(),
         };
         let job = Job {
