@@ -1,5 +1,5 @@
 # This folder describes the whole pipeline. Keep it in Git.
-name: shop
+name: shop                      # unique in the cluster: apply replaces the pipeline of this name
 owner: team-shop
 description: Adds up the orders of each customer.
 

@@ -133,6 +133,7 @@ fn compare(goal: Goal, wanted: &Manifest, cluster: &Observed) -> Plan {
     planner.check_owners();
     if planner.plan.obstacles.is_empty() {
         planner.add_steps();
+        planner.check_handover();
     }
     let plan = planner.plan;
     Plan {

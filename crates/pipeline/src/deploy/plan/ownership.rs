@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Planner, Risk};
+use super::{Goal, Planner, Risk};
 use crate::deploy::manifest::{Applied, Resource, ResourceKind, find, label};
 use crate::deploy::step::{Action, Operation};
 
@@ -36,6 +36,26 @@ impl<'a> Planner<'a> {
                 _ => "choose another name",
             };
             self.plan.object(Risk::Conflict, cause, remedy);
+        }
+    }
+
+    /// Two teams that start from one template have the same name. The second must not remove the work of the first.
+    pub(super) fn check_handover(&mut self) {
+        let deletes = self
+            .plan
+            .steps
+            .iter()
+            .any(|step| step.action == Action::Delete);
+        if let Some(owner) = &self.applied.manifest.owner
+            && self.wanted.owner.as_ref() != Some(owner)
+            && self.goal == Goal::Apply
+            && deletes
+        {
+            self.plan.object(
+                Risk::Conflict,
+                format!("pipeline {} belongs to {owner}", self.wanted.name),
+                "choose another name; to take it over, first apply only the new owner",
+            );
         }
     }
 

@@ -108,6 +108,30 @@ fn check(base: &Observed, case: &str) -> String {
 }
 
 #[test]
+fn another_team_cannot_replace_a_pipeline() {
+    let of = |team: &str, change| Manifest {
+        owner: Some(team.to_owned()),
+        ..edited(change)
+    };
+    let mut cluster = Observed::default();
+    apply(&mut cluster, Goal::Apply, &of("sales", ""));
+    for (team, change, causes) in [
+        ("sales", "name: large => name: big", ""),
+        ("billing", "", ""),
+        (
+            "billing",
+            "name: large => name: big",
+            "pipeline shop belongs to sales",
+        ),
+    ] {
+        assert_eq!(
+            cluster.plan(Goal::Apply, &of(team, change)).causes(),
+            causes
+        );
+    }
+}
+
+#[test]
 fn plans_are_as_recorded_and_survive_interruptions() {
     let mut base = Observed::default();
     apply(&mut base, Goal::Apply, &edited(""));
