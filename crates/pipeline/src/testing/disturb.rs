@@ -51,6 +51,14 @@ impl Variant {
         }
     }
 
+    /// One shuffle misses a race between two partitions about half of the time.
+    pub(super) fn rounds(self) -> u32 {
+        match self {
+            Self::Shuffled => 8,
+            Self::AsWritten | Self::Duplicated | Self::Crashed => 1,
+        }
+    }
+
     pub(super) fn trouble(self) -> Trouble {
         match self {
             Self::AsWritten => Trouble::None,

@@ -12,6 +12,7 @@ mod run;
 mod topic;
 
 use mainstem_sql::Rehearsal;
+use mainstem_stdx::Dice;
 
 use crate::{Diagnostic, Diagnostics, MANIFEST, Pipeline, Place};
 pub use case::Case;
@@ -63,12 +64,14 @@ impl<'a> Suite<'a> {
             .into_iter()
             .filter(|variant| !case.skipped.contains(variant))
         {
-            let mut run = run::Run::new(self, case, variant, seed);
-            let played = run.play();
-            outcome.crashes += run.crashes();
-            let differences =
-                played.unwrap_or_else(|error| vec![Difference::new(&case.place, error.message)]);
-            if !differences.is_empty() {
+            let mut dice = Dice::new(seed);
+            let mut rounds = (0..variant.rounds()).map(|_| {
+                let mut run = run::Run::new(self, case, variant, dice.bits());
+                let played = run.play();
+                outcome.crashes += run.crashes();
+                played.unwrap_or_else(|error| vec![Difference::new(&case.place, error.message)])
+            });
+            if let Some(differences) = rounds.find(|found| !found.is_empty()) {
                 outcome.failure = Some(Failure {
                     variant,
                     differences,

@@ -188,13 +188,21 @@ impl<'a> Run<'a> {
             );
         let listed = expected.filter_map(|expected| found.remove(expected.name.as_str()));
         let mut seen: BTreeSet<TextRow> = listed.flatten().map(content).collect();
-        found.retain(|name, _| !self.suite.pipeline.is_generated(name));
+        // A quality rule may be the only reader of a broken record. Its late rows don't count, because it has windows of its own.
+        let (rules, views): (Vec<_>, Vec<_>) = found
+            .into_iter()
+            .partition(|(name, _)| self.suite.pipeline.is_generated(name));
+        let rules = rules.into_iter().filter(|_| why == Aside::Dead);
         let difference = |(name, mut rows): (&str, Vec<TextRow>)| {
             rows.retain(|row| seen.insert(content(row.clone())));
             let message = format!("{name} has {} that the test doesn't list", noun(why));
             compare(&self.case.place, message, &[], &rows, Copies::Count)
         };
-        found.into_iter().filter_map(difference).collect()
+        views
+            .into_iter()
+            .chain(rules)
+            .filter_map(difference)
+            .collect()
     }
 
     /// By job, or by the topic whose contract refused them.

@@ -82,3 +82,22 @@ fn the_cases_of_all_templates_pass() {
         }
     }
 }
+
+#[test]
+fn a_race_between_partitions_is_found() {
+    let pipeline = load(
+        "name: p
+topics: {o: {partitions: 2}}
+== a.sql
+CREATE SOURCE o (id INT, n INT);
+CREATE MATERIALIZED VIEW v AS SELECT DISTINCT ON (id) * FROM o;
+== tests/a.yaml
+- {name: race, given: {o: [{id: 1, n: 1}, {id: 1, n: 2, _partition: 1}]}, expect: {v: [{n: 1}]}}",
+    )
+    .unwrap();
+    let suite = Suite::load(&pipeline).unwrap();
+    for seed in 0..20 {
+        let outcome = suite.run(&suite.cases()[0], seed);
+        assert_eq!(outcome.passed, [Variant::AsWritten], "seed {seed}");
+    }
+}
