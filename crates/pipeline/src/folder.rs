@@ -116,45 +116,53 @@ impl Folder {
         Ok(path)
     }
 
-    /// The paths of a directory's visible files with one of these endings. Empty if there is no such directory.
+    /// The paths of the visible files with one of these endings, in a directory and below it. Empty if there is no such directory.
+    ///
+    /// For the folder itself, it lists only the top level: a subdirectory may hold data, or another pipeline.
     pub(crate) fn list(
         &self,
         directory: &str,
         endings: &[&str],
     ) -> Result<Vec<String>, FolderError> {
         let directory = normal(directory)?;
-        let prefix = if directory.is_empty() {
-            String::new()
-        } else {
-            format!("{directory}/")
-        };
-        let fits = |name: &String| {
-            !name.starts_with('.')
-                && !name.contains('/')
-                && endings.iter().any(|end| name.ends_with(end))
-        };
-        let names: Vec<String> = match self.on_disk(&directory)?.filter(|found| found.is_dir()) {
-            Some(found) => {
-                let entries = found
-                    .read_dir()
-                    .map_err(|cause| FolderError::of(&directory, cause))?;
-                let names = entries
-                    .flatten()
-                    .map(|entry| entry.file_name().to_string_lossy().into_owned());
-                names.filter(fits).take(DIRECTORY_FILES + 1).collect()
+        let (mut files, mut left, mut count) = (Vec::new(), vec![directory.clone()], 0);
+        while let Some(current) = left.pop() {
+            for (name, is_directory) in self.entries(&current)? {
+                let found = match is_directory {
+                    _ if name.starts_with('.') => continue,
+                    true if !directory.is_empty() => &mut left,
+                    false if endings.iter().any(|end| name.ends_with(end)) => &mut files,
+                    _ => continue,
+                };
+                found.push(normal(&format!("./{current}/{name}"))?);
+                count += 1;
+                if count > DIRECTORY_FILES {
+                    return Err(FolderError::TooLarge(format!("./{directory}")));
+                }
             }
-            None => {
-                let names = self
-                    .files
-                    .keys()
-                    .filter_map(|path| path.strip_prefix(&prefix));
-                names.map(str::to_owned).filter(fits).collect()
-            }
-        };
-        if names.len() > DIRECTORY_FILES {
-            return Err(FolderError::TooLarge(format!("./{directory}")));
         }
-        Ok(names.iter().map(|name| format!("{prefix}{name}")).collect())
+        Ok(files)
+    }
+
+    /// Each name in a directory, and whether it is a directory too. A symbolic link isn't one, because it could form a cycle.
+    fn entries(
+        &self,
+        directory: &str,
+    ) -> Result<Box<dyn Iterator<Item = (String, bool)>>, FolderError> {
+        if let Some(found) = self.on_disk(directory)?.filter(|found| found.is_dir()) {
+            let entries = found
+                .read_dir()
+                .map_err(|cause| FolderError::of(directory, cause))?;
+            return Ok(Box::new(entries.flatten().map(|entry| {
+                let name = entry.file_name().to_string_lossy().into_owned();
+                (name, entry.file_type().is_ok_and(|kind| kind.is_dir()))
+            })));
+        }
+        let entries = self.files.keys().filter_map(|path| {
+            let mut parts = Path::new(path).strip_prefix(directory).ok()?.iter();
+            Some((parts.next()?.to_str()?.to_owned(), parts.next().is_some()))
+        });
+        Ok(Box::new(entries.collect::<BTreeMap<_, _>>().into_iter()))
     }
 
     /// Follows symbolic links, which must stay inside too.

@@ -4,7 +4,7 @@
 pub const FILE_BYTES: usize = 1 << 20;
 /// The size of all files of a pipeline.
 pub const FOLDER_BYTES: usize = 32 << 20;
-/// The files of one directory.
+/// The files and subdirectories of one directory, at any depth.
 pub const DIRECTORY_FILES: usize = 1_000;
 /// Levels of lists and maps in `pipeline.yaml`.
 pub const YAML_DEPTH: usize = 16;

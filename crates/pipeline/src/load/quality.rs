@@ -208,6 +208,14 @@ fn conditions(reader: &mut Reader, node: &Node, column: &Column) -> Option<(Stri
     let (mut words, mut tests, mut numbers) = (Vec::new(), Vec::new(), Vec::new());
     for (key, word, operator) in [("min", "least", '<'), ("max", "most", '>')] {
         let Some(bound) = node.get(key) else { continue };
+        let is_number = !bound.is_quoted && reader.text(bound)?.parse::<f64>().is_ok();
+        if is_number && column.column_type == ColumnType::Text {
+            return reader.refuse(
+                bound,
+                format!("column {:?} is TEXT, so 9 would be above 10", column.name),
+                "give the column a numeric type, or quote the bound to compare texts",
+            );
+        }
         let bound = constant(reader, bound, column)?;
         words.push(format!("at {word} {bound}"));
         tests.push(format!("{operator} {bound}"));
@@ -256,6 +264,16 @@ fn unique(
             ),
             None => Some(("unique".into(), violations::repeated(rule, input, column))),
         };
+    }
+    if ["window_start", "window_end"].contains(&column.name.as_str()) {
+        return reader.refuse(
+            node,
+            format!(
+                "\"unique\" needs the name {} for its own windows",
+                column.name
+            ),
+            "remove the rule: a view writes each closed window once for each group",
+        );
     }
     let schema = input.schema.as_ref()?;
     let Some(watermark) = &schema.watermark else {

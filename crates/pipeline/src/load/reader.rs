@@ -158,13 +158,13 @@ impl Reader {
     }
 
     pub(crate) fn check_name(&mut self, node: &Node, name: &str) {
-        let is_legal = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
+        let is_legal = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
         if name.len() > NAME_BYTES
             || !name.starts_with(char::is_alphanumeric)
             || !name.chars().all(is_legal)
         {
             let remedy = format!(
-                "use at most {NAME_BYTES} letters, digits, \"-\" and \"_\", and start with a letter or digit"
+                "use at most {NAME_BYTES} letters, digits, \"-\", \"_\" and \".\", and start with a letter or digit"
             );
             self.report(
                 &node.place(),

@@ -9,7 +9,7 @@ use mainstem_stdx::transcript;
 
 use crate::limits::FILE_BYTES;
 use crate::testing::Suite;
-use crate::{Folder, MANIFEST, Pipeline, Vars, lint};
+use crate::{Folder, MANIFEST, Pipeline, Template, Vars, lint};
 
 pub(crate) fn load(case: &str) -> Result<Pipeline, String> {
     let case = format!("{MANIFEST}\n{case}");
@@ -225,5 +225,41 @@ fn only_plain_files_inside_the_folder_are_read() {
         let loaded = Pipeline::load(&Folder::read(&root.join(MANIFEST)).unwrap(), &Vars::new());
         let shown = loaded.map_or_else(|problems| problems.to_string(), |_| "loaded".into());
         assert!(shown.contains(wanted), "{path}: {shown}");
+    }
+}
+
+#[test]
+fn subdirectories_of_sql_and_tests_are_read() {
+    let files = [
+        (MANIFEST, "name: shop\ntopics: {o: }"),
+        ("sql/raw/o.sql", "CREATE SOURCE o (id INT)"),
+        ("sql/.old/o.sql", "not read"),
+        ("postgres/tables.sql", "not read"),
+        ("tests/a/b/c.yaml", ""),
+        ("tests/a/d.yaml", ""),
+    ];
+    let root = tempfile::tempdir().unwrap();
+    for (path, text) in files {
+        let path = root.path().join(path);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+    }
+    std::os::unix::fs::symlink("..", root.path().join("sql/cycle")).unwrap();
+    for folder in [
+        Folder::read(root.path()).unwrap(),
+        Folder::from_files(files),
+    ] {
+        let pipeline = Pipeline::load(&folder, &Vars::new()).unwrap();
+        assert_eq!(pipeline.places["o"].file, "sql/raw/o.sql");
+        assert_eq!(pipeline.tests, ["tests/a/b/c.yaml", "tests/a/d.yaml"]);
+    }
+}
+
+#[test]
+fn the_templates_of_the_demo_take_its_prefix() {
+    let vars = Vars::from([("prefix".into(), "demo-1.".into())]);
+    for template in [Template::ORDERS_PAYMENTS, Template::ANOMALY_DETECTION] {
+        let pipeline = Pipeline::load(&template.folder(), &vars).unwrap();
+        assert_eq!(pipeline.name, format!("demo-1.{}", template.name));
     }
 }

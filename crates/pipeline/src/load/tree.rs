@@ -89,7 +89,7 @@ pub(crate) fn parse(file: &str, text: &str, problems: &mut Vec<Diagnostic>) -> O
     if builder.node(file, 0).ok()?.is_some() {
         builder.report(
             "the file has a second document",
-            "remove \"---\": a folder holds one pipeline",
+            "remove \"---\": a file holds one pipeline, or one list of tests",
         );
         return None;
     }
