@@ -319,6 +319,7 @@ impl Body for ViewBody {
         Timing {
             topics: timed.map(|schema| Str::from(&schema.topic)).collect(),
             idle: self.idle,
+            awaits_first_events: !self.pipeline.writes_by_time(),
         }
     }
 

@@ -29,6 +29,8 @@ pub struct Timing {
     pub topics: Vec<Str>,
     /// A partition is idle if it is read to its end and had no event for this long. `None`: never.
     pub idle: Option<Duration>,
+    /// A topic isn't idle before its first event, unless the others are too far ahead. For jobs whose results never wait for the watermark.
+    pub awaits_first_events: bool,
 }
 
 /// Where a job is in event time.
@@ -96,7 +98,12 @@ impl Clock {
         let now = self.now;
         let partition = self.partition(&record.topic, record.partition);
         let before = partition.observe(watermark, record.size(), now);
-        before.max(self.watermark)
+        let before = before.max(self.watermark);
+        // The first burst can come just before the other partitions would be idle.
+        if before == Self::START && self.started_partitions(&record.topic) == 1 {
+            self.wake_all();
+        }
+        before
     }
 
     /// Moves the watermark of the job, and returns it. Call it once in each step, after the last [`Self::observe`].
@@ -128,6 +135,7 @@ impl Clock {
     }
 
     fn find_idle(&mut self) {
+        let awaited = self.awaited_topics();
         let was_silent = self.slowest().is_none();
         let since = self
             .timing
@@ -135,14 +143,41 @@ impl Clock {
             .map(|idle| self.looked_at.saturating_sub(ms(idle)));
         for partition in &mut self.partitions {
             let is_quiet = since.is_some_and(|since| partition.active_at <= since);
-            partition.is_idle = partition.is_at_end && is_quiet;
+            partition.is_idle =
+                partition.is_at_end && is_quiet && !awaited.contains(&partition.place.0);
         }
         // After a silence, a burst reaches one partition first. Alone, that one would make the records of all others late.
         if was_silent && self.slowest().is_some() {
-            for partition in &mut self.partitions {
-                (partition.is_idle, partition.active_at) = (false, self.now);
-            }
+            self.wake_all();
         }
+    }
+
+    /// Gives every partition the whole idle time again.
+    fn wake_all(&mut self) {
+        for partition in &mut self.partitions {
+            (partition.is_idle, partition.active_at) = (false, self.now);
+        }
+    }
+
+    /// How many partitions of a topic have had an event.
+    fn started_partitions(&self, topic: &Str) -> usize {
+        let own = self
+            .partitions
+            .iter()
+            .filter(|known| known.place.0 == *topic);
+        own.filter(|known| known.watermark > Self::START).count()
+    }
+
+    /// See [`Timing::awaits_first_events`].
+    fn awaited_topics(&self) -> Vec<Str> {
+        let waits = self.timing.awaits_first_events
+            && self.watermark == Self::START
+            && self.ahead().is_empty();
+        let topics = self.timing.topics.iter();
+        topics
+            .filter(|topic| waits && self.started_partitions(topic) == 0)
+            .cloned()
+            .collect()
     }
 
     /// `None` if all partitions are idle.

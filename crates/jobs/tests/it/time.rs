@@ -26,6 +26,7 @@ const CLOSED_MAX: usize = 3;
 struct Sorter {
     log: MemoryLog,
     idle: Option<Duration>,
+    awaits_first_events: bool,
     /// The most events that it held at once.
     held: AtomicUsize,
 }
@@ -37,6 +38,7 @@ impl Body for &Sorter {
         Timing {
             topics: vec!["a".into(), "b".into()],
             idle: self.idle,
+            awaits_first_events: self.awaits_first_events,
         }
     }
 
@@ -88,6 +90,7 @@ impl Sorter {
         Self {
             log,
             idle: Some(IDLE),
+            awaits_first_events: false,
             held: AtomicUsize::new(0),
         }
     }
@@ -193,6 +196,41 @@ fn a_burst_after_a_silence_waits_for_all_partitions() {
         status.catch_up().await;
     });
     assert_eq!(job.times("sorted"), [1, 2, 100]);
+}
+
+#[test]
+fn the_first_burst_waits_for_all_partitions_whenever_it_comes() {
+    for seconds in 0..8 {
+        let job = Sorter::new(1);
+        job.run(Faults::None, async |status| {
+            job.pass(seconds).await;
+            job.write(("a", 0), [1, 100]);
+            job.pass(3).await;
+            job.write(("b", 0), [2]);
+            status.catch_up().await;
+        });
+        assert_eq!(job.times("sorted"), [1, 2, 100], "{seconds}");
+    }
+}
+
+#[test]
+fn a_job_awaits_the_first_event_of_a_topic_until_the_others_are_far_ahead() {
+    for (bytes, late) in [(1, 0), (AHEAD_BYTES / 20, 2)] {
+        let job = Sorter {
+            awaits_first_events: true,
+            ..Sorter::new(2)
+        };
+        job.write_with(("b", 0), 10..30, &vec![0; bytes]);
+        job.catch_up(Faults::None);
+        let time = job.run(Faults::None, async |status| {
+            job.pass(60).await;
+            job.write(("a", 0), [2]);
+            job.pass(2).await;
+            job.write(("a", 1), [1]);
+            status.catch_up().await;
+        });
+        assert_eq!((time.late, time.watermark), (late, Some(29)));
+    }
 }
 
 #[test]

@@ -76,6 +76,14 @@ impl Pipeline {
         self.stages.iter().any(Stage::uses_time)
     }
 
+    /// True if the result can depend on when the watermark moves. An inner join uses it only to free its state.
+    pub(crate) fn writes_by_time(&self) -> bool {
+        self.stages.iter().any(|stage| match stage {
+            Stage::IntervalJoin(join) => join.writes_unmatched(),
+            stage => stage.uses_time(),
+        })
+    }
+
     /// Passes the rows of each source through the stages.
     ///
     /// Fails if a stage changes more than `room` bytes of rows.

@@ -55,6 +55,13 @@ struct Joined {
 }
 
 impl IntervalJoin {
+    /// True for outer joins and `NOT EXISTS`.
+    pub(crate) fn writes_unmatched(&self) -> bool {
+        self.sides
+            .iter()
+            .any(|side| side.input.singles == Singles::Unmatched)
+    }
+
     pub(super) fn step(&self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
         let [left, right] = &self.sides;
         let arrivals = [Arrivals::read(left, flow)?, Arrivals::read(right, flow)?];

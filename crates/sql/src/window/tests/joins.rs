@@ -46,6 +46,16 @@ fn reach(time: i64) -> [Record; 2] {
 }
 
 #[test]
+fn only_an_inner_join_awaits_the_first_events_of_its_topics() {
+    for (kind, awaits) in [("INNER", true), ("LEFT", false), ("FULL", false)] {
+        let view = view(&format!(
+            "SELECT {{pair}} FROM a {kind} JOIN b ON a.k = b.k AND {BOUND}"
+        ));
+        assert_eq!(view.body.timing().awaits_first_events, awaits, "{kind}");
+    }
+}
+
+#[test]
 fn joins_equal_the_batch_answer_without_late_rows() {
     let mut dice = Dice::new(3);
     for (sql, batch) in cases() {
