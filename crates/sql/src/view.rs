@@ -48,15 +48,32 @@ impl View {
     ) -> Result<Self, SqlError> {
         let topic = Self::topic(name, &mut options);
         let format = options.choose("format", &[("json", Format::Json), ("avro", Format::AVRO)])?;
-        let dead_letters = options.dead_letters(&name.text);
+        Self::writing_to(
+            (topic, format.unwrap_or(Format::Json)),
+            &name.text,
+            query,
+            options,
+            topics,
+        )
+    }
+
+    /// Reads the options that views and `INSERT INTO` share.
+    fn writing_to(
+        (topic, format): (String, Format),
+        name: &str,
+        query: Box<ast::Query>,
+        mut options: Options,
+        topics: BTreeMap<String, TopicSchema>,
+    ) -> Result<Self, SqlError> {
+        let dead_letters = options.dead_letters(name);
         let lateness = options.span("lateness")?.unwrap_or(0);
         let dedupe_within = options.span("dedupe.within")?.unwrap_or(DEDUPE_WITHIN);
         let idle = idle_time(&mut options)?;
         options.finish()?;
         Ok(Self {
-            name: name.text.clone(),
+            name: name.to_owned(),
             topic,
-            format: format.unwrap_or(Format::Json),
+            format,
             dead_letters,
             lateness,
             dedupe_within,
@@ -79,28 +96,22 @@ impl View {
         name: &str,
         into: &Name,
         query: Box<ast::Query>,
-        mut options: Options,
+        options: Options,
         topics: BTreeMap<String, TopicSchema>,
     ) -> Result<Self, SqlError> {
         let target = topics.get(&into.text).cloned();
         let missing = || SqlError::new(format!("there is no source or table \"{}\"", into.text));
         let target = target.ok_or_else(|| missing().at(into.place))?;
-        let dead_letters = options.dead_letters(name);
-        let lateness = options.span("lateness")?.unwrap_or(0);
-        let dedupe_within = options.span("dedupe.within")?.unwrap_or(DEDUPE_WITHIN);
-        let idle = idle_time(&mut options)?;
-        options.finish()?;
-        Ok(Self {
-            name: name.to_owned(),
-            topic: target.topic.clone(),
-            format: target.format,
-            dead_letters,
-            lateness,
-            dedupe_within,
-            idle,
+        let view = Self::writing_to(
+            (target.topic.clone(), target.format),
+            name,
             query,
+            options,
             topics,
+        )?;
+        Ok(Self {
             into: Some((into.clone(), target)),
+            ..view
         })
     }
 

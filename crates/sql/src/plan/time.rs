@@ -107,6 +107,13 @@ pub(super) fn align_tickets(parts: Vec<Fragment>, width: usize) -> Result<Vec<Fr
     aligned.collect()
 }
 
+/// The remedy for a column without event time.
+pub(super) fn watermark_hint(column: &str) -> String {
+    format!(
+        "declare it in the source: WATERMARK FOR {column} AS {column} - INTERVAL '5' SECOND; if it comes from a view, repeat that view's query here, in WITH"
+    )
+}
+
 pub(super) fn ticket_field() -> Field {
     Field::new(TICKET, DataType::Int64, true)
 }

@@ -9,7 +9,7 @@ use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Unnest};
 use super::fragment::{Column, Fragment, Growth, Share};
 use super::group::aggregated;
 use super::known::computed;
-use super::time::EventTime;
+use super::time::{EventTime, watermark_hint};
 use super::walk::{Spec, Walker, failed, index_of, renamed_leaf};
 use super::{totals, unsupported};
 use crate::error::SqlError;
@@ -73,9 +73,7 @@ impl Walker {
                 return Err(SqlError::new(format!(
                     "{time} has no watermark, so its windows would never close"
                 ))
-                .hint(format!(
-                    "declare it in a source: WATERMARK FOR {name} AS {name} - INTERVAL '5' SECOND"
-                )));
+                .hint(watermark_hint(name)));
             }
             // Only a stage without lookups checks its room before it copies rows.
             if windows.hops() > 1 && input.key.is_some() {

@@ -6,6 +6,7 @@ use datafusion::sql::sqlparser::ast;
 use mainstem_client::{ClientError, Cluster, OffsetSpec};
 use mainstem_jobs::Job;
 use mainstem_jobs::workers::WORKERS;
+use mainstem_protocol::ErrorCode;
 use mainstem_registry::Registry;
 
 use super::{GLANCE, Outcome, Session, places};
@@ -134,7 +135,15 @@ impl Session {
         let Query { view, body, result } = query;
         let job = view.job(&body);
         for input in job.tables.iter().chain(&job.streams) {
-            topics::find(cluster, input).await?;
+            match topics::find(cluster, input).await {
+                Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
+                    let message =
+                        format!("{} reads topic {input}, which doesn't exist yet", view.name);
+                    return Err(SqlError::new(message)
+                        .hint(format!("create it first: mainstem topic create {input}")));
+                }
+                found => found?,
+            };
         }
         if view.into.is_none() {
             check_own(cluster, &job, &result.topic).await?;

@@ -31,10 +31,13 @@ fn new_name(input: &mut Input<'_>) -> Result<Name, SqlError> {
 
 /// Continues after `CREATE`.
 pub(super) fn create(input: &mut Input<'_>) -> Result<Statement, SqlError> {
-    if input.is_next("OR") || input.is_next("TEMPORARY") {
-        let place = input.place();
-        let what = format!("CREATE {}", input.next_text().to_uppercase());
-        return Err(SqlError::new(format!("{what} isn't supported yet")).at(place));
+    if input.is_next("OR") {
+        return Err(SqlError::new("CREATE OR REPLACE isn't supported yet")
+            .hint("DROP it first, or keep it in a pipeline, which replaces what has changed")
+            .at(input.place()));
+    }
+    if input.is_next("TEMPORARY") {
+        return Err(SqlError::new("CREATE TEMPORARY isn't supported yet").at(input.place()));
     }
     if input.take("SOURCE") {
         return topic(input, false);

@@ -8,6 +8,7 @@ use super::bound::Bound;
 use crate::error::SqlError;
 use crate::plan::fragment::Fragment;
 use crate::plan::join::{key_expression, table_name};
+use crate::plan::time::watermark_hint;
 use crate::plan::walk::index_of;
 
 /// Arrays have the left side first.
@@ -85,7 +86,8 @@ fn narrowest(bounds: &[Bound], sides: &[Fragment; 2]) -> Result<([usize; 2], i64
         let hint = match event_time(side) {
             Some(other) => format!("use {other}"),
             None => format!(
-                "use the column of the source's watermark, or declare one: WATERMARK FOR {name} AS {name} - INTERVAL '1' MINUTE"
+                "use the column of the source's watermark, or {}",
+                watermark_hint(name)
             ),
         };
         return Err(SqlError::new(message).hint(hint));
