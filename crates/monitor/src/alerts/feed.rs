@@ -10,9 +10,11 @@ use mainstem_client::{
 use mainstem_protocol::Str;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use tokio::time::Instant;
 
 use super::limits::{
-    FEED_FIELD_CHARS, FEED_FIELDS, FEED_HISTORY_MS, FEED_POLL, FEED_QUIET_MS, FEED_RECORDS,
+    FEED_FIELD_CHARS, FEED_FIELDS, FEED_HISTORY_MS, FEED_POLL, FEED_QUIET_MS, FEED_READ_TIME,
+    FEED_RECORDS, FEED_REPLAY_MS,
 };
 use crate::model::Topic;
 
@@ -58,6 +60,9 @@ pub(crate) type Feeds = BTreeMap<String, Feed>;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Feed {
     topic_id: String,
+    /// When the monitor first saw this topic.
+    #[serde(default)]
+    found_ms: i64,
     /// The next offset of each partition.
     positions: BTreeMap<i32, i64>,
     /// Records since the last quiet period.
@@ -87,10 +92,10 @@ impl Feed {
         topic: &Topic,
         now_ms: i64,
     ) -> Result<Self, ClientError> {
-        let is_new = self.topic_id != topic.id;
-        if is_new {
+        if self.topic_id != topic.id {
             self = Self::default();
             self.topic_id.clone_from(&topic.id);
+            self.found_ms = now_ms;
         }
         let grown = topic.partitions.iter().filter(|partition| {
             (partition.end).is_some_and(|end| end.0 > self.position(partition.index))
@@ -111,9 +116,12 @@ impl Feed {
             let start = self.position(*partition).max(end - FEED_RECORDS);
             consumer.seek(&name, *partition, start);
         }
-        while (ends.iter()).any(|(place, end)| consumer.positions().get(place) < Some(end)) {
+        let began = Instant::now();
+        while began.elapsed() < FEED_READ_TIME
+            && (ends.iter()).any(|(place, end)| consumer.positions().get(place) < Some(end))
+        {
             for record in consumer.poll(FEED_POLL).await? {
-                let is_history = is_new && record.timestamp < now_ms - FEED_HISTORY_MS;
+                let is_history = self.is_history(record.timestamp, now_ms);
                 if let Some(value) = record.value.filter(|_| !is_history) {
                     self.add(&value, now_ms);
                 }
@@ -122,6 +130,11 @@ impl Feed {
         let reached = consumer.positions().iter();
         (self.positions).extend(reached.map(|((_, partition), next)| (*partition, *next)));
         Ok(self)
+    }
+
+    /// A new or rebuilt view writes old results for a while. Later, every record counts, because its producer's clock may be wrong.
+    fn is_history(&self, timestamp: i64, now_ms: i64) -> bool {
+        now_ms < self.found_ms + FEED_REPLAY_MS && timestamp < self.found_ms - FEED_HISTORY_MS
     }
 
     fn position(&self, partition: i32) -> i64 {
@@ -143,6 +156,14 @@ mod tests {
             assert_eq!(fields.fill(template), wanted);
         }
         assert_eq!(Fields::of(b"\0"), Fields::default());
+    }
+
+    #[test]
+    fn old_records_count_only_after_the_replay() {
+        let (feed, old) = (Feed::default(), -FEED_HISTORY_MS - 1);
+        assert!(feed.is_history(old, FEED_REPLAY_MS - 1));
+        assert!(!feed.is_history(old + 1, FEED_REPLAY_MS - 1));
+        assert!(!feed.is_history(old, FEED_REPLAY_MS));
     }
 
     #[test]

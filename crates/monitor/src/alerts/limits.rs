@@ -34,6 +34,10 @@ pub(super) const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) const FEED_QUIET_MS: i64 = 300_000;
 /// A new rule ignores stored records that are older than this.
 pub(super) const FEED_HISTORY_MS: i64 = 3_600_000;
+/// How long it goes on ignoring them, while a new view catches up.
+pub(super) const FEED_REPLAY_MS: i64 = 900_000;
+/// How long one evaluation reads a topic. A read that reaches `STORE_TIMEOUT` would lose its progress.
+pub(super) const FEED_READ_TIME: Duration = Duration::from_secs(2);
 /// Records that one evaluation reads per partition. It skips older ones.
 pub(super) const FEED_RECORDS: i64 = 1_000;
 /// Fields of a record that a summary can use.
