@@ -15,6 +15,7 @@ mod skew;
 mod status;
 mod step;
 mod target;
+mod writer;
 
 pub use error::DeployError;
 pub use guarantee::{Guarantee, PathGuarantee};

@@ -16,6 +16,8 @@ pub(super) const SETTLE: Duration = Duration::from_secs(10);
 pub(super) const GLANCE: Duration = Duration::from_millis(25);
 /// The size of a pipeline's record, as a topic property.
 pub(super) const RECORD_BYTES: &str = "16777216";
+/// Removed inserts, sinks and connectors that a pipeline remembers.
+pub(super) const REMOVED_WRITERS: usize = 1_000;
 /// Groups whose offsets a plan reads.
 pub(super) const GROUPS: usize = 1_000;
 /// Records per topic in a sample of keys.

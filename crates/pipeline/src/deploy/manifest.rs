@@ -9,6 +9,7 @@ use mainstem_schema::SchemaType;
 use mainstem_sql::{Defined, Format, Kind};
 use serde::{Deserialize, Serialize};
 
+use super::writer::Writer;
 use crate::model::{Direction, Pipeline};
 
 pub(super) type Properties = BTreeMap<String, String>;
@@ -235,6 +236,8 @@ pub(super) struct Applied {
     pub previous: Option<Manifest>,
     /// Includes the resources of all unfinished applies.
     pub claims: BTreeSet<Resource>,
+    #[serde(default)]
+    pub removed: Vec<Writer>,
     /// Relative paths of sinks start here. The first apply fixes it, so another checkout doesn't move a database.
     pub directory: String,
 }
@@ -243,6 +246,7 @@ impl Applied {
     /// The record to store before the first step.
     pub fn begin(mut self, manifest: Manifest) -> Self {
         self.claims.extend(manifest.resources());
+        self.removed = self.removed_after(&manifest);
         Self {
             previous: self.previous.or(Some(self.manifest)),
             manifest,

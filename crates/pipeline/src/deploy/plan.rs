@@ -8,6 +8,7 @@ mod ownership;
 mod replay;
 mod schemas;
 mod services;
+mod sinks;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -22,6 +23,7 @@ use super::guarantee::PathGuarantee;
 use super::manifest::{Applied, Manifest};
 use super::observed::Observed;
 use super::step::{Action, Operation, Step};
+use super::writer::Writer;
 pub use obstacle::{Consent, Obstacle, Risk};
 pub use schemas::SchemaImpact;
 
@@ -56,6 +58,8 @@ struct Planner<'a> {
     fresh: BTreeSet<&'a str>,
     /// The topics that the plan deletes. It may create them again.
     deleted: BTreeSet<String>,
+    /// The writers that this plan or an earlier one removes.
+    removed: Vec<Writer>,
     plan: Plan,
 }
 
@@ -128,6 +132,7 @@ fn compare(goal: Goal, wanted: &Manifest, cluster: &Observed) -> Plan {
         applied,
         fresh: definitions::fresh(&manifest, cluster),
         deleted: BTreeSet::new(),
+        removed: applied.removed_after(&manifest),
         plan: Plan::default(),
     };
     planner.check_owners();

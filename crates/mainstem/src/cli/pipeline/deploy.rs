@@ -41,7 +41,7 @@ pub(crate) struct ApplyOptions {
     /// Add partitions to topics with keys.
     #[arg(long)]
     pub(crate) allow_reordering: bool,
-    /// Restart inserts, and rebuild views that groups or connectors read.
+    /// Restart inserts, rename connectors, and rebuild views that groups or connectors read.
     #[arg(long)]
     pub(crate) allow_duplicates: bool,
     #[command(flatten)]

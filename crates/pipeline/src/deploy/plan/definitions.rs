@@ -117,6 +117,8 @@ impl Planner<'_> {
                     &new.name,
                     Operation::Define(Box::new(new.clone())),
                 ) = details;
+            } else if new.kind == Kind::Sink {
+                self.check_running_sink(new);
             }
         }
     }

@@ -1,9 +1,12 @@
 //! A job that is created again reads its input from the start. These checks find where that would lose or repeat rows.
 
+use std::collections::BTreeSet;
+
 use mainstem_sql::{Defined, Kind, TopicSchema};
 
 use super::{Planner, Risk};
 use crate::deploy::manifest::{ResourceKind, find, label, result_topic};
+use crate::deploy::writer::Output;
 
 const NEW_VIEW: &str = "keep the view and add the new query under another name";
 
@@ -19,21 +22,11 @@ impl<'a> Planner<'a> {
             };
             self.delete_topic(name)
                 .push(format!("{} fills it again", label(view)));
-            // Without results, a view can still have state, such as an open window.
-            if topic.has_records || self.cluster.job_states.contains(&view.name) {
-                for input in view
-                    .reads
-                    .iter()
-                    .filter_map(|name| find(&self.wanted.definitions, name))
-                {
-                    if let Some(gap) = self.gap(input) {
-                        self.plan.object(
-                            Risk::DataLoss,
-                            format!("{} can't be rebuilt in full: {gap}", label(view)),
-                            NEW_VIEW,
-                        );
-                    }
-                }
+            if self.has_results(view)
+                && let Some(gap) = self.gap_before(view)
+            {
+                let cause = format!("{} can't be rebuilt in full: {gap}", label(view));
+                self.plan.object(Risk::DataLoss, cause, NEW_VIEW);
             }
             if !topic.has_records {
                 continue;
@@ -57,11 +50,32 @@ impl<'a> Planner<'a> {
         }
     }
 
+    /// State counts, too: an open window isn't in the topic yet.
+    fn has_results(&self, view: &Defined) -> bool {
+        let topic = view.topic().and_then(|name| self.cluster.topics.get(name));
+        topic.is_some_and(|topic| topic.has_records || self.cluster.job_states.contains(&view.name))
+    }
+
+    /// Why a job can't read all rows again. It looks through new views. A rebuilt view with results is checked on its own.
+    pub(super) fn gap_before(&self, job: &Defined) -> Option<String> {
+        let mut names = BTreeSet::from_iter(&job.reads);
+        for input in self.wanted.definitions.iter().rev() {
+            if !names.contains(&input.name) {
+                continue;
+            }
+            if input.kind != Kind::View || self.keeps(&input.name) {
+                if let Some(gap) = self.gap(input) {
+                    return Some(gap);
+                }
+            } else if !self.has_results(input) {
+                names.extend(&input.reads);
+            }
+        }
+        None
+    }
+
     /// Why an input no longer has all of its rows.
     fn gap(&self, input: &Defined) -> Option<String> {
-        if input.kind == Kind::View && !self.keeps(&input.name) {
-            return None; // checked on its own
-        }
         let rows = input.schema.as_ref()?;
         let name = &rows.topic;
         match self.cluster.topics.get(name) {
@@ -103,8 +117,12 @@ impl<'a> Planner<'a> {
             self.earlier_rows(old.writes.as_ref())
                 .is_some_and(|rows| rows.topic == name)
         };
-        // A deleted pipeline leaves no record, so a new one may have run before.
-        let may_have_run = self.applied.claims.is_empty()
+        // It may have run in a deleted pipeline, or in the one that hands the topic over.
+        let is_new_here = self.applied.claims.is_empty()
+            || (self.wanted.topics.contains_key(name) && !self.owns(ResourceKind::Topic, name));
+        let output = Output::Topic(name.to_owned());
+        let may_have_run = is_new_here
+            || self.removed.iter().any(|old| old.output == output)
             || self
                 .earlier()
                 .any(|old| wrote_there(old) && !self.keeps(&old.name));
@@ -118,59 +136,21 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// A sink stores its position next to its table, under its own name and for one topic.
-    fn check_sink(&mut self, sink: &Defined) {
-        let table = table_of(sink);
-        let Some(old) = self
-            .earlier()
-            .find(|old| old.kind == Kind::Sink && table_of(old) == table)
-        else {
-            return;
-        };
-        let input = sink
-            .reads
-            .first()
-            .and_then(|name| find(&self.wanted.definitions, name));
-        let after = input.and_then(|input| input.schema.as_ref());
-        let (Some(before), Some(after)) = (self.earlier_rows(old.reads.first()), after) else {
-            return;
-        };
-        let is_replaced = before.topic != after.topic
-            || self.deleted.contains(&after.topic)
-            || !self.cluster.topics.contains_key(&after.topic);
-        let (name, new_table) = (label(sink), "give the sink a new \"table\"");
-        if old.name != sink.name {
-            self.plan.object(
-                Risk::Conflict,
-                format!(
-                    "{name} would copy the rows of {} into its table again",
-                    label(old)
-                ),
-                format!("keep the name, or {new_table}"),
-            );
-        } else if !fits(before, after) {
-            self.plan.object(
-                Risk::Conflict,
-                format!("the table of {name} has another key or other column types"),
-                new_table,
-            );
-        } else if is_replaced
-            && sink
-                .option("refill")
-                .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    /// Sinks and connectors store their positions under their names, so a new name starts from the beginning.
+    pub(super) fn check_successor(&mut self, kind: &str, name: &str, output: &Output) {
+        if let Some(old) = self
+            .removed
+            .iter()
+            .find(|old| old.output == *output && old.name != name)
         {
-            self.plan
-                .notes
-                .push(format!("{name} empties its table and fills it again"));
-        } else if is_replaced {
-            let remedy = match sink.option("connector").as_deref() {
-                Some("iceberg") => new_table.to_owned(),
-                _ => format!("{new_table}, or \"refill: true\" to replace the rows"),
-            };
+            let cause = format!(
+                "{kind} {name} may repeat the records that {kind} {} has copied",
+                old.name
+            );
             self.plan.object(
-                Risk::Conflict,
-                format!("the table of {name} has the old rows of {}", before.topic),
-                remedy,
+                Risk::Duplicates,
+                cause,
+                format!("keep the name {}", old.name),
             );
         }
     }
@@ -185,34 +165,10 @@ impl<'a> Planner<'a> {
         existing.chain(&self.applied.last_finished().definitions)
     }
 
-    fn earlier_rows(&self, name: Option<&String>) -> Option<&'a TopicSchema> {
+    pub(super) fn earlier_rows(&self, name: Option<&String>) -> Option<&'a TopicSchema> {
         self.earlier()
             .find(|old| Some(&old.name) == name)?
             .schema
             .as_ref()
     }
-}
-
-/// Identifies the table that a sink writes.
-fn table_of(sink: &Defined) -> ([Option<String>; 3], String) {
-    (
-        ["path", "url", "warehouse"].map(|name| sink.option(name)),
-        sink.option("table").unwrap_or_else(|| sink.name.clone()),
-    )
-}
-
-/// Whether a table for the old rows can hold the new ones. Sinks add columns, but don't change them.
-fn fits(old: &TopicSchema, new: &TopicSchema) -> bool {
-    let key = |rows: &TopicSchema| -> Vec<String> {
-        rows.primary_key
-            .iter()
-            .filter_map(|at| Some(rows.columns.get(*at)?.name.clone()))
-            .collect()
-    };
-    key(old) == key(new)
-        && old.columns.iter().all(|old| {
-            new.columns
-                .iter()
-                .all(|new| new.name != old.name || new.column_type == old.column_type)
-        })
 }

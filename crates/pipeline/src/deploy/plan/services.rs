@@ -8,6 +8,7 @@ use serde_json::json;
 use super::Planner;
 use crate::deploy::manifest::ResourceKind::{self, Alert, Connector};
 use crate::deploy::step::{Action, Operation};
+use crate::deploy::writer::Output;
 
 impl Planner<'_> {
     pub(super) fn remove_services(&mut self) {
@@ -37,6 +38,9 @@ impl Planner<'_> {
                 .connectors
                 .get(name)
                 .map(|old| changed_keys(old, new));
+            if changed.is_none() {
+                self.check_successor(Connector.noun(), name, &Output::of_connector(new));
+            }
             self.put(
                 Connector,
                 name,

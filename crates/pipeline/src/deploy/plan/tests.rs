@@ -86,9 +86,14 @@ fn check_interruptions(before: &Observed, goal: Goal, wanted: &Manifest, plan: &
     }
 }
 
+/// The edits before a line `was applied` make an earlier version of the files.
 fn check(base: &Observed, case: &str) -> String {
+    let (earlier, case) = case.split_once("was applied").unwrap_or(("", case));
     let (mut cluster, mut goal, mut wanted) = (base.clone(), Goal::Apply, edited(case));
-    for line in case.lines().filter(|line| !line.contains("=>")) {
+    if !earlier.is_empty() {
+        apply(&mut cluster, goal, &edited(earlier));
+    }
+    for line in case.trim().lines().filter(|line| !line.contains("=>")) {
         match line {
             "delete" => (goal, wanted) = (Goal::Delete, Manifest::empty("shop")),
             "delete with data" => (goal, wanted) = (Goal::DeleteWithData, Manifest::empty("shop")),

@@ -1,0 +1,107 @@
+//! A sink's table outlives the sink. These checks find where a plan would repeat or delete its rows.
+
+use mainstem_sql::{Defined, Kind, TopicSchema};
+
+use super::{Planner, Risk};
+use crate::deploy::manifest::{find, label};
+use crate::deploy::writer::Output;
+
+const NEW_TABLE: &str = "give the sink a new \"table\"";
+
+impl Planner<'_> {
+    /// A sink stores its position next to its table, under its own name and for one topic.
+    pub(super) fn check_sink(&mut self, sink: &Defined) {
+        let table = Output::of_sink(sink);
+        let Some(old) = self
+            .earlier()
+            .find(|old| old.kind == Kind::Sink && Output::of_sink(old) == table)
+        else {
+            return self.check_successor("sink", &sink.name, &table);
+        };
+        let input = sink
+            .reads
+            .first()
+            .and_then(|name| find(&self.wanted.definitions, name));
+        let after = input.and_then(|input| input.schema.as_ref());
+        let (Some(before), Some(after)) = (self.earlier_rows(old.reads.first()), after) else {
+            return;
+        };
+        let is_replaced = before.topic != after.topic
+            || self.deleted.contains(&after.topic)
+            || !self.cluster.topics.contains_key(&after.topic);
+        let name = label(sink);
+        if old.name != sink.name {
+            self.plan.object(
+                Risk::Conflict,
+                format!(
+                    "{name} would copy the rows of {} into its table again",
+                    label(old)
+                ),
+                format!("keep the name, or {NEW_TABLE}"),
+            );
+        } else if !fits(before, after) {
+            self.plan.object(
+                Risk::Conflict,
+                format!("the table of {name} has another key or other column types"),
+                NEW_TABLE,
+            );
+        } else if is_replaced && refills(sink) {
+            self.check_refill(sink);
+        } else if is_replaced {
+            let remedy = match sink.option("connector").as_deref() {
+                Some("iceberg") => NEW_TABLE.to_owned(),
+                _ => format!("{NEW_TABLE}, or \"refill: true\" to replace the rows"),
+            };
+            self.plan.object(
+                Risk::Conflict,
+                format!("the table of {name} has the old rows of {}", before.topic),
+                remedy,
+            );
+        }
+    }
+
+    /// If somebody has deleted its topic, the table may be the last copy. A new topic would start a refill.
+    pub(super) fn check_running_sink(&mut self, sink: &Defined) {
+        let gets_new_topic = self.earlier_rows(sink.reads.first()).is_some_and(|rows| {
+            self.wanted.topics.contains_key(&rows.topic)
+                && !self.cluster.topics.contains_key(&rows.topic)
+        });
+        if gets_new_topic && refills(sink) {
+            self.check_refill(sink);
+        }
+    }
+
+    fn check_refill(&mut self, sink: &Defined) {
+        let name = label(sink);
+        self.plan
+            .notes
+            .push(format!("{name} empties its table and fills it again"));
+        if let Some(gap) = self.gap_before(sink) {
+            let cause = format!("{name} can't refill its table in full: {gap}");
+            self.plan.object(Risk::DataLoss, cause, NEW_TABLE);
+        }
+    }
+}
+
+fn refills(sink: &Defined) -> bool {
+    sink.option("refill")
+        .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+}
+
+/// Whether a table for the old rows can hold the new ones. Sinks add columns, but don't change them.
+fn fits(old: &TopicSchema, new: &TopicSchema) -> bool {
+    let key = |rows: &TopicSchema| -> Vec<String> {
+        rows.closed
+            .as_ref()
+            .map_or(&rows.primary_key, |closed| &closed.key)
+            .iter()
+            .filter_map(|at| Some(rows.columns.get(*at)?.name.clone()))
+            .collect()
+    };
+    key(old) == key(new)
+        && old.columns.iter().all(|old| {
+            new.columns
+                .iter()
+                .all(|new| new.name != old.name || new.column_type == old.column_type)
+        })
+}

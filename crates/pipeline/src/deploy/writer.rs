@@ -1,0 +1,81 @@
+//! Inserts, sinks and connectors leave their output behind. A pipeline remembers the removed ones, because a successor would repeat it.
+
+use std::path::{Component, Path, PathBuf};
+
+use mainstem_sql::{Defined, Kind};
+use serde::{Deserialize, Serialize};
+
+use super::limits::REMOVED_WRITERS;
+use super::manifest::{Applied, Manifest, Properties, find};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Writer {
+    pub name: String,
+    pub output: Output,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Output {
+    Topic(String),
+    Table {
+        place: PathBuf,
+        name: String,
+    },
+    /// The class, and the options that choose topics. Only the connector knows what its other options mean.
+    Connector(Properties),
+}
+
+impl Output {
+    pub fn of_sink(sink: &Defined) -> Self {
+        let place = ["path", "url", "warehouse"]
+            .into_iter()
+            .find_map(|name| sink.option(name))
+            .unwrap_or_default();
+        let parts = Path::new(&place).components();
+        Self::Table {
+            place: parts.filter(|part| *part != Component::CurDir).collect(),
+            name: sink.option("table").unwrap_or_else(|| sink.name.clone()),
+        }
+    }
+
+    pub fn of_connector(config: &Properties) -> Self {
+        let mut config = config.clone();
+        config.retain(|key, _| {
+            matches!(&**key, "connector.class" | "kafka.topic") || key.starts_with("topic")
+        });
+        Self::Connector(config)
+    }
+}
+
+impl Manifest {
+    fn writers(&self) -> Vec<Writer> {
+        let jobs = self.definitions.iter().filter_map(|job| {
+            if job.kind == Kind::Sink {
+                return Some((&job.name, Output::of_sink(job)));
+            }
+            let target = find(&self.definitions, job.writes.as_ref()?)?;
+            Some((&job.name, Output::Topic(target.topic()?.to_owned())))
+        });
+        let connectors = self
+            .connectors
+            .iter()
+            .map(|(name, config)| (name, Output::of_connector(config)));
+        jobs.chain(connectors)
+            .map(|(name, output)| Writer {
+                name: name.clone(),
+                output,
+            })
+            .collect()
+    }
+}
+
+impl Applied {
+    /// The writers that `next` removes, and those that earlier applies have removed. The latest come first.
+    pub fn removed_after(&self, next: &Manifest) -> Vec<Writer> {
+        let (mut removed, staying) = (self.manifest.writers(), next.writers());
+        removed.retain(|writer| !staying.contains(writer) && !self.removed.contains(writer));
+        removed.extend_from_slice(&self.removed);
+        removed.truncate(REMOVED_WRITERS);
+        removed
+    }
+}
