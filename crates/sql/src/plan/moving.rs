@@ -21,6 +21,7 @@ use super::reach::reach;
 use super::time::EventTime;
 use super::walk::{Relation, Spec, Walker, index_of};
 use crate::error::SqlError;
+use crate::span;
 use crate::stage::{Leaf, Moving, MovingInput, Order, Runner, Stage};
 
 pub(super) struct MovingSpec {
@@ -217,9 +218,9 @@ impl MovingSpec {
             .map(|expr| expr.schema_name().to_string())
             .collect();
         let history = match (reach.rows, reach.time) {
-            (0, _) => "the rows in the longest RANGE".to_owned(),
+            (0, time) => format!("the rows of the last {}", span::show(time)),
             (rows, 0) => format!("the last {rows} rows of each key"),
-            (rows, _) => format!("the last {rows} rows and the last RANGE of each key"),
+            (rows, time) => format!("the last {rows} rows and {} of each key", span::show(time)),
         };
         Explained {
             name: result.name.clone(),

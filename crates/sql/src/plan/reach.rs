@@ -5,7 +5,7 @@ use datafusion::logical_expr::expr::{NullTreatment, WindowFunction};
 use datafusion::logical_expr::{Expr, WindowFrame, WindowFrameBound, WindowFrameUnits};
 
 use crate::error::SqlError;
-use crate::limits::FRAME_ROWS_MAX;
+use crate::limits::{FRAME_ROWS_MAX, SPAN_DAYS_MAX};
 use crate::span;
 use crate::stage::Reach;
 
@@ -86,15 +86,12 @@ fn rows(count: u64) -> Result<Reach, SqlError> {
     }
 }
 
-/// The length of an interval.
 fn microseconds(bound: &ScalarValue) -> Result<i64, SqlError> {
-    match span::micros(bound) {
-        Some(length @ 0..) => Ok(length),
-        _ => Err(
-            SqlError::new("RANGE needs a positive interval of a fixed length")
-                .hint("use days or a shorter unit: INTERVAL '30' DAY PRECEDING"),
-        ),
-    }
+    let length = span::micros(bound).filter(|length| (0..=span::LONGEST).contains(length));
+    length.ok_or_else(|| {
+        let message = format!("RANGE needs a fixed length from 0 to {SPAN_DAYS_MAX} days");
+        SqlError::new(message).hint("use days or a shorter unit: INTERVAL '30' DAY PRECEDING")
+    })
 }
 
 fn looks_ahead(name: &str) -> SqlError {

@@ -320,10 +320,10 @@ impl Moving {
 
 impl Row {
     fn new(entry: Bytes, copies: Bytes, key_length: usize) -> Result<Self, Corrupt> {
-        let (time, _) = codec::read_integer(entry.get(key_length..).ok_or(Corrupt)?)?;
+        let (time, _) = codec::read_time(entry.get(key_length..).ok_or(Corrupt)?)?;
         Ok(Self {
             key: entry.slice(..key_length),
-            time: time.try_into().map_err(|_| Corrupt)?,
+            time,
             entry,
             copies,
         })
