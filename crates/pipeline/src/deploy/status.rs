@@ -258,3 +258,30 @@ fn quality(name: &str, rule: &QualitySpec, tail: Tail, now_ms: i64) -> PartStatu
         ..part(state)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_stale_data_breaks_a_quality_rule() {
+        let second = Some(Duration::from_secs(1));
+        for (max_silence, rows, newest_ms, expected) in [
+            (None, 0, None, Health::Healthy),
+            (None, 1, Some(0), Health::Degraded),
+            (second, 0, None, Health::Degraded),
+            (second, 1, Some(1_000), Health::Healthy),
+            (second, 1, Some(999), Health::Broken),
+            (second, 1, Some(i64::MAX), Health::Healthy),
+        ] {
+            let rule = QualitySpec {
+                topic: String::new(),
+                max_silence,
+            };
+            assert_eq!(
+                quality("", &rule, Tail { rows, newest_ms }, 2_000).health,
+                expected
+            );
+        }
+    }
+}

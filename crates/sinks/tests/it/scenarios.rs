@@ -186,7 +186,7 @@ pub async fn a_recreated_topic_is_detected(target: &impl Target) -> Result<()> {
     );
     third.commit(&[changes(&[(2, Some("c"))])], &at(1)).await?;
     ensure!(third.claim().await? == at(1));
-    check(target, "SELECT id FROM replaced", &["2"]).await
+    check(target, "SELECT id, NULL FROM replaced", &[("2", None)]).await
 }
 
 pub async fn a_column_that_would_round_is_refused(target: &impl Target) -> Result<()> {
