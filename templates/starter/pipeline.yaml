@@ -28,5 +28,5 @@ sinks:
 
 # A row that breaks a rule raises an alert.
 quality:
-  orders:
+  placed_orders:
     - range: {column: amount, max: 10000}

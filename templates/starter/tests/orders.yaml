@@ -1,7 +1,7 @@
 # `mainstem pipeline test` runs these cases. It needs no node.
 - name: each customer has a total
   given:
-    orders:
+    placed_orders:
       - {event_id: a, customer: Ada, amount: 30.00}
       - {event_id: b, customer: Chen, amount: 8.00}
       - {event_id: c, customer: Ada, amount: 12.50}
@@ -12,7 +12,7 @@
 
 - name: an event that is sent twice counts once
   given:
-    orders:
+    placed_orders:
       - {event_id: a, customer: Ada, amount: 30.00}
       - {event_id: a, customer: Ada, amount: 30.00}
   expect:
