@@ -11,7 +11,7 @@ use mainstem_protocol::Str;
 use mainstem_stdx::Backoff;
 use tokio::sync::watch;
 
-use crate::clock::{Read, Settling, Timing};
+use crate::clock::{Read, Settling, Timing, ms};
 use crate::inputs::Inputs;
 use crate::job::{Job, JobError};
 use crate::ledger::Ledger;
@@ -135,10 +135,6 @@ async fn check_worker(
 fn size(record: &Record) -> usize {
     let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
     size_of::<Record>() + length(&record.key) + length(&record.value)
-}
-
-pub(crate) fn ms(time: Duration) -> i64 {
-    i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// One start of a job.

@@ -18,7 +18,6 @@ use mainstem_protocol::Str;
 use crate::limits::{AHEAD_BYTES, PARTITION_AHEAD_BYTES_MIN};
 use crate::log::{Place, Topic};
 use crate::progress::Position;
-use crate::task::ms;
 use partition::Partition;
 pub(crate) use settle::{Read, Settling};
 
@@ -252,4 +251,8 @@ impl Clock {
         let slowest = self.slowest().filter(|_| self.watermark < self.highest());
         slowest.map(|partition| &partition.place)
     }
+}
+
+pub(crate) fn ms(time: Duration) -> i64 {
+    i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }

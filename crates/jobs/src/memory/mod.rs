@@ -134,7 +134,7 @@ impl MemoryLog {
 
     /// Sets the clock back, as a time server may.
     pub fn rewind(&self, time: Duration) {
-        self.contents().now -= crate::task::ms(time);
+        self.contents().now -= crate::clock::ms(time);
     }
 
     /// Lets time pass.
