@@ -43,6 +43,8 @@ impl Secrets {
             let placeholder = format!("${{{reference}}}");
             let secret = provide(reference, files).transpose();
             let secret = secret.map_err(|cause| {
+                // The placeholder stays in the option, and would be hidden as if it were the password.
+                self.add(&placeholder, &placeholder);
                 Problem::new(option, format!("{placeholder} can't be resolved: {cause}"))
             })?;
             self.add(secret.as_deref().unwrap_or_default(), &placeholder);
@@ -152,6 +154,16 @@ fn unescape(value: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_missing_password_is_named() {
+        let (mut secrets, value) = (Secrets::default(), "${env:NO_SUCH_VARIABLE}");
+        let problem = secrets
+            .resolve("password", value, &Files::Anywhere)
+            .unwrap_err();
+        secrets.add(value, HIDDEN);
+        assert!(secrets.hide(&problem.message).starts_with(value));
+    }
 
     #[test]
     fn placeholders_are_resolved_and_their_values_hidden() {
