@@ -709,3 +709,16 @@ fn ambiguous_keys_are_refused() {
         assert!(view(query).is_err(), "{query}");
     }
 }
+
+#[test]
+fn a_cast_can_be_a_group() {
+    let change = |id, k| Change {
+        table: "a",
+        id,
+        k: Some(k),
+        x: Some("one"),
+    };
+    let steps = [vec![change(1, 2), change(2, 2)], vec![change(2, 1)]];
+    let query = "SELECT CAST(k AS TEXT) AS c, sum(k) AS n FROM a GROUP BY 1";
+    check(query, &steps);
+}

@@ -204,17 +204,29 @@ fn with_plain_groups(aggregate: &Aggregate) -> Result<Option<LogicalPlan>, SqlEr
         if index_of(schema, expr).is_some() {
             return expr.clone();
         }
-        let name = expr.schema_name().to_string();
+        let mut name = expr.schema_name().to_string();
+        // `CAST(t.at AS DATE)` has the name `t.at`, which the input uses already.
+        if schema.field_names().contains(&name) {
+            name = format!("grouped by {}", added.len());
+        }
         added.push(expr.clone().unalias().alias(&name));
         Expr::Column(datafusion::common::Column::new_unqualified(name))
     });
     let groups: Vec<Expr> = groups.collect();
     let build = || {
         let all = schema.iter().map(Expr::from).chain(added);
-        LogicalPlanBuilder::from(aggregate.input.as_ref().clone())
+        let plan = LogicalPlanBuilder::from(aggregate.input.as_ref().clone())
             .project(all)?
-            .aggregate(groups, aggregate.aggr_expr.clone())?
-            .build()
+            .aggregate(groups, aggregate.aggr_expr.clone())?;
+        let (columns, names) = (plan.schema().columns(), aggregate.schema.columns());
+        if columns.starts_with(&names) {
+            return plan.build();
+        }
+        let renamed = columns
+            .into_iter()
+            .zip(names)
+            .map(|(column, name)| Expr::Column(column).alias_qualified(name.relation, name.name));
+        plan.project(renamed)?.build()
     };
     build().map(Some).map_err(failed)
 }
