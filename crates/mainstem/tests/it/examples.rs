@@ -276,6 +276,17 @@ fn the_page_about_lint_works() {
 }
 
 #[test]
+fn the_first_pipeline_works() {
+    check("docs/pipelines/README.md", 0);
+}
+
+#[test]
+fn the_pages_about_fanout_and_cdc_work() {
+    check("docs/pipelines/microservice-fanout.md", 3);
+    check("docs/pipelines/cdc-to-warehouse.md", 3);
+}
+
+#[test]
 fn the_tutorial_works() {
     check("docs/tutorial.md", 0);
 }

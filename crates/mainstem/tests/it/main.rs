@@ -48,6 +48,8 @@ mod sql;
 mod sql_jobs;
 mod sql_time;
 mod storage;
+#[cfg(feature = "products")]
+mod templates;
 mod terminal;
 mod txn;
 mod verify;
