@@ -1,9 +1,17 @@
 //! What a job computes.
 
 use mainstem_client::Record;
+use mainstem_protocol::Str;
 
 use crate::job::JobError;
 use crate::{Clock, Output, State, Timing};
+
+/// A body writes the results of each partition of `input` to the same partition of `output`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SamePartitions {
+    pub input: Str,
+    pub output: Str,
+}
 
 /// The computation of a job.
 ///
@@ -16,6 +24,11 @@ pub trait Body: Send {
     /// A body with timed topics passes their events to the [`Clock`], and advances it in every step. It also gets steps without records.
     fn timing(&self) -> Timing {
         Timing::default()
+    }
+
+    /// Before each step, the runtime adds the partitions that this output lacks.
+    fn same_partitions(&self) -> Option<SamePartitions> {
+        None
     }
 
     /// Fetches what [`Self::step`] needs for these records, such as their schemas. It must find the same every time.

@@ -30,6 +30,7 @@ pub async fn run<L: Log, B: Body>(
         || Query {
             body: body(),
             is_new: true,
+            partitions: 1,
         },
         status,
     )
@@ -40,9 +41,27 @@ struct Query<B> {
     body: B,
     /// True before the first step since the start.
     is_new: bool,
+    /// The output has at least this many partitions.
+    partitions: usize,
 }
 
 impl<B: Body> Query<B> {
+    /// See [`Body::same_partitions`].
+    async fn grow_output(
+        &mut self,
+        log: &mut impl Log,
+        session: &Session<'_>,
+    ) -> Result<(), JobError> {
+        if let Some(same) = self.body.same_partitions()
+            && let Some(input) = session.inputs.topics().get(&same.input)
+            && input.partitions.len() > self.partitions
+        {
+            log.grow(&same.output, input.partitions.len()).await?;
+            self.partitions = input.partitions.len();
+        }
+        Ok(())
+    }
+
     /// Computes a step. `None` if its result is too large, and fewer records may have a smaller one.
     fn compute(
         &mut self,
@@ -147,6 +166,7 @@ impl<B: Body> Work for Query<B> {
         records: &[Record],
         _: bool,
     ) -> Result<usize, JobError> {
+        self.grow_output(log, session).await?;
         self.body.prepare(records).await?;
         let is_first = std::mem::take(&mut self.is_new);
         if records.is_empty() {

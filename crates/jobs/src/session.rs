@@ -14,6 +14,7 @@ use crate::log::Log;
 use crate::output::{Output, Rejected};
 use crate::progress::{Position, next};
 use crate::status::Status;
+use crate::upstream::Upstream;
 
 /// What a job has while it runs.
 #[derive(Debug)]
@@ -22,6 +23,7 @@ pub(crate) struct Session<'a> {
     pub(crate) status: &'a Status,
     pub(crate) ledger: Ledger,
     pub(crate) inputs: Inputs,
+    pub(crate) upstream: Upstream,
     /// What the stored positions must not fall below. Empty, unless a sink keeps the real ones.
     pub(crate) least: Vec<Position>,
     /// When the last transaction ended.
@@ -45,6 +47,7 @@ impl<'a> Session<'a> {
             ledger,
             inputs,
             least,
+            upstream: Upstream::default(),
             committed_at: 0,
             side_topics: BTreeSet::new(),
         }
@@ -59,6 +62,7 @@ impl<'a> Session<'a> {
                 .is_some_and(|topic| next(stored, topic, 0).is_some())
         };
         self.ledger.clock.retain(is_same);
+        self.upstream = Upstream::new(timing.relays.clone());
         self.ledger.clock.set_timing(timing);
         self.survey(now, &[]);
     }
@@ -69,7 +73,8 @@ impl<'a> Session<'a> {
             true => self.inputs.progress(unprocessed),
             false => Vec::new(),
         };
-        let ends = (self.inputs.topics(), self.inputs.looked_at());
+        let looked_at = self.inputs.looked_at().min(self.upstream.complete_at());
+        let ends = (self.inputs.topics(), looked_at);
         self.ledger.clock.survey(now, ends, positions);
     }
 

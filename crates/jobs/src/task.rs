@@ -189,9 +189,11 @@ impl<'a, W: Work> Task<'a, W> {
             }
             let request = self.wanted.borrow_and_update().request;
             if request != self.request {
+                self.session.upstream.look(log).await?;
                 self.session.inputs.aim(log).await?;
                 self.request = request;
             } else if (log.now() - self.session.inputs.looked_at()).abs() >= ms(LOOK) {
+                self.session.upstream.look(log).await?;
                 self.session.inputs.look(log).await?;
                 // The partition may be idle now.
                 self.is_idle &= self.session.ledger.clock.waits_for().is_none();

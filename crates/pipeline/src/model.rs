@@ -44,6 +44,19 @@ impl Pipeline {
         self.topics.iter().find(|topic| topic.name == name)
     }
 
+    /// The declared partitions of a topic, or else those that its view takes from its input.
+    pub(crate) fn partitions(&self, topic: &str) -> Option<i32> {
+        let declared = self.topic(topic).and_then(|topic| topic.partitions);
+        declared.or_else(|| self.partitions(self.followed_by(topic)?))
+    }
+
+    /// The topic whose partitions a view keeps in `topic`.
+    pub(crate) fn followed_by(&self, topic: &str) -> Option<&str> {
+        let over = self.script.definitions().iter();
+        over.filter(|view| view.topic() == Some(topic))
+            .find_map(|view| view.schema.as_ref()?.follows.as_deref())
+    }
+
     /// The topic that a view or an insert writes.
     pub fn output_of<'a>(&'a self, job: &'a Planned) -> Option<&'a str> {
         match &job.writes {

@@ -1,31 +1,30 @@
 //! The computation of a view: records in, records out.
 
 mod read;
+mod write;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::arrow::error::ArrowError;
 use datafusion::common::HashSet;
 use datafusion::sql::sqlparser::ast;
 use mainstem_client::Record;
-use mainstem_jobs::{Body, Clock, JobError, Output, OutputRecord, State, Timing};
+use mainstem_jobs::{Body, Clock, Job, JobError, Output, Relay, SamePartitions, State, Timing};
 use mainstem_protocol::Str;
 use mainstem_registry::{Registry, RegistryError};
 
 use crate::codec;
 use crate::decode::Decoder;
-use crate::encode::Cells;
 use crate::error::SqlError;
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
 use crate::now::run_now;
 use crate::plan::{ColumnLineage, Explained, Pipeline, Plan};
-use crate::registry::{AvroIds, avro_record, job_error};
+use crate::registry::{AvroIds, job_error};
 use crate::schema::{Column, Format, TimestampUnit, TopicSchema};
-use crate::stage::{Changes, Failed, Place, StepError};
+use crate::stage::{Failed, Place, StepError};
 
 /// The key of the state's entry that has the layout of all others.
 const LAYOUT: [u8; 3] = [codec::VERSION, 0xFF, 0xFF];
@@ -63,6 +62,9 @@ pub struct ViewBody {
     /// The columns of the result.
     columns: SchemaRef,
     key: Vec<usize>,
+    /// The source whose partitions the result keeps.
+    follows: Option<usize>,
+    relays: Vec<Relay>,
     explained: Vec<Explained>,
     pub(crate) lineage: Vec<ColumnLineage>,
     /// For each source, the index of the record that each row comes from.
@@ -96,6 +98,7 @@ impl ViewBody {
             explained,
             watermark,
             closed,
+            follows,
             lineage,
         } = run_now(crate::plan::plan(query, topics))?;
         let schema = TopicSchema {
@@ -104,6 +107,7 @@ impl ViewBody {
             fallbacks: BTreeMap::new(),
             watermark,
             closed,
+            follows: follows.map(|source| pipeline.sources[source].schema.topic.clone()),
             time_unit: TimestampUnit::Milliseconds,
             columns,
             primary_key: if is_source {
@@ -118,11 +122,13 @@ impl ViewBody {
         });
         let body = Self {
             decoders: decoders.collect(),
+            relays: relays(&pipeline, topics),
             origins: vec![Vec::new(); pipeline.sources.len()],
             pipeline,
             topic: Str::from(topic),
             columns: arrow(&schema.columns),
             key: primary_key,
+            follows,
             explained,
             lineage,
             registry: None,
@@ -135,9 +141,10 @@ impl ViewBody {
         Ok((body, schema))
     }
 
-    /// Sets the columns that become the record key, in place of those that identify a row.
+    /// Sets the columns that become the record key, in place of those that identify a row. The key then decides the partition.
     pub(crate) fn set_key(&mut self, columns: Vec<usize>) {
         self.key = columns;
+        self.follows = None;
     }
 
     /// Lets the view read topics with schemas, and write its result in `format`.
@@ -211,56 +218,6 @@ impl ViewBody {
         Ok(())
     }
 
-    fn write(
-        &self,
-        changes: &Changes,
-        timestamp: i64,
-        output: &mut Output,
-    ) -> Result<(), BodyError> {
-        let named = |rows: &RecordBatch| {
-            RecordBatch::try_new(self.columns.clone(), rows.columns().to_vec())
-        };
-        let (added, removed) = (named(&changes.added)?, named(&changes.removed)?);
-        let room = output.room();
-        let write = |output: &mut Output, key: Option<Vec<u8>>, value: Option<Vec<u8>>| {
-            output.write(OutputRecord {
-                topic: self.topic.clone(),
-                partition: None,
-                timestamp,
-                key: key.map(Bytes::from),
-                value: value.map(Bytes::from),
-            });
-            match output.is_full() {
-                true => Err(BodyError::TooLarge { room }),
-                false => Ok(()),
-            }
-        };
-        let (old_keys, new_keys) = (removed.project(&self.key)?, added.project(&self.key)?);
-        let key_id = self.avro.and_then(|ids| ids.key);
-        let (old_key, new_key) = (encoder(&old_keys, key_id)?, encoder(&new_keys, key_id)?);
-        // A key that can't be encoded was never written.
-        let old_keys: Vec<_> = (0..removed.num_rows()).flat_map(old_key).collect();
-        let mut deleted: HashSet<&[u8]> = old_keys.iter().map(Vec::as_slice).collect();
-        let value = encoder(&added, self.avro.map(|ids| ids.value))?;
-        for row in 0..added.num_rows() {
-            let key = (!self.key.is_empty()).then(|| new_key(row).unwrap_or_default());
-            match value(row) {
-                Ok(value) => {
-                    if !deleted.is_empty() {
-                        deleted.remove(key.as_deref().unwrap_or_default());
-                    }
-                    write(output, key, Some(value))?;
-                }
-                // Such as a timestamp in the year 300,000.
-                Err(cause) => output.reject_row(key.unwrap_or_default().into(), cause),
-            }
-        }
-        let mut deleted = old_keys
-            .iter()
-            .filter(|key| deleted.contains(key.as_slice()));
-        deleted.try_for_each(|key| write(output, Some(key.clone()), None))
-    }
-
     /// What a row comes from: a key, or the index of a record.
     fn origin(&self, place: &Place) -> Result<usize, String> {
         match place {
@@ -290,16 +247,24 @@ impl ViewBody {
     }
 }
 
-/// Encodes a row by its index: as Avro if there is a schema id, otherwise as JSON.
-fn encoder(
-    rows: &RecordBatch,
-    id: Option<i32>,
-) -> Result<impl Fn(usize) -> Result<Vec<u8>, ArrowError>, ArrowError> {
-    let cells = Cells::new(rows)?;
-    Ok(move |row| match id {
-        Some(id) => Ok(avro_record(id, rows, row)),
-        None => cells.json(row).map(String::into_bytes),
-    })
+/// See [`Timing::relays`].
+fn relays(pipeline: &Pipeline, topics: &BTreeMap<String, TopicSchema>) -> Vec<Relay> {
+    let writer = |topic: &str| {
+        let mut over = topics.iter().filter(|(_, rows)| rows.topic == topic);
+        over.find_map(|(view, rows)| {
+            Some(Relay {
+                id: Job::new(view, &[]).id(),
+                input: Str::from(rows.follows.as_ref()?),
+            })
+        })
+    };
+    let schemas = pipeline.sources.iter().map(|source| &source.schema);
+    let timed = schemas.filter(|rows| rows.watermark.is_some() && pipeline.uses_time());
+    let chains = timed
+        .flat_map(|rows| std::iter::successors(writer(&rows.topic), |relay| writer(&relay.input)));
+    let mut relays: Vec<Relay> = chains.collect();
+    relays.reverse();
+    relays
 }
 
 fn arrow(columns: &[Column]) -> SchemaRef {
@@ -319,8 +284,17 @@ impl Body for ViewBody {
         Timing {
             topics: timed.map(|schema| Str::from(&schema.topic)).collect(),
             idle: self.idle,
+            relays: self.relays.clone(),
             awaits_first_events: !self.pipeline.writes_by_time(),
         }
+    }
+
+    fn same_partitions(&self) -> Option<SamePartitions> {
+        let (input, _) = self.decoders.get(self.follows?)?;
+        Some(SamePartitions {
+            input: input.clone(),
+            output: self.topic.clone(),
+        })
     }
 
     async fn prepare(&mut self, records: &[Record]) -> Result<(), JobError> {
@@ -341,7 +315,7 @@ impl Body for ViewBody {
         let time = clocks.newest.max(clocks.watermark / 1000);
         let stepped = self.pipeline.step(inputs, (clocks, output.room()), state)?;
         if let Some(changes) = &stepped.changes {
-            self.write(changes, time, output)?;
+            self.write(changes, records, time, output)?;
         }
         if stepped.is_unfinished {
             output.ask_for_step();

@@ -51,6 +51,7 @@ impl Draft<'_> {
             schema: Some(result.clone()),
             dead_letters: view.dead_letters.clone(),
             reads: body.reads(),
+            is_sorted: result.closed.is_some(),
             ..self.definition(Kind::View)
         };
         Ok((definition, Query { view, body, result }))
@@ -81,10 +82,11 @@ impl Draft<'_> {
             .0
             .reads();
         check_target(self.catalog, into, &reads)?;
-        let (body, _) = view.plan()?;
+        let (body, rows) = view.plan()?;
         let definition = Definition {
             dead_letters: view.dead_letters.clone(),
             reads,
+            is_sorted: rows.closed.is_some(),
             writes: Some(into.text.clone()),
             ..self.definition(Kind::Insert)
         };
@@ -124,6 +126,7 @@ impl Draft<'_> {
             schema: None,
             reads: Vec::new(),
             writes: None,
+            is_sorted: false,
             file: None,
             dead_letters: String::new(),
             is_paused: false,

@@ -35,6 +35,9 @@ pub(crate) struct Definition {
     pub(crate) reads: Vec<String>,
     /// The source or table that an `INSERT` writes to.
     pub(crate) writes: Option<String>,
+    /// True if a view or an `INSERT` writes its rows in the order of their event time.
+    #[serde(default)]
+    pub(crate) is_sorted: bool,
     /// The file or directory that a sink writes. Only a worker that may write there runs it.
     #[serde(default)]
     pub(crate) file: Option<PathBuf>,

@@ -203,6 +203,9 @@ pub struct TopicSchema {
     /// Set for the result of a view that writes closed windows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed: Option<ClosedWindows>,
+    /// Set for the result of a view that keeps the partitions of this topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follows: Option<String>,
     /// Only a SOURCE can have one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watermark: Option<Watermark>,

@@ -18,6 +18,7 @@ use mainstem_protocol::Str;
 use crate::limits::{AHEAD_BYTES, PARTITION_AHEAD_BYTES_MIN};
 use crate::log::{Place, Topic};
 use crate::progress::Position;
+use crate::upstream::Relay;
 use partition::Partition;
 pub(crate) use settle::{Read, Settling};
 
@@ -30,6 +31,8 @@ pub struct Timing {
     pub idle: Option<Duration>,
     /// A topic isn't idle before its first event, unless the others are too far ahead. For jobs whose results never wait for the watermark.
     pub awaits_first_events: bool,
+    /// The jobs that events pass on their way to `topics`, writers first. Silence counts only as far as they have caught up.
+    pub relays: Vec<Relay>,
 }
 
 /// Where a job is in event time.

@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 use mainstem_client::{
-    Cluster, ClusterOptions, Consumer, ConsumerOptions, Isolation, NewRecord, NewTopic, OffsetSpec,
-    Outcome, ProducerOptions, Record, TransactionalWriter, WriterOptions,
+    ClientError, Cluster, ClusterOptions, Consumer, ConsumerOptions, Isolation, NewRecord,
+    NewTopic, OffsetSpec, Outcome, ProducerOptions, Record, TopicDetail, TransactionalWriter,
+    WriterOptions,
 };
 use mainstem_protocol::{ErrorCode, Str};
 
@@ -34,6 +35,23 @@ impl Claimed {
                 topic: topic.clone(),
             }),
         }
+    }
+}
+
+/// Adds partitions to a topic that has fewer than this.
+pub async fn grow_topic(
+    cluster: &Cluster,
+    topic: &TopicDetail,
+    partitions: usize,
+) -> Result<(), ClientError> {
+    if topic.partitions.len() >= partitions {
+        return Ok(());
+    }
+    let count = i32::try_from(partitions).unwrap_or(i32::MAX);
+    match cluster.add_partitions(&topic.name, count).await {
+        // Somebody else has just added them.
+        Err(error) if error.code() == Some(ErrorCode::InvalidPartitions) => Ok(()),
+        added => added,
     }
 }
 
@@ -159,6 +177,15 @@ impl Log for ClusterLog {
                 Ok(true)
             }
         }
+    }
+
+    async fn grow(&mut self, topic: &Str, partitions: usize) -> Result<(), LogError> {
+        let cluster = &self.claimed().cluster;
+        let found = cluster.find_topic(topic).await?;
+        let found = found.ok_or_else(|| LogError::Missing {
+            topic: topic.clone(),
+        })?;
+        Ok(grow_topic(cluster, &found, partitions).await?)
     }
 
     fn assign(&mut self, topics: &BTreeMap<Str, Topic>, positions: &BTreeMap<Place, i64>) {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use mainstem_client::{NewRecord, NewTopic, Record};
 use mainstem_protocol::Str;
 
-pub use cluster::ClusterLog;
+pub use cluster::{ClusterLog, grow_topic};
 pub use error::LogError;
 
 /// A partition of a topic.
@@ -49,6 +49,13 @@ pub trait Log {
 
     /// Creates a topic. False if it exists already.
     fn create(&mut self, topic: &NewTopic) -> impl Future<Output = Result<bool, LogError>>;
+
+    /// Adds partitions to a topic that has fewer than this.
+    fn grow(
+        &mut self,
+        topic: &Str,
+        partitions: usize,
+    ) -> impl Future<Output = Result<(), LogError>>;
 
     /// Reads these topics at these positions, and nothing else. `topics` contains every topic of `positions`.
     fn assign(&mut self, topics: &BTreeMap<Str, Topic>, positions: &BTreeMap<Place, i64>);

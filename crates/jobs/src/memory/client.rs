@@ -192,6 +192,18 @@ impl Log for MemoryClient {
         })
     }
 
+    async fn grow(&mut self, topic: &Str, partitions: usize) -> Result<(), LogError> {
+        self.call(|_, contents| {
+            if !contents.topics.contains_key(topic) {
+                return Err(LogError::NoOutput {
+                    topic: topic.clone(),
+                });
+            }
+            contents.create(topic, partitions);
+            Ok(())
+        })
+    }
+
     fn assign(&mut self, topics: &BTreeMap<Str, Topic>, positions: &BTreeMap<Place, i64>) {
         let ids = topics.iter();
         self.ids = ids

@@ -36,6 +36,7 @@ impl Body for &Sorter {
 
     fn timing(&self) -> Timing {
         Timing {
+            relays: Vec::new(),
             topics: vec!["a".into(), "b".into()],
             idle: self.idle,
             awaits_first_events: self.awaits_first_events,

@@ -54,3 +54,37 @@ fn waiting_includes_the_windows_that_close_when_partitions_are_idle() {
         assert!(shown.contains(part), "{shown}");
     }
 }
+
+#[test]
+fn a_cleaning_view_keeps_the_partitions_and_the_watermark() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    node.must("topic create o --partitions 2");
+    let views = "
+        CREATE SOURCE o (order_id BIGINT, ts TIMESTAMP, WATERMARK FOR ts AS ts);
+        CREATE MATERIALIZED VIEW c AS SELECT * FROM o WHERE order_id > 1;
+    ";
+    check(&node, views, &[]);
+    node.must("topic alter o --partitions 6");
+    for time in ["12:00:10", "12:05:00"] {
+        let events: Vec<_> = (1..=40).map(|id| (id, time)).collect();
+        produce(&node, "o", &events);
+    }
+    check(
+        &node,
+        "SELECT count(DISTINCT _partition) AS n FROM c",
+        &[r#"{"n":6}"#],
+    );
+    let windows = "
+        CREATE MATERIALIZED VIEW w WITH (idle.timeout = 'off') AS SELECT window_start, count(*) AS n FROM TUMBLE(c, ts, INTERVAL '1' MINUTE) GROUP BY window_start;
+        SELECT n FROM w
+    ";
+    check(&node, windows, &[r#"{"n":39}"#]);
+    let mixed =
+        "CREATE SOURCE s (ts TIMESTAMP, WATERMARK FOR ts AS ts); INSERT INTO s SELECT ts FROM o";
+    let done = sql(&node, &[], mixed);
+    assert!(
+        format!("{done:?}").contains("warning: s has a WATERMARK"),
+        "{done:?}"
+    );
+}

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use mainstem_schema::SchemaType;
-use mainstem_sql::{ColumnType, Format, Kind, Planned, TopicSchema};
+use mainstem_sql::{ColumnType, Disorder, Format, Kind, Planned, TopicSchema};
 
 use super::reader::Reader;
 use crate::diagnostic::{Place, suggest};
@@ -12,6 +12,7 @@ use crate::model::{Direction, Pipeline, SchemaFile};
 pub(super) fn check(reader: &mut Reader, pipeline: &Pipeline) {
     declared(reader, pipeline);
     writers(reader, pipeline);
+    partitions(reader, pipeline);
     for planned in pipeline.script.definitions() {
         if let Some(rows) = &planned.schema
             && let Some(file) = pipeline
@@ -101,6 +102,37 @@ fn writers(reader: &mut Reader, pipeline: &Pipeline) {
                 "give the view a topic of its own, or use INSERT INTO in its place",
             );
         }
+    }
+}
+
+/// A watermark holds only while the partitions of its source stay apart.
+fn partitions(reader: &mut Reader, pipeline: &Pipeline) {
+    for topic in pipeline
+        .topics
+        .iter()
+        .filter(|topic| topic.partitions.is_some())
+    {
+        if let Some(input) = pipeline.followed_by(&topic.name)
+            && topic.partitions != pipeline.partitions(input)
+        {
+            let message = format!(
+                "topic {} gets the partitions of {input}, because its view passes the watermark on",
+                topic.name
+            );
+            reader.report(
+                &topic.place_of("partitions"),
+                message,
+                "remove \"partitions\"",
+            );
+        }
+    }
+    let count = |topic: &str| pipeline.partitions(topic).unwrap_or(1).unsigned_abs() as usize;
+    for found in pipeline.script.disorder(count) {
+        reader.report(
+            &pipeline.places[&found.source],
+            found.cause(),
+            Disorder::REMEDY,
+        );
     }
 }
 

@@ -19,6 +19,7 @@ use crate::query::planner;
 use crate::schema::TopicSchema;
 use crate::statement::{Statement, parse};
 
+mod chains;
 mod hostile;
 mod replay;
 

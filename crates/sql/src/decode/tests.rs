@@ -24,6 +24,7 @@ fn schema(format: Format, columns: &[(&str, ColumnType, bool)]) -> TopicSchema {
         fallbacks: Default::default(),
         watermark: None,
         closed: None,
+        follows: None,
         time_unit: TimestampUnit::Milliseconds,
         columns: columns.iter().map(column).collect(),
         primary_key: Vec::new(),

@@ -33,6 +33,7 @@ fn memory_grows_with_the_table_and_not_with_its_history() {
         fallbacks: Default::default(),
         watermark: None,
         closed: None,
+        follows: None,
         time_unit: TimestampUnit::Milliseconds,
         columns: vec![column],
         primary_key: vec![0],

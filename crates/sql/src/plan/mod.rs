@@ -53,8 +53,10 @@ pub(crate) struct Plan {
     pub(crate) primary_key: Vec<usize>,
     /// True if rows are only added, without a bound. Readers must not store them all, even if they have a key.
     pub(crate) is_source: bool,
-    /// Set if the rows are written in the order of their event time.
+    /// Set if the rows are written in the order of their event time, or in that of their records.
     pub(crate) watermark: Option<Watermark>,
+    /// The source whose partitions the result keeps. If set, the pipeline's rows end with their ticket.
+    pub(crate) follows: Option<usize>,
     pub(crate) closed: Option<ClosedWindows>,
     pub(crate) explained: Vec<Explained>,
     pub(crate) lineage: Vec<ColumnLineage>,
@@ -85,7 +87,9 @@ pub(crate) async fn plan(
         emit: Emit::of(query),
         distinct_on,
     };
-    let result = walker.walk(&plan)?.without_ticket()?;
+    let ticketed = walker.walk(&plan)?;
+    let (follows, inherited) = time::inherited(&ticketed, &walker.relations, topics).unzip();
+    let result = ticketed.clone().without_ticket()?;
     if walker.emit == Some(Emit::Final) && !result.growth.is_append_only {
         return Err(SqlError::new(
             "EMIT FINAL needs windows that close, and these rows can always change",
@@ -100,7 +104,11 @@ pub(crate) async fn plan(
     never_null.retain(|at| result.columns[*at].is_null_free);
     let columns = columns(result.plan.schema().as_arrow(), &never_null)?;
     let is_source = result.growth.is_append_only && !result.growth.is_bounded;
-    let result = walker.result(result)?;
+    let result = walker.result(match follows {
+        Some(_) if ticketed.ticket() == Some(columns.len()) => ticketed,
+        Some(_) => ticketed.clone().select_with_ticket(ticketed.visible())?,
+        None => result,
+    })?;
     Ok(Plan {
         lineage: lineage::trace(&before, &columns),
         explained: describe::describe(&walker),
@@ -108,7 +116,8 @@ pub(crate) async fn plan(
         columns,
         primary_key,
         is_source,
-        watermark,
+        watermark: watermark.or(inherited),
+        follows,
         closed,
     })
 }

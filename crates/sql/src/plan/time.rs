@@ -2,15 +2,17 @@
 //!
 //! A fragment over a source with a watermark has one more column than the query: see [`crate::stage::Tickets`].
 
+use std::collections::BTreeMap;
+
 use datafusion::arrow::datatypes::{DataType, Field, Schema};
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, lit};
 
 use super::fragment::Fragment;
 use super::known::project;
-use super::walk::failed;
+use super::walk::{Relation, failed};
 use crate::error::SqlError;
-use crate::schema::{ClosedWindows, Watermark};
+use crate::schema::{ClosedWindows, TopicSchema, Watermark};
 
 /// The name of the hidden column.
 pub(super) const TICKET: &str = "$ticket";
@@ -22,6 +24,8 @@ pub(super) struct EventTime {
     pub(super) trail: i64,
     /// The rows come in the order of this column.
     pub(super) is_sorted: bool,
+    /// The values are those of the column that a `WATERMARK` names.
+    pub(super) is_original: bool,
 }
 
 impl EventTime {
@@ -30,10 +34,15 @@ impl EventTime {
         let none = Self {
             trail: i64::MIN,
             is_sorted: false,
+            is_original: true,
         };
         parts.iter().try_fold(none, |all, part| {
-            let trail = all.trail.max(part.columns[column].time?.trail);
-            Some(Self { trail, ..all })
+            let time = part.columns[column].time?;
+            Some(Self {
+                trail: all.trail.max(time.trail),
+                is_original: all.is_original && time.is_original,
+                ..all
+            })
         })
     }
 }
@@ -110,7 +119,7 @@ pub(super) fn align_tickets(parts: Vec<Fragment>, width: usize) -> Result<Vec<Fr
 /// The remedy for a column without event time.
 pub(super) fn watermark_hint(column: &str) -> String {
     format!(
-        "declare it in the source: WATERMARK FOR {column} AS {column} - INTERVAL '5' SECOND; if it comes from a view, repeat that view's query here, in WITH"
+        "declare it in the source: WATERMARK FOR {column} AS {column} - INTERVAL '5' SECOND; a view passes it on unless it changes the column or combines sources; then repeat that view's query here, in WITH"
     )
 }
 
@@ -147,4 +156,25 @@ pub(super) fn of_result(result: &Fragment, key: &[usize]) -> Option<(Watermark, 
             bounds,
         },
     ))
+}
+
+/// The source whose partitions and order the result can keep, and the watermark that the result then has.
+///
+/// Each row must come from one record of that source, and have its event time.
+pub(super) fn inherited(
+    result: &Fragment,
+    relations: &[Relation],
+    topics: &BTreeMap<String, TopicSchema>,
+) -> Option<(usize, Watermark)> {
+    let mut timed = (0..relations.len()).filter(|at| relations[*at].ticket().is_some());
+    let (Some(source), None) = (timed.next(), timed.next()) else {
+        return None;
+    };
+    if !result.growth.is_append_only || !result.columns[result.ticket()?].is_null_free {
+        return None;
+    }
+    let mut visible = result.columns.iter().filter(|column| !column.is_ticket);
+    let column = visible.position(|column| column.time.is_some_and(|time| time.is_original))?;
+    let delay = topics.get(&relations[source].name)?.watermark?.delay;
+    Some((source, Watermark { column, delay }))
 }

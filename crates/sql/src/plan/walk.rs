@@ -184,6 +184,7 @@ impl Walker {
                 .map(|&(_, trail)| EventTime {
                     trail,
                     is_sorted: false,
+                    is_original: trail == 0,
                 }),
             is_ticket: read.ticket() == Some(columns[at]),
             ..Column::default()

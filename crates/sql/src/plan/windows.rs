@@ -266,6 +266,7 @@ pub(super) fn bound_column(bound: &Bound, argument: &Column) -> Column {
     let time = argument.time.map(|time| EventTime {
         trail: time.trail.saturating_sub(bound.shift()),
         is_sorted: time.is_sorted && !bound.is_list(),
+        is_original: false,
     });
     Column {
         time,

@@ -13,6 +13,7 @@ use mainstem_schema::Schema;
 
 use crate::define::{Draft, Query, check_dead_letters};
 use crate::definitions::{Catalog, Definition};
+use crate::disorder::Disorder;
 use crate::error::SqlError;
 use crate::now::run_now;
 use crate::plan::{ColumnLineage, Explained};
@@ -131,6 +132,11 @@ impl Script {
     /// The given schemas, and those of views that write Avro.
     pub fn registry(&self) -> &Registry {
         &self.registry
+    }
+
+    /// The watermarks that don't hold in a replay. `partitions` counts the partitions of a topic.
+    pub fn disorder(&self, partitions: impl Fn(&str) -> usize) -> Vec<Disorder> {
+        Disorder::find(&self.catalog, partitions)
     }
 
     fn add(&mut self, index: usize, parsed: &Parsed) -> Result<(), SqlError> {

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use mainstem_client::{NewRecord, Record};
 use mainstem_jobs::{
-    Body, Clock, Faults, Job, JobError, Log, MemoryLog, Output, State, Status, Timing,
+    Body, Clock, Faults, Job, JobError, Log, MemoryLog, Output, SamePartitions, State, Status,
+    Timing,
 };
 use mainstem_protocol::Str;
 use mainstem_stdx::Dice;
@@ -233,6 +234,10 @@ impl Body for Staged<'_> {
 
     fn timing(&self) -> Timing {
         self.prepared.body().timing()
+    }
+
+    fn same_partitions(&self) -> Option<SamePartitions> {
+        self.prepared.body().same_partitions()
     }
 
     fn prepare(&mut self, records: &[Record]) -> impl Future<Output = Result<(), JobError>> {

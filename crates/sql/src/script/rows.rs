@@ -79,6 +79,7 @@ fn cell(column_type: ColumnType, time_unit: TimestampUnit, json: &str) -> Option
         fallbacks: BTreeMap::new(),
         watermark: None,
         closed: None,
+        follows: None,
     });
     let record = Record {
         topic: Str::EMPTY,

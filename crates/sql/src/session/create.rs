@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use datafusion::sql::sqlparser::ast;
 use mainstem_client::{ClientError, Cluster, OffsetSpec};
-use mainstem_jobs::Job;
 use mainstem_jobs::workers::WORKERS;
+use mainstem_jobs::{Body, Job, grow_topic};
 use mainstem_protocol::ErrorCode;
 use mainstem_registry::Registry;
 
@@ -13,6 +13,7 @@ use super::{GLANCE, Outcome, Session, places};
 use crate::abilities::is_lacking;
 use crate::define::{Draft, Query, check_dead_letters, kind_of};
 use crate::definitions::{Catalog, Change, Definition, Definitions};
+use crate::disorder::Disorder;
 use crate::error::SqlError;
 use crate::registry::derive;
 use crate::report::{JobState, Report};
@@ -47,10 +48,11 @@ impl Session {
             Some(_) => "",
             None => ", which doesn't exist yet",
         };
-        Ok(Outcome::Done(match created {
+        let done = Outcome::Done(match created {
             true => format!("created {} over topic {topic}{note}", name.text),
             false => format!("{} is unchanged", name.text),
-        }))
+        });
+        self.warn_of_disorder(name, done).await
     }
 
     /// Takes the columns from the registry. They stay as they are if the statement runs again after the schema has changed.
@@ -127,7 +129,8 @@ impl Session {
         };
         let definitions = Definitions::new(cluster.clone());
         let created = create(definitions, &name, same, new).await?;
-        self.started(&name, created).await
+        let started = self.started(&name, created).await?;
+        self.warn_of_disorder(&name, started).await
     }
 
     /// Checks the topics of a query, and creates the schemas and the topic of its result.
@@ -148,9 +151,46 @@ impl Session {
         if view.into.is_none() {
             check_own(cluster, &job, &result.topic).await?;
         }
+        let same = body.same_partitions();
         view.register(body, Registry::new(self.options.clone()))
             .await?;
-        Ok(create_output(cluster, &result).await?)
+        create_output(cluster, &result).await?;
+        // The job does this too, but a reader that starts before it must wait for all partitions.
+        if let Some(same) = same {
+            let partitions = topics::find(cluster, &same.input).await?.partitions.len();
+            grow_topic(
+                cluster,
+                &topics::find(cluster, &same.output).await?,
+                partitions,
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Adds a warning if this source or job is part of a [`Disorder`].
+    async fn warn_of_disorder(
+        &mut self,
+        name: &Name,
+        mut outcome: Outcome,
+    ) -> Result<Outcome, SqlError> {
+        let catalog = self.catalog().await?;
+        // Most catalogs have no candidate, and need no request.
+        if Disorder::find(&catalog, |_| usize::MAX).is_empty() {
+            return Ok(outcome);
+        }
+        let topics = self.connected().await?.cluster.topics().await?;
+        let partitions = |name: &str| {
+            let found = topics.iter().find(|topic| topic.name == name);
+            found.map_or(1, |topic| topic.partitions.len())
+        };
+        let mut found = Disorder::find(&catalog, partitions).into_iter();
+        let own =
+            found.find(|found| found.source == name.text || found.writers.contains(&name.text));
+        if let (Outcome::Done(text), Some(own)) = (&mut outcome, own) {
+            *text = format!("{text}\nwarning: {}; {}", own.cause(), Disorder::REMEDY);
+        }
+        Ok(outcome)
     }
 
     pub(super) async fn create_sink(

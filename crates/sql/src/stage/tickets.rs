@@ -36,7 +36,7 @@ impl Tickets {
     }
 
     /// The source of a row, and its index there.
-    fn origin(&self, row: usize) -> Option<(usize, usize)> {
+    pub(crate) fn origin(&self, row: usize) -> Option<(usize, usize)> {
         let tickets = self.0.as_ref().filter(|tickets| tickets.is_valid(row))?;
         let ticket = usize::try_from(tickets.value(row)).ok()?;
         Some((ticket >> ROW_BITS, ticket & ((1 << ROW_BITS) - 1)))

@@ -108,9 +108,8 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
             .at(name.place));
     }
     let mut options = Options::parse(input, name.place)?;
-    let topic = options
-        .take("topic")
-        .map_or_else(|| name.text.clone(), |(topic, _)| topic);
+    let topic = options.take("topic");
+    let topic = topic.map_or_else(|| name.text.clone(), |(topic, _)| topic);
     let format = format(&mut options, &columns, &name)?;
     if format.is_debezium() && !is_table {
         let message = "format 'debezium' has changes of rows, so it needs a TABLE";
@@ -128,6 +127,7 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
         fallbacks: BTreeMap::new(),
         watermark: None,
         closed: None,
+        follows: None,
     };
     if schema.columns.is_empty() && format.schema_type().is_some() {
         let key = is_table.then(|| key.into_iter().map(|name| name.text).collect());

@@ -70,7 +70,7 @@ fn finish(log: &MemoryLog, query: &str, idle: Option<Duration>, faults: Faults) 
     status
 }
 
-fn values(log: &MemoryLog, topic: &str) -> Vec<String> {
+pub(super) fn values(log: &MemoryLog, topic: &str) -> Vec<String> {
     let values = log
         .records(topic)
         .into_iter()

@@ -144,6 +144,7 @@ fn event_times(side: &Fragment, input: &JoinInput, is_padded: bool) -> Vec<Colum
         let time = trail_after(side, input, at).map(|trail| EventTime {
             trail,
             is_sorted: false,
+            is_original: false,
         });
         match is_padded || column.padded_time.is_some() {
             true => Column {
