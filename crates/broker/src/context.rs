@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
 
+use mainstem_access::Caller;
 use mainstem_metadata::Endpoint;
 use mainstem_protocol::Str;
 use tokio::task::JoinSet;
@@ -20,6 +21,7 @@ pub(crate) struct RequestContext {
     /// The core that serves the connection.
     pub(crate) core: usize,
     pub(crate) version: i16,
+    pub(crate) caller: Caller,
     pub(crate) client_id: Option<Str>,
     /// The client's address in Kafka's form, such as `/127.0.0.1`.
     pub(crate) client_host: Str,

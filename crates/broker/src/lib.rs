@@ -6,6 +6,7 @@
 //! - The control runtime runs the group shards and HTTP.
 //! - The controller, the housekeeper, and those that sync and compact partitions are plain threads, because they block on the disk.
 
+mod audit;
 mod authorization;
 mod clock;
 mod compaction;

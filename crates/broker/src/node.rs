@@ -13,6 +13,7 @@ use mainstem_metadata::control::{TopicDefaults, allocate_producer_ids};
 use mainstem_protocol::{ErrorCode, Str};
 use tokio::sync::SetOnce;
 
+use crate::audit::Audit;
 use crate::compaction::CompactionState;
 use crate::config::{NodeConfig, Properties, effective};
 use crate::connection_limits::Connections;
@@ -60,6 +61,7 @@ pub(crate) struct Node {
     pub(crate) checker: SetOnce<Arc<dyn ContractChecker>>,
     /// Limits the log lines about batches that violate a contract.
     pub(crate) rejections: Warnings,
+    pub(crate) audit: Arc<Audit>,
     pub(crate) metrics: Arc<Metrics>,
     /// The epoch of this broker's registration.
     pub(crate) broker_epoch: i64,

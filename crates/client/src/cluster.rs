@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use mainstem_access::{Caller, Rights};
 use mainstem_protocol::messages::metadata_request::MetadataRequestTopic;
 use mainstem_protocol::messages::metadata_response::MetadataResponseTopic;
 use mainstem_protocol::messages::{MetadataRequest, MetadataResponse};
@@ -28,6 +29,18 @@ pub struct ClusterOptions {
     pub client_id: String,
     /// How long to wait for a connection and for a response.
     pub timeout: Duration,
+    /// The cluster checks this caller's permissions instead of the client's. Only a node's own products can use this.
+    pub on_behalf_of: Option<Caller>,
+}
+
+impl ClusterOptions {
+    /// The same options, limited to the permissions of a caller.
+    pub fn with_rights(&self, rights: &Rights) -> Self {
+        Self {
+            on_behalf_of: rights.caller().or(self.on_behalf_of.as_ref()).cloned(),
+            ..self.clone()
+        }
+    }
 }
 
 impl Default for ClusterOptions {
@@ -36,6 +49,7 @@ impl Default for ClusterOptions {
             bootstrap: "127.0.0.1:9092".to_owned(),
             client_id: "mainstem".to_owned(),
             timeout: Duration::from_secs(30),
+            on_behalf_of: None,
         }
     }
 }

@@ -4,9 +4,11 @@ mod backoff;
 mod dice;
 mod nearest;
 mod offset_waiters;
+mod secret;
 pub mod transcript;
 
 pub use backoff::Backoff;
 pub use dice::Dice;
 pub use nearest::nearest;
 pub use offset_waiters::OffsetWaiters;
+pub use secret::Secret;

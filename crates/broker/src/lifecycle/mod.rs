@@ -174,6 +174,7 @@ fn start_on(
         offloads: Offloads::default(),
         checker: SetOnce::new(),
         rejections: Warnings::default(),
+        audit: Arc::default(),
         metrics: Arc::new(Metrics::new(core_count())),
         broker_epoch,
         config,

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use mainstem_access::{Caller, Principal};
 use mainstem_protocol::frame::RequestHeader;
 use mainstem_protocol::{DecodeError, Decoder, Str};
 use tokio::io::AsyncReadExt;
@@ -35,6 +36,7 @@ struct Connection {
     stream: TcpStream,
     /// The account of the latest request.
     account: Account,
+    caller: Caller,
     client_host: Str,
     reached_at: Option<Str>,
     idle_max: Duration,
@@ -113,6 +115,7 @@ impl Connection {
             .ok()
             .filter(|_| node.tells_local_address);
         Self {
+            caller: Caller::new(Principal::anonymous(), peer.ip()),
             client_host: Str::from(format!("/{}", peer.ip())),
             reached_at: local.map(|local| Str::from(local.ip().to_canonical().to_string())),
             idle_max: Duration::from_millis(u64::try_from(idle_ms).unwrap_or(u64::MAX)),
@@ -173,6 +176,7 @@ impl Connection {
             node: self.node.clone(),
             core: self.core,
             version: header.api_version,
+            caller: self.caller.clone(),
             client_id: header.client_id.clone(),
             client_host: self.client_host.clone(),
             reached_at: self.reached_at.clone(),

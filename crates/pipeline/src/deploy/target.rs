@@ -61,6 +61,7 @@ impl Target {
             bootstrap: endpoints.bootstrap,
             client_id: "mainstem-pipeline".to_owned(),
             timeout,
+            ..ClusterOptions::default()
         };
         let registry = endpoints
             .registry

@@ -1,0 +1,114 @@
+//! Resources and the operations on them, with Kafka's wire codes and names.
+
+use std::fmt;
+
+/// Defines an enum with a wire code and a name for each variant.
+macro_rules! wire_enum {
+    ($(#[$doc:meta])* $kind:ident { $($(#[$about:meta])* $variant:ident = $code:literal $name:literal,)* }) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum $kind {
+            $($(#[$about])* $variant = $code,)*
+        }
+
+        impl $kind {
+            pub const VARIANTS: &[Self] = &[$(Self::$variant,)*];
+
+            pub fn from_code(code: i8) -> Option<Self> {
+                Self::VARIANTS.iter().copied().find(|known| known.code() == code)
+            }
+
+            pub fn code(self) -> i8 {
+                self as i8
+            }
+
+            /// The name in Kafka's spelling, such as `DESCRIBE_CONFIGS`.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $name,)*
+                }
+            }
+        }
+
+        impl std::fmt::Display for $kind {
+            fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                out.write_str(self.name())
+            }
+        }
+    };
+}
+
+wire_enum! {
+    /// Kafka's `AclOperation`, without the values that only filters use.
+    Operation {
+        All = 2 "ALL",
+        Read = 3 "READ",
+        Write = 4 "WRITE",
+        Create = 5 "CREATE",
+        Delete = 6 "DELETE",
+        Alter = 7 "ALTER",
+        Describe = 8 "DESCRIBE",
+        ClusterAction = 9 "CLUSTER_ACTION",
+        DescribeConfigs = 10 "DESCRIBE_CONFIGS",
+        AlterConfigs = 11 "ALTER_CONFIGS",
+        IdempotentWrite = 12 "IDEMPOTENT_WRITE",
+        CreateTokens = 13 "CREATE_TOKENS",
+        DescribeTokens = 14 "DESCRIBE_TOKENS",
+        TwoPhaseCommit = 15 "TWO_PHASE_COMMIT",
+    }
+}
+
+wire_enum! {
+    /// Kafka's `ResourceType`, without the values that only filters use.
+    ResourceType {
+        Topic = 2 "TOPIC",
+        Group = 3 "GROUP",
+        Cluster = 4 "CLUSTER",
+        TransactionalId = 5 "TRANSACTIONAL_ID",
+        DelegationToken = 6 "DELEGATION_TOKEN",
+        User = 7 "USER",
+    }
+}
+
+/// What a request wants to use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Resource<'a> {
+    pub kind: ResourceType,
+    pub name: &'a str,
+}
+
+impl<'a> Resource<'a> {
+    pub const CLUSTER: Self = Self {
+        kind: ResourceType::Cluster,
+        name: "kafka-cluster",
+    };
+
+    pub fn topic(name: &'a str) -> Self {
+        let kind = ResourceType::Topic;
+        Self { kind, name }
+    }
+
+    pub fn group(name: &'a str) -> Self {
+        let kind = ResourceType::Group;
+        Self { kind, name }
+    }
+
+    pub fn transactional_id(name: &'a str) -> Self {
+        let kind = ResourceType::TransactionalId;
+        Self { kind, name }
+    }
+}
+
+impl fmt::Display for Resource<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = match self.kind {
+            ResourceType::Cluster => return out.write_str("the cluster"),
+            ResourceType::Topic => "topic",
+            ResourceType::Group => "group",
+            ResourceType::TransactionalId => "transactional id",
+            ResourceType::DelegationToken => "delegation token",
+            ResourceType::User => "user",
+        };
+        write!(out, "{kind} {}", self.name)
+    }
+}

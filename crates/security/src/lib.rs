@@ -1,0 +1,4 @@
+//! TLS and SASL, for servers and clients. This crate finds out who a peer is. `mainstem-access` decides what it may do.
+
+pub mod sasl;
+pub mod tls;

@@ -1,0 +1,1 @@
+//! TLS with the keystores and properties of Apache Kafka.
