@@ -2,14 +2,28 @@
 //!
 //! Invariant: pure. No clock, no I/O, no randomness.
 
+mod acl;
+mod acl_set;
 mod audit;
 mod authority;
+mod filter;
+mod host;
+mod policy;
 mod principal;
 mod resource;
 mod rights;
+mod role;
+#[cfg(test)]
+mod tests;
 
+pub use acl::{Acl, Pattern, PatternType, Permission};
+pub use acl_set::AclSet;
 pub use audit::{AuditAction, AuditEvent, Surface};
 pub use authority::{Authority, Login, LoginFuture};
+pub use filter::{AclFilter, PatternFilter};
+pub use host::Host;
+pub use policy::{Policy, Verdict};
 pub use principal::{Caller, Principal};
 pub use resource::{Operation, Resource, ResourceType};
 pub use rights::{Denied, Rights};
+pub use role::Role;

@@ -31,6 +31,11 @@ impl Principal {
         text.contains(':').then(|| Self(text.into()))
     }
 
+    /// Accepts any text. Older versions of Apache Kafka stored ACLs whose principal has no colon; those match nobody.
+    pub fn stored(text: &str) -> Self {
+        Self(text.into())
+    }
+
     pub fn is_node(&self) -> bool {
         &*self.0 == NODE
     }

@@ -38,6 +38,8 @@ macro_rules! wire_enum {
     };
 }
 
+pub(crate) use wire_enum;
+
 wire_enum! {
     /// Kafka's `AclOperation`, without the values that only filters use.
     Operation {
@@ -67,6 +69,50 @@ wire_enum! {
         TransactionalId = 5 "TRANSACTIONAL_ID",
         DelegationToken = 6 "DELEGATION_TOKEN",
         User = 7 "USER",
+    }
+}
+
+impl ResourceType {
+    /// The operations that Kafka reports for a resource of this type (KIP-430).
+    pub fn operations(self) -> &'static [Operation] {
+        use Operation::*;
+        match self {
+            Self::Topic => &[
+                Read,
+                Write,
+                Create,
+                Delete,
+                Alter,
+                Describe,
+                DescribeConfigs,
+                AlterConfigs,
+            ],
+            Self::Group => &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
+            Self::Cluster => &[
+                Create,
+                Alter,
+                Describe,
+                ClusterAction,
+                DescribeConfigs,
+                AlterConfigs,
+                IdempotentWrite,
+            ],
+            Self::TransactionalId => &[Write, Describe, TwoPhaseCommit],
+            Self::DelegationToken => &[Describe],
+            Self::User => &[CreateTokens, DescribeTokens],
+        }
+    }
+
+    /// The name in a sentence, such as `transactional id`.
+    pub fn noun(self) -> &'static str {
+        match self {
+            Self::Topic => "topic",
+            Self::Group => "group",
+            Self::Cluster => "cluster",
+            Self::TransactionalId => "transactional id",
+            Self::DelegationToken => "delegation token",
+            Self::User => "user",
+        }
     }
 }
 
@@ -101,14 +147,9 @@ impl<'a> Resource<'a> {
 
 impl fmt::Display for Resource<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind = match self.kind {
-            ResourceType::Cluster => return out.write_str("the cluster"),
-            ResourceType::Topic => "topic",
-            ResourceType::Group => "group",
-            ResourceType::TransactionalId => "transactional id",
-            ResourceType::DelegationToken => "delegation token",
-            ResourceType::User => "user",
-        };
-        write!(out, "{kind} {}", self.name)
+        match self.kind {
+            ResourceType::Cluster => out.write_str("the cluster"),
+            kind => write!(out, "{} {}", kind.noun(), self.name),
+        }
     }
 }

@@ -1,0 +1,157 @@
+//! Roles: named sets of ACLs. The cluster stores only the ACLs, so Apache Kafka's tools show and change them.
+//!
+//! Invariant: no role but admin can gain more rights. The others get nothing on the cluster except to describe it, because ALTER on it manages ACLs and
+//! users, and CREATE and DELETE on it override a DENY on a topic.
+
+use std::fmt;
+
+use crate::Operation::{
+    All, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write,
+};
+use crate::ResourceType::{Group, Topic, TransactionalId};
+use crate::{Acl, Pattern, Principal, Resource, ResourceType, Rights};
+
+/// Topics that hold secrets, or whose records the node acts on with its own rights.
+const ADMIN_TOPICS: [&str; 8] = [
+    "__consumer_offsets",
+    "__mainstem_audit",
+    "__transaction_state",
+    "connect-configs",
+    "connect-offsets",
+    "connect-status",
+    "mainstem.definitions",
+    "mainstem.pipelines",
+];
+/// The state topics, groups and transactional ids of jobs start with this.
+const JOBS: &str = "mainstem.";
+/// The group of Connect's workers. Its transactional ids start with it.
+const CONNECT: &str = "mainstem-connect";
+
+/// Each role includes the one before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Role {
+    /// Describes everything, reads topics, and consumes in groups.
+    Viewer,
+    /// Also writes, and manages topics, their configuration, groups and transactions.
+    Operator,
+    Admin,
+}
+
+impl Role {
+    pub const VARIANTS: &[Self] = &[Self::Viewer, Self::Operator, Self::Admin];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Viewer => "viewer",
+            Self::Operator => "operator",
+            Self::Admin => "admin",
+        }
+    }
+
+    pub fn parse(name: &str) -> Option<Self> {
+        Self::VARIANTS
+            .iter()
+            .copied()
+            .find(|role| role.name() == name)
+    }
+
+    /// The ACLs that give a principal this role. To change a role, first delete the old role's ACLs: its DENYs would still apply.
+    pub fn acls(self, principal: &Principal) -> Vec<Acl> {
+        match self {
+            Self::Viewer => viewer(principal),
+            Self::Operator => operator(principal),
+            Self::Admin => admin(principal),
+        }
+    }
+
+    /// The highest role whose ACLs are all among `acls`.
+    pub fn recognize(principal: &Principal, acls: &[Acl]) -> Option<Self> {
+        let is_held = |role: &Self| role.acls(principal).iter().all(|acl| acls.contains(acl));
+        Self::VARIANTS.iter().copied().rfind(is_held)
+    }
+
+    /// The role that comes closest to a caller's rights. Use it for display, never to decide.
+    pub fn estimate(rights: &Rights) -> Option<Self> {
+        let resembles = |role: &Self| match role {
+            Self::Viewer => rights.allows(Read, Resource::topic("*")),
+            Self::Operator => rights.allows(Write, Resource::topic("*")),
+            Self::Admin => rights.allows(Alter, Resource::CLUSTER),
+        };
+        Self::VARIANTS.iter().copied().rfind(resembles)
+    }
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(self.name())
+    }
+}
+
+fn viewer(principal: &Principal) -> Vec<Acl> {
+    let allowed = [
+        (Read, Pattern::every(Topic)),
+        (DescribeConfigs, Pattern::every(Topic)),
+        (Read, Pattern::every(Group)),
+        (DescribeConfigs, Pattern::every(Group)),
+        (Describe, Pattern::every(TransactionalId)),
+        (Describe, Pattern::cluster()),
+        (DescribeConfigs, Pattern::cluster()),
+    ];
+    let allowed = allowed.map(|(operation, pattern)| Acl::allow(principal, operation, pattern));
+    let topics = ADMIN_TOPICS.map(|name| Acl::deny(principal, All, Pattern::literal(Topic, name)));
+    let groups = own_groups().map(|pattern| Acl::deny(principal, Read, pattern));
+    [&allowed[..], &topics, &groups].concat()
+}
+
+fn operator(principal: &Principal) -> Vec<Acl> {
+    let mut acls = viewer(principal);
+    let deny = |operation, pattern| Acl::deny(principal, operation, pattern);
+    acls.extend(
+        [Topic, Group, TransactionalId]
+            .map(|kind| Acl::allow(principal, All, Pattern::every(kind))),
+    );
+    for pattern in [
+        Pattern::literal(Topic, "_schemas"),
+        Pattern::prefixed(Topic, JOBS),
+    ] {
+        let changes = [Write, Create, Delete, Alter, AlterConfigs];
+        acls.extend(changes.map(|operation| deny(operation, pattern.clone())));
+    }
+    acls.extend(own_groups().map(|pattern| deny(Delete, pattern)));
+    // A second writer with one of these ids would fence the node's.
+    acls.extend([
+        deny(
+            Write,
+            Pattern::literal(TransactionalId, "mainstem-registry"),
+        ),
+        deny(Write, Pattern::prefixed(TransactionalId, CONNECT)),
+        deny(Write, Pattern::prefixed(TransactionalId, JOBS)),
+    ]);
+    acls
+}
+
+fn admin(principal: &Principal) -> Vec<Acl> {
+    let others = [
+        Topic,
+        Group,
+        TransactionalId,
+        ResourceType::DelegationToken,
+        ResourceType::User,
+    ];
+    let patterns = others
+        .map(Pattern::every)
+        .into_iter()
+        .chain([Pattern::cluster()]);
+    patterns
+        .map(|pattern| Acl::allow(principal, All, pattern))
+        .collect()
+}
+
+/// The groups of the node's products. A foreign member would take their work away.
+fn own_groups() -> [Pattern; 3] {
+    [
+        Pattern::literal(Group, CONNECT),
+        Pattern::literal(Group, "mainstem-jobs"),
+        Pattern::prefixed(Group, JOBS),
+    ]
+}
