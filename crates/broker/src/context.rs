@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use mainstem_access::Caller;
-use mainstem_metadata::Endpoint;
+use mainstem_metadata::Broker;
 use mainstem_protocol::Str;
 use tokio::task::JoinSet;
 
+use crate::listeners::OpenListener;
 use crate::metrics::{Account, CoreCounters};
 use crate::node::Node;
 use crate::response_budget::ResponseBudget;
@@ -25,22 +26,26 @@ pub(crate) struct RequestContext {
     pub(crate) client_id: Option<Str>,
     /// The client's address in Kafka's form, such as `/127.0.0.1`.
     pub(crate) client_host: Str,
-    /// The address on which the client reached this node, if clients are told that address.
-    pub(crate) reached_at: Option<Str>,
+    /// The listener that the client connected to.
+    pub(crate) listener: Arc<OpenListener>,
+    /// The host that the client is told for this node.
+    pub(crate) told_host: Str,
     /// Limits the memory and time for building the response.
     pub(crate) budget: Arc<ResponseBudget>,
 }
 
 impl RequestContext {
-    /// The host that the client is told for a broker.
-    ///
-    /// A node that listens on 0.0.0.0 has no address that is right for everyone. Example: a client that connected to 10.0.0.5 can't
-    /// resolve the node's host name, but it can reach 10.0.0.5 again.
-    pub(crate) fn host_of(&self, broker_id: i32, endpoint: &Endpoint) -> Str {
-        match &self.reached_at {
-            Some(host) if broker_id == self.node.node_id => host.clone(),
-            _ => endpoint.host.clone(),
+    /// The host and port that the client is told for a broker. `None` if the broker lacks the client's listener.
+    pub(crate) fn address_of(&self, broker: &Broker) -> Option<(Str, i32)> {
+        let own = &self.listener.endpoint;
+        if broker.id == self.node.node_id {
+            return Some((self.told_host.clone(), own.port.into()));
         }
+        let endpoint = broker
+            .endpoints
+            .iter()
+            .find(|endpoint| endpoint.name == own.name)?;
+        Some((endpoint.host.clone(), endpoint.port.into()))
     }
 
     /// The client id. Empty if the client sent none.

@@ -24,6 +24,7 @@ mod housekeeping;
 mod http;
 mod lifecycle;
 pub mod limits;
+mod listeners;
 mod log_dirs;
 mod memory;
 mod metrics;
@@ -41,11 +42,14 @@ mod threads;
 mod wakeups;
 mod warnings;
 
-pub use config::{Durability, NodeConfig, Properties, PropertyError};
+pub use config::{
+    Durability, Listener, ListenerError, NodeConfig, Properties, PropertyError, SecurityProtocol,
+};
 pub use contract::{Breach, CatchUp, ContractChecker, RecordCheck};
 pub use format::{FormatError, NewNode, format, random_id};
 pub use handlers::{ApiRange, api_ranges, not_served};
 pub use lifecycle::{RunningNode, StartError, StartReport, start};
+pub use listeners::ListenerTlsError;
 pub use log_dirs::DataDirError;
 pub use mainstem_metadata::config::{
     ConfigError, Contract, PropertyDoc, Served, markdown, property_docs,

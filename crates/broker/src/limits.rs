@@ -67,6 +67,14 @@ pub const SESSION_PARTITIONS_MAX: usize = 1_000_000;
 /// Bytes allocated at a time for a large frame, whose length may be a false claim. Java's producer sends up to 1 MiB per request by default. Such a
 /// frame fits in one allocation and is never copied.
 pub const READ_STEP_BYTES: usize = 1024 * 1024;
+/// Bytes of stored batches that are read and encrypted at a time. rustls buffers as many encrypted ones.
+pub const TLS_STEP_BYTES: usize = 64 * 1024;
+/// Bytes that a connection encrypts before other tasks of the core get a turn.
+pub const TLS_TURN_BYTES: usize = 512 * 1024;
+/// How often the files of keystores and truststores are checked for changes.
+pub const CERTIFICATE_CHECK: Duration = Duration::from_secs(1);
+/// The start warns about a certificate that expires within this time.
+pub const CERTIFICATE_WARNING: Duration = Duration::from_secs(14 * 24 * 3_600);
 /// The size of a connection's buffer at first.
 pub const READ_IDLE_BYTES: usize = 8 * 1024;
 /// Bytes of all partitions that are appended but not on stable storage yet. Beyond this, appends wait.

@@ -5,23 +5,25 @@
 mod dead_letters;
 mod internal_topics;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use mainstem_metadata::MetadataImage;
-use mainstem_metadata::control::{TopicDefaults, allocate_producer_ids};
+use mainstem_metadata::control::{BrokerConfigError, TopicDefaults, allocate_producer_ids};
+use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::{ErrorCode, Str};
 use tokio::sync::SetOnce;
 
 use crate::audit::Audit;
 use crate::compaction::CompactionState;
-use crate::config::{NodeConfig, Properties, effective};
+use crate::config::{NodeConfig, Properties, check_change, effective};
 use crate::connection_limits::Connections;
 use crate::contract::ContractChecker;
 use crate::controller::Controller;
 use crate::coordinators::{GroupCoordinator, TransactionCoordinator};
 use crate::fetch_sessions::FetchSessions;
 use crate::housekeeping::Housekeeping;
+use crate::listeners::Listeners;
 use crate::log_dirs::LogDirs;
 use crate::memory::Memory;
 use crate::metrics::Metrics;
@@ -38,8 +40,7 @@ pub(crate) struct Node {
     pub(crate) config: NodeConfig,
     pub(crate) node_id: i32,
     pub(crate) cluster_id: Str,
-    /// True if each client is told the address on which it reached this node, because no other is configured.
-    pub(crate) tells_local_address: bool,
+    pub(crate) listeners: Listeners,
     pub(crate) log_dirs: Arc<LogDirs>,
     pub(crate) metadata: Arc<ArcSwap<MetadataImage>>,
     pub(crate) partitions: Arc<Partitions>,
@@ -120,6 +121,23 @@ impl Node {
             replication_factor: i16::try_from(properties.number("default.replication.factor"))
                 .unwrap_or(1),
         }
+    }
+
+    /// Checks the new values of this broker, or of all brokers. This reads any keystore that they name.
+    pub(crate) fn check_change(
+        &self,
+        image: &MetadataImage,
+        resource: &ConfigResource,
+        after: &BTreeMap<Str, Str>,
+    ) -> Result<(), BrokerConfigError> {
+        let new = check_change(
+            &self.config.properties,
+            self.node_id,
+            image,
+            resource,
+            after,
+        )?;
+        self.listeners.check_change(&self.effective(image), &new)
     }
 
     /// The properties, including changes made while the node runs.

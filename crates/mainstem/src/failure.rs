@@ -190,6 +190,12 @@ impl From<StartError> for Failure {
             StartError::Metadata(_) | StartError::Apply(_) => {
                 "nothing was changed: copy the directory before you repair it"
             }
+            StartError::Properties(_) => {
+                "see how listeners are written: mainstem config docs listeners"
+            }
+            StartError::Tls { .. } => {
+                "check the ssl.* properties (docs/security/tls.md)   ·   or let the node make its certificates: --secure"
+            }
             StartError::Thread { .. } => "the limit of threads is reached; raise it: ulimit -u",
         };
         Self::with_hint(error.to_string(), hint)

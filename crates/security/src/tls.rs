@@ -1,1 +1,29 @@
 //! TLS with the keystores and properties of Apache Kafka.
+//!
+//! [`TlsSettings`] holds the `ssl.*` properties. A server makes a [`TlsAcceptor`] from them, and a client makes a [`TlsConnector`].
+
+mod acceptor;
+mod certificate;
+mod connector;
+mod der;
+mod error;
+mod handshake;
+mod jks;
+pub mod limits;
+mod mapping;
+mod pem;
+mod settings;
+mod store;
+mod subject;
+mod suites;
+mod trust;
+
+pub use acceptor::{Accepted, Peer, ServerStream, TlsAcceptor};
+pub use certificate::Certificate;
+pub use connector::{ClientStream, TlsConnector};
+pub use error::{HandshakeError, StoreError, TlsError};
+pub use mapping::{MappingError, MappingRules};
+pub use settings::{ClientAuth, TlsSettings};
+
+#[cfg(test)]
+mod tests;

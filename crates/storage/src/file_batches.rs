@@ -67,6 +67,22 @@ impl StoredBatches {
         Ok(())
     }
 
+    /// Fills `into` with the bytes after the first `skipped`.
+    pub fn read_at(&self, skipped: usize, into: &mut [u8]) -> io::Result<()> {
+        assert!(
+            skipped + into.len() <= self.length,
+            "the bytes are part of the batches"
+        );
+        let mut done = 0;
+        while let Some(rest) = into.get_mut(done..).filter(|rest| !rest.is_empty()) {
+            match rustix::io::pread(&self.file, rest, self.position + to_u64(skipped + done))? {
+                0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+                read => done += read,
+            }
+        }
+        Ok(())
+    }
+
     /// Sends the bytes after the first `sent`, as many as the socket takes now. Returns how many it took.
     pub fn send(&self, sent: usize, socket: impl AsFd) -> io::Result<usize> {
         let mut position = self.position + to_u64(sent);

@@ -8,6 +8,7 @@ use mainstem_metadata::control::{BrokerConfigError, ThreadLimit};
 use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::Str;
 
+use super::properties::definition;
 use super::{Properties, dynamic_configs, effective};
 
 /// Thread counts that may at most double or halve per change.
@@ -27,14 +28,14 @@ const LISTENERS: &[&str] = &[
     "principal.builder.class",
 ];
 
-/// Checks the new values of one broker, or of all brokers. `given` has the properties that this node was started with.
+/// Checks the new values of one broker, or of all brokers. `given` has the properties that this node was started with. Returns those after the change.
 pub(crate) fn check_change(
     given: &Properties,
     node_id: i32,
     image: &MetadataImage,
     resource: &ConfigResource,
     after: &BTreeMap<Str, Str>,
-) -> Result<(), BrokerConfigError> {
+) -> Result<Properties, BrokerConfigError> {
     check_places(resource, after)?;
     let [own, all] = dynamic_configs(image, node_id);
     let layers = match resource.name.is_empty() {
@@ -47,7 +48,8 @@ pub(crate) fn check_change(
     }
     check_broker_together(&|name| new.given(name))?;
     check_listeners(&new, after)?;
-    check_threads(&effective(given, image, node_id), &new)
+    check_threads(&effective(given, image, node_id), &new)?;
+    Ok(new)
 }
 
 fn check_threads(current: &Properties, new: &Properties) -> Result<(), BrokerConfigError> {
@@ -76,6 +78,7 @@ fn check_places(
             || name.starts_with("ssl.truststore.")
     };
     let is_own = |name: &str| {
+        let name = definition(name).map_or(name, |row| row.name);
         name.starts_with("ssl.") || name.starts_with("sasl.") || LISTENERS.contains(&name)
     };
     let named = |is_wrong: &dyn Fn(&str) -> bool| -> Vec<String> {

@@ -1,10 +1,9 @@
 //! The properties in effect: those given at startup, and the changes made while the node runs.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
-use mainstem_metadata::{ConfigResource, Endpoint, MetadataImage};
+use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::Str;
 
 use super::Properties;
@@ -33,20 +32,19 @@ pub(crate) fn effective(given: &Properties, image: &MetadataImage, node_id: i32)
     properties
 }
 
-/// Adds settings from command line options to the properties, so that clients can see them. `told` is `None` if each client is told another address.
+/// Adds settings from command line options to the properties, so that clients can see them. `bound` and `told` are lists of listeners.
 pub(crate) fn note_endpoints(
     properties: &mut Properties,
     dir: &str,
-    bound: SocketAddr,
-    told: Option<&Endpoint>,
+    bound: &[String],
+    told: &[String],
 ) {
     let node_id = properties.number("node.id");
     properties.note("node.id", node_id.to_string());
     properties.note("process.roles", "broker,controller".to_owned());
     properties.note("log.dirs", dir.to_owned());
-    properties.note("listeners", format!("PLAINTEXT://{bound}"));
-    if let Some(told) = told {
-        let told = format!("PLAINTEXT://{}:{}", told.host, told.port);
-        properties.note("advertised.listeners", told);
+    properties.note("listeners", bound.join(","));
+    if !told.is_empty() {
+        properties.note("advertised.listeners", told.join(","));
     }
 }

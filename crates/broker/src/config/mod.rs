@@ -3,6 +3,7 @@
 mod changing;
 mod dynamic;
 mod java;
+mod listeners;
 mod properties;
 mod unsupported;
 
@@ -22,6 +23,8 @@ use crate::pages::Pages;
 
 pub(crate) use changing::check_change;
 pub(crate) use dynamic::{dynamic_configs, effective, note_endpoints};
+pub(crate) use listeners::listener_text;
+pub use listeners::{Listener, ListenerError, SecurityProtocol};
 pub use properties::{Properties, PropertyError};
 
 /// When a record counts as committed.
@@ -38,13 +41,8 @@ pub enum Durability {
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
     pub data_dir: PathBuf,
-    /// Host to listen on.
-    pub host: String,
-    /// Port to listen on; 0 picks a free one.
-    pub port: u16,
-    /// The host and port that clients are told to connect to. If `None`, they are told the address that the node listens on. If it listens on all
-    /// addresses, each client is told the address on which it reached the node.
-    pub advertised: Option<(String, u16)>,
+    /// A host and a port that replace those of the first listener. An empty host means all addresses, and port 0 picks a free one.
+    pub listen: Option<(String, u16)>,
     /// The disk with `data_dir`. Tests use a faulty or a small one. `None` is the real disk, with a limit on open files.
     pub disk: Option<Arc<dyn Disk>>,
     /// The address for HTTP, or `None` for no HTTP.
@@ -58,13 +56,16 @@ pub struct NodeConfig {
 }
 
 impl NodeConfig {
+    /// The listeners for clients, at least one.
+    pub fn listeners(&self) -> Result<Vec<Listener>, PropertyError> {
+        listeners::listeners(&self.properties, self.listen.as_ref())
+    }
+
     /// A node for tests, on a free port of the loopback address.
     pub fn for_tests(data_dir: PathBuf) -> Self {
         Self {
             data_dir,
-            host: "127.0.0.1".to_owned(),
-            port: 0,
-            advertised: None,
+            listen: Some(("127.0.0.1".to_owned(), 0)),
             disk: None,
             http: None,
             http_optional: false,

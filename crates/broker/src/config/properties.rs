@@ -1,29 +1,38 @@
 //! Properties under Kafka's names: reads files, checks values, and returns values by type.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use mainstem_metadata::config::{
-    ConfigError, broker_config, check_broker_together, check_broker_value,
+    BrokerConfig, ConfigError, broker_config, check_broker_together, check_broker_value,
 };
 
 use mainstem_protocol::Str;
 use mainstem_storage::RecordValidation;
 
-use super::{Durability, java, unsupported};
+use super::{Durability, ListenerError, java, listeners, unsupported};
 
 /// Mainstem's own properties, with their possible values.
 const OWN: [(&str, &[&str]); 2] = [
     (DURABILITY, &["disk", "page-cache"]),
     (RECORD_VALIDATION, &["full", "uncompressed", "header"]),
 ];
+const LISTENER_PREFIX: &str = "listener.name.";
 const DURABILITY: &str = "durability";
 const RECORD_VALIDATION: &str = "record.validation";
 
 /// Properties that were given and checked. All others have their defaults.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Properties {
     given: BTreeMap<String, String>,
     warnings: Vec<String>,
+}
+
+/// Shows only the names, because values may be secrets.
+impl fmt::Debug for Properties {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_set().entries(self.given.keys()).finish()
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -41,6 +50,11 @@ pub enum PropertyError {
         name: String,
         value: String,
         why: String,
+    },
+    #[error("{name}: {cause}")]
+    Listeners {
+        name: &'static str,
+        cause: ListenerError,
     },
     /// The value isn't valid for its property.
     #[error("{place}: {cause}")]
@@ -63,8 +77,12 @@ impl Properties {
 
     /// Sets a `name=value` option.
     pub fn set(&mut self, option: &str) -> Result<(), PropertyError> {
-        let place = format!("option {option}");
         let (name, value) = option.split_once('=').unwrap_or_default();
+        let is_public = definition(name.trim()).is_some_and(|row| !row.secret);
+        let place = match is_public {
+            true => format!("option {option}"),
+            false => "option -o".to_owned(),
+        };
         self.set_at(&place, option, name.trim(), value.trim())
     }
 
@@ -76,10 +94,14 @@ impl Properties {
         value: &str,
     ) -> Result<(), PropertyError> {
         if name.is_empty() {
-            return Err(PropertyError::Syntax {
-                place: place.to_owned(),
-                line: line.to_owned(),
-            });
+            // Example: a mistyped `ssl.key.password:secret`.
+            let is_name = |next: char| next.is_ascii_lowercase() || ".-_".contains(next);
+            let line = match line.split_once(|next| !is_name(next)) {
+                Some((start, _)) if !start.is_empty() => format!("{start}…"),
+                _ => line.to_owned(),
+            };
+            let place = place.to_owned();
+            return Err(PropertyError::Syntax { place, line });
         }
         let refuse = |cause| PropertyError::Value {
             place: place.to_owned(),
@@ -95,11 +117,17 @@ impl Properties {
                     choices,
                 }));
             }
-        } else if let Some(row) = broker_config(name) {
+        } else if let Some(row) = definition(name) {
             check_broker_value(row, value).map_err(refuse)?;
         } else {
+            // A line of a private key looks like a name if the line before it lacks its backslash. Such a line has no dot.
+            let shown = if name.contains('.') {
+                format!("{name} ")
+            } else {
+                String::new()
+            };
             self.warnings
-                .push(format!("{place}: unknown property {name} has no effect"));
+                .push(format!("{place}: unknown property {shown}has no effect"));
         }
         self.given.insert(name.to_owned(), value.to_owned());
         Ok(())
@@ -111,6 +139,7 @@ impl Properties {
             place: "properties".to_owned(),
             cause,
         })?;
+        listeners::listeners(self, None)?;
         unsupported::refuse(self)
     }
 
@@ -118,7 +147,7 @@ impl Properties {
     pub(crate) fn overlaid(&self, dynamic: &BTreeMap<Str, Str>) -> Self {
         let mut overlaid = self.clone();
         for (name, value) in dynamic {
-            if broker_config(name).is_some_and(|row| row.dynamic) {
+            if definition(name).is_some_and(|row| row.dynamic) {
                 overlaid.given.insert(name.to_string(), value.to_string());
             }
         }
@@ -133,7 +162,13 @@ impl Properties {
     /// Warnings about unknown properties and those without effect.
     pub fn warnings(&self) -> Vec<String> {
         let idle = unsupported::without_effect(self);
-        self.warnings.iter().cloned().chain(idle).collect()
+        let ignored = listeners::ignored_client_auth(self);
+        self.warnings
+            .iter()
+            .cloned()
+            .chain(idle)
+            .chain(ignored)
+            .collect()
     }
 
     pub(super) fn all_given(&self) -> impl Iterator<Item = (&str, &str)> {
@@ -144,6 +179,24 @@ impl Properties {
     /// A value, if it was given.
     pub fn given(&self, name: &str) -> Option<&str> {
         self.given.get(name).map(String::as_str)
+    }
+
+    /// The name of a property for one listener: `listener.name.external.ssl.client.auth`.
+    pub fn listener_name(listener: &str, name: &str) -> String {
+        format!("{LISTENER_PREFIX}{}.{name}", listener.to_ascii_lowercase())
+    }
+
+    /// The value that was given for a listener, else the one for all listeners.
+    pub fn of_listener(&self, listener: &str, name: &str) -> Option<&str> {
+        let own = self.given(&Self::listener_name(listener, name));
+        own.or_else(|| self.given(name))
+    }
+
+    /// The value that was given for a SASL mechanism of a listener, else [`Self::of_listener`].
+    pub fn of_mechanism(&self, listener: &str, mechanism: &str, name: &str) -> Option<&str> {
+        let own = format!("{}.{name}", mechanism.to_ascii_lowercase());
+        let own = self.given(&Self::listener_name(listener, &own));
+        own.or_else(|| self.of_listener(listener, name))
     }
 
     /// A value or its default.
@@ -182,4 +235,15 @@ impl Properties {
             _ => RecordValidation::Uncompressed,
         }
     }
+}
+
+/// The definition of a property, which may have the prefix of a listener and of a mechanism.
+pub(super) fn definition(name: &str) -> Option<&'static BrokerConfig> {
+    let Some(rest) = name.strip_prefix(LISTENER_PREFIX) else {
+        return broker_config(name);
+    };
+    let mut ends = rest
+        .match_indices('.')
+        .filter_map(|(at, _)| rest.get(at + 1..));
+    ends.find_map(broker_config)
 }

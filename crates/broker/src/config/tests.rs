@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use mainstem_protocol::Str;
 
+use super::listeners::listeners;
 use super::{Properties, ValueSource, log_config, topic_value};
 
 #[test]
@@ -46,7 +47,7 @@ fn errors_name_the_line_and_the_property() {
     properties.set("no.such.thing=1").unwrap();
     assert_eq!(
         properties.warnings(),
-        ["option no.such.thing=1: unknown property no.such.thing has no effect"]
+        ["option -o: unknown property no.such.thing has no effect"]
     );
 }
 
@@ -103,23 +104,9 @@ fn unsupported_settings_that_would_be_dangerous_to_ignore_are_rejected() {
         ),
     );
     check(
-        &["listeners=SSL://:9094,PLAINTEXT://:9092"],
-        Some("listeners = SSL://:9094,PLAINTEXT://:9092: SSL isn't supported yet, only PLAINTEXT"),
-    );
-    check(
-        &[
-            "listeners=SAFE://:9092",
-            "listener.security.protocol.map=SAFE:SASL_SSL",
-        ],
-        Some("listeners = SAFE://:9092: SASL_SSL isn't supported yet, only PLAINTEXT"),
-    );
-    check(
-        &[
-            "listeners=SSL://:9094,PLAINTEXT://:9092",
-            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT",
-        ],
+        &["listener.name.ssl.principal.builder.class=org.example.Builder"],
         Some(
-            "listeners = SSL://:9094,PLAINTEXT://:9092: No security protocol defined for listener SSL",
+            "listener.name.ssl.principal.builder.class = org.example.Builder: Java plug-ins aren't supported, so principals would differ; use ssl.principal.mapping.rules",
         ),
     );
     check(
@@ -159,7 +146,8 @@ fn properties_without_effect_are_listed_once() {
         "listeners=PLAINTEXT://:9092",
         "num.io.threads=8",
         "num.network.threads=5",
-        "ssl.client.auth=required",
+        "listener.name.plaintext.max.connections=5",
+        "listener.name.plaintext.ssl.keystore.type=PEM",
         "num.partitions=4",
     ] {
         properties.set(option).unwrap();
@@ -167,7 +155,105 @@ fn properties_without_effect_are_listed_once() {
     assert_eq!(
         properties.warnings(),
         [
-            "these properties have no effect yet: num.network.threads, ssl.client.auth (mainstem config docs NAME explains why)"
+            "these properties have no effect yet: listener.name.plaintext.max.connections, num.network.threads (mainstem config docs NAME explains why)"
         ]
     );
+}
+
+/// Properties from lines that are separated by spaces.
+fn given(options: &str) -> Properties {
+    let mut properties = Properties::default();
+    for option in options.split_whitespace() {
+        properties.set(option).unwrap();
+    }
+    properties
+}
+
+#[test]
+fn listeners_follow_from_the_properties() {
+    #[rustfmt::skip]
+    let cases = [
+        ("", "PLAINTEXT://127.0.0.1:9092 PLAINTEXT None lacks login or encryption"),
+        ("listeners=ssl://[::1]:1 advertised.listeners=SSL://h:2", "SSL://[::1]:1 SSL Some((\"h\", 2)) lacks login"),
+        ("listeners=SSL://:1 ssl.client.auth=requested", "SSL://:1 SSL None lacks login"),
+        ("listeners=SSL://:1 ssl.client.auth=REQUIRED", "SSL://:1 SSL None lacks nothing"),
+        ("listeners=SSL://:1 ssl.client.auth=required listener.name.ssl.ssl.client.auth=none", "SSL://:1 SSL None lacks login"),
+        ("listeners=PLAINTEXT://:1 ssl.client.auth=required", "PLAINTEXT://:1 PLAINTEXT None lacks login or encryption"),
+        (
+            "listeners=C://:3,A://0.0.0.0:1,B://[::]:1 controller.listener.names=C advertised.listeners=C://h:3 listener.security.protocol.map=A:SASL_SSL,b:sasl_plaintext",
+            "A://0.0.0.0:1 SASL_SSL None lacks nothing; B://[::]:1 SASL_PLAINTEXT None lacks encryption",
+        ),
+        ("listeners=h:1", "listeners: \"h:1\" isn't NAME://HOST:PORT"),
+        ("listeners=SSL://:1,ssl://:2", "listeners: the name SSL appears twice"),
+        ("listeners=SSL://:1,PLAINTEXT://[::]:1", "listeners: SSL and PLAINTEXT have the same port; only an IPv4 and an IPv6 address can share one"),
+        ("listeners=A://:1", "listeners: A has no security protocol; add A:SSL or another one to listener.security.protocol.map"),
+        ("listeners=A://:1 listener.security.protocol.map=A:TLS", "listener.security.protocol.map: \"TLS\" isn't PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"),
+        ("listeners=C://:1 controller.listener.names=C", "listeners: all listeners are in controller.listener.names, so none is left for clients"),
+        ("advertised.listeners=SSL://h:1", "advertised.listeners: no listener has the name SSL"),
+        ("advertised.listeners=PLAINTEXT://0.0.0.0:1", "advertised.listeners: clients can't connect to 0.0.0.0; write the address that they use"),
+    ];
+    let describe = |listener: &super::Listener| {
+        let (protocol, lacks) = (
+            listener.protocol.name(),
+            listener.lacks().unwrap_or("nothing"),
+        );
+        format!(
+            "{listener} {protocol} {:?} lacks {lacks}",
+            listener.advertised
+        )
+    };
+    for (options, expected) in cases {
+        let found = match listeners(&given(options), None) {
+            Ok(found) => found.iter().map(describe).collect::<Vec<_>>().join("; "),
+            Err(error) => error.to_string(),
+        };
+        assert_eq!(found, expected, "{options}");
+    }
+}
+
+#[test]
+fn the_longest_prefix_wins() {
+    let name = "connections.max.reauth.ms";
+    let properties = given(&format!(
+        "{name}=1 listener.name.a.{name}=2 listener.name.a.plain.{name}=3"
+    ));
+    assert_eq!(properties.of_mechanism("A", "PLAIN", name), Some("3"));
+    assert_eq!(
+        properties.of_mechanism("A", "SCRAM-SHA-256", name),
+        Some("2")
+    );
+    assert_eq!(properties.of_mechanism("B", "PLAIN", name), Some("1"));
+    assert!(
+        given("")
+            .set(&format!("listener.name.a.plain.{name}=soon"))
+            .is_err()
+    );
+}
+
+#[test]
+fn client_auth_without_a_prefix_is_reported_on_sasl_ssl() {
+    let options = "listeners=SASL_SSL://:1 ssl.client.auth=required";
+    let prefixed = "listener.name.sasl_ssl.ssl.client.auth";
+    assert!(given(options).warnings().concat().ends_with(prefixed));
+    assert!(
+        given(&format!("{options} {prefixed}=required"))
+            .warnings()
+            .is_empty()
+    );
+}
+
+#[test]
+fn no_message_contains_a_secret() {
+    let mut properties = given(
+        "ssl.key.password=HIDDEN ssl.key.pasword=HIDDEN listener.name.a.ssl.keystore.key=HIDDEN",
+    );
+    properties
+        .read(
+            "file",
+            "ssl.keystore.key=-----BEGIN PRIVATE KEY-----\nHIDDEN==\n",
+        )
+        .unwrap();
+    let error = properties.set("ssl.key.password:HIDDEN").unwrap_err();
+    let shown = format!("{error} {:?} {properties:?}", properties.warnings());
+    assert!(!shown.contains("HIDDEN"), "{shown}");
 }

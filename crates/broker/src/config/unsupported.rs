@@ -1,22 +1,25 @@
 //! Properties that aren't supported yet. If one protects data or decides where it is stored, the node refuses to start, because ignoring it would be
 //! dangerous. The others are listed in a warning.
 
-use mainstem_metadata::config::{Served, broker_config, broker_doc};
+use mainstem_metadata::config::{Served, broker_doc};
 
+use super::listeners::words;
+use super::properties::definition;
 use super::{Properties, PropertyError};
 
 /// In a file for a single Apache Kafka node, the usual values of these properties describe what Mainstem does anyway.
 const AS_IT_IS: &[&str] = &[
-    "advertised.listeners",
     "controller.listener.names",
     "controller.quorum.bootstrap.servers",
     "controller.quorum.voters",
     "inter.broker.listener.name",
-    "listener.security.protocol.map",
-    "listeners",
     "log.dirs",
     "process.roles",
 ];
+
+/// The beginnings of the properties that a listener can have its own value for.
+const PER_LISTENER: [&str; 3] = ["ssl.", "sasl.", "connections.max.reauth.ms"];
+const PRINCIPAL_BUILDER: &str = "principal.builder.class";
 
 /// Rejects properties that must not be ignored.
 pub(super) fn refuse(properties: &Properties) -> Result<(), PropertyError> {
@@ -32,18 +35,12 @@ pub(super) fn refuse(properties: &Properties) -> Result<(), PropertyError> {
         let why = "access control isn't supported yet, so anyone could do anything";
         return refuse("authorizer.class.name", why.to_owned());
     }
-    for listener in words("listeners") {
-        match security_protocol(properties, listener) {
-            Some(protocol) if protocol.eq_ignore_ascii_case("PLAINTEXT") => {}
-            Some(protocol) => {
-                let why = format!("{protocol} isn't supported yet, only PLAINTEXT");
-                return refuse("listeners", why);
-            }
-            None => {
-                let name = name_of(listener);
-                let why = format!("No security protocol defined for listener {name}");
-                return refuse("listeners", why);
-            }
+    for (name, value) in properties.all_given() {
+        if definition(name)
+            .is_some_and(|row| row.name == PRINCIPAL_BUILDER && row.default != Some(value))
+        {
+            let why = "Java plug-ins aren't supported, so principals would differ; use ssl.principal.mapping.rules";
+            return refuse(name, why.to_owned());
         }
     }
     let own = properties.number("node.id").to_string();
@@ -72,9 +69,15 @@ pub(super) fn refuse(properties: &Properties) -> Result<(), PropertyError> {
 /// Lists properties that have no effect although they were changed from their default.
 pub(super) fn without_effect(properties: &Properties) -> Option<String> {
     let idle = properties.all_given().filter(|(name, value)| {
-        let not_yet = broker_doc(name).is_some_and(|doc| matches!(doc.served, Served::NotYet(_)));
-        let default = broker_config(name).and_then(|row| row.default);
-        not_yet && !AS_IT_IS.contains(name) && *value != default.unwrap_or_default()
+        definition(name).is_some_and(|row| {
+            let not_yet =
+                broker_doc(row.name).is_some_and(|doc| matches!(doc.served, Served::NotYet(_)));
+            let is_prefix_ignored =
+                row.name != *name && !PER_LISTENER.iter().any(|start| row.name.starts_with(start));
+            (not_yet || is_prefix_ignored)
+                && !AS_IT_IS.contains(name)
+                && *value != row.default.unwrap_or_default()
+        })
     });
     let names: Vec<&str> = idle.map(|(name, _)| name).collect();
     if names.is_empty() {
@@ -84,30 +87,4 @@ pub(super) fn without_effect(properties: &Properties) -> Option<String> {
     Some(format!(
         "these properties have no effect yet: {names} (mainstem config docs NAME explains why)"
     ))
-}
-
-fn words(list: &str) -> impl Iterator<Item = &str> {
-    list.split(',')
-        .map(str::trim)
-        .filter(|word| !word.is_empty())
-}
-
-fn name_of(listener: &str) -> &str {
-    listener.split("://").next().unwrap_or_default()
-}
-
-/// The security protocol of a listener such as `SSL://host:port`. A controller's listener uses PLAINTEXT if the map doesn't contain it.
-fn security_protocol<'a>(properties: &'a Properties, listener: &str) -> Option<&'a str> {
-    let name = name_of(listener);
-    let text = |property| properties.text(property).unwrap_or_default();
-    let known = words(text("listener.security.protocol.map"))
-        .filter_map(|pair| pair.split_once(':'))
-        .find(|(known, _)| known.trim().eq_ignore_ascii_case(name));
-    let mut of_controllers = words(text("controller.listener.names"));
-    match known {
-        Some((_, protocol)) => Some(protocol.trim()),
-        None => of_controllers
-            .any(|controller| controller.eq_ignore_ascii_case(name))
-            .then_some("PLAINTEXT"),
-    }
 }

@@ -14,6 +14,7 @@ use crate::config::{Properties, effective, log_config};
 use crate::connection_limits::Connections;
 use crate::coordinators::{GroupCoordinator, TransactionCoordinator};
 use crate::housekeeping::Housekeeping;
+use crate::listeners::Listeners;
 use crate::log_dirs::{DataDirError, LogDirs};
 use crate::partition::Partition;
 use crate::partitions::Partitions;
@@ -33,6 +34,7 @@ pub(crate) struct Applier {
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) transactions: Arc<TransactionCoordinator>,
     pub(crate) connections: Arc<Connections>,
+    pub(crate) listeners: Listeners,
     pub(crate) housekeeping: Housekeeping,
 }
 
@@ -63,6 +65,14 @@ impl Applier {
             self.configure(image, resource);
         }
         self.metadata.store(Arc::new(image.clone()));
+        if changed
+            .configs
+            .iter()
+            .any(|resource| resource.resource_type == ConfigResource::BROKER)
+        {
+            // This follows the publication, because the periodic check of the files reads the published image.
+            self.listeners.reload(|| self.effective(image));
+        }
         self.groups.topics_removed(&changed.removed_topics, &names);
         if changed.features {
             self.transactions.level_changed(image);

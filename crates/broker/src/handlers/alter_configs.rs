@@ -5,7 +5,6 @@ use mainstem_metadata::control::alter_configs;
 use mainstem_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
 use mainstem_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 
-use crate::config::check_change;
 use crate::context::{RequestContext, Staged};
 
 /// Memory for one resource of the response.
@@ -28,8 +27,7 @@ pub(crate) async fn handle(
         let node = cx.node.clone();
         let decide = move |image: &MetadataImage| {
             alter_configs(image, &request, &|image, resource, after| {
-                let given = &node.config.properties;
-                check_change(given, node.node_id, image, resource, after)
+                node.check_change(image, resource, after)
             })
         };
         cx.budget.pause();

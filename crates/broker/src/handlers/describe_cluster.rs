@@ -33,11 +33,11 @@ pub(crate) async fn handle(
         .brokers()
         .filter(|broker| !broker.fenced || request.include_fenced_brokers)
         .filter_map(|broker| {
-            let endpoint = broker.endpoints.first()?;
+            let (host, port) = cx.address_of(broker)?;
             Some(DescribeClusterBroker {
                 broker_id: broker.id,
-                host: cx.host_of(broker.id, endpoint),
-                port: i32::from(endpoint.port),
+                host,
+                port,
                 rack: broker.rack.clone(),
                 is_fenced: broker.fenced,
             })

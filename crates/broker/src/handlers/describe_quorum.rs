@@ -71,18 +71,14 @@ fn described(cx: &RequestContext) -> DescribeQuorumResponse {
         last_caught_up_timestamp: now_ms,
         ..ReplicaState::default()
     };
-    let endpoints = image
-        .broker(cx.node.node_id)
-        .map(|broker| broker.endpoints.clone())
-        .unwrap_or_default();
-    let listeners = endpoints.into_iter().map(|endpoint| Listener {
-        name: endpoint.name,
-        host: endpoint.host,
-        port: endpoint.port,
-    });
+    let listener = Listener {
+        name: cx.listener.endpoint.name.clone(),
+        host: cx.told_host.clone(),
+        port: cx.listener.endpoint.port,
+    };
     let nodes = vec![Node {
         node_id: cx.node.node_id,
-        listeners: listeners.collect(),
+        listeners: vec![listener],
     }];
     DescribeQuorumResponse {
         topics: vec![TopicData {

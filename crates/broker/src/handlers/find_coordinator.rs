@@ -1,7 +1,6 @@
 //! FindCoordinator (key 10): the coordinator of a group or of a transactional id, which is always this node. It creates the coordinator's topic on
 //! demand.
 
-use mainstem_metadata::Endpoint;
 use mainstem_protocol::messages::find_coordinator_response::Coordinator;
 use mainstem_protocol::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use mainstem_protocol::{ErrorCode, Str};
@@ -47,9 +46,9 @@ pub(crate) async fn handle(
         let image = cx.node.metadata.load();
         let endpoint = image
             .broker(cx.node.node_id)
-            .and_then(|broker| broker.endpoints.first());
+            .and_then(|broker| cx.address_of(broker));
         let coordinators = keys.into_iter().map(|key| {
-            let found = match endpoint {
+            let found = match &endpoint {
                 _ if topic.is_none() => Err((
                     ErrorCode::InvalidRequest,
                     "only groups and transactions have a coordinator",
@@ -86,14 +85,14 @@ pub(crate) async fn handle(
 fn coordinator(
     cx: &RequestContext,
     key: Str,
-    found: Result<&Endpoint, (ErrorCode, &'static str)>,
+    found: Result<&(Str, i32), (ErrorCode, &'static str)>,
 ) -> Coordinator {
     match found {
-        Ok(endpoint) => Coordinator {
+        Ok((host, port)) => Coordinator {
             key,
             node_id: cx.node.node_id,
-            host: cx.host_of(cx.node.node_id, endpoint),
-            port: i32::from(endpoint.port),
+            host: host.clone(),
+            port: *port,
             error_code: 0,
             // Apache Kafka's text for "no error", which depends on the version.
             error_message: Some(Str::from_static(if cx.version >= 4 { "" } else { "NONE" })),

@@ -7,7 +7,6 @@ use mainstem_protocol::messages::{
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 
-use crate::config::check_change;
 use crate::context::{RequestContext, Staged};
 
 /// Memory for one resource of the response.
@@ -30,8 +29,7 @@ pub(crate) async fn handle(
         let node = cx.node.clone();
         let decide = move |image: &MetadataImage| {
             incremental_alter_configs(image, &request, &|image, resource, after| {
-                let given = &node.config.properties;
-                check_change(given, node.node_id, image, resource, after)
+                node.check_change(image, resource, after)
             })
         };
         cx.budget.pause();

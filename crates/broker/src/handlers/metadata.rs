@@ -128,11 +128,11 @@ async fn respond(
         .brokers()
         .filter(|broker| !broker.fenced)
         .filter_map(|broker| {
-            let endpoint = broker.endpoints.first()?;
+            let (host, port) = cx.address_of(broker)?;
             Some(MetadataResponseBroker {
                 node_id: broker.id,
-                host: cx.host_of(broker.id, endpoint),
-                port: i32::from(endpoint.port),
+                host,
+                port,
                 rack: broker.rack.clone(),
             })
         });

@@ -1,6 +1,6 @@
 //! How the node starts and stops.
 //!
-//! Start: lock and read the directory → bind the port → replay the metadata log → register → open the partitions, several at a time → accept
+//! Start: lock and read the directory → bind the ports → replay the metadata log → read the certificates → register → open the partitions, several at a time → accept
 //! connections.
 //!
 //! Stop: accept no more connections → finish the requests in flight → close the logs → write the checkpoints → leave the mark of a clean stop.
@@ -8,6 +8,7 @@
 //! This module puts the parts of [`Node`] together and starts everything that uses them. `parts` selects what each thread needs.
 
 mod disk_threads;
+mod listening;
 mod parts;
 mod steps;
 
@@ -20,22 +21,23 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use mainstem_metadata::control::fence_and_resign;
 use mainstem_protocol::Str;
+use mainstem_security::tls::TlsAcceptor;
 use mainstem_storage::Repair;
 use mainstem_storage::disk::{BudgetDisk, Disk};
 use mainstem_storage::log_dir::leave_clean_mark;
 use tokio::sync::{SetOnce, watch};
 
-use crate::config::NodeConfig;
+use crate::config::{Listener, NodeConfig, PropertyError};
 use crate::connection_limits::{open_files_max, raise_descriptor_limit};
 use crate::contract::ContractChecker;
 use crate::controller::{self, MetadataLogError};
 use crate::coordinators::{ShardContext, coordinators};
 use crate::housekeeping;
 use crate::limits::DRAIN;
+use crate::listeners::ListenerTlsError;
 use crate::log_dirs::{DataDirError, LogDirs};
 use crate::memory::Memory;
 use crate::metrics::Metrics;
-use crate::net::accept;
 use crate::node::Node;
 use crate::offload::Offloads;
 use crate::partitions::Partitions;
@@ -47,8 +49,7 @@ use crate::wakeups::Wakeups;
 use crate::warnings::Warnings;
 use disk_threads::DiskThreads;
 use steps::{
-    advertise, connections, fetch_sessions, listen, open_partitions, read_metadata, register,
-    report, serve_http,
+    connections, fetch_sessions, open_partitions, read_metadata, register, report, serve_http,
 };
 
 /// Why a node cannot start.
@@ -65,6 +66,14 @@ pub enum StartError {
     Listen {
         address: String,
         cause: std::io::Error,
+    },
+    /// The listeners are invalid.
+    #[error(transparent)]
+    Properties(#[from] PropertyError),
+    #[error("listener {listener}: {cause}")]
+    Tls {
+        listener: String,
+        cause: ListenerTlsError,
     },
     #[error("can't start a thread: {cause}")]
     Thread { cause: std::io::Error },
@@ -95,7 +104,7 @@ pub struct StartReport {
 
 #[derive(Debug)]
 pub struct RunningNode {
-    /// The address that serves Kafka.
+    /// The address of the first listener.
     pub kafka_address: SocketAddr,
     /// The address that serves HTTP. `None` if HTTP is off, or if its port was taken and HTTP is optional.
     pub http_address: Option<SocketAddr>,
@@ -136,10 +145,11 @@ fn start_on(
     began: Instant,
 ) -> Result<RunningNode, StartError> {
     let node_id = log_dirs.meta.node_id;
-    let bound = listen(&config)?;
+    let bound = listening::bind_all(&config)?;
     let (mut metadata_log, mut image, repair) = read_metadata(&config, &log_dirs)?;
-    let (endpoint, tells_local_address) = advertise(&mut config, &log_dirs, bound.address);
-    let broker_epoch = register(&mut metadata_log, &mut image, &log_dirs, node_id, endpoint)?;
+    let listeners = bound.open(&mut config, &image, &log_dirs)?;
+    let endpoints = listeners.iter().map(|open| open.endpoint.clone()).collect();
+    let broker_epoch = register(&mut metadata_log, &mut image, &log_dirs, node_id, endpoints)?;
     let removed_topics = metadata_log.take_removed_topics();
     let (controller, commands) = controller::mailbox();
     let (housekeeping, chores) = housekeeping::mailbox();
@@ -156,7 +166,7 @@ fn start_on(
     let node = Arc::new(Node {
         node_id,
         cluster_id: Str::from(&log_dirs.meta.cluster_id),
-        tells_local_address,
+        listeners,
         groups,
         transactions,
         fetch_sessions: fetch_sessions(&config),
@@ -186,18 +196,16 @@ fn start_on(
         DiskThreads::start(&node, commands, chores, metadata_log).map_err(thread_error)?;
     start_coordinators(&node, &control);
     let (closing, closed) = watch::channel(false);
-    let kafka_address = bound.address;
+    let kafka_address = bound.first_address;
     let is_ready = Arc::new(AtomicBool::new(false));
     let http_address = serve_http(&node, &is_ready, &control)?;
     let cores = start_cores(&wakes).map_err(thread_error)?;
-    let handles = cores.iter().map(|core| core.handle.clone()).collect();
-    let accepting = accept(node.clone(), bound, handles, closed);
-    control.handle.spawn(accepting);
+    bound.serve(&node, &cores, &control, &closed);
     is_ready.store(true, Ordering::Relaxed);
     Ok(RunningNode {
         kafka_address,
         http_address,
-        report: report(&node, repairs, kafka_address, began),
+        report: report(&node, repairs, began),
         node,
         is_ready,
         closing,
@@ -239,6 +247,19 @@ async fn restart_transactions(node: Arc<Node>) {
 }
 
 impl RunningNode {
+    /// The listeners for clients, each with the address that it is bound to.
+    pub fn listeners(&self) -> impl Iterator<Item = (&Listener, SocketAddr)> {
+        self.node
+            .listeners
+            .iter()
+            .map(|open| (&open.config, open.address))
+    }
+
+    /// TLS for HTTP servers, with the current certificate of the first TLS listener. It never asks for client certificates.
+    pub fn https(&self) -> Option<TlsAcceptor> {
+        self.node.listeners.https()
+    }
+
     /// Returns a cheap way to ask whether a topic exists.
     pub fn topic_check(&self) -> impl Fn(&str) -> bool + Send + Sync + use<> {
         let metadata = self.node.metadata.clone();

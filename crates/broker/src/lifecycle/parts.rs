@@ -23,6 +23,7 @@ pub(super) fn applier(node: &Node) -> Applier {
         groups: node.groups.clone(),
         transactions: node.transactions.clone(),
         connections: node.connections.clone(),
+        listeners: node.listeners.clone(),
         housekeeping: node.housekeeping.clone(),
     }
 }

@@ -11,18 +11,17 @@ use mainstem_metadata::control::{
     Registration, bootstrap, lead_partitions, register_broker, unfence_broker,
 };
 use mainstem_metadata::{Changed, Endpoint, MetadataImage};
-use mainstem_protocol::{Str, Uuid};
+use mainstem_protocol::Uuid;
 use mainstem_storage::Repair;
 
 use super::parts::{applier, metrics_page};
 use super::{StartError, StartReport};
 use crate::clock::random_uuid;
-use crate::config::{NodeConfig, effective, note_endpoints};
+use crate::config::{NodeConfig, effective};
 use crate::connection_limits::Connections;
 use crate::controller::{MetadataLog, SnapshotLimits};
 use crate::fetch_sessions::FetchSessions;
 use crate::log_dirs::{DataDirError, LogDirs};
-use crate::net::{Bound, bind};
 use crate::node::Node;
 use crate::threads::Core;
 
@@ -40,57 +39,6 @@ pub(super) fn connections(
     let node_id = i32::try_from(config.properties.number("node.id")).unwrap_or(1);
     let properties = effective(&config.properties, image, node_id);
     Arc::new(Connections::new(&properties, descriptors))
-}
-
-pub(super) fn listen(config: &NodeConfig) -> Result<Bound, StartError> {
-    let backlog = config.properties.number("socket.listen.backlog.size");
-    bind(&config.host, config.port, backlog).map_err(|cause| StartError::Listen {
-        address: format!("{}:{}", config.host, config.port),
-        cause,
-    })
-}
-
-/// The address to register. Also returns true if clients are told the address on which they reached the node instead: it listens on all addresses,
-/// and no other is configured.
-pub(super) fn advertise(
-    config: &mut NodeConfig,
-    log_dirs: &LogDirs,
-    bound: SocketAddr,
-) -> (Endpoint, bool) {
-    let endpoint = registered(config, bound);
-    let tells_local_address = config.advertised.is_none() && bound.ip().is_unspecified();
-    let told = (!tells_local_address).then_some(&endpoint);
-    note_endpoints(&mut config.properties, &log_dirs.path_text(), bound, told);
-    (endpoint, tells_local_address)
-}
-
-fn registered(config: &NodeConfig, bound: SocketAddr) -> Endpoint {
-    let (host, port) = match &config.advertised {
-        Some((host, port)) => (host.clone(), *port),
-        None if config.host.is_empty() || bound.ip().is_unspecified() => {
-            (host_name(), bound.port())
-        }
-        None => (config.host.clone(), bound.port()),
-    };
-    Endpoint {
-        name: Str::from_static("PLAINTEXT"),
-        host: Str::from(host),
-        port,
-        security_protocol: 0,
-    }
-}
-
-/// This machine's host name. The registration needs one address, even if the node listens on all of them.
-pub(super) fn host_name() -> String {
-    let name = rustix::system::uname()
-        .nodename()
-        .to_string_lossy()
-        .into_owned();
-    if name.is_empty() {
-        "localhost".to_owned()
-    } else {
-        name
-    }
 }
 
 /// Replays the metadata log and starts a new epoch.
@@ -111,7 +59,7 @@ pub(super) fn register(
     image: &mut MetadataImage,
     log_dirs: &LogDirs,
     node_id: i32,
-    endpoint: Endpoint,
+    endpoints: Vec<Endpoint>,
 ) -> Result<i64, StartError> {
     let mut changed = Changed::default();
     let lead = lead_partitions(image, node_id);
@@ -131,7 +79,7 @@ pub(super) fn register(
     let registration = Registration {
         node_id,
         incarnation: random_uuid(),
-        endpoints: vec![endpoint],
+        endpoints,
         directory: log_dirs.meta.directory_id,
         rack: None,
     };
@@ -227,18 +175,9 @@ pub(super) fn serve_http(
     Ok(Some(bound))
 }
 
-pub(super) fn report(
-    node: &Node,
-    repairs: Vec<Repair>,
-    address: SocketAddr,
-    began: Instant,
-) -> StartReport {
+pub(super) fn report(node: &Node, repairs: Vec<Repair>, began: Instant) -> StartReport {
     let mut warnings = node.config.properties.warnings();
-    if !address.ip().is_loopback() {
-        warnings.push(format!(
-            "{address} is open to the network without login or encryption: anyone who reaches it can read, change and delete everything"
-        ));
-    }
+    warnings.extend(node.listeners.iter().flat_map(super::listening::warnings));
     let image = node.metadata.load();
     StartReport {
         node_id: node.node_id,

@@ -3,7 +3,7 @@
 //! [`FrameReader`] limits the memory for arriving requests. [`ResponseQueue`] limits the requests in flight.
 //!
 //! Invariants:
-//! - An idle connection has no buffer.
+//! - An idle connection has no buffer, except the one inside TLS.
 //! - Anything that isn't a Kafka request closes the connection without a response, as in Apache Kafka.
 
 use std::net::SocketAddr;
@@ -11,20 +11,22 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use mainstem_access::{Caller, Principal};
+use mainstem_access::Caller;
 use mainstem_protocol::frame::RequestHeader;
 use mainstem_protocol::{DecodeError, Decoder, Str};
-use tokio::io::AsyncReadExt;
+use mainstem_security::tls::HandshakeError;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
 use super::eviction::Evicted;
 use super::frame_reader::{FrameReader, InvalidLength, Need, Next, Room};
 use super::outgoing::{Response, ResponseQueue, WriteError, write_responses};
+use super::transport::{Established, Transport, TransportError, establish};
 use crate::connection_limits::OpenConnection;
 use crate::context::{RequestContext, Staged};
 use crate::handlers::{RequestError, dispatch};
 use crate::limits::{DECODE_BYTES_MAX, DRAIN_CONNECTION, GRACE_CHECK};
+use crate::listeners::OpenListener;
 use crate::memory::{Charge, FrameClass, OverLimitPermit};
 use crate::metrics::Account;
 use crate::node::Node;
@@ -33,12 +35,13 @@ use crate::response_budget::ResponseBudget;
 struct Connection {
     node: Arc<Node>,
     core: usize,
-    stream: TcpStream,
+    listener: Arc<OpenListener>,
+    stream: Transport,
     /// The account of the latest request.
     account: Account,
     caller: Caller,
     client_host: Str,
-    reached_at: Option<Str>,
+    told_host: Str,
     idle_max: Duration,
     closing: watch::Receiver<bool>,
     frames: FrameReader,
@@ -61,6 +64,8 @@ enum End {
     Request(#[from] RequestError),
     #[error(transparent)]
     Slow(#[from] Evicted),
+    #[error(transparent)]
+    Transport(#[from] TransportError),
 }
 
 impl From<WriteError> for End {
@@ -74,25 +79,40 @@ impl From<WriteError> for End {
 
 /// Serves a connection until it ends.
 pub(super) async fn serve(
-    (node, core): (Arc<Node>, usize),
+    (node, core, listener): (Arc<Node>, usize, Arc<OpenListener>),
     stream: std::net::TcpStream,
     _open: OpenConnection,
     peer: SocketAddr,
-    closing: watch::Receiver<bool>,
+    mut closing: watch::Receiver<bool>,
 ) {
     let Ok(stream) = TcpStream::from_std(stream) else {
         return;
     };
-    let mut connection = Connection::new((node, core), stream, peer, closing);
-    let what = match connection.run().await {
+    let established = tokio::select! {
+        biased;
+        established = establish(&listener, stream, peer, &node.audit) => established,
+        _ = closing.wait_for(|is_closing| *is_closing) => return,
+    };
+    let end = match established {
+        Ok(established) => {
+            let mut connection =
+                Connection::new((node.clone(), core, listener), established, peer, closing);
+            let end = connection.run().await;
+            connection.stream.close().await;
+            end
+        }
+        Err(error) => error.into(),
+    };
+    let what = match end {
         End::Quiet => return,
-        End::Socket(error) => {
+        End::Socket(error)
+        | End::Transport(TransportError::Handshake(HandshakeError::Closed(error))) => {
             tracing::debug!(%peer, %error, "connection lost");
             return;
         }
         fault => fault.to_string(),
     };
-    match connection.node.connections.warnings.permit(Instant::now()) {
+    match node.connections.warnings.permit(Instant::now()) {
         Some(0) => tracing::warn!(%peer, what, "connection closed"),
         Some(more) => tracing::warn!(%peer, what, more, "connection closed, and others before it"),
         None => {}
@@ -101,8 +121,8 @@ pub(super) async fn serve(
 
 impl Connection {
     fn new(
-        (node, core): (Arc<Node>, usize),
-        stream: TcpStream,
+        (node, core, listener): (Arc<Node>, usize, Arc<OpenListener>),
+        established: Established,
         peer: SocketAddr,
         closing: watch::Receiver<bool>,
     ) -> Self {
@@ -110,21 +130,18 @@ impl Connection {
         let frame_bytes_max = properties.number("socket.request.max.bytes");
         let frame_bytes_max = usize::try_from(frame_bytes_max).unwrap_or(0);
         let idle_ms = properties.number("connections.max.idle.ms");
-        let local = stream
-            .local_addr()
-            .ok()
-            .filter(|_| node.tells_local_address);
         Self {
-            caller: Caller::new(Principal::anonymous(), peer.ip()),
+            caller: established.caller,
             client_host: Str::from(format!("/{}", peer.ip())),
-            reached_at: local.map(|local| Str::from(local.ip().to_canonical().to_string())),
+            told_host: established.told_host,
             idle_max: Duration::from_millis(u64::try_from(idle_ms).unwrap_or(u64::MAX)),
             frames: FrameReader::new(frame_bytes_max, node.memory.clone(), node.arriving.clone()),
             responses: ResponseQueue::default(),
             node,
             core,
             account: Account::Core(core),
-            stream,
+            listener,
+            stream: established.transport,
             closing,
         }
     }
@@ -168,6 +185,7 @@ impl Connection {
 
     /// Decodes the header and runs the first stage of the request.
     async fn handle(&mut self, frame: Bytes, mut charge: Charge) -> Result<(), End> {
+        self.stream.check_certificate()?;
         let frame_bytes = frame.len() + 4;
         let mut decoder = Decoder::with_budget(frame, DECODE_BYTES_MAX);
         let header = RequestHeader::decode(&mut decoder).map_err(End::Header)?;
@@ -179,7 +197,8 @@ impl Connection {
             caller: self.caller.clone(),
             client_id: header.client_id.clone(),
             client_host: self.client_host.clone(),
-            reached_at: self.reached_at.clone(),
+            listener: self.listener.clone(),
+            told_host: self.told_host.clone(),
             budget: budget.clone(),
         };
         self.account = cx.account();
@@ -268,7 +287,7 @@ impl Connection {
 /// Waits for what the next frame needs, and passes it to the reader.
 async fn provide(
     need: Option<Need>,
-    stream: &mut TcpStream,
+    stream: &mut Transport,
     frames: &mut FrameReader,
     node: &Node,
 ) -> Result<(), End> {

@@ -1,6 +1,6 @@
-//! The listener. It assigns new connections to the cores in turn.
+//! A listener. It assigns new connections to the cores in turn.
 
-use std::net::SocketAddr;
+use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -8,20 +8,21 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::connection::serve;
+use crate::config::Listener;
+use crate::listeners::OpenListener;
 use crate::node::Node;
 
-/// A bound socket that doesn't accept connections yet.
-#[derive(Debug)]
-pub(crate) struct Bound {
-    pub(crate) listener: std::net::TcpListener,
-    pub(crate) address: SocketAddr,
-}
-
-pub(crate) fn bind(host: &str, port: u16, backlog: i64) -> std::io::Result<Bound> {
+/// Binds a socket that doesn't accept connections yet. With `shares_port`, an IPv6 socket leaves IPv4 to another listener.
+pub(crate) fn bind(
+    listener: &Listener,
+    shares_port: bool,
+    backlog: i64,
+) -> std::io::Result<TcpListener> {
     use socket2::{Domain, Protocol, Socket, Type};
     use std::net::ToSocketAddrs;
+    let Listener { host, port, .. } = listener;
     let host = if host.is_empty() { "0.0.0.0" } else { host };
-    let wanted = (host, port).to_socket_addrs()?.next();
+    let wanted = (host, *port).to_socket_addrs()?.next();
     let wanted = wanted.ok_or_else(|| {
         std::io::Error::new(std::io::ErrorKind::NotFound, "the host has no address")
     })?;
@@ -31,24 +32,25 @@ pub(crate) fn bind(host: &str, port: u16, backlog: i64) -> std::io::Result<Bound
         Some(Protocol::TCP),
     )?;
     socket.set_reuse_address(true)?;
+    if shares_port && wanted.is_ipv6() {
+        socket.set_only_v6(true)?;
+    }
     socket.bind(&wanted.into())?;
     // Kafka's default of 50 drops connections when thousands of clients reconnect at once.
     socket.listen(i32::try_from(backlog).unwrap_or(50).max(1_024))?;
-    let listener: std::net::TcpListener = socket.into();
-    listener.set_nonblocking(true)?;
-    let address = listener.local_addr()?;
-    Ok(Bound { listener, address })
+    socket.set_nonblocking(true)?;
+    Ok(socket.into())
 }
 
 /// Accepts connections until `closing` changes. Each connection stays on the core it was assigned to.
 pub(crate) async fn accept(
     node: Arc<Node>,
-    bound: Bound,
+    (listener, socket): (Arc<OpenListener>, TcpListener),
     cores: Vec<Handle>,
     mut closing: watch::Receiver<bool>,
 ) {
-    let listener = match tokio::net::TcpListener::from_std(bound.listener) {
-        Ok(listener) => listener,
+    let socket = match tokio::net::TcpListener::from_std(socket) {
+        Ok(socket) => socket,
         Err(error) => {
             tracing::error!(%error, "the listener failed");
             return;
@@ -58,7 +60,7 @@ pub(crate) async fn accept(
     loop {
         let accepted = tokio::select! {
             accepted = async {
-                let accepted = listener.accept().await;
+                let accepted = socket.accept().await;
                 // At `max.connections`, the next connection waits here and the others wait in the backlog, as in Apache Kafka.
                 node.connections.room().await;
                 accepted
@@ -84,7 +86,7 @@ pub(crate) async fn accept(
                     return;
                 };
                 next = next.wrapping_add(1);
-                let place = (node.clone(), at);
+                let place = (node.clone(), at, listener.clone());
                 core.spawn(serve(place, stream, open, peer, closing.clone()));
             }
             Err(error) => {

@@ -1,9 +1,10 @@
-//! The Kafka listener, and one task for each connection.
+//! The Kafka listeners, and one task for each connection.
 
 mod connection;
 mod eviction;
 mod frame_reader;
 mod listener;
 mod outgoing;
+mod transport;
 
-pub(crate) use listener::{Bound, accept, bind};
+pub(crate) use listener::{accept, bind};

@@ -10,15 +10,18 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use mainstem_protocol::{Chunk, Chunks};
+use mainstem_security::tls::ServerStream;
 use mainstem_storage::StoredBatches;
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 
 use super::eviction::Evicted;
+use super::transport::Transport;
 use crate::context::Boxed;
 use crate::handlers::RequestError;
 use crate::limits::{
     FRAME_SMALL_BYTES, GRACE_CHECK, REQUESTS_IN_FLIGHT, RESPONSE_BYTES_MAX, RESPONSE_RATE_MIN,
+    TLS_STEP_BYTES, TLS_TURN_BYTES,
 };
 use crate::memory::{Charge, Memory};
 use crate::response_budget::ResponseBudget;
@@ -150,18 +153,24 @@ impl ResponseQueue {
 /// Writes the chunks in as few system calls as possible. Fails if the peer accepts nothing for `idle`, or if it's slower than [`RESPONSE_RATE_MIN`]
 /// while memory is short.
 pub(super) async fn write_responses(
-    stream: &mut TcpStream,
+    stream: &mut Transport,
     chunks: Chunks,
-    memory: &Memory,
+    memory: &Arc<Memory>,
     idle: Duration,
 ) -> Result<(), WriteError> {
+    let has_tls = matches!(stream, Transport::Tls(_));
+    // One step from a file, and its encrypted copy.
+    let _steps = has_tls.then(|| memory.charge(2 * chunks.len().min(TLS_STEP_BYTES)));
     let mut unwritten = Unwritten {
         chunks: chunks.into_vec().into(),
         sent_of_first: 0,
+        step: Vec::new(),
+        sent_of_step: 0,
+        needs_flush: has_tls,
     };
     let since = Instant::now();
     let (mut total, mut last) = (0, since);
-    while !unwritten.chunks.is_empty() {
+    while !unwritten.chunks.is_empty() || unwritten.needs_flush {
         if memory.is_short() {
             Evicted::check(RESPONSE_RATE_MIN, total, since.elapsed())?;
         }
@@ -173,8 +182,11 @@ pub(super) async fn write_responses(
                 }
                 Err(_) => continue,
             };
-        if written == 0 {
+        if written == 0 && !unwritten.chunks.is_empty() {
             return Err(WriteError::Socket(std::io::ErrorKind::WriteZero.into()));
+        }
+        if has_tls && total % TLS_TURN_BYTES + written >= TLS_TURN_BYTES {
+            tokio::task::yield_now().await;
         }
         total += written;
         last = Instant::now();
@@ -187,28 +199,63 @@ pub(super) async fn write_responses(
 struct Unwritten {
     chunks: VecDeque<Chunk>,
     sent_of_first: usize,
+    /// With TLS: the part of the stored batches at the front that was read last.
+    step: Vec<u8>,
+    sent_of_step: usize,
+    /// TLS may hold encrypted bytes that the socket hasn't taken yet.
+    needs_flush: bool,
 }
 
 impl Unwritten {
-    /// Makes one system call. It writes either the chunks in memory at the front, or the stored batches there.
-    async fn write(&self, stream: &mut TcpStream) -> std::io::Result<usize> {
-        if let Some(Chunk::Stored(stored)) = self.chunks.front() {
-            let batches: &StoredBatches = stored
-                .place()
-                .ok_or_else(|| std::io::Error::other("can't send batches that aren't in a file"))?;
-            let send = || batches.send(self.sent_of_first, &*stream);
-            return stream.async_io(Interest::WRITABLE, send).await;
+    /// Writes either the chunks in memory at the front, or the stored batches there. Nothing is lost if the caller stops waiting.
+    async fn write(&mut self, stream: &mut Transport) -> std::io::Result<usize> {
+        match stream {
+            Transport::Plain(stream) => self.write_plain(stream).await,
+            Transport::Tls(tls) => self.write_encrypted(&mut tls.stream).await,
         }
+    }
+
+    /// Makes one system call.
+    async fn write_plain(&self, stream: &mut TcpStream) -> std::io::Result<usize> {
+        let Some(batches) = stored_at_front(&self.chunks)? else {
+            return stream.write_vectored(&self.in_memory()).await;
+        };
+        let send = || batches.send(self.sent_of_first, &*stream);
+        stream.async_io(Interest::WRITABLE, send).await
+    }
+
+    async fn write_encrypted(&mut self, stream: &mut ServerStream) -> std::io::Result<usize> {
+        if self.chunks.is_empty() {
+            stream.flush().await?;
+            self.needs_flush = false;
+            return Ok(0);
+        }
+        let Some(batches) = stored_at_front(&self.chunks)? else {
+            return stream.write_vectored(&self.in_memory()).await;
+        };
+        if self.sent_of_step == self.step.len() {
+            let left = batches.len() - self.sent_of_first;
+            self.step.resize(left.min(TLS_STEP_BYTES), 0);
+            batches.read_at(self.sent_of_first, &mut self.step)?;
+            self.sent_of_step = 0;
+        }
+        let unsent = self.step.get(self.sent_of_step..).unwrap_or_default();
+        let written = stream.write(unsent).await?;
+        self.sent_of_step += written;
+        Ok(written)
+    }
+
+    /// The unwritten bytes of the chunks in memory at the front.
+    fn in_memory(&self) -> Vec<IoSlice<'_>> {
         let in_memory = self.chunks.iter().map_while(|chunk| match chunk {
             Chunk::Memory(bytes) => Some(&**bytes),
             Chunk::Stored(_) => None,
         });
         let mut sent = self.sent_of_first;
-        let slices: Vec<IoSlice<'_>> = in_memory
+        in_memory
             .take(WRITE_CHUNKS)
             .map(|bytes| IoSlice::new(bytes.get(std::mem::take(&mut sent)..).unwrap_or_default()))
-            .collect();
-        stream.write_vectored(&slices).await
+            .collect()
     }
 
     fn advance(&mut self, written: usize) {
@@ -220,6 +267,14 @@ impl Unwritten {
             self.chunks.pop_front();
         }
     }
+}
+
+fn stored_at_front(chunks: &VecDeque<Chunk>) -> std::io::Result<Option<&StoredBatches>> {
+    let Some(Chunk::Stored(stored)) = chunks.front() else {
+        return Ok(None);
+    };
+    let elsewhere = || std::io::Error::other("can't send batches that aren't in a file");
+    stored.place().map(Some).ok_or_else(elsewhere)
 }
 
 #[cfg(test)]

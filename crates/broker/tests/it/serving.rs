@@ -363,7 +363,7 @@ fn a_fetch_session_does_not_continue_on_a_recreated_topic() {
 fn a_client_gets_the_address_that_it_connected_to() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(NodeConfig {
-        host: "0.0.0.0".to_owned(),
+        listen: Some(("0.0.0.0".to_owned(), 0)),
         ..config(dir.path(), &[])
     });
     let running = running.unwrap();

@@ -20,7 +20,6 @@ use crate::logging;
 use banner::Wanted;
 
 const DATA_DIR: &str = "./mainstem-data";
-const LISTEN: &str = "127.0.0.1:9092";
 const HTTP: ([u8; 4], u16) = ([127, 0, 0, 1], 8080);
 
 /// Runs a node until a signal stops it.
@@ -62,7 +61,6 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
     let wanted = Wanted {
         durability: config.properties.durability(),
         http: config.http,
-        is_advertised: config.advertised.is_some(),
     };
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -101,15 +99,6 @@ fn tell(format: LogFormat, text: &str) {
         LogFormat::Text => eprintln!("{text}"),
         LogFormat::Json => tracing::info!("{text}"),
     }
-}
-
-/// The first plain listener of a `listeners` value: `PLAINTEXT://host:port`. Other nodes would use a controller's listener, and there are
-/// none yet.
-fn plain_listener(value: &str) -> Option<&str> {
-    value
-        .split(',')
-        .map(str::trim)
-        .find_map(|listener| listener.strip_prefix("PLAINTEXT://"))
 }
 
 /// Reads the properties of a file, and then the options that override them.
@@ -153,59 +142,46 @@ pub(super) fn data_dir(given: Option<&Path>, properties: &Properties) -> PathBuf
 
 fn configure(options: &ServerOptions) -> Result<NodeConfig, Failure> {
     let properties = read_properties(options.config.as_deref(), &options.options)?;
-    let listener = match (&options.listen, properties.given("listeners")) {
-        (Some(listen), _) => listen.clone(),
-        (None, Some(listeners)) => plain_listener(listeners)
-            .ok_or_else(|| {
-                Failure::usage(
-                    format!("listeners = {listeners:?} has no PLAINTEXT listener"),
-                    "add one, because TLS and SASL aren't supported yet: listeners=PLAINTEXT://127.0.0.1:9092",
-                )
-            })?
-            .to_owned(),
-        (None, None) => LISTEN.to_owned(),
-    };
-    let (host, port) = host_and_port(&listener)?;
-    check_host(&host, port)?;
     let http = options.http.map_or(Some(HTTP.into()), Listen::address);
-    if !options.insecure {
-        check_reach(&listener, is_local(&host, port), "--listen 127.0.0.1:9092")?;
-        if let Some(http) = http {
-            let is_local = http.ip().is_loopback();
-            check_reach(&http.to_string(), is_local, "--http 127.0.0.1:8080")?;
-        }
-    }
-    let advertised = properties.given("advertised.listeners");
-    let advertised = advertised.map(advertised_address).transpose()?;
-    let data_dir = data_dir(options.data_dir.as_deref(), &properties);
-    Ok(NodeConfig {
+    let config = NodeConfig {
         disk: None,
-        data_dir,
-        host,
-        port,
-        advertised,
+        data_dir: data_dir(options.data_dir.as_deref(), &properties),
+        listen: options.listen.as_deref().map(host_and_port).transpose()?,
         http,
         http_optional: options.http.is_none(),
         pages: Pages::default(),
         properties,
-    })
+    };
+    check_listeners(&config, options)?;
+    if let Some(http) = http.filter(|_| !options.insecure) {
+        let is_local = http.ip().is_loopback();
+        check_reach(&http.to_string(), is_local, "--http 127.0.0.1:8080")?;
+    }
+    Ok(config)
 }
 
-/// The address that clients are told to use.
-fn advertised_address(value: &str) -> Result<(String, u16), Failure> {
-    let wrong = |what: &str| {
-        Failure::usage(
-            format!("advertised.listeners = {value:?} {what}"),
-            "write the address that clients use: advertised.listeners=PLAINTEXT://HOST:9092",
-        )
-    };
-    let listener = plain_listener(value).ok_or_else(|| wrong("has no PLAINTEXT listener"))?;
-    let (host, port) = host_and_port(listener)?;
-    match host.as_str() {
-        "" => Err(wrong("has no host")),
-        "0.0.0.0" | "::" => Err(wrong("has an address that clients can't connect to")),
-        _ => Ok((host, port)),
+/// Without `--insecure`, a listener that other machines can reach must encrypt its traffic and demand a login.
+fn check_listeners(config: &NodeConfig, options: &ServerOptions) -> Result<(), Failure> {
+    let listeners = config.listeners();
+    let listeners = listeners.map_err(|error| Failure::usage(error.to_string(), hint(&error)))?;
+    for (at, listener) in listeners.iter().enumerate() {
+        check_host(&listener.host, listener.port)?;
+        let is_allowed = options.insecure || is_local(&listener.host, listener.port);
+        let Some(lacks) = listener.lacks().filter(|_| !is_allowed) else {
+            continue;
+        };
+        let local = match at {
+            0 => "--listen 127.0.0.1:9092".to_owned(),
+            _ => format!("{}://127.0.0.1:{}", listener.name, listener.port),
+        };
+        return Err(Failure::usage(
+            format!("{listener} is open to other machines without {lacks}"),
+            format!(
+                "for TLS and logins, use --secure   ·   if your network is safe, add --insecure   ·   serve this machine only: {local}"
+            ),
+        ));
     }
+    Ok(())
 }
 
 /// Without `--insecure`, the node serves only this machine. There is no login yet, so anyone could read and delete everything.
@@ -230,6 +206,7 @@ fn hint(error: &PropertyError) -> String {
         PropertyError::Unserved { name, .. } => {
             format!("leave it out, or read more: mainstem config docs {name}")
         }
+        PropertyError::Listeners { name, .. } => format!("read more: mainstem config docs {name}"),
         PropertyError::Value { cause, .. } => allowed(cause),
     }
 }
@@ -273,28 +250,6 @@ impl Signals {
         tokio::select! {
             _ = self.interrupt.recv() => {}
             _ = self.terminate.recv() => {}
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::advertised_address;
-
-    #[test]
-    fn clients_are_told_only_addresses_that_they_can_use() {
-        let address = advertised_address("SSL://a:1,PLAINTEXT://kafka.example:9092").ok();
-        assert_eq!(address, Some(("kafka.example".to_owned(), 9092)));
-        let wrong = [
-            "foo",
-            "localhost:9092",
-            "SSL://h:1",
-            "PLAINTEXT://0.0.0.0:1",
-            "PLAINTEXT://:9092",
-            "PLAINTEXT://h",
-        ];
-        for value in wrong {
-            assert!(advertised_address(value).is_err(), "{value}");
         }
     }
 }

@@ -50,6 +50,8 @@ pub enum BrokerConfigError {
         "requirement failed: controller.listener.names must contain at least one value appearing in the 'listeners' configuration when running the KRaft controller role"
     )]
     NoControllerListener,
+    #[error("Validation of dynamic config update of listener {listener} failed: {cause}")]
+    Tls { listener: String, cause: String },
     #[error(
         "Invalid value org.apache.kafka.common.config.ConfigException: {} for configuration Invalid dynamic configuration",
         limit.kafka_message(name, *count)

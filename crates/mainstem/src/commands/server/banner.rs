@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::net::SocketAddr;
 
-use mainstem_broker::{Durability, Repair, RunningNode, StartReport};
+use mainstem_broker::{Durability, Listener, Repair, RunningNode, StartReport};
 
 use crate::cli::{BOOTSTRAP, LogFormat};
 use crate::failure::Failure;
@@ -16,8 +16,6 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub(super) struct Wanted {
     pub(super) durability: Durability,
     pub(super) http: Option<SocketAddr>,
-    /// True if `advertised.listeners` is set.
-    pub(super) is_advertised: bool,
 }
 
 /// The REST APIs next to the node.
@@ -68,14 +66,19 @@ fn text(
         report.data_dir.display(),
         found(report)
     )?;
-    writeln!(out, "  kafka      {}", node.kafka_address)?;
-    if node.kafka_address.ip().is_unspecified() && !wanted.is_advertised {
-        let port = node.kafka_address.port();
-        let option = format!("-o advertised.listeners=PLAINTEXT://HOST:{port}");
-        writeln!(
-            out,
-            "             if clients reach it through Docker or NAT: {option}"
-        )?;
+    for (listener, address) in node.listeners() {
+        writeln!(out, "  kafka      {address}{}", kind(listener))?;
+        if address.ip().is_unspecified() && listener.advertised.is_none() {
+            let option = format!(
+                "-o advertised.listeners={}://HOST:{}",
+                listener.name,
+                address.port()
+            );
+            writeln!(
+                out,
+                "             if clients reach it through Docker or NAT: {option}"
+            )?;
+        }
     }
     if let Some(http) = node.http_address {
         writeln!(out, "  health     http://{http}/readyz")?;
@@ -94,7 +97,10 @@ fn text(
         Durability::Disk => "acks=all waits for the disk",
         Durability::PageCache => "acks=all waits for the page cache only",
     };
-    let reach = match node.kafka_address.ip().is_loopback() {
+    let is_simple = |(listener, address): (&Listener, SocketAddr)| {
+        address.ip().is_loopback() && !listener.has_logins()
+    };
+    let reach = match node.listeners().all(is_simple) {
         true => " · loopback only, no login needed",
         false => "",
     };
@@ -104,6 +110,15 @@ fn text(
         writeln!(out, "{}", first_steps(node.kafka_address))?;
     }
     Ok(())
+}
+
+/// What follows a listener's address: its name and its protocol, unless they are the default.
+fn kind(listener: &Listener) -> String {
+    match (listener.name.as_str(), listener.protocol.name()) {
+        ("PLAINTEXT", "PLAINTEXT") => String::new(),
+        (name, protocol) if name == protocol => format!("  {protocol}"),
+        (name, protocol) => format!("  {name} ({protocol})"),
+    }
 }
 
 fn log(node: &RunningNode, apis: &Apis, warnings: &[String]) {
@@ -120,6 +135,10 @@ fn log(node: &RunningNode, apis: &Apis, warnings: &[String]) {
             .find(|(name, _)| *name == wanted)
             .map(|(_, url)| url)
     };
+    let listeners = node.listeners();
+    let listeners: Vec<_> = listeners
+        .map(|(listener, address)| format!("{}://{address}", listener.name))
+        .collect();
     tracing::info!(
         version = VERSION,
         node_id = report.node_id,
@@ -127,6 +146,7 @@ fn log(node: &RunningNode, apis: &Apis, warnings: &[String]) {
         data_dir = %report.data_dir.display(),
         found = found(report),
         kafka = %node.kafka_address,
+        listeners = listeners.join(","),
         http = node.http_address.map(|address| address.to_string()),
         registry = url("registry"),
         connect = url("connect"),

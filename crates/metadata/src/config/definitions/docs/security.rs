@@ -3,8 +3,8 @@
 //! Each row: the property, why it has no effect, and its description.
 
 use super::super::super::BrokerDoc;
-use super::not_yet;
-use super::reasons::{AUTHORIZATION, JAVA, SECURITY, TOKENS};
+use super::reasons::{AUTHORIZATION, JAVA, ONE_NODE, SECURITY, TOKENS};
+use super::{honoured, not_yet, partly};
 
 #[rustfmt::skip]
 pub(super) const DOCS: &[BrokerDoc] = &[
@@ -68,27 +68,27 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     not_yet("sasl.server.max.receive.size", SECURITY, "Maximum size of a message from a client that hasn't authenticated yet, in bytes."),
     not_yet("security.inter.broker.protocol", SECURITY, "Security protocol between brokers. Can't be combined with `inter.broker.listener.name`."),
     not_yet("security.providers", JAVA, "Classes that create Java security providers."),
-    not_yet("ssl.allow.dn.changes", SECURITY, "Whether a new certificate can have a different distinguished name."),
-    not_yet("ssl.allow.san.changes", SECURITY, "Whether a new certificate can have different subject alternative names."),
-    not_yet("ssl.cipher.suites", SECURITY, "Enabled cipher suites. An empty value enables the TLS library's defaults."),
-    not_yet("ssl.client.auth", SECURITY, "Whether clients must present a certificate: `required`, `requested` or `none`."),
-    not_yet("ssl.enabled.protocols", SECURITY, "Enabled TLS versions."),
-    not_yet("ssl.endpoint.identification.algorithm", SECURITY, "How to check a server's host name against its certificate. An empty value disables the check."),
+    honoured("ssl.allow.dn.changes", "Whether a new certificate can have a different distinguished name."),
+    honoured("ssl.allow.san.changes", "Whether a new certificate can have different subject alternative names."),
+    partly("ssl.cipher.suites", "only TLS 1.3 suites, and ECDHE with AES-GCM or ChaCha20", "Enabled cipher suites. An empty value enables the TLS library's defaults."),
+    partly("ssl.client.auth", "it can be set only at startup", "Whether clients must present a certificate: `required`, `requested` or `none`."),
+    partly("ssl.enabled.protocols", "versions before TLS 1.2 are ignored", "Enabled TLS versions."),
+    not_yet("ssl.endpoint.identification.algorithm", ONE_NODE, "How to check a server's host name against its certificate. An empty value disables the check."),
     not_yet("ssl.engine.factory.class", JAVA, "Class that creates TLS engines."),
-    not_yet("ssl.key.password", SECURITY, "Password of the private key."),
-    not_yet("ssl.keymanager.algorithm", SECURITY, "Algorithm of the Java key manager."),
-    not_yet("ssl.keystore.certificate.chain", SECURITY, "Certificate chain in PEM format."),
-    not_yet("ssl.keystore.key", SECURITY, "Private key in PEM format."),
-    not_yet("ssl.keystore.location", SECURITY, "Path of the key store, which holds the private key and its certificates."),
-    not_yet("ssl.keystore.password", SECURITY, "Password of the key store."),
-    not_yet("ssl.keystore.type", SECURITY, "Format of the key store: `JKS`, `PKCS12` or `PEM`."),
-    not_yet("ssl.principal.mapping.rules", SECURITY, "Rules that map distinguished names of client certificates to short names. The first matching rule applies."),
-    not_yet("ssl.protocol", SECURITY, "TLS version used to create the TLS context."),
-    not_yet("ssl.provider", SECURITY, "Java security provider for TLS."),
-    not_yet("ssl.secure.random.implementation", SECURITY, "Java random number generator for TLS."),
-    not_yet("ssl.trustmanager.algorithm", SECURITY, "Algorithm of the Java trust manager."),
-    not_yet("ssl.truststore.certificates", SECURITY, "Trusted certificates in PEM format."),
-    not_yet("ssl.truststore.location", SECURITY, "Path of the trust store, which holds the trusted certificates."),
-    not_yet("ssl.truststore.password", SECURITY, "Password of the trust store."),
-    not_yet("ssl.truststore.type", SECURITY, "Format of the trust store: `JKS`, `PKCS12` or `PEM`."),
+    honoured("ssl.key.password", "Password of the private key."),
+    not_yet("ssl.keymanager.algorithm", "TLS doesn't use Java", "Algorithm of the Java key manager."),
+    honoured("ssl.keystore.certificate.chain", "Certificate chain in PEM format."),
+    honoured("ssl.keystore.key", "Private key in PEM format."),
+    honoured("ssl.keystore.location", "Path of the key store, which holds the private key and its certificates."),
+    honoured("ssl.keystore.password", "Password of the key store."),
+    honoured("ssl.keystore.type", "Format of the key store: `JKS`, `PKCS12` or `PEM`. The format of a file is detected."),
+    partly("ssl.principal.mapping.rules", "patterns can't use lookaround or backreferences", "Rules that map distinguished names of client certificates to short names. The first matching rule applies."),
+    not_yet("ssl.protocol", "TLS doesn't use Java", "TLS version used to create the TLS context."),
+    not_yet("ssl.provider", "TLS doesn't use Java", "Java security provider for TLS."),
+    not_yet("ssl.secure.random.implementation", "TLS doesn't use Java", "Java random number generator for TLS."),
+    not_yet("ssl.trustmanager.algorithm", "TLS doesn't use Java", "Algorithm of the Java trust manager."),
+    honoured("ssl.truststore.certificates", "Trusted certificates in PEM format."),
+    honoured("ssl.truststore.location", "Path of the trust store, which holds the trusted certificates."),
+    honoured("ssl.truststore.password", "Password of the trust store."),
+    honoured("ssl.truststore.type", "Format of the trust store: `JKS`, `PKCS12` or `PEM`. The format of a file is detected."),
 ];

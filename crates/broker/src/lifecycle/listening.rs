@@ -1,0 +1,133 @@
+//! Starts the listeners in three steps: bind, read the certificates, accept.
+
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use mainstem_metadata::MetadataImage;
+use tokio::sync::watch;
+
+use super::StartError;
+use crate::config::{Listener, NodeConfig, effective, listener_text, note_endpoints};
+use crate::limits::{CERTIFICATE_CHECK, CERTIFICATE_WARNING};
+use crate::listeners::{Listeners, OpenListener};
+use crate::log_dirs::LogDirs;
+use crate::net::{accept, bind};
+use crate::node::Node;
+use crate::threads::Core;
+
+/// The sockets of all listeners, in the order of `listeners`. They don't accept connections yet.
+pub(super) struct Bound {
+    sockets: Vec<(Listener, TcpListener, SocketAddr)>,
+    pub(super) first_address: SocketAddr,
+}
+
+pub(super) fn bind_all(config: &NodeConfig) -> Result<Bound, StartError> {
+    let backlog = config.properties.number("socket.listen.backlog.size");
+    let listeners = config.listeners()?;
+    let mut sockets = Vec::new();
+    for listener in &listeners {
+        let error = |cause| StartError::Listen {
+            address: format!("{}:{}", listener.host, listener.port),
+            cause,
+        };
+        let on_port = listeners.iter().filter(|other| other.port == listener.port);
+        let shares_port = listener.port != 0 && on_port.count() > 1;
+        let socket = bind(listener, shares_port, backlog).map_err(error)?;
+        let address = socket.local_addr().map_err(error)?;
+        sockets.push((listener.clone(), socket, address));
+    }
+    let first_address = sockets.first().expect("a node has a listener").2;
+    Ok(Bound {
+        sockets,
+        first_address,
+    })
+}
+
+impl Bound {
+    /// Uses the stores that were set while the node ran before. They are in the image.
+    pub(super) fn open(
+        &self,
+        config: &mut NodeConfig,
+        image: &MetadataImage,
+        log_dirs: &LogDirs,
+    ) -> Result<Listeners, StartError> {
+        let properties = effective(&config.properties, image, log_dirs.meta.node_id);
+        let (mut listeners, mut bound, mut told) = (Vec::new(), Vec::new(), Vec::new());
+        for (listener, _, address) in &self.sockets {
+            let name = &listener.name;
+            let open = OpenListener::new(listener.clone(), *address, &properties);
+            let open = open.map_err(|cause| StartError::Tls {
+                listener: name.clone(),
+                cause,
+            })?;
+            bound.push(format!("{name}://{address}"));
+            if !open.tells_local_address {
+                told.push(listener_text(name, &open.endpoint.host, open.endpoint.port));
+            }
+            listeners.push(Arc::new(open));
+        }
+        note_endpoints(&mut config.properties, &log_dirs.path_text(), &bound, &told);
+        Ok(Listeners(listeners))
+    }
+
+    pub(super) fn serve(
+        self,
+        node: &Arc<Node>,
+        cores: &[Core],
+        control: &Core,
+        closing: &watch::Receiver<bool>,
+    ) {
+        let sockets = self.sockets.into_iter().map(|(_, socket, _)| socket);
+        for listener in node.listeners.0.iter().cloned().zip(sockets) {
+            let cores = cores.iter().map(|core| core.handle.clone()).collect();
+            control
+                .handle
+                .spawn(accept(node.clone(), listener, cores, closing.clone()));
+        }
+        if node.listeners.with_tls().next().is_some() {
+            control.handle.spawn(watch_certificates(node.clone()));
+        }
+    }
+}
+
+/// Picks up renewed certificates.
+async fn watch_certificates(node: Arc<Node>) {
+    loop {
+        tokio::time::sleep(CERTIFICATE_CHECK).await;
+        let node = node.clone();
+        let reload = move || {
+            node.listeners
+                .reload(|| node.effective(&node.metadata.load()))
+        };
+        let _ = tokio::task::spawn_blocking(reload).await;
+    }
+}
+
+/// What the start reports about a listener.
+pub(super) fn warnings(listener: &OpenListener) -> impl Iterator<Item = String> + use<> {
+    let (name, address) = (&listener.config.name, listener.address);
+    let lacks = listener
+        .config
+        .lacks()
+        .filter(|_| !address.ip().to_canonical().is_loopback());
+    let risk = match listener.config.protocol.has_sasl() {
+        true => "anyone on the way can read and change its traffic",
+        false => {
+            "anyone who reaches it can do all that User:ANONYMOUS may; without ACLs, that is everything"
+        }
+    };
+    let open =
+        lacks.map(|lacks| format!("{address} is open to the network without {lacks}: {risk}"));
+    let expiry = listener.tls.as_ref().and_then(|tls| {
+        let not_after = u64::try_from(tls.certificate().not_after).unwrap_or(0);
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let when = match Duration::from_secs(not_after).checked_sub(now) {
+            None => "has expired".to_owned(),
+            Some(left) if left < CERTIFICATE_WARNING => format!("expires in {} hours", left.as_secs() / 3_600),
+            Some(_) => return None,
+        };
+        Some(format!("the certificate of listener {name} {when}; replace it in the keystore, and the node reloads it"))
+    });
+    open.into_iter().chain(expiry)
+}

@@ -1,0 +1,68 @@
+//! The client's side of TLS.
+
+use std::sync::Arc;
+
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+use rustls::sign::SingleCertAndKey;
+use tokio::net::TcpStream;
+
+use super::trust::{ServerCheck, Trust};
+use super::{HandshakeError, TlsError, TlsSettings, store, suites};
+
+pub type ClientStream = tokio_rustls::client::TlsStream<TcpStream>;
+
+/// Opens TLS connections. Clones share their sessions.
+#[derive(Clone)]
+pub struct TlsConnector(Arc<ClientConfig>);
+
+impl TlsConnector {
+    /// Reads the stores. Without a truststore, the client trusts the system's certificate authorities.
+    pub fn new(settings: &TlsSettings) -> Result<Self, TlsError> {
+        let (provider, versions) = suites::select(settings)?;
+        let trust = match store::trusted(settings)? {
+            Some(certificates) => Trust::of(certificates, &provider),
+            None => Trust::of_system(&provider)?,
+        };
+        let check = ServerCheck {
+            trust,
+            checks_host: settings.checks_host(),
+        };
+        let builder = ClientConfig::builder_with_provider(provider.clone())
+            .with_protocol_versions(&versions)
+            .map_err(|_| TlsError::NoSuite)?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(check));
+        let config = match store::identity(settings, &provider)? {
+            Some(identity) => {
+                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity.key)))
+            }
+            None => builder.with_no_client_auth(),
+        };
+        Ok(Self(Arc::new(config)))
+    }
+
+    /// `host` is the name or address that the server's certificate must have. The caller sets the deadline, and must flush what it writes.
+    pub async fn connect(
+        &self,
+        host: &str,
+        stream: TcpStream,
+    ) -> Result<ClientStream, HandshakeError> {
+        let bare = host.trim_start_matches('[').trim_end_matches(']');
+        let name = ServerName::try_from(bare.to_owned())
+            .map_err(|_| HandshakeError::Host(host.to_owned()))?;
+        let connector = tokio_rustls::TlsConnector::from(self.0.clone());
+        Ok(connector.connect(name, stream).await?)
+    }
+
+    /// For HTTP clients: reqwest's `use_preconfigured_tls` takes this.
+    pub fn config(&self) -> ClientConfig {
+        (*self.0).clone()
+    }
+}
+
+impl std::fmt::Debug for TlsConnector {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("TlsConnector")
+    }
+}
