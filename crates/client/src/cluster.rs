@@ -4,6 +4,7 @@
 //! dropped, so that the next attempt asks for the leader again.
 
 use std::collections::{BTreeMap, HashMap};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -12,13 +13,13 @@ use mainstem_protocol::messages::metadata_request::MetadataRequestTopic;
 use mainstem_protocol::messages::metadata_response::MetadataResponseTopic;
 use mainstem_protocol::messages::{MetadataRequest, MetadataResponse};
 use mainstem_protocol::{ErrorCode, Request, Str};
-use mainstem_stdx::Backoff;
+use mainstem_stdx::{Backoff, Secret};
 use tokio::runtime::Handle;
 
-use crate::ClientError;
-use crate::connection::Connection;
+use crate::connection::{Connection, diagnose};
 use crate::limits::{AUTO_CREATION, BACKOFF, METADATA_AGE};
 use crate::pool::Connections;
+use crate::{ClientError, Security};
 
 /// How to reach a cluster.
 #[derive(Clone, Debug)]
@@ -29,11 +30,22 @@ pub struct ClusterOptions {
     pub client_id: String,
     /// How long to wait for a connection and for a response.
     pub timeout: Duration,
-    /// The cluster checks this caller's permissions instead of the client's. Only a node's own products can use this.
+    /// Encryption and login.
+    pub security: Security,
+    /// The cluster checks this caller's permissions instead of the client's. Without [`Self::own_login`], connecting fails.
     pub on_behalf_of: Option<Caller>,
 }
 
 impl ClusterOptions {
+    /// The options of a node's own products, for its own listener.
+    pub fn own_login(address: SocketAddr, user: &str, password: Secret) -> Self {
+        Self {
+            bootstrap: address.to_string(),
+            security: Security::own_login(user, password),
+            ..Self::default()
+        }
+    }
+
     /// The same options, limited to the permissions of a caller.
     pub fn with_rights(&self, rights: &Rights) -> Self {
         Self {
@@ -49,6 +61,7 @@ impl Default for ClusterOptions {
             bootstrap: "127.0.0.1:9092".to_owned(),
             client_id: "mainstem".to_owned(),
             timeout: Duration::from_secs(30),
+            security: Security::default(),
             on_behalf_of: None,
         }
     }
@@ -64,7 +77,7 @@ struct Metadata {
 
 #[derive(Debug)]
 struct Inner {
-    options: ClusterOptions,
+    options: Arc<ClusterOptions>,
     metadata: Mutex<Metadata>,
     shared: Connections,
     runtime: Handle,
@@ -107,9 +120,9 @@ impl Cluster {
     /// Connects to one of the bootstrap brokers and learns the others.
     pub async fn connect(options: ClusterOptions) -> Result<Self, ClientError> {
         let runtime = Handle::current();
-        let client_id = Str::from(&options.client_id);
+        let options = Arc::new(options);
         let inner = Inner {
-            shared: Connections::new(client_id, options.timeout, runtime.clone()),
+            shared: Connections::new(options.clone(), runtime.clone()),
             options,
             metadata: Mutex::default(),
             runtime,
@@ -117,13 +130,19 @@ impl Cluster {
         let cluster = Self {
             inner: Arc::new(inner),
         };
-        cluster.refresh(Some(Vec::new()), false).await?;
-        Ok(cluster)
+        match cluster.refresh(Some(Vec::new()), false).await {
+            Ok(_) => Ok(cluster),
+            Err(error) => Err(diagnose(error, &cluster.inner.options).await),
+        }
     }
 
     /// The addresses that were given.
     pub fn bootstrap(&self) -> &str {
         &self.inner.options.bootstrap
+    }
+
+    pub(crate) fn security(&self) -> &Security {
+        &self.inner.options.security
     }
 
     pub(crate) fn timeout(&self) -> Duration {
@@ -161,6 +180,8 @@ impl Cluster {
         for address in known.into_iter().chain(bootstrap) {
             match self.inner.shared.to(&address).await {
                 Ok(connection) => return Ok(connection),
+                // Other brokers have the same users, and repeated failures may lock an account.
+                Err(error) if error.is_failed_login() => return Err(error),
                 Err(error) => last = Some(error),
             }
         }

@@ -2,8 +2,13 @@
 //!
 //! Invariants: a caller may stop waiting at any point, and the connection stays usable. Responses arrive in the order of the requests,
 //! so a late or unexpected response ends the connection for all callers, and the next request opens a new one.
+//!
+//! A login may expire (KIP-368). The connection retires before that: its requests in flight finish, and later ones use a new connection.
 
+mod diagnosis;
 mod driver;
+mod login;
+mod transport;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,14 +19,14 @@ use bytes::Bytes;
 use mainstem_protocol::frame::{decode_response_header, encode_request};
 use mainstem_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use mainstem_protocol::{ApiKey, Chunk, DecodeError, Decoder, ErrorCode, Message, Request, Str};
-use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use crate::ClientError;
 use crate::limits::REQUESTS_QUEUED;
 use crate::versions::{common, highest};
-use driver::{Driver, Outgoing, Reply};
+use crate::{ClientError, ClusterOptions};
+pub(crate) use diagnosis::diagnose;
+use driver::{Outgoing, Reply};
 
 /// The feature whose level says how transactions work (KIP-890).
 const TRANSACTION_VERSION: &str = "transaction.version";
@@ -35,6 +40,8 @@ pub(crate) struct Connection {
     requests: mpsc::Sender<Outgoing>,
     next_id: Arc<AtomicI32>,
     broker: Arc<Broker>,
+    /// `None` if the login doesn't expire.
+    retires_at: Option<Instant>,
 }
 
 /// What the broker said about itself.
@@ -65,30 +72,30 @@ impl Default for Terms {
 }
 
 impl Connection {
-    /// Connects, and learns which versions the broker serves.
+    /// Connects and logs in.
     pub(crate) async fn open(
         address: Arc<str>,
-        client_id: Str,
-        timeout: Duration,
+        options: &ClusterOptions,
     ) -> Result<Self, ClientError> {
-        let failed = |cause: String| ClientError::Connect {
-            address: address.to_string(),
-            cause,
-        };
-        let connecting = tokio::time::timeout(timeout, TcpStream::connect(&*address)).await;
-        let stream = connecting
-            .map_err(|_| failed("no answer in time".to_owned()))?
-            .map_err(|error| failed(driver::plain(&error)))?;
-        let _ = stream.set_nodelay(true); // only makes it faster
+        login::open(address, options).await
+    }
+
+    /// Connects, and learns which versions the broker serves.
+    async fn open_without_login(
+        address: Arc<str>,
+        options: &ClusterOptions,
+    ) -> Result<Self, ClientError> {
         let (requests, incoming) = mpsc::channel(REQUESTS_QUEUED);
-        tokio::spawn(Driver::new(address.clone(), incoming).run(stream));
+        let driver = driver::Driver::new(address.clone(), incoming);
+        transport::start(driver, &address, options.security.tls(), options.timeout).await?;
         let mut connection = Self {
             address,
-            client_id,
-            timeout,
+            client_id: Str::from(&options.client_id),
+            timeout: options.timeout,
             requests,
             next_id: Arc::default(),
             broker: Arc::default(),
+            retires_at: None,
         };
         connection.broker = Arc::new(connection.learn_versions().await?);
         Ok(connection)
@@ -130,9 +137,9 @@ impl Connection {
         self.broker.transaction_version >= 2
     }
 
-    /// True if the connection is closed.
-    pub(crate) fn is_lost(&self) -> bool {
-        self.requests.is_closed()
+    /// False if the connection is closed, or its login expires soon.
+    pub(crate) fn is_usable(&self) -> bool {
+        !self.requests.is_closed() && self.retires_at.is_none_or(|at| Instant::now() < at)
     }
 
     /// Sends a request and waits for the response. `fill` gets the version, since some fields exist only in some.
@@ -183,7 +190,7 @@ impl Connection {
     fn closed(&self) -> ClientError {
         ClientError::Lost {
             address: self.address.to_string(),
-            cause: "the broker closed it".to_owned(),
+            cause: driver::CLOSED.to_owned(),
         }
     }
 

@@ -3,6 +3,8 @@
 use mainstem_protocol::batch::BatchError;
 use mainstem_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode};
 
+use crate::SecurityError;
+
 /// Why a request to the cluster failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ClientError {
@@ -21,6 +23,14 @@ pub enum ClientError {
         address: String,
         /// What happened.
         cause: String,
+    },
+    /// Encryption or login failed. Trying again doesn't help.
+    #[error("cannot connect to {address}: {cause}")]
+    Security {
+        /// Host and port.
+        address: String,
+        /// What failed.
+        cause: SecurityError,
     },
     /// No response in time.
     #[error("{address} didn't respond to {api} within {seconds} s")]
@@ -101,11 +111,35 @@ impl ClientError {
         match self {
             Self::Connect { .. } | Self::Lost { .. } | Self::Timeout { .. } => true,
             Self::Refused { code, .. } => code.is_retriable(),
-            Self::Unsupported { .. }
+            Self::Security { .. }
+            | Self::Unsupported { .. }
             | Self::Decode { .. }
             | Self::Encode { .. }
             | Self::Batch { .. } => false,
         }
+    }
+
+    /// True if the client lacks a permission.
+    pub fn is_denied(&self) -> bool {
+        matches!(
+            self.code(),
+            Some(
+                ErrorCode::TopicAuthorizationFailed
+                    | ErrorCode::GroupAuthorizationFailed
+                    | ErrorCode::ClusterAuthorizationFailed
+                    | ErrorCode::TransactionalIdAuthorizationFailed
+            )
+        )
+    }
+
+    pub(crate) fn is_failed_login(&self) -> bool {
+        matches!(
+            self,
+            Self::Security {
+                cause: SecurityError::Login { .. },
+                ..
+            }
+        )
     }
 
     /// True if the broker may have carried out the request, although it failed here.
@@ -124,6 +158,7 @@ impl ClientError {
                     | ErrorCode::NotLeaderOrFollower
             ),
             Self::Connect { .. }
+            | Self::Security { .. }
             | Self::Unsupported { .. }
             | Self::Encode { .. }
             | Self::Batch { .. } => false,

@@ -8,6 +8,7 @@
 
 #![warn(missing_docs)]
 
+mod acl_admin;
 mod admin;
 mod assign;
 mod cluster;
@@ -25,10 +26,13 @@ mod membership;
 mod offsets;
 mod pool;
 mod producer;
+mod quota_admin;
 mod reset;
+mod security;
 mod table;
 mod transaction;
 mod transaction_admin;
+mod user_admin;
 mod versions;
 pub mod when;
 
@@ -50,9 +54,12 @@ pub use producer::{
     Delivered, Deliveries, Delivery, HeaderSlices, NewRecord, Producer, ProducerOptions,
     RejectedRecord, SendError,
 };
+pub use quota_admin::{Quota, QuotaEntity};
 pub use reset::{OffsetMove, ResetTo};
+pub use security::{Security, SecurityError, SettingsError};
 pub use table::{LogTable, TableError, TableWriter};
 pub use transaction::{Outcome, TransactionError, TransactionalWriter, WriterOptions};
 pub use transaction_admin::{
     ProducerDetail, TransactionDetail, TransactionFilter, TransactionListing,
 };
+pub use user_admin::UserDetail;

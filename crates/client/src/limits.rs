@@ -39,3 +39,9 @@ pub const TABLE_UNFINISHED_BYTES: usize = 64 * 1024 * 1024;
 pub const PEEK_BYTES: i32 = 4 << 10;
 /// How many such fetches may find only markers and aborted records.
 pub const PEEK_FETCHES_MAX: usize = 16;
+/// A connection retires after this part of its session's lifetime. The rest is for requests that wait at the broker.
+pub const SESSION_USED: f64 = 0.75;
+/// SASL messages that one login may send.
+pub const LOGIN_STEPS_MAX: usize = 4;
+/// How long each attempt to find out a port's protocol may take.
+pub const PROBE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -6,13 +6,12 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use mainstem_protocol::Str;
 use tokio::runtime::Handle;
 
-use crate::ClientError;
 use crate::connection::Connection;
+use crate::{ClientError, ClusterOptions};
 
 /// The connection to one address. Locked while it is opened, so that it is opened once.
 #[derive(Debug, Default)]
@@ -24,17 +23,15 @@ struct Slot {
 
 #[derive(Debug)]
 pub(crate) struct Connections {
-    client_id: Str,
-    timeout: Duration,
+    options: Arc<ClusterOptions>,
     runtime: Handle,
     slots: Mutex<HashMap<Arc<str>, Arc<tokio::sync::Mutex<Slot>>>>,
 }
 
 impl Connections {
-    pub(crate) fn new(client_id: Str, timeout: Duration, runtime: Handle) -> Self {
+    pub(crate) fn new(options: Arc<ClusterOptions>, runtime: Handle) -> Self {
         Self {
-            client_id,
-            timeout,
+            options,
             runtime,
             slots: Mutex::default(),
         }
@@ -42,7 +39,7 @@ impl Connections {
 
     /// Connections to the same brokers, for another owner.
     pub(crate) fn for_another(&self) -> Self {
-        Self::new(self.client_id.clone(), self.timeout, self.runtime.clone())
+        Self::new(self.options.clone(), self.runtime.clone())
     }
 
     /// A connection that is open already, if there is one.
@@ -50,7 +47,7 @@ impl Connections {
         let slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         let mut open = slots.values().filter_map(|slot| {
             let connection = slot.try_lock().ok()?.connection.clone();
-            connection.filter(|connection| !connection.is_lost())
+            connection.filter(Connection::is_usable)
         });
         open.next()
     }
@@ -65,7 +62,7 @@ impl Connections {
         let began = Instant::now();
         let mut slot = slot.lock_owned().await;
         let connection = slot.connection.as_ref();
-        if let Some(connection) = connection.filter(|connection| !connection.is_lost()) {
+        if let Some(connection) = connection.filter(|connection| connection.is_usable()) {
             return Ok(connection.clone());
         }
         // If this caller waited for an attempt that failed, it doesn't wait for another one. Otherwise many callers would wait in turn.
@@ -73,9 +70,9 @@ impl Connections {
             return Err(error.clone());
         }
         // The socket belongs to the cluster's runtime, whichever runtime the caller uses.
-        let open = Connection::open(address.clone(), self.client_id.clone(), self.timeout);
+        let (to, options) = (address.clone(), self.options.clone());
         let opened = self.runtime.spawn(async move {
-            let opened = open.await;
+            let opened = Connection::open(to, &options).await;
             match &opened {
                 Ok(connection) => slot.connection = Some(connection.clone()),
                 Err(error) => slot.failed = Some((Instant::now(), error.clone())),

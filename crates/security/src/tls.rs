@@ -7,6 +7,7 @@ mod certificate;
 mod connector;
 mod der;
 mod error;
+mod generate;
 mod handshake;
 mod jks;
 pub mod limits;
@@ -22,6 +23,7 @@ pub use acceptor::{Accepted, Peer, ServerStream, TlsAcceptor};
 pub use certificate::Certificate;
 pub use connector::{ClientStream, TlsConnector};
 pub use error::{HandshakeError, StoreError, TlsError};
+pub use generate::{GenerateError, Generated};
 pub use mapping::{MappingError, MappingRules};
 pub use settings::{ClientAuth, TlsSettings};
 

@@ -4,19 +4,22 @@
 //! a request is written as a whole, and its response is read.
 
 use std::collections::VecDeque;
-use std::io::IoSlice;
+use std::io::{self, IoSlice};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use mainstem_protocol::ApiKey;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use mainstem_security::tls::HandshakeError;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use crate::ClientError;
+use super::transport::problem;
 use crate::limits::{READ_STEP_BYTES, REQUESTS_IN_FLIGHT, RESPONSE_BYTES_MAX, WRITE_AHEAD_BYTES};
+use crate::{ClientError, SecurityError};
+
+pub(super) const CLOSED: &str = "the broker closed it";
 
 /// A request on its way to the broker.
 #[derive(Debug)]
@@ -38,6 +41,35 @@ pub(super) enum Reply {
     Written(oneshot::Sender<Result<(), ClientError>>),
 }
 
+/// Why a connection ended.
+enum End {
+    Lost(String),
+    /// In TLS 1.3, a broker rejects the client's certificate only after the handshake.
+    Rejected(SecurityError),
+}
+
+impl From<&str> for End {
+    fn from(cause: &str) -> Self {
+        Self::Lost(cause.to_owned())
+    }
+}
+
+impl From<io::Error> for End {
+    fn from(error: io::Error) -> Self {
+        match HandshakeError::from(error) {
+            // Most brokers close without TLS's last message.
+            HandshakeError::Closed(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                CLOSED.into()
+            }
+            HandshakeError::Closed(error) => Self::Lost(plain(&error)),
+            other => match problem(&other) {
+                rejected @ SecurityError::ClientCertificate { .. } => Self::Rejected(rejected),
+                _ => Self::Lost(other.to_string()),
+            },
+        }
+    }
+}
+
 /// How long a caller waits for a request.
 #[derive(Clone, Copy)]
 struct Patience {
@@ -48,10 +80,11 @@ struct Patience {
 
 impl Patience {
     /// What the caller is told once the connection is lost.
-    fn error(&self, address: &str, cause: &str) -> ClientError {
-        match self.deadline <= Instant::now() {
-            true => late(address, self.api, self.within),
-            false => lost(address, cause),
+    fn error(&self, address: &str, end: &End) -> ClientError {
+        match end {
+            End::Rejected(cause) => cause.clone().at(address),
+            End::Lost(_) if self.deadline <= Instant::now() => late(address, self.api, self.within),
+            End::Lost(cause) => lost(address, cause),
         }
     }
 }
@@ -91,7 +124,7 @@ impl Driver {
     }
 
     /// Serves requests until the connection is lost, or nobody can send any more.
-    pub(super) async fn run(mut self, stream: TcpStream) {
+    pub(super) async fn run(mut self, stream: impl AsyncRead + AsyncWrite) {
         let Err(cause) = self.serve(stream).await else {
             return;
         };
@@ -107,8 +140,8 @@ impl Driver {
         }
     }
 
-    async fn serve(&mut self, mut stream: TcpStream) -> Result<(), String> {
-        let (mut reader, mut writer) = stream.split();
+    async fn serve(&mut self, stream: impl AsyncRead + AsyncWrite) -> Result<(), End> {
+        let (mut reader, mut writer) = tokio::io::split(stream);
         loop {
             let waiting = self.waiting.iter().map(|waiting| waiting.patience);
             let writing = self.writing.iter().map(|writing| writing.patience);
@@ -126,31 +159,31 @@ impl Driver {
                     Some(request) => take(request, &mut self.waiting, &mut self.writing, &mut self.unsent),
                     None => return Ok(()),
                 },
-                sent = writer.write_buf(&mut self.unsent), if self.unsent.has_remaining() => {
-                    sent.map_err(|error| plain(&error))?;
-                    if !self.unsent.has_remaining() {
+                sent = self.unsent.send(&mut writer), if !self.unsent.is_sent() => {
+                    sent?;
+                    if self.unsent.is_sent() {
                         for writing in self.writing.drain(..) {
                             let _ = writing.written.send(Ok(())); // the caller may have gone
                         }
                     }
                 }
                 read = reader.read_buf(&mut self.received) => {
-                    if read.map_err(|error| plain(&error))? == 0 {
-                        return Err("the broker closed it".to_owned());
+                    if read? == 0 {
+                        return Err(CLOSED.into());
                     }
                     self.hand_out()?;
                 }
-                () = late => return Err("the broker was too slow".to_owned()),
+                () = late => return Err("the broker was too slow".into()),
             }
         }
     }
 
     /// Hands complete responses to their callers.
-    fn hand_out(&mut self) -> Result<(), String> {
+    fn hand_out(&mut self) -> Result<(), End> {
         while let Some(length) = self.received.first_chunk::<4>() {
             let length = usize::try_from(i32::from_be_bytes(*length)).unwrap_or(usize::MAX);
             if length > RESPONSE_BYTES_MAX {
-                return Err("the broker sent an impossible length".to_owned());
+                return Err("the broker sent an impossible length".into());
             }
             let missing = (length + 4).saturating_sub(self.received.len());
             if missing > 0 {
@@ -165,7 +198,7 @@ impl Driver {
                 }
                 waiting => {
                     self.waiting.extend(waiting); // it learns that the connection is lost
-                    return Err("the broker sent an unexpected response".to_owned());
+                    return Err("the broker sent an unexpected response".into());
                 }
             }
         }
@@ -202,9 +235,28 @@ fn take(
 struct Unsent {
     chunks: VecDeque<Bytes>,
     length: usize,
+    /// TLS keeps bytes that the socket didn't take, until it is flushed.
+    needs_flush: bool,
 }
 
 impl Unsent {
+    fn is_sent(&self) -> bool {
+        self.length == 0 && !self.needs_flush
+    }
+
+    /// Takes one step. Nothing is lost if the caller stops waiting.
+    async fn send(&mut self, writer: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+        if self.has_remaining() {
+            self.needs_flush = true;
+            writer.write_buf(self).await?;
+        }
+        if !self.has_remaining() {
+            writer.flush().await?;
+            self.needs_flush = false;
+        }
+        Ok(())
+    }
+
     fn add(&mut self, chunks: VecDeque<Bytes>) {
         let chunks = chunks.into_iter().filter(|chunk| !chunk.is_empty());
         for chunk in chunks {
@@ -253,7 +305,7 @@ pub(super) fn late(address: &str, api: ApiKey, within: Duration) -> ClientError 
     }
 }
 
-fn lost(address: &str, cause: &str) -> ClientError {
+pub(super) fn lost(address: &str, cause: &str) -> ClientError {
     ClientError::Lost {
         address: address.to_owned(),
         cause: cause.to_owned(),
@@ -261,7 +313,7 @@ fn lost(address: &str, cause: &str) -> ClientError {
 }
 
 /// The system's error message without its number.
-pub(super) fn plain(error: &std::io::Error) -> String {
+pub(super) fn plain(error: &io::Error) -> String {
     let text = error.to_string().to_lowercase();
     match text.split_once(" (os error") {
         Some((words, _)) => words.to_owned(),

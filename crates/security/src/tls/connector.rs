@@ -42,6 +42,12 @@ impl TlsConnector {
         Ok(Self(Arc::new(config)))
     }
 
+    /// The certificates of the truststore, as DER. Empty without a truststore.
+    pub fn authorities(settings: &TlsSettings) -> Result<Vec<Vec<u8>>, TlsError> {
+        let trusted = store::trusted(settings)?.into_iter().flatten();
+        Ok(trusted.map(|der| der.to_vec()).collect())
+    }
+
     /// `host` is the name or address that the server's certificate must have. The caller sets the deadline, and must flush what it writes.
     pub async fn connect(
         &self,
