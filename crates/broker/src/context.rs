@@ -7,13 +7,16 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use mainstem_access::Caller;
-use mainstem_metadata::Broker;
-use mainstem_protocol::Str;
+use mainstem_metadata::control::Decision;
+use mainstem_metadata::{Broker, MetadataImage};
+use mainstem_protocol::{ErrorCode, Str};
 use tokio::task::JoinSet;
 
+use crate::audit::Auditor;
 use crate::listeners::OpenListener;
 use crate::metrics::{Account, CoreCounters};
 use crate::node::Node;
+use crate::quota::Usage;
 use crate::response_budget::ResponseBudget;
 
 #[derive(Clone, Debug)]
@@ -32,6 +35,8 @@ pub(crate) struct RequestContext {
     pub(crate) told_host: Str,
     /// Limits the memory and time for building the response.
     pub(crate) budget: Arc<ResponseBudget>,
+    /// `None` if no quota applies to the client.
+    pub(crate) usage: Option<Arc<Usage>>,
 }
 
 impl RequestContext {
@@ -55,6 +60,32 @@ impl RequestContext {
 
     pub(crate) fn account(&self) -> Account {
         Account::new(self.core, self.client_id())
+    }
+
+    /// `None` if there is no audit log.
+    pub(crate) fn auditor(&self) -> Option<Auditor> {
+        self.node.audit.of(&self.caller)
+    }
+
+    /// Changes the metadata for the caller, and records that in the audit log.
+    pub(crate) async fn change<R: Send + 'static>(
+        &self,
+        decide: impl FnOnce(&MetadataImage) -> Decision<R> + Send + 'static,
+    ) -> Result<R, ErrorCode> {
+        self.node
+            .controller
+            .change_audited(self.auditor(), decide)
+            .await
+    }
+
+    /// The client's quota for creating and deleting partitions. Clients that know the error for an excess set `may_reject`.
+    pub(crate) fn mutation_quota(&self, may_reject: bool) -> impl Fn(usize) -> bool + Send + use<> {
+        let usage = self.usage.clone();
+        move |partitions| {
+            usage
+                .as_ref()
+                .is_none_or(|usage| usage.admit_mutation(partitions, may_reject))
+        }
     }
 
     /// The counters for this request.

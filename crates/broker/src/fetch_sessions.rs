@@ -189,6 +189,12 @@ impl FetchSessions {
         Ok(Opened::Session(session, true))
     }
 
+    /// Ends a session whose id the client never got.
+    pub(crate) fn close(&self, id: i32) {
+        let mut sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
+        sessions.remove(&id);
+    }
+
     fn fits(&self, partitions: usize) -> bool {
         self.held.load(Ordering::Relaxed).saturating_add(partitions) <= SESSION_PARTITIONS_MAX
     }

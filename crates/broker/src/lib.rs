@@ -35,6 +35,7 @@ mod pages;
 mod partition;
 mod partitions;
 mod producer_ids;
+mod quota;
 mod response_budget;
 mod space;
 mod sync;

@@ -140,6 +140,25 @@ pub const CHECKPOINT: Duration = Duration::from_secs(60);
 const _: () = assert!(READ_IDLE_BYTES <= FRAME_SMALL_BYTES && FRAME_SMALL_BYTES <= READ_STEP_BYTES);
 const _: () = assert!(FETCH_BYTES_SHORT < FETCH_BYTES_MAX);
 
+/// Groups of clients whose use of a quota is tracked. Beyond this, those that were idle for the longest time start again from zero.
+pub const QUOTA_METERS_MAX: usize = 32_768;
+/// Connections over their address's quota that are held before they are closed. More of them are closed at once.
+pub const QUOTA_HELD_CONNECTIONS_MAX: usize = 1_000;
+/// Memory for the unwritten events of each partition of the audit topic.
+pub const AUDIT_BACKLOG_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// The time over which equal logins and refusals are summed.
+pub const AUDIT_MINUTE: Duration = Duration::from_secs(60);
+/// Different logins, and different refusals, within that time. Others are only counted.
+pub const AUDIT_KINDS_MAX: usize = 1_000;
+/// The same for one address, so that it can't hide the events of others.
+pub const AUDIT_KINDS_PER_ADDRESS_MAX: usize = 200;
+/// The audit log cuts longer names.
+pub const AUDIT_NAME_BYTES_MAX: usize = 512;
+/// The audit log cuts longer values.
+pub const AUDIT_VALUE_BYTES_MAX: usize = 4_096;
+/// Events in one batch of the audit topic.
+pub const AUDIT_BATCH_ENTRIES: usize = 64;
+
 /// Warnings about peers that are logged per second. The others are counted.
 pub const WARNINGS_PER_SECOND: u32 = 10;
 /// API keys with counters. Every key in the schema is below this.

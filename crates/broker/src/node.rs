@@ -31,6 +31,7 @@ use crate::offload::Offloads;
 use crate::partition::Partition;
 use crate::partitions::{Partitions, TopicKey};
 use crate::producer_ids::ProducerIds;
+use crate::quota::Quotas;
 use crate::space::DiskSpace;
 use crate::sync::SyncQueue;
 use crate::warnings::Warnings;
@@ -63,6 +64,7 @@ pub(crate) struct Node {
     /// Limits the log lines about batches that violate a contract.
     pub(crate) rejections: Warnings,
     pub(crate) audit: Arc<Audit>,
+    pub(crate) quotas: Arc<Quotas>,
     pub(crate) metrics: Arc<Metrics>,
     /// The epoch of this broker's registration.
     pub(crate) broker_epoch: i64,

@@ -9,6 +9,7 @@ mod image;
 pub mod limits;
 
 pub use image::{
-    ApplyError, Broker, Changed, ConfigResource, Endpoint, METADATA_TOPIC, MetadataImage,
-    OffsetAndEpoch, PartitionState, Topic, is_internal,
+    AUDIT_TOPIC, AppliedQuota, ApplyError, Broker, Changed, ClientQuotas, ConfigResource, Endpoint,
+    EntityName, METADATA_TOPIC, MetadataImage, OffsetAndEpoch, PartitionState, QuotaEntity,
+    QuotaKey, Topic, is_internal,
 };

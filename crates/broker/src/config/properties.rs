@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use mainstem_metadata::config::{
-    BrokerConfig, ConfigError, broker_config, check_broker_together, check_broker_value,
+    BrokerConfig, ConfigError, ValueType, broker_config, check_broker_together, check_broker_value,
+    check_type, own_properties,
 };
 
 use mainstem_protocol::Str;
@@ -13,11 +14,13 @@ use mainstem_storage::RecordValidation;
 use super::{Durability, ListenerError, java, listeners, unsupported};
 
 /// Mainstem's own properties, with their possible values.
-const OWN: [(&str, &[&str]); 2] = [
+const OWN: [(&str, &[&str]); 3] = [
+    (AUDIT, &["true", "false"]),
     (DURABILITY, &["disk", "page-cache"]),
     (RECORD_VALIDATION, &["full", "uncompressed", "header"]),
 ];
 const LISTENER_PREFIX: &str = "listener.name.";
+const AUDIT: &str = "audit.enable";
 const DURABILITY: &str = "durability";
 const RECORD_VALIDATION: &str = "record.validation";
 
@@ -117,6 +120,8 @@ impl Properties {
                     choices,
                 }));
             }
+        } else if matches!(name, "audit.retention.ms" | "audit.retention.bytes") {
+            check_type(name, ValueType::Long, value).map_err(refuse)?;
         } else if let Some(row) = definition(name) {
             check_broker_value(row, value).map_err(refuse)?;
         } else {
@@ -217,6 +222,23 @@ impl Properties {
     pub fn flag(&self, name: &str) -> bool {
         self.text(name)
             .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+    }
+
+    /// One of Mainstem's own properties, or its default.
+    pub(crate) fn own(&self, name: &str) -> Option<&str> {
+        let default = || {
+            own_properties()
+                .iter()
+                .find(|doc| doc.name == name)?
+                .default
+        };
+        self.given(name).or_else(default)
+    }
+
+    /// Whether the node writes an audit log.
+    pub(crate) fn has_audit_log(&self, has_logins: bool) -> bool {
+        self.given(AUDIT)
+            .map_or(has_logins, |value| value == "true")
     }
 
     /// When a record counts as committed.

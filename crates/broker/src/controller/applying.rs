@@ -18,6 +18,7 @@ use crate::listeners::Listeners;
 use crate::log_dirs::{DataDirError, LogDirs};
 use crate::partition::Partition;
 use crate::partitions::Partitions;
+use crate::quota::Quotas;
 use crate::sync::SyncQueue;
 
 /// The parts of the node that follow the metadata.
@@ -35,6 +36,7 @@ pub(crate) struct Applier {
     pub(crate) transactions: Arc<TransactionCoordinator>,
     pub(crate) connections: Arc<Connections>,
     pub(crate) listeners: Listeners,
+    pub(crate) quotas: Arc<Quotas>,
     pub(crate) housekeeping: Housekeeping,
 }
 
@@ -63,6 +65,9 @@ impl Applier {
         let unopened = unopened.collect();
         for resource in &changed.configs {
             self.configure(image, resource);
+        }
+        if changed.quotas {
+            self.quotas.configure(image);
         }
         self.metadata.store(Arc::new(image.clone()));
         if changed

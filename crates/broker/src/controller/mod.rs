@@ -35,6 +35,7 @@ pub(crate) use upkeep::SnapshotLimits;
 
 use metadata_log::{RECORDS_PER_BATCH, encode};
 
+use crate::audit::Auditor;
 use crate::limits::{CHECKPOINT, CONTROLLER_MAILBOX, DISK_LOOK};
 
 /// The maximum number of commands that share one sync.
@@ -91,10 +92,23 @@ impl Controller {
         &self,
         decide: impl FnOnce(&MetadataImage) -> Decision<R> + Send + 'static,
     ) -> Result<R, ErrorCode> {
+        self.change_audited(None, decide).await
+    }
+
+    /// Like [`Self::change`], with audit events. The controller's thread records them, because the client may have disconnected by then.
+    pub(crate) async fn change_audited<R: Send + 'static>(
+        &self,
+        auditor: Option<Auditor>,
+        decide: impl FnOnce(&MetadataImage) -> Decision<R> + Send + 'static,
+    ) -> Result<R, ErrorCode> {
         let (sender, receiver) = oneshot::channel();
         let step: Step = Box::new(move |image| {
             let Decision { records, response } = decide(image);
+            let audit = auditor.map(|auditor| auditor.prepare(image, &records));
             let reply: Reply = Box::new(move |result| {
+                if let Some(audit) = audit.filter(|_| result.is_ok()) {
+                    audit();
+                }
                 let _ = sender.send(result.map(|()| response));
             });
             (records, reply)

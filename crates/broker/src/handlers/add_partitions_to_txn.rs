@@ -5,6 +5,7 @@
 use mainstem_coordinator::transaction::{
     PartitionsRequest, Producer, TopicPartition, TransactionVersion,
 };
+use mainstem_metadata::AUDIT_TOPIC;
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
 use mainstem_protocol::messages::add_partitions_to_txn_response::{
@@ -97,12 +98,13 @@ async fn one(
     by_topic(partitions, codes)
 }
 
-/// Tells for each partition whether it doesn't exist.
+/// Tells for each partition whether it doesn't exist. The audit topic counts as missing, because not even a marker may be written to it.
 fn missing(cx: &RequestContext, partitions: &[TopicPartition]) -> Vec<bool> {
     let image = cx.node.metadata.load();
     let missing = partitions.iter().map(|(topic, partition)| {
         let count = image.topic(topic).map_or(0, |topic| topic.partitions.len());
-        usize::try_from(*partition).map_or(true, |partition| partition >= count)
+        *topic == AUDIT_TOPIC
+            || usize::try_from(*partition).map_or(true, |partition| partition >= count)
     });
     missing.collect()
 }

@@ -24,10 +24,9 @@ pub(crate) async fn handle(
             .map(|topic| topic.name.detached())
             .collect();
         cx.budget.pause();
+        let quota = cx.mutation_quota(cx.version >= 3);
         let decided = cx
-            .node
-            .controller
-            .change(move |image| create_partitions(image, &request))
+            .change(move |image| create_partitions(image, &request, &quota))
             .await;
         decided.unwrap_or_else(|code| {
             let results = names.into_iter().map(|name| CreatePartitionsTopicResult {

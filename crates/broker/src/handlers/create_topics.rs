@@ -34,10 +34,9 @@ pub(crate) async fn handle(
             .map(|topic| topic.name.detached())
             .collect();
         cx.budget.pause();
+        let quota = cx.mutation_quota(cx.version >= 6);
         let decided = cx
-            .node
-            .controller
-            .change(move |image| create_topics(image, &request, defaults, &mut random_uuid))
+            .change(move |image| create_topics(image, &request, defaults, &mut random_uuid, &quota))
             .await;
         let created = decided.map(|response| with_defaults(&cx, response));
         created.unwrap_or_else(|code| {

@@ -29,6 +29,9 @@ pub(crate) async fn handle(
             }
             let name = group.clone();
             cx.budget.pause();
+            let attempt = cx
+                .auditor()
+                .map(|auditor| auditor.attempt("group.delete", &group));
             let asked = cx
                 .node
                 .groups
@@ -38,6 +41,9 @@ pub(crate) async fn handle(
                 Ok(GroupReply::Deleted(code)) => code,
                 other => other.err().unwrap_or(ErrorCode::UnknownServerError),
             };
+            if let Some(attempt) = attempt {
+                attempt.settle(!code.is_error(), None);
+            }
             response.results.push(DeletableGroupResult {
                 group_id: group,
                 error_code: code.code(),

@@ -9,6 +9,7 @@ use mainstem_protocol::messages::delete_records_response::{
 };
 use mainstem_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 
+use mainstem_access::AuditAction;
 use mainstem_metadata::is_internal;
 use tokio::time::Instant;
 
@@ -85,11 +86,22 @@ async fn delete(
     tokio::time::timeout_at(deadline, partition.committed(upto, cx.core))
         .await
         .map_err(|_| ErrorCode::RequestTimedOut)??;
-    partition
-        .delete_records(if asked.offset == -1 {
-            upto
-        } else {
-            asked.offset
-        })
-        .map_err(|error| error.code())
+    let before = partition.offsets().map_err(|error| error.code())?.log_start;
+    let offset = if asked.offset == -1 {
+        upto
+    } else {
+        asked.offset
+    };
+    let after = partition
+        .delete_records(offset)
+        .map_err(|error| error.code())?;
+    if let Some(auditor) = cx.auditor().filter(|_| after != before) {
+        auditor.record(AuditAction::Changed {
+            what: "records.delete",
+            name: format!("{topic}-{}", asked.partition_index),
+            before: Some(before.to_string()),
+            after: Some(after.to_string()),
+        });
+    }
+    Ok(after)
 }

@@ -48,10 +48,9 @@ pub(crate) async fn handle(
             return refuse_all(ErrorCode::TopicDeletionDisabled);
         }
         cx.budget.pause();
+        let quota = cx.mutation_quota(cx.version >= 5);
         let decided = cx
-            .node
-            .controller
-            .change(move |image| delete_topics(image, &request))
+            .change(move |image| delete_topics(image, &request, &quota))
             .await;
         decided.unwrap_or_else(refuse_all)
     })

@@ -1,30 +1,84 @@
-//! DescribeClientQuotas (key 48): there are no quotas, because they can't be set yet. Invalid filters are still rejected (KIP-546).
+//! DescribeClientQuotas (key 48): the quotas whose entities match a filter (KIP-546).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use mainstem_metadata::QuotaEntity;
 use mainstem_protocol::messages::describe_client_quotas_request::ComponentData;
+use mainstem_protocol::messages::describe_client_quotas_response::{
+    EntityData, EntryData, ValueData,
+};
 use mainstem_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
 use crate::context::{RequestContext, Staged};
 
+/// Memory for one entity of the response, besides its names.
+const ENTRY_BYTES: usize = 512;
+/// The match type for any name, including the default.
+const ANY_NAME: i8 = 2;
+
 pub(crate) async fn handle(
-    _cx: RequestContext,
+    cx: RequestContext,
     request: DescribeClientQuotasRequest,
 ) -> Staged<DescribeClientQuotasResponse> {
-    Staged::Ready(match check(&request.components) {
-        Ok(()) => DescribeClientQuotasResponse {
-            error_message: Some(Str::EMPTY),
-            entries: Some(Vec::new()),
-            ..DescribeClientQuotasResponse::default()
-        },
-        Err(error) => DescribeClientQuotasResponse {
+    if let Err(error) = check(&request.components) {
+        return Staged::Ready(DescribeClientQuotasResponse {
             error_code: error.code().code(),
             error_message: Some(Str::from(error.to_string())),
             entries: None,
             ..DescribeClientQuotasResponse::default()
-        },
+        });
+    }
+    Staged::pending(async move {
+        let image = cx.node.metadata.load_full();
+        let found: Vec<_> = image
+            .quotas()
+            .iter()
+            .filter(|(entity, _)| matches(&request, entity))
+            .collect();
+        let mut entries = Vec::new();
+        for (entity, values) in found {
+            let names: usize = entity
+                .parts()
+                .filter_map(|(_, name)| Some(name?.len()))
+                .sum();
+            if !cx.budget.take(ENTRY_BYTES + names).await {
+                break;
+            }
+            entries.push(entry(entity, values));
+        }
+        DescribeClientQuotasResponse {
+            entries: Some(entries),
+            ..DescribeClientQuotasResponse::default()
+        }
     })
+}
+
+/// A strict filter must name every part of the entity.
+fn matches(filter: &DescribeClientQuotasRequest, entity: &QuotaEntity) -> bool {
+    let has = |component: &ComponentData| {
+        entity.parts().any(|(kind, name)| {
+            component.entity_type == kind
+                && (component.match_type == ANY_NAME || component.match_.as_ref() == name)
+        })
+    };
+    filter.components.iter().all(has)
+        && (!filter.strict || entity.parts().count() == filter.components.len())
+}
+
+fn entry(entity: &QuotaEntity, values: &BTreeMap<Str, f64>) -> EntryData {
+    let entity = entity.parts().map(|(kind, name)| EntityData {
+        entity_type: Str::from_static(kind),
+        entity_name: name.cloned(),
+    });
+    let values = values.iter().map(|(key, value)| ValueData {
+        key: key.clone(),
+        value: *value,
+    });
+    EntryData {
+        entity: entity.collect(),
+        values: values.collect(),
+    }
 }
 
 /// Why a filter is invalid, with Apache Kafka's messages.

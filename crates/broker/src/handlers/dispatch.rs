@@ -4,6 +4,7 @@
 //! with its handler or with the reason why it has none.
 
 use std::future::Future;
+use std::pin::{Pin, pin};
 use std::time::Instant;
 
 use mainstem_protocol::frame::{RequestHeader, encode_response};
@@ -12,6 +13,7 @@ use mainstem_protocol::{ApiKey, Chunks, DecodeError, Decoder, EncodeError, Reque
 use crate::context::{RequestContext, Staged};
 use crate::limits::RESPONSE_MEMORY_MAX;
 use crate::memory::Charge;
+use crate::quota::{HasThrottleTime, measure};
 
 /// Why a request gets no response. Its connection is closed.
 #[derive(Debug, thiserror::Error)]
@@ -137,6 +139,7 @@ apis! {
         ListPartitionReassignments   list_partition_reassignments,
         OffsetDelete                 offset_delete,
         DescribeClientQuotas         describe_client_quotas,
+        AlterClientQuotas            alter_client_quotas,
         DescribeUserScramCredentials describe_user_scram_credentials,
         DescribeQuorum               describe_quorum,
         UpdateFeatures               update_features,
@@ -153,7 +156,6 @@ apis! {
         "TLS and SASL are not supported yet": SaslHandshake SaslAuthenticate;
         "authentication is not supported yet": CreateDelegationToken RenewDelegationToken ExpireDelegationToken
             DescribeDelegationToken AlterUserScramCredentials;
-        "quotas are not supported yet": AlterClientQuotas;
         "the new consumer group protocol (KIP-848) is not supported yet": ConsumerGroupHeartbeat ConsumerGroupDescribe;
         "share groups are not supported yet": ShareGroupHeartbeat ShareGroupDescribe ShareFetch ShareAcknowledge
             DescribeShareGroupOffsets AlterShareGroupOffsets DeleteShareGroupOffsets InitializeShareGroupState
@@ -228,7 +230,7 @@ async fn run<Q, F>(
 ) -> Result<Staged<EncodedResponse>, RequestError>
 where
     Q: Request,
-    Q::Response: Send + 'static,
+    Q::Response: HasThrottleTime + Send + 'static,
     F: Future<Output = Staged<Q::Response>>,
 {
     let began = Instant::now();
@@ -241,21 +243,34 @@ where
         cause,
     })?;
     charge.add(budget_bytes - decoder.budget_bytes());
-    let budget = cx.budget.clone();
-    let finish = move |response: &Q::Response| {
+    let (budget, usage, throttled) = (cx.budget.clone(), cx.usage.clone(), cx.usage.clone());
+    if let Some(usage) = &usage {
+        usage.charge_time_since(began);
+    }
+    let finish = move |mut response: Q::Response| {
         if budget.is_exceeded() {
             return Err(RequestError::Budget { api, version });
         }
         let counters = node.metrics.counters(account);
-        let encoded = encode(api, version, correlation_id, response);
-        counters.errors_of(api, response);
+        if let Some(usage) = throttled {
+            usage.check_time();
+            response.set_throttle_time(usage.finish());
+        }
+        let encoded = encode(api, version, correlation_id, &response);
+        counters.errors_of(api, &response);
         counters.handled(api, began.elapsed());
         encoded
     };
-    Ok(match handler(cx, request).await {
-        Staged::Ready(response) => Staged::Ready(finish(&response)),
-        Staged::Pending(future) => Staged::pending(async move { finish(&future.await) }),
+    let staged = measure(usage.as_deref(), pin!(handler(cx, request))).await;
+    Ok(match staged {
+        Staged::Ready(response) => Staged::Ready(finish(response)),
+        Staged::Pending(mut future) => Staged::pending(async move {
+            finish(measure(usage.as_deref(), Pin::new(&mut future)).await)
+        }),
         Staged::Silent => {
+            if let Some(usage) = usage {
+                usage.finish();
+            }
             counted
                 .metrics
                 .counters(account)

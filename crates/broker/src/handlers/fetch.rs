@@ -63,6 +63,8 @@ pub(crate) async fn handle(cx: RequestContext, request: FetchRequest) -> Staged<
     }
     let bound = cx.node.config.properties.number("fetch.max.bytes");
     let max_bytes = i32::try_from(bound).map_or(request.max_bytes, |b| b.min(request.max_bytes));
+    let quota = cx.usage.as_ref().and_then(|usage| usage.fetch_bytes_max());
+    let max_bytes = max_bytes.min(quota.unwrap_or(i32::MAX));
     let plan = Plan {
         cx,
         wanted,
@@ -127,8 +129,27 @@ impl Plan {
         counted.is_none_or(|counted| counted.bytes >= bytes || counted.missing > missing)
     }
 
+    /// The empty response for a client over its quota. An existing session stays as it is, and a new one doesn't begin.
+    fn throttled(&self) -> FetchResponse {
+        let mut response = FetchResponse::default();
+        if let Some((session, incremental)) = &self.session {
+            let id = session.lock().unwrap_or_else(PoisonError::into_inner).id();
+            match incremental {
+                true => response.session_id = id,
+                false => self.cx.node.fetch_sessions.close(id),
+            }
+        }
+        response
+    }
+
     /// Builds the response. An incremental session leaves out what didn't change.
     fn respond(&self, found: Vec<Found>) -> FetchResponse {
+        if let Some(usage) = &self.cx.usage {
+            let records = found.iter().filter_map(|found| found.data.records.as_ref());
+            if !usage.admit_fetch(records.map(|records| records.len()).sum()) {
+                return self.throttled();
+            }
+        }
         let mut response = FetchResponse::default();
         let mut session = self.session.as_ref().map(|(session, incremental)| {
             (

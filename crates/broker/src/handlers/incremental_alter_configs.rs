@@ -33,7 +33,7 @@ pub(crate) async fn handle(
             })
         };
         cx.budget.pause();
-        let decided = cx.node.controller.change(decide).await;
+        let decided = cx.change(decide).await;
         decided.unwrap_or_else(|code| {
             let responses = asked.into_iter().map(|(resource_type, resource_name)| {
                 AlterConfigsResourceResponse {

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use mainstem_metadata::control::{check_topic_name, create_topics};
-use mainstem_metadata::{METADATA_TOPIC, MetadataImage, Topic, is_internal};
+use mainstem_metadata::{AUDIT_TOPIC, METADATA_TOPIC, MetadataImage, Topic, is_internal};
 use mainstem_protocol::messages::create_topics_request::CreatableTopic;
 use mainstem_protocol::messages::metadata_request::MetadataRequestTopic;
 use mainstem_protocol::messages::metadata_response::{
@@ -74,7 +74,9 @@ fn missing_topics(cx: &RequestContext, request: &MetadataRequest) -> Vec<Str> {
         .filter_map(|topic| topic.name.as_ref());
     let mut seen = HashSet::new();
     names
-        .filter(|name| image.topic(name).is_none() && **name != METADATA_TOPIC)
+        .filter(|name| {
+            image.topic(name).is_none() && **name != METADATA_TOPIC && **name != AUDIT_TOPIC
+        })
         .filter(|name| seen.insert(*name))
         .cloned()
         .collect()
@@ -97,16 +99,20 @@ async fn create(cx: &RequestContext, names: Vec<Str>) -> HashMap<Str, ErrorCode>
         topics: topics.collect(),
         ..CreateTopicsRequest::default()
     };
+    let quota = cx.mutation_quota(true);
     let decided = cx
-        .node
-        .controller
-        .change(move |image| create_topics(image, &request, defaults, &mut random_uuid))
+        .change(move |image| create_topics(image, &request, defaults, &mut random_uuid, &quota))
         .await;
     match decided {
         Ok(response) => {
             let failed = response.topics.into_iter().filter_map(|topic| {
                 let code = ErrorCode::from_code(topic.error_code);
                 let made = matches!(code, ErrorCode::None | ErrorCode::TopicAlreadyExists);
+                // The client asks again, as for a topic that is still being created.
+                let code = match code {
+                    ErrorCode::ThrottlingQuotaExceeded => ErrorCode::UnknownTopicOrPartition,
+                    code => code,
+                };
                 (!made).then_some((topic.name, code))
             });
             failed.collect()

@@ -12,6 +12,7 @@ use mainstem_protocol::{ErrorCode, Str};
 
 use super::offset_commit::has_partition;
 use crate::context::{RequestContext, Staged};
+use crate::limits::AUDIT_VALUE_BYTES_MAX;
 
 pub(crate) async fn handle(
     cx: RequestContext,
@@ -30,6 +31,9 @@ pub(crate) async fn handle(
             group: request.group_id,
             partitions,
         };
+        let attempt = cx
+            .auditor()
+            .map(|auditor| auditor.attempt("offsets.delete", &group));
         let (code, codes) = match cx.node.groups.ask(&group, input).await {
             Ok(GroupReply::DeletedOffsets(code, codes)) => (code, codes),
             other => (
@@ -37,6 +41,10 @@ pub(crate) async fn handle(
                 Vec::new(),
             ),
         };
+        if let Some(attempt) = attempt {
+            let deleted = deleted(&known, &codes);
+            attempt.settle(!code.is_error() && !deleted.is_empty(), Some(deleted));
+        }
         if code.is_error() {
             return OffsetDeleteResponse {
                 error_code: code.code(),
@@ -45,6 +53,19 @@ pub(crate) async fn handle(
         }
         builder.with_known(known, codes)
     })
+}
+
+/// The partitions whose offsets were deleted, such as `orders-0, orders-1`.
+fn deleted(known: &[(Str, Vec<i32>)], codes: &[ErrorCode]) -> String {
+    let partitions = known
+        .iter()
+        .flat_map(|(topic, indexes)| indexes.iter().map(move |index| (topic, index)));
+    let deleted = partitions.zip(codes).filter(|(_, code)| !code.is_error());
+    // The audit log cuts the list anyway.
+    let names = deleted
+        .take(AUDIT_VALUE_BYTES_MAX)
+        .map(|((topic, index), _)| format!("{topic}-{index}"));
+    names.collect::<Vec<_>>().join(", ")
 }
 
 /// Builds the response in the same order as OffsetCommit. Partitions that don't exist come first, grouped by topic. The others are added to these

@@ -11,7 +11,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use mainstem_metadata::is_internal;
+use mainstem_metadata::{AUDIT_TOPIC, is_internal};
 use mainstem_protocol::batch::says_transactional;
 use mainstem_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use mainstem_protocol::messages::produce_response::{
@@ -139,7 +139,8 @@ impl Rules {
         if !matches!(self.acks, -1..=1) {
             return Err(ProduceError::Acks);
         }
-        if is_internal(&partition.topic) && !self.may_write_internal {
+        let may_write_internal = self.may_write_internal && partition.topic != AUDIT_TOPIC;
+        if is_internal(&partition.topic) && !may_write_internal {
             return Err(ProduceError::InternalTopic);
         }
         Ok(partition)
@@ -158,6 +159,9 @@ pub(crate) async fn handle(
     cx: RequestContext,
     mut request: ProduceRequest,
 ) -> Staged<ProduceResponse> {
+    if let Some(usage) = &cx.usage {
+        usage.charge_produce();
+    }
     let partitions = request
         .topic_data
         .iter()

@@ -20,8 +20,6 @@ pub(crate) async fn handle(
         cx.budget.pause();
         let (node_id, version) = (cx.node.node_id, cx.version);
         let decided = cx
-            .node
-            .controller
             .change(move |image| update_features(image, node_id, version, &request))
             .await;
         decided.unwrap_or_else(|code| UpdateFeaturesResponse {

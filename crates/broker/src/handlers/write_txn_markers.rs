@@ -5,6 +5,7 @@
 use std::pin::Pin;
 use std::time::Duration;
 
+use mainstem_metadata::AUDIT_TOPIC;
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::write_txn_markers_request::WritableTxnMarker;
 use mainstem_protocol::messages::write_txn_markers_response::{
@@ -60,6 +61,9 @@ fn append(
 ) -> Result<Commit, ErrorCode> {
     let partition = cx.node.partitions.by_name(topic, index);
     let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    if topic == AUDIT_TOPIC {
+        return Err(ErrorCode::InvalidTopicException);
+    }
     if entry.producer_id < 0 || entry.producer_epoch < 0 || entry.transaction_version < 0 {
         // No transaction has these. Apache Kafka fails with the same code.
         return Err(ErrorCode::UnknownServerError);

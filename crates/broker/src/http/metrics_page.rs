@@ -13,6 +13,7 @@ use super::kafka_names::{self, Counts};
 use super::lag::{self, GroupLag};
 use super::logs;
 use super::topics::{self, TopicTotals};
+use crate::audit::Audit;
 use crate::compaction::CompactionState;
 use crate::connection_limits::Connections;
 use crate::coordinators::GroupCoordinator;
@@ -22,6 +23,7 @@ use crate::metrics::{Added, Metrics, Text, is_routine, of, process};
 use crate::pages::MoreMetrics;
 use crate::partition::Partition;
 use crate::partitions::Partitions;
+use crate::quota::Quotas;
 use crate::space::DiskSpace;
 use crate::sync::SyncQueue;
 
@@ -40,6 +42,8 @@ pub(crate) struct MetricsPage {
     pub(crate) compaction: Arc<CompactionState>,
     pub(crate) partitions: Arc<Partitions>,
     pub(crate) groups: Arc<GroupCoordinator>,
+    pub(crate) quotas: Arc<Quotas>,
+    pub(crate) audit: Arc<Audit>,
     pub(crate) log_dirs: Arc<LogDirs>,
     /// Limits the full pages in memory.
     pub(crate) full_pages: Arc<Semaphore>,
@@ -112,6 +116,8 @@ impl MetricsPage {
             text.single(("mainstem_disk_size_bytes", "gauge", help), total);
         }
         compaction(&mut text, &self.compaction, &partitions);
+        self.quotas.write_metrics(&mut text);
+        self.audit.write_metrics(&mut text);
         if let Some(more) = &self.more {
             more.0(&mut text);
         }

@@ -42,6 +42,7 @@ use crate::node::Node;
 use crate::offload::Offloads;
 use crate::partitions::Partitions;
 use crate::producer_ids::ProducerIds;
+use crate::quota::Quotas;
 use crate::space::DiskSpace;
 use crate::sync::SyncQueue;
 use crate::threads::{Core, core_count, start_cores};
@@ -50,6 +51,7 @@ use crate::warnings::Warnings;
 use disk_threads::DiskThreads;
 use steps::{
     connections, fetch_sessions, open_partitions, read_metadata, register, report, serve_http,
+    start_audit,
 };
 
 /// Why a node cannot start.
@@ -150,6 +152,7 @@ fn start_on(
     let listeners = bound.open(&mut config, &image, &log_dirs)?;
     let endpoints = listeners.iter().map(|open| open.endpoint.clone()).collect();
     let broker_epoch = register(&mut metadata_log, &mut image, &log_dirs, node_id, endpoints)?;
+    let audit = start_audit(&config, &mut metadata_log, &mut image, node_id)?;
     let removed_topics = metadata_log.take_removed_topics();
     let (controller, commands) = controller::mailbox();
     let (housekeeping, chores) = housekeeping::mailbox();
@@ -158,6 +161,7 @@ fn start_on(
     let control =
         Core::start("control".to_owned(), &wakes, wakes.control()).map_err(thread_error)?;
     let connections = connections(&config, &image, descriptors);
+    let quotas = Arc::new(Quotas::new(&config.properties, &image));
     let metadata = Arc::new(ArcSwap::from_pointee(image));
     let partitions = Arc::new(Partitions::default());
     let producer_ids = Arc::new(ProducerIds::default());
@@ -184,7 +188,8 @@ fn start_on(
         offloads: Offloads::default(),
         checker: SetOnce::new(),
         rejections: Warnings::default(),
-        audit: Arc::default(),
+        audit,
+        quotas,
         metrics: Arc::new(Metrics::new(core_count())),
         broker_epoch,
         config,
@@ -220,6 +225,7 @@ fn start_coordinators(node: &Arc<Node>, control: &Core) {
     node.transactions.start();
     control.handle.spawn(refill_producer_ids(node.clone()));
     control.handle.spawn(restart_transactions(node.clone()));
+    control.handle.spawn(parts::audit_writer(node).run());
 }
 
 /// Requests a new block of producer ids when a coordinator finds none. Its timers can't wait for one themselves.
@@ -287,6 +293,8 @@ impl RunningNode {
         self.node.groups.stop();
         self.control.stop();
         let metadata_log = self.disk_threads.stop(&self.node);
+        // The controller has stopped, so its last changes are in the backlog.
+        parts::audit_writer(&self.node).flush();
         let mut clean = true;
         for partition in self.node.partitions.all() {
             if let Err(refusal) = partition.close() {

@@ -4,12 +4,14 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::Semaphore;
 
+use crate::audit::AuditWriter;
 use crate::compaction::Compactor;
 use crate::controller::Applier;
 use crate::housekeeping::Housekeeper;
 use crate::http::MetricsPage;
 use crate::limits::METRICS_PAGES_MAX;
 use crate::node::Node;
+use crate::warnings::Warnings;
 
 /// The parts that the controller changes.
 pub(super) fn applier(node: &Node) -> Applier {
@@ -24,6 +26,7 @@ pub(super) fn applier(node: &Node) -> Applier {
         transactions: node.transactions.clone(),
         connections: node.connections.clone(),
         listeners: node.listeners.clone(),
+        quotas: node.quotas.clone(),
         housekeeping: node.housekeeping.clone(),
     }
 }
@@ -67,5 +70,18 @@ pub(super) fn metrics_page(node: &Node) -> MetricsPage {
         full_pages: Arc::new(Semaphore::new(METRICS_PAGES_MAX)),
         more: node.config.pages.metrics.clone(),
         groups: node.groups.clone(),
+        quotas: node.quotas.clone(),
+        audit: node.audit.clone(),
+    }
+}
+
+/// The parts that write the audit log.
+pub(super) fn audit_writer(node: &Node) -> AuditWriter {
+    AuditWriter {
+        audit: node.audit.clone(),
+        partitions: node.partitions.clone(),
+        space: node.space.clone(),
+        source: format!("/mainstem/{}/{}", node.cluster_id, node.node_id),
+        warnings: Warnings::default(),
     }
 }

@@ -8,14 +8,16 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use mainstem_metadata::control::{
-    Registration, bootstrap, lead_partitions, register_broker, unfence_broker,
+    Registration, bootstrap, lead_partitions, prepare_audit_topic, register_broker, unfence_broker,
 };
 use mainstem_metadata::{Changed, Endpoint, MetadataImage};
 use mainstem_protocol::Uuid;
+use mainstem_protocol::messages::MetadataRecord;
 use mainstem_storage::Repair;
 
 use super::parts::{applier, metrics_page};
 use super::{StartError, StartReport};
+use crate::audit::{Audit, audit_topic};
 use crate::clock::random_uuid;
 use crate::config::{NodeConfig, effective};
 use crate::connection_limits::Connections;
@@ -61,19 +63,9 @@ pub(super) fn register(
     node_id: i32,
     endpoints: Vec<Endpoint>,
 ) -> Result<i64, StartError> {
-    let mut changed = Changed::default();
     let lead = lead_partitions(image, node_id);
     let first = bootstrap(image, log.take_first_records());
-    let mut append = |log: &mut MetadataLog, records: &[_]| -> Result<(), StartError> {
-        if let Some(at) = log.append_many(records)? {
-            image.at = at;
-            for record in records {
-                image.apply(record, &mut changed)?;
-            }
-        }
-        Ok(())
-    };
-    append(log, &first)?;
+    append(log, image, &first)?;
     // The broker is unfenced as soon as it's registered, and leads all of its partitions.
     let broker_epoch = log.next_offset();
     let registration = Registration {
@@ -88,8 +80,37 @@ pub(super) fn register(
         unfence_broker(node_id, broker_epoch),
     ];
     records.extend(lead);
-    append(log, &records)?;
+    append(log, image, &records)?;
     Ok(broker_epoch)
+}
+
+/// Prepares the audit topic before any client connects, if the node has an audit log.
+pub(super) fn start_audit(
+    config: &NodeConfig,
+    log: &mut MetadataLog,
+    image: &mut MetadataImage,
+    node_id: i32,
+) -> Result<Arc<Audit>, StartError> {
+    let is_enabled = config.properties.has_audit_log(false);
+    if is_enabled {
+        let records = prepare_audit_topic(image, &audit_topic(&config.properties, node_id));
+        append(log, image, &records)?;
+    }
+    Ok(Arc::new(Audit::new(is_enabled)))
+}
+
+fn append(
+    log: &mut MetadataLog,
+    image: &mut MetadataImage,
+    records: &[MetadataRecord],
+) -> Result<(), StartError> {
+    if let Some(at) = log.append_many(records)? {
+        image.at = at;
+        for record in records {
+            image.apply(record, &mut Changed::default())?;
+        }
+    }
+    Ok(())
 }
 
 /// Opens every partition of the image, several at a time.

@@ -7,6 +7,7 @@
 //! - Anything that isn't a Kafka request closes the connection without a response, as in Apache Kafka.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -30,6 +31,7 @@ use crate::listeners::OpenListener;
 use crate::memory::{Charge, FrameClass, OverLimitPermit};
 use crate::metrics::Account;
 use crate::node::Node;
+use crate::quota::{Throttle, measure};
 use crate::response_budget::ResponseBudget;
 
 struct Connection {
@@ -46,6 +48,7 @@ struct Connection {
     closing: watch::Receiver<bool>,
     frames: FrameReader,
     responses: ResponseQueue,
+    throttle: Throttle,
 }
 
 /// Why a connection ended.
@@ -137,6 +140,7 @@ impl Connection {
             idle_max: Duration::from_millis(u64::try_from(idle_ms).unwrap_or(u64::MAX)),
             frames: FrameReader::new(frame_bytes_max, node.memory.clone(), node.arriving.clone()),
             responses: ResponseQueue::default(),
+            throttle: Throttle::new(&node.quotas),
             node,
             core,
             account: Account::Core(core),
@@ -172,9 +176,11 @@ impl Connection {
         self.wait(need).await
     }
 
-    /// Handles frames until the next one needs something. Returns `None` if it must wait for responses to be written.
+    /// Handles frames until the next one needs something. Returns `None` if it must wait for responses to be written, or for the end of a throttle time.
     async fn handle_frames(&mut self) -> Result<Option<Need>, End> {
-        while self.responses.has_room() {
+        // A frame that has begun to arrive is finished first, because it holds memory that others may wait for.
+        while (!self.throttle.is_muted() || self.frames.is_arriving()) && self.responses.has_room()
+        {
             match self.frames.next(Instant::now())? {
                 Next::Frame(frame, charge) => self.handle(frame, charge).await?,
                 Next::Needs(need) => return Ok(Some(need)),
@@ -190,6 +196,11 @@ impl Connection {
         let mut decoder = Decoder::with_budget(frame, DECODE_BYTES_MAX);
         let header = RequestHeader::decode(&mut decoder).map_err(End::Header)?;
         let budget = Arc::new(ResponseBudget::new(&self.node.memory));
+        let usage = self.throttle.begin(
+            &self.caller.principal,
+            header.client_id.as_ref(),
+            frame_bytes,
+        );
         let cx = RequestContext {
             node: self.node.clone(),
             core: self.core,
@@ -200,6 +211,7 @@ impl Connection {
             listener: self.listener.clone(),
             told_host: self.told_host.clone(),
             budget: budget.clone(),
+            usage,
         };
         self.account = cx.account();
         let counters = self.node.metrics.counters(self.account);
@@ -237,12 +249,14 @@ impl Connection {
             responses,
             closing,
             idle_max,
+            throttle,
             ..
         } = self;
         tokio::select! {
             biased;
             ready = responses.front_ready(), if is_pending => ready?,
             provided = provide(need, stream, frames, node) => provided?,
+            () = throttle.unmuted() => {}
             changed = closing.changed() => {
                 if changed.is_err() {
                     return Err(End::Quiet);
@@ -275,7 +289,13 @@ impl Connection {
             let counters = self.node.metrics.counters(self.account);
             counters.sent(ready.chunks.len());
             let memory = &self.node.memory;
-            write_responses(&mut self.stream, ready.chunks, memory, self.idle_max).await?;
+            let write = pin!(write_responses(
+                &mut self.stream,
+                ready.chunks,
+                memory,
+                self.idle_max
+            ));
+            measure(self.throttle.latest(), write).await?;
             if let Some(error) = ready.error {
                 return Err(error.into());
             }

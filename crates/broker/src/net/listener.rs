@@ -75,6 +75,10 @@ pub(crate) async fn accept(
                     }
                     continue;
                 };
+                let Some((stream, open)) = node.quotas.admit_connection(peer.ip(), (stream, open))
+                else {
+                    continue;
+                };
                 let _ = stream.set_nodelay(true);
                 // Keepalive detects a peer that disappeared without closing the connection.
                 let _ = socket2::SockRef::from(&stream).set_keepalive(true);

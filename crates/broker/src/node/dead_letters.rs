@@ -39,7 +39,9 @@ impl Node {
         };
         let defaults = self.topic_defaults();
         self.controller
-            .change(move |image| create_topics(image, &request, defaults, &mut random_uuid))
+            .change(move |image| {
+                create_topics(image, &request, defaults, &mut random_uuid, &|_| true)
+            })
             .await?;
         self.partitions
             .by_name(topic, 0)

@@ -31,7 +31,9 @@ impl Node {
         };
         let decided = self
             .controller
-            .change(move |image| create_topics(image, &request, defaults, &mut random_uuid))
+            .change(move |image| {
+                create_topics(image, &request, defaults, &mut random_uuid, &|_| true)
+            })
             .await;
         decided.is_ok() && self.metadata.load().topic(name).is_some()
     }

@@ -8,6 +8,7 @@
 )]
 
 mod administration;
+mod audit;
 #[allow(dead_code, reason = "the tests of the codec use all of it")]
 #[path = "../../../protocol/tests/it/catalogue.rs"]
 mod catalogue;
@@ -40,6 +41,7 @@ mod mutate;
 mod mutations;
 mod power_failure;
 mod properties;
+mod quotas;
 mod records;
 mod runtime_settings;
 #[path = "../../../protocol/tests/it/sample.rs"]

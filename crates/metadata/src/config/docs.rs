@@ -51,6 +51,33 @@ pub struct PropertyDoc {
 const OWN: &[PropertyDoc] = &[
     PropertyDoc {
         of_topics: false,
+        name: "audit.enable",
+        value_type: "BOOLEAN",
+        default: None,
+        dynamic: false,
+        text: "Whether the node writes the audit log to the topic `__mainstem_audit`. If this is not set, it does so when it has logins.",
+        served: Served::Yes,
+    },
+    PropertyDoc {
+        of_topics: false,
+        name: "audit.retention.bytes",
+        value_type: "LONG",
+        default: Some("268435456"),
+        dynamic: false,
+        text: "Size beyond which a partition of the audit topic drops its oldest events, in bytes. -1 means no limit.",
+        served: Served::Yes,
+    },
+    PropertyDoc {
+        of_topics: false,
+        name: "audit.retention.ms",
+        value_type: "LONG",
+        default: Some("7776000000"),
+        dynamic: false,
+        text: "How long the audit topic keeps events, in milliseconds. The default is 90 days, and -1 means no limit.",
+        served: Served::Yes,
+    },
+    PropertyDoc {
+        of_topics: false,
         name: "durability",
         value_type: "STRING",
         default: Some("disk"),

@@ -5,6 +5,7 @@
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::errors::TopicNameError;
+use crate::AUDIT_TOPIC;
 use crate::config::ConfigError;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -101,6 +102,10 @@ impl ThreadLimit {
 pub(super) enum AlterConfigsError {
     #[error("Each resource must appear at most once.")]
     RepeatedResource,
+    #[error(
+        "Only the node can change the audit topic {AUDIT_TOPIC}. Set audit.retention.ms or audit.retention.bytes, and restart it."
+    )]
+    AuditTopic,
     #[error("Unknown resource type {resource_type}")]
     ResourceType { resource_type: i8 },
     #[error("Configs of {whose} are not served yet.")]
@@ -150,7 +155,7 @@ impl AlterConfigsError {
             | Self::Operation { .. }
             | Self::Broker(_) => ErrorCode::InvalidRequest,
             Self::UnknownTopic { .. } => ErrorCode::UnknownTopicOrPartition,
-            Self::TopicName(_) => ErrorCode::InvalidTopicException,
+            Self::TopicName(_) | Self::AuditTopic => ErrorCode::InvalidTopicException,
             Self::UnknownLogger { .. }
             | Self::NotAList { .. }
             | Self::TooLong { .. }

@@ -18,7 +18,7 @@ use super::errors::fields;
 use crate::config::{
     Contract, ValueType, broker_config, check_broker_value, check_topic_value, topic_config,
 };
-use crate::{ConfigResource, METADATA_TOPIC, MetadataImage, is_internal};
+use crate::{AUDIT_TOPIC, ConfigResource, METADATA_TOPIC, MetadataImage, is_internal};
 
 /// Checks that a resource is valid, and that its type has configurations. Whether a topic exists is checked after its values, see
 /// [`check_topic`].
@@ -29,6 +29,7 @@ fn check_resource(
     let name = &resource.name;
     let node_id = name.parse::<i32>().ok();
     match resource.resource_type {
+        ConfigResource::TOPIC if *name == AUDIT_TOPIC => Err(AlterConfigsError::AuditTopic),
         ConfigResource::TOPIC if image.topic(name).is_some() => Ok(()),
         ConfigResource::TOPIC if name.is_empty() => {
             Err(AlterConfigsError::NoName { kind: "topic" })
@@ -205,7 +206,7 @@ fn check_given<'a>(
 }
 
 /// The records that turn the values `before` into `after`.
-fn difference(
+pub(super) fn difference(
     resource: &ConfigResource,
     before: &BTreeMap<Str, Str>,
     after: &BTreeMap<Str, Str>,
@@ -228,7 +229,7 @@ fn difference(
         .collect()
 }
 
-fn current(image: &MetadataImage, resource: &ConfigResource) -> BTreeMap<Str, Str> {
+pub(super) fn current(image: &MetadataImage, resource: &ConfigResource) -> BTreeMap<Str, Str> {
     image
         .config(resource)
         .map(|values| (**values).clone())

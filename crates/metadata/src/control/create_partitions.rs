@@ -8,17 +8,18 @@ use mainstem_protocol::messages::{
     CreatePartitionsRequest, CreatePartitionsResponse, MetadataRecord,
 };
 
-use super::Decision;
 use super::create_topics::{check_replicas, new_partition, round_robin};
 use super::errors::{CreatePartitionsError, fields};
-use crate::MetadataImage;
+use super::{Decision, MutationQuota};
 use crate::image::partition_record;
 use crate::limits::PARTITIONS_PER_REQUEST_MAX;
+use crate::{AUDIT_TOPIC, MetadataImage};
 
 /// Adds partitions to topics. Each topic succeeds or fails on its own.
 pub fn create_partitions(
     image: &MetadataImage,
     request: &CreatePartitionsRequest,
+    quota: MutationQuota<'_>,
 ) -> Decision<CreatePartitionsResponse> {
     let mut seen = BTreeSet::new();
     let mut repeated = BTreeSet::new();
@@ -40,7 +41,7 @@ pub fn create_partitions(
         } else if repeated.contains(&topic.name) {
             Err(CreatePartitionsError::Repeated)
         } else {
-            plan(image, topic)
+            plan(image, topic, quota)
         };
         let (error_code, error_message) = match planned {
             Ok(added) => {
@@ -77,9 +78,13 @@ fn partitions_added(image: &MetadataImage, request: &CreatePartitionsTopic) -> u
 fn plan(
     image: &MetadataImage,
     request: &CreatePartitionsTopic,
+    quota: MutationQuota<'_>,
 ) -> Result<Vec<MetadataRecord>, CreatePartitionsError> {
     let topic = image.topic(&request.name);
     let topic = topic.ok_or(CreatePartitionsError::UnknownTopic)?;
+    if topic.name == AUDIT_TOPIC {
+        return Err(CreatePartitionsError::AuditTopic);
+    }
     let there = topic.partitions.len();
     let wanted = usize::try_from(request.count).unwrap_or(0);
     if wanted == there {
@@ -112,6 +117,9 @@ fn plan(
             states
         }
     };
+    if !quota(added) {
+        return Err(CreatePartitionsError::Throttled);
+    }
     let first = i32::try_from(there).unwrap_or(i32::MAX);
     Ok((first..)
         .zip(&states)

@@ -11,14 +11,14 @@ use mainstem_protocol::messages::{
 };
 use mainstem_protocol::{Str, Uuid};
 
-use super::Decision;
 use super::config_errors::TopicConfigError;
 use super::configs::check_together;
 use super::errors::{CreateTopicError, ReplicaError, TopicNameError, fields};
+use super::{Decision, MutationQuota};
 use crate::config::{check_topic_value, listed_topic_configs};
 use crate::image::partition_record;
 use crate::limits::{PARTITIONS_PER_REQUEST_MAX, RECORDS_PER_REQUEST_MAX, TOPIC_NAME_BYTES_MAX};
-use crate::{ConfigResource, METADATA_TOPIC, MetadataImage, PartitionState, Topic};
+use crate::{AUDIT_TOPIC, ConfigResource, METADATA_TOPIC, MetadataImage, PartitionState, Topic};
 
 /// Defaults for what a request leaves out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +35,7 @@ pub fn create_topics(
     request: &CreateTopicsRequest,
     defaults: TopicDefaults,
     new_id: &mut dyn FnMut() -> Uuid,
+    quota: MutationQuota<'_>,
 ) -> Decision<CreateTopicsResponse> {
     let mut seen = BTreeSet::new();
     let mut repeated = BTreeSet::new();
@@ -62,6 +63,9 @@ pub fn create_topics(
             plan(&names, topic, defaults, new_id())
         };
         match planned {
+            Ok(planned) if !quota(planned.partitions.len()) => {
+                topics.push(refused(topic, &CreateTopicError::Throttled));
+            }
             Ok(planned) => {
                 topics.push(success(topic, &planned));
                 record_count += 1 + topic.configs.len() + planned.partitions.len();
@@ -171,8 +175,9 @@ pub fn check_topic_name(name: &str) -> Result<(), TopicNameError> {
 
 /// Checks that a topic name is valid and not in use.
 fn check_name(names: &Names<'_>, name: &Str) -> Result<(), CreateTopicError> {
-    if *name == METADATA_TOPIC {
-        return Err(CreateTopicError::MetadataTopic);
+    if *name == METADATA_TOPIC || *name == AUDIT_TOPIC {
+        let name = name.clone();
+        return Err(CreateTopicError::Reserved { name });
     }
     check_topic_name(name)?;
     if names.image.topic(name).is_some() {

@@ -8,9 +8,9 @@ use mainstem_protocol::messages::{
 };
 use mainstem_protocol::{Str, Uuid};
 
-use super::Decision;
 use super::errors::{DeleteTopicError, fields};
-use crate::{MetadataImage, Topic};
+use super::{Decision, MutationQuota};
+use crate::{AUDIT_TOPIC, MetadataImage, Topic};
 
 /// How a request names a topic: by name (up to version 5), or by name or id (from version 6).
 type Named = (Option<Str>, Uuid);
@@ -59,6 +59,7 @@ fn find<'a>(
 pub fn delete_topics(
     image: &MetadataImage,
     request: &DeleteTopicsRequest,
+    quota: MutationQuota<'_>,
 ) -> Decision<DeleteTopicsResponse> {
     let mut records: Vec<MetadataRecord> = Vec::new();
     let mut responses = Vec::new();
@@ -82,6 +83,12 @@ pub fn delete_topics(
                 if name.is_some() {
                     responses.push(refused(topic.id, DeleteTopicError::NameOfRequestedId));
                 }
+            }
+            Ok(topic) if topic.name == AUDIT_TOPIC => {
+                responses.push(refused(topic.id, DeleteTopicError::AuditTopic));
+            }
+            Ok(topic) if !quota(topic.partitions.len()) => {
+                responses.push(refused(topic.id, DeleteTopicError::Throttled));
             }
             Ok(topic) => {
                 records.push(RemoveTopicRecord { topic_id: topic.id }.into());

@@ -8,7 +8,7 @@ use mainstem_protocol::{ErrorCode, Str};
 
 use super::config_errors::TopicConfigError;
 use super::features::METADATA_VERSION_MIN;
-use crate::METADATA_TOPIC;
+use crate::AUDIT_TOPIC;
 use crate::limits::TOPIC_NAME_BYTES_MAX;
 
 /// The fields `error_code` and `error_message` of a response. If an error has no text, Apache Kafka sends only its code.
@@ -72,8 +72,10 @@ pub(super) enum CreateTopicError {
     TooManyRecords,
     #[error("Duplicate topic name.")]
     Repeated,
-    #[error("Creation of internal topic {METADATA_TOPIC} is prohibited.")]
-    MetadataTopic,
+    #[error("Creation of internal topic {name} is prohibited.")]
+    Reserved { name: Str },
+    #[error("")]
+    Throttled,
     #[error(transparent)]
     Name(#[from] TopicNameError),
     #[error("Topic '{name}' already exists.")]
@@ -107,10 +109,11 @@ impl CreateTopicError {
         match self {
             Self::TooManyPartitions | Self::TooManyRecords => ErrorCode::PolicyViolation,
             Self::Repeated
-            | Self::MetadataTopic
+            | Self::Reserved { .. }
             | Self::AssignmentAndFactor
             | Self::AssignmentAndCount => ErrorCode::InvalidRequest,
             Self::Name(_) | Self::Collides { .. } => ErrorCode::InvalidTopicException,
+            Self::Throttled => ErrorCode::ThrottlingQuotaExceeded,
             Self::Exists { .. } => ErrorCode::TopicAlreadyExists,
             Self::NullValues { .. } | Self::Config(_) => ErrorCode::InvalidConfig,
             Self::ReplicationFactor => ErrorCode::InvalidReplicationFactor,
@@ -127,6 +130,10 @@ impl CreateTopicError {
 pub(super) enum CreatePartitionsError {
     #[error("Excessively large number of additional partitions per request.")]
     TooMany,
+    #[error("Only the node can change the audit topic {AUDIT_TOPIC}.")]
+    AuditTopic,
+    #[error("")]
+    Throttled,
     #[error("Duplicate topic name.")]
     Repeated,
     #[error("")]
@@ -152,6 +159,8 @@ pub(super) enum CreatePartitionsError {
 impl CreatePartitionsError {
     pub(super) fn code(&self) -> ErrorCode {
         match self {
+            Self::AuditTopic => ErrorCode::InvalidTopicException,
+            Self::Throttled => ErrorCode::ThrottlingQuotaExceeded,
             Self::TooMany => ErrorCode::PolicyViolation,
             Self::Repeated => ErrorCode::InvalidRequest,
             Self::UnknownTopic => ErrorCode::UnknownTopicOrPartition,
@@ -178,6 +187,10 @@ pub(super) enum DeleteTopicError {
     UnknownName,
     #[error("This server does not host this topic ID.")]
     UnknownId,
+    #[error("Only the node can change the audit topic {AUDIT_TOPIC}.")]
+    AuditTopic,
+    #[error("")]
+    Throttled,
 }
 
 impl DeleteTopicError {
@@ -189,6 +202,8 @@ impl DeleteTopicError {
             | Self::RepeatedId
             | Self::NameOfRequestedId => ErrorCode::InvalidRequest,
             Self::UnknownName => ErrorCode::UnknownTopicOrPartition,
+            Self::AuditTopic => ErrorCode::InvalidTopicException,
+            Self::Throttled => ErrorCode::ThrottlingQuotaExceeded,
             Self::UnknownId => ErrorCode::UnknownTopicId,
         }
     }

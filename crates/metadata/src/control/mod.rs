@@ -2,6 +2,7 @@
 //!
 //! Nothing here changes state. The driver appends the records, applies them, and sends the response when they are committed.
 
+mod audit_topic;
 mod bootstrap;
 mod config_errors;
 mod configs;
@@ -11,11 +12,13 @@ mod delete_topics;
 mod errors;
 mod features;
 mod producer_ids;
+mod quotas;
 mod reassign;
 mod update_features;
 
 use mainstem_protocol::messages::MetadataRecord;
 
+pub use audit_topic::{AuditTopic, prepare_audit_topic};
 pub use bootstrap::{
     Registration, bootstrap, fence_and_resign, lead_partitions, register_broker, unfence_broker,
 };
@@ -30,10 +33,14 @@ pub use features::{
     TRANSACTION_FEATURE, check_first_levels, first_levels,
 };
 pub use producer_ids::allocate_producer_ids;
+pub use quotas::alter_client_quotas;
 pub use reassign::{alter_partition_reassignments, elect_leaders};
 pub use update_features::update_features;
 
 pub use crate::image::written_version;
+
+/// Asks the client's quota whether it may create or delete this many partitions, and charges them if so (KIP-599).
+pub type MutationQuota<'a> = &'a dyn Fn(usize) -> bool;
 
 /// Records to append as one batch, and the response to send once they are committed.
 #[derive(Debug, Clone, PartialEq)]

@@ -65,7 +65,7 @@ fn create(image: &mut MetadataImage, topics: Vec<CreatableTopic>) -> Vec<(ErrorC
         topics,
         ..CreateTopicsRequest::default()
     };
-    let decision = create_topics(image, &request, defaults, &mut new_id);
+    let decision = create_topics(image, &request, defaults, &mut new_id, &|_| true);
     apply_all(image, &decision.records);
     let results = decision.response.topics.into_iter();
     results
@@ -91,7 +91,7 @@ fn too_many_partitions_are_rejected_before_planning() {
         planned += 1;
         Uuid([7; 16])
     };
-    let decision = create_topics(&image, &request, defaults, &mut new_id);
+    let decision = create_topics(&image, &request, defaults, &mut new_id, &|_| true);
     let codes = decision
         .response
         .topics
@@ -194,7 +194,7 @@ fn a_recreated_topic_has_a_new_id() {
         topic_names: vec![Str::from("orders"), Str::from("none")],
         ..DeleteTopicsRequest::default()
     };
-    let decision = delete_topics(&image, &request);
+    let decision = delete_topics(&image, &request, &|_| true);
     let codes: Vec<i16> = decision
         .response
         .responses
@@ -224,6 +224,7 @@ fn partitions_can_be_added_but_not_removed() {
                 topics,
                 ..CreatePartitionsRequest::default()
             },
+            &|_| true,
         );
         assert_eq!(
             decision.response.results[0].error_code,

@@ -13,6 +13,8 @@ use super::{Broker, Changed, ConfigResource, Endpoint, MetadataImage, PartitionS
 /// A record doesn't fit the image. The log is corrupt, or was written by software that this build doesn't understand.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
+    #[error("a quota is for an entity of the unknown type {0}")]
+    QuotaEntity(Str),
     #[error("{record} refers to topic {id}, which doesn't exist")]
     NoTopic {
         /// Type of the record.
@@ -67,6 +69,10 @@ impl MetadataImage {
             MetadataRecord::PartitionChange(fields) => self.change_partition(fields, changed)?,
             MetadataRecord::RemoveTopic(fields) => self.remove_topic(fields.topic_id, changed)?,
             MetadataRecord::Config(fields) => self.set_config(fields, changed),
+            MetadataRecord::ClientQuota(fields) => {
+                changed.quotas = true;
+                self.quotas.apply(fields).map_err(ApplyError::QuotaEntity)?;
+            }
             MetadataRecord::RegisterBroker(fields) => self.register_broker(fields, changed),
             MetadataRecord::UnregisterBroker(fields) => {
                 self.brokers.remove(&fields.broker_id);
@@ -91,7 +97,6 @@ impl MetadataImage {
             | MetadataRecord::ZkMigrationState(_) => {}
             MetadataRecord::RegisterController(_)
             | MetadataRecord::UnregisterController(_)
-            | MetadataRecord::ClientQuota(_)
             | MetadataRecord::AccessControlEntry(_)
             | MetadataRecord::RemoveAccessControlEntry(_)
             | MetadataRecord::UserScramCredential(_)

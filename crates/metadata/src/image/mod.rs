@@ -8,6 +8,7 @@
 //! Maps are persistent, so a clone is O(1) and readers hold an `Arc` without a lock.
 
 mod apply;
+mod quotas;
 mod records;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ use imbl::OrdMap;
 use mainstem_protocol::{Str, Uuid};
 
 pub use apply::ApplyError;
+pub use quotas::{AppliedQuota, ClientQuotas, EntityName, QuotaEntity, QuotaKey};
 use unused_records::UnusedRecords;
 
 /// A position in the metadata log.
@@ -108,11 +110,14 @@ impl Topic {
 /// The name of the metadata log. No topic has it.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 
+/// The topic of the audit log. Clients can only read it.
+pub const AUDIT_TOPIC: &str = "__mainstem_audit";
+
 /// True for the names of internal topics, which belong to the node itself.
 pub fn is_internal(topic: &str) -> bool {
     matches!(
         topic,
-        "__consumer_offsets" | "__transaction_state" | "__share_group_state"
+        "__consumer_offsets" | "__transaction_state" | "__share_group_state" | AUDIT_TOPIC
     )
 }
 
@@ -154,6 +159,7 @@ pub struct Changed {
     pub configs: BTreeSet<ConfigResource>,
     pub brokers: BTreeSet<i32>,
     pub features: bool,
+    pub quotas: bool,
 }
 
 /// The cluster's metadata at a position in the metadata log.
@@ -165,6 +171,7 @@ pub struct MetadataImage {
     topics_by_id: OrdMap<Uuid, Arc<Topic>>,
     topics_by_name: OrdMap<Str, Arc<Topic>>,
     configs: OrdMap<ConfigResource, Arc<BTreeMap<Str, Str>>>,
+    quotas: ClientQuotas,
     next_producer_id: i64,
     unused_records: UnusedRecords,
 }
@@ -181,6 +188,7 @@ impl Default for MetadataImage {
             topics_by_id: OrdMap::new(),
             topics_by_name: OrdMap::new(),
             configs: OrdMap::new(),
+            quotas: ClientQuotas::default(),
             next_producer_id: 0,
             unused_records: UnusedRecords::default(),
         }
@@ -227,6 +235,10 @@ impl MetadataImage {
     /// Resources with properties that were set.
     pub fn config_resources(&self) -> impl Iterator<Item = &ConfigResource> {
         self.configs.keys()
+    }
+
+    pub fn quotas(&self) -> &ClientQuotas {
+        &self.quotas
     }
 
     /// First producer id that no broker has reserved.

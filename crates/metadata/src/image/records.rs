@@ -60,6 +60,7 @@ impl MetadataImage {
                 records.push(record.into());
             }
         }
+        records.extend(self.quotas.records().map(MetadataRecord::from));
         if self.next_producer_id > 0 {
             let next_producer_id = self.next_producer_id;
             records.push(

@@ -1,10 +1,10 @@
 //! Tests that the image, and so a snapshot, keeps records that this build doesn't use.
 
 use mainstem_protocol::messages::{
-    AccessControlEntryRecord, ClearElrRecord, ClientQuotaRecord, DelegationTokenRecord,
-    MetadataRecord, PartitionChangeRecord, PartitionRecord, RegisterControllerRecord,
+    AccessControlEntryRecord, ClearElrRecord, DelegationTokenRecord, MetadataRecord,
+    PartitionChangeRecord, PartitionRecord, RegisterControllerRecord,
     RemoveAccessControlEntryRecord, RemoveDelegationTokenRecord, RemoveUserScramCredentialRecord,
-    TopicRecord, UnregisterControllerRecord, UserScramCredentialRecord, client_quota_record,
+    TopicRecord, UnregisterControllerRecord, UserScramCredentialRecord,
 };
 use mainstem_protocol::{Str, Uuid};
 
@@ -24,26 +24,9 @@ fn apply(image: &mut MetadataImage, record: impl Into<MetadataRecord>) {
     assert_eq!(copy, *image, "an image is what its records make");
 }
 
-fn quota(parts: &[(&str, Option<&str>)], value: f64, remove: bool) -> ClientQuotaRecord {
-    let entity = parts
-        .iter()
-        .map(|(kind, name)| client_quota_record::EntityData {
-            entity_type: Str::from(*kind),
-            entity_name: name.map(Str::from),
-        });
-    ClientQuotaRecord {
-        entity: entity.collect(),
-        key: Str::from("producer_byte_rate"),
-        value,
-        remove,
-    }
-}
-
 #[test]
 fn unused_records_are_kept_until_replaced_or_removed() {
     let mut image = MetadataImage::default();
-    let pair = [("user", Some("ada")), ("client-id", None)];
-    let turned = [("client-id", None), ("user", Some("ada"))];
     let credential = |mechanism, iterations| UserScramCredentialRecord {
         name: Str::from("ada"),
         mechanism,
@@ -62,9 +45,6 @@ fn unused_records_are_kept_until_replaced_or_removed() {
         controller_id,
         ..RegisterControllerRecord::default()
     };
-    apply(&mut image, quota(&pair, 1.0, false));
-    apply(&mut image, quota(&turned, 2.0, false));
-    apply(&mut image, quota(&[("user", None)], 3.0, false));
     apply(&mut image, credential(1, 4_096));
     apply(&mut image, credential(1, 8_192));
     apply(&mut image, credential(2, 4_096));
@@ -76,8 +56,6 @@ fn unused_records_are_kept_until_replaced_or_removed() {
     apply(&mut image, controller(1));
     let expected: Vec<MetadataRecord> = vec![
         controller(1).into(),
-        quota(&turned, 2.0, false).into(),
-        quota(&[("user", None)], 3.0, false).into(),
         rule(1).into(),
         rule(2).into(),
         credential(1, 8_192).into(),
@@ -87,7 +65,6 @@ fn unused_records_are_kept_until_replaced_or_removed() {
     ];
     assert_eq!(image.records(), expected);
 
-    apply(&mut image, quota(&pair, 0.0, true));
     let name = Str::from("ada");
     apply(
         &mut image,
@@ -100,7 +77,6 @@ fn unused_records_are_kept_until_replaced_or_removed() {
     let controller_id = 1;
     apply(&mut image, UnregisterControllerRecord { controller_id });
     let expected: Vec<MetadataRecord> = vec![
-        quota(&[("user", None)], 3.0, false).into(),
         rule(2).into(),
         credential(2, 4_096).into(),
         token("b").into(),

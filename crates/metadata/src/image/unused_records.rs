@@ -1,4 +1,4 @@
-//! Records that this build doesn't use yet: controllers, quotas, access control, credentials and delegation tokens. They are kept
+//! Records that this build doesn't use yet: controllers, access control, credentials and delegation tokens. They are kept
 //! so that a snapshot has everything that the log had.
 //!
 //! Invariant: there is one record for each thing that a record can replace or remove, and it is the latest.
@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use mainstem_protocol::messages::{ClientQuotaRecord, MetadataRecord};
+use mainstem_protocol::messages::MetadataRecord;
 use mainstem_protocol::{Str, Uuid};
 
 use super::written_version;
@@ -15,7 +15,6 @@ use super::written_version;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Subject {
     Controller(i32),
-    Quota(Vec<(Str, Option<Str>)>, Str),
     AccessControl(Uuid),
     Credential(Str, i8),
     DelegationToken(Str),
@@ -30,7 +29,6 @@ impl UnusedRecords {
     pub(super) fn apply(&mut self, record: &MetadataRecord) {
         let subject = match record {
             MetadataRecord::RegisterController(fields) => Subject::Controller(fields.controller_id),
-            MetadataRecord::ClientQuota(fields) => quota(fields),
             MetadataRecord::AccessControlEntry(fields) => Subject::AccessControl(fields.id),
             MetadataRecord::UserScramCredential(fields) => {
                 Subject::Credential(fields.name.detached(), fields.mechanism)
@@ -52,11 +50,7 @@ impl UnusedRecords {
             }
             _ => return,
         };
-        if matches!(record, MetadataRecord::ClientQuota(quota) if quota.remove) {
-            self.remove(&subject);
-        } else {
-            self.0.insert(subject, Arc::new(detached(record)));
-        }
+        self.0.insert(subject, Arc::new(detached(record)));
     }
 
     fn remove(&mut self, subject: &Subject) {
@@ -66,17 +60,6 @@ impl UnusedRecords {
     pub(super) fn iter(&self) -> impl Iterator<Item = &MetadataRecord> {
         self.0.values().map(|record| &**record)
     }
-}
-
-/// An entity is a set of names, so their order in the record doesn't matter.
-fn quota(record: &ClientQuotaRecord) -> Subject {
-    let parts = record.entity.iter().map(|part| {
-        let name = part.entity_name.as_ref().map(Str::detached);
-        (part.entity_type.detached(), name)
-    });
-    let mut entity: Vec<_> = parts.collect();
-    entity.sort();
-    Subject::Quota(entity, record.key.detached())
 }
 
 /// A copy with its own memory. The record itself may be a slice of a buffer as large as a segment, which it would keep alive.

@@ -3,7 +3,7 @@
 //! Each row: the property, why it has no effect (if so), and its description.
 
 use super::super::super::BrokerDoc;
-use super::reasons::{ONE_DIRECTORY, ONE_NODE, PARKED, QUOTAS, SECURITY, THREADS};
+use super::reasons::{ONE_DIRECTORY, ONE_NODE, PARKED, SECURITY, THREADS};
 use super::{honoured, not_yet, partly};
 
 #[rustfmt::skip]
@@ -13,8 +13,8 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     not_yet("alter.log.dirs.replication.quota.window.size.seconds", ONE_DIRECTORY, "Length of a sample used to throttle moves between data directories, in seconds."),
     not_yet("connection.failed.authentication.delay.ms", SECURITY, "How long to wait before closing a connection that failed to authenticate, in milliseconds."),
     honoured("connections.max.idle.ms", "Close a connection that has been idle for this long, in milliseconds."),
-    not_yet("controller.quota.window.num", QUOTAS, "Number of samples used to throttle topic changes."),
-    not_yet("controller.quota.window.size.seconds", QUOTAS, "Length of a sample used to throttle topic changes, in seconds."),
+    honoured("controller.quota.window.num", "Number of samples used to throttle topic changes."),
+    honoured("controller.quota.window.size.seconds", "Length of a sample used to throttle topic changes, in seconds."),
     not_yet("delete.records.purgatory.purge.interval.requests", PARKED, "Number of completed DeleteRecords requests that can stay in memory before they are purged."),
     not_yet("early.start.listeners", "authorization is not supported", "Listeners that accept connections before the authorizer is ready."),
     honoured("fetch.max.bytes", "Maximum size of a Fetch response, in bytes. At least 1024."),
@@ -31,8 +31,8 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     not_yet("producer.purgatory.purge.interval.requests", PARKED, "Number of completed Produce requests that can stay in memory before they are purged."),
     honoured("queued.max.request.bytes", "Maximum memory for requests and responses, in bytes. -1 uses Mainstem's limit of 512 MiB."),
     not_yet("queued.max.requests", "`queued.max.request.bytes` limits requests by size instead", "Maximum number of queued requests before the broker stops reading from connections."),
-    not_yet("quota.window.num", QUOTAS, "Number of samples used to enforce client quotas."),
-    not_yet("quota.window.size.seconds", QUOTAS, "Length of a sample used to enforce client quotas, in seconds."),
+    honoured("quota.window.num", "Number of samples used to enforce client quotas."),
+    honoured("quota.window.size.seconds", "Length of a sample used to enforce client quotas, in seconds."),
     not_yet("replication.quota.window.num", ONE_NODE, "Number of samples used to throttle replication."),
     not_yet("replication.quota.window.size.seconds", ONE_NODE, "Length of a sample used to throttle replication, in seconds."),
     honoured("request.timeout.ms", "How long to wait until the markers of a WriteTxnMarkers request are committed, in milliseconds."),

@@ -11,7 +11,6 @@ pub(in super::super) const CONSUMER_GROUPS: &str =
     "the new consumer group protocol (KIP-848) is not supported";
 pub(in super::super) const SHARE_GROUPS: &str = "share groups are not supported";
 pub(in super::super) const STREAMS_GROUPS: &str = "streams groups are not supported";
-pub(in super::super) const QUOTAS: &str = "quotas are not supported";
 pub(in super::super) const THREADS: &str = "Mainstem has no such thread pool";
 pub(in super::super) const PARKED: &str = "completed requests are always removed at once";
 pub(in super::super) const METRICS: &str =

@@ -1,0 +1,127 @@
+//! Describes what metadata records change, with the old and the new values.
+//!
+//! Invariant: a value of a broker is shown only if its property is known not to be a secret.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mainstem_access::AuditAction;
+use mainstem_metadata::config::broker_config;
+use mainstem_metadata::{Changed, ConfigResource, MetadataImage, QuotaEntity, Topic};
+use mainstem_protocol::Str;
+use mainstem_protocol::messages::{ConfigRecord, MetadataRecord};
+
+pub(super) fn describe(before: &MetadataImage, records: &[MetadataRecord]) -> Vec<AuditAction> {
+    let (mut after, mut changed) = (before.clone(), Changed::default());
+    if records
+        .iter()
+        .any(|record| after.apply(record, &mut changed).is_err())
+    {
+        // The controller rejects these records, too.
+        return Vec::new();
+    }
+    let ids: BTreeSet<_> = changed.topics.union(&changed.removed_topics).collect();
+    let topics = ids.into_iter().filter_map(|id| {
+        Some(match (before.topic_by_id(*id), after.topic_by_id(*id)) {
+            (None, Some(new)) => {
+                self::changed("topic.create", &new.name, None, Some(summary(&after, new)))
+            }
+            (Some(old), None) => {
+                self::changed("topic.delete", &old.name, Some(summary(before, old)), None)
+            }
+            (Some(old), Some(new)) if old.partitions.len() != new.partitions.len() => {
+                let [old_count, new_count] =
+                    [old, new].map(|topic| Some(topic.partitions.len().to_string()));
+                self::changed("topic.partitions", &new.name, old_count, new_count)
+            }
+            _ => return None,
+        })
+    });
+    topics
+        .chain(
+            records
+                .iter()
+                .filter_map(|record| of_record(before, record)),
+        )
+        .collect()
+}
+
+pub(super) fn changed(
+    what: &'static str,
+    name: &str,
+    before: Option<String>,
+    after: Option<String>,
+) -> AuditAction {
+    let name = name.to_owned();
+    AuditAction::Changed {
+        what,
+        name,
+        before,
+        after,
+    }
+}
+
+/// For example `partitions=3, retention.ms=1000`.
+fn summary(image: &MetadataImage, topic: &Topic) -> String {
+    let configs = image.config(&ConfigResource::topic(&topic.name));
+    let configs = configs.into_iter().flat_map(|configs| configs.iter());
+    let configs: String = configs
+        .map(|(name, value)| format!(", {name}={value}"))
+        .collect();
+    format!("partitions={}{configs}", topic.partitions.len())
+}
+
+/// Describes a record that sets or removes one value.
+fn of_record(before: &MetadataImage, record: &MetadataRecord) -> Option<AuditAction> {
+    match record {
+        MetadataRecord::Config(config) => of_config(before, config),
+        MetadataRecord::FeatureLevel(feature) => {
+            let [old, new] = [before.feature(&feature.name), feature.feature_level]
+                .map(|level| Some(level.to_string()));
+            Some(changed("feature.update", &feature.name, old, new))
+        }
+        MetadataRecord::ClientQuota(quota) => {
+            let entity = QuotaEntity::of_record(quota).ok()?;
+            let values = [
+                before.quotas().value(&entity, &quota.key),
+                (!quota.remove).then_some(quota.value),
+            ];
+            let [old, new] = values.map(|value| Some(format!("{}={}", quota.key, value?)));
+            Some(changed("quota.alter", &entity.to_string(), old, new))
+        }
+        _ => None,
+    }
+}
+
+fn of_config(before: &MetadataImage, record: &ConfigRecord) -> Option<AuditAction> {
+    let resource = ConfigResource {
+        resource_type: record.resource_type,
+        name: record.resource_name.clone(),
+    };
+    let (what, is_shown) = match resource.resource_type {
+        // The event of a new topic has its properties.
+        ConfigResource::TOPIC => before
+            .topic(&resource.name)
+            .map(|_| ("topic.config", true))?,
+        _ => (
+            "broker.config",
+            broker_config(&record.name).is_some_and(|row| !row.secret),
+        ),
+    };
+    let old = before
+        .config(&resource)
+        .and_then(|values| BTreeMap::get(values, &record.name));
+    let [old, new] = [old, record.value.as_ref()].map(|value: Option<&Str>| {
+        let value = value?.as_str();
+        Some(format!(
+            "{}={}",
+            record.name,
+            if is_shown { value } else { "[hidden]" }
+        ))
+    });
+    let name = if resource.name.is_empty() {
+        "<default>"
+    } else {
+        &resource.name
+    };
+    Some(changed(what, name, old, new))
+}

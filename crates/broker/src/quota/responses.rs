@@ -1,0 +1,36 @@
+//! The field `throttle_time_ms` of responses. A handler whose response isn't listed here doesn't compile.
+
+use mainstem_protocol::messages;
+
+pub(crate) trait HasThrottleTime {
+    /// Does nothing if the response lacks the field. Its connection is muted all the same.
+    fn set_throttle_time(&mut self, _ms: i32) {}
+}
+
+macro_rules! responses {
+    (with { $($with:ident)* } without { $($without:ident)* }) => {
+        $(impl HasThrottleTime for messages::$with {
+            fn set_throttle_time(&mut self, ms: i32) {
+                self.throttle_time_ms = ms;
+            }
+        })*
+        $(impl HasThrottleTime for messages::$without {})*
+    };
+}
+
+responses! {
+    with {
+        AddOffsetsToTxnResponse AddPartitionsToTxnResponse AlterClientQuotasResponse AlterConfigsResponse
+        AlterPartitionReassignmentsResponse AlterReplicaLogDirsResponse AlterUserScramCredentialsResponse ApiVersionsResponse
+        CreateAclsResponse CreatePartitionsResponse CreateTopicsResponse DeleteAclsResponse DeleteGroupsResponse
+        DeleteRecordsResponse DeleteTopicsResponse DescribeAclsResponse DescribeClientQuotasResponse DescribeClusterResponse
+        DescribeConfigsResponse DescribeGroupsResponse DescribeLogDirsResponse DescribeProducersResponse
+        DescribeTopicPartitionsResponse DescribeTransactionsResponse DescribeUserScramCredentialsResponse ElectLeadersResponse
+        EndTxnResponse FetchResponse FindCoordinatorResponse HeartbeatResponse IncrementalAlterConfigsResponse
+        InitProducerIdResponse JoinGroupResponse LeaveGroupResponse ListConfigResourcesResponse ListGroupsResponse
+        ListOffsetsResponse ListPartitionReassignmentsResponse ListTransactionsResponse MetadataResponse OffsetCommitResponse
+        OffsetDeleteResponse OffsetFetchResponse OffsetForLeaderEpochResponse ProduceResponse SyncGroupResponse
+        TxnOffsetCommitResponse UpdateFeaturesResponse
+    }
+    without { DescribeQuorumResponse SaslAuthenticateResponse SaslHandshakeResponse WriteTxnMarkersResponse }
+}
