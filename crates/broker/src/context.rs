@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 
 use crate::audit::Auditor;
 use crate::listeners::OpenListener;
+use crate::logins::UsedCredential;
 use crate::metrics::{Account, CoreCounters};
 use crate::node::Node;
 use crate::quota::Usage;
@@ -26,6 +27,8 @@ pub(crate) struct RequestContext {
     pub(crate) core: usize,
     pub(crate) version: i16,
     pub(crate) caller: Caller,
+    /// The SCRAM credential that the caller logged in with.
+    pub(crate) credential: Option<Arc<UsedCredential>>,
     pub(crate) client_id: Option<Str>,
     /// The client's address in Kafka's form, such as `/127.0.0.1`.
     pub(crate) client_host: Str,

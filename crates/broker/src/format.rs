@@ -5,7 +5,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use mainstem_metadata::control::{FirstLevelError, check_first_levels};
+use mainstem_metadata::control::{FirstLevelError, check_first_levels, first_levels};
+use mainstem_metadata::credential_record;
+use mainstem_security::sasl::ScramUser;
 use mainstem_storage::disk::Disk;
 use mainstem_storage::log_dir::{self, MetaProperties, read_meta, write_meta};
 
@@ -21,6 +23,8 @@ pub struct NewNode {
     pub cluster_id: Option<String>,
     /// Feature levels of the new cluster, if they differ from the default ones.
     pub levels: BTreeMap<String, i16>,
+    /// The first users of the new cluster.
+    pub users: Vec<ScramUser>,
 }
 
 /// Why a directory was not formatted.
@@ -87,8 +91,10 @@ pub fn format(
         cause,
     };
     disk.create_dir(&metadata).map_err(disk_error)?;
-    write_first_snapshot(disk, &metadata, &node.levels)
-        .map_err(|error| disk_error(error.into_io()))?;
+    let mut records = first_levels(&node.levels);
+    let users = node.users.iter();
+    records.extend(users.map(|user| credential_record(&user.name, &user.credential)));
+    write_first_snapshot(disk, &metadata, &records).map_err(|error| disk_error(error.into_io()))?;
     write_meta(disk, dir, &meta).map_err(DataDirError::from)?;
     Ok((meta, true))
 }

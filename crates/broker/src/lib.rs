@@ -26,6 +26,7 @@ mod lifecycle;
 pub mod limits;
 mod listeners;
 mod log_dirs;
+mod logins;
 mod memory;
 mod metrics;
 mod net;
@@ -52,10 +53,12 @@ pub use handlers::{ApiRange, api_ranges, not_served};
 pub use lifecycle::{RunningNode, StartError, StartReport, start};
 pub use listeners::ListenerTlsError;
 pub use log_dirs::DataDirError;
+pub use logins::OwnLogin;
 pub use mainstem_metadata::config::{
     ConfigError, Contract, PropertyDoc, Served, markdown, property_docs,
 };
 pub use mainstem_metadata::control::METADATA_VERSION;
+pub use mainstem_metadata::redacted;
 pub use mainstem_storage::Repair;
 pub use mainstem_storage::disk;
 pub use mainstem_storage::log_dir::{LogDirError, MetaProperties, read_meta};

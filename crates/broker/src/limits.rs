@@ -123,6 +123,31 @@ pub const LETTER_BATCH_BYTES: usize = 512 * 1024;
 pub const BLOCKING_STACK_BYTES: usize = 32 * 1024 * 1024;
 /// Bad records that one Produce response lists.
 pub const RECORD_ERRORS_MAX: usize = 10_000;
+/// How long a client may take for its first login, unless `connections.max.idle.ms` is shorter.
+pub const LOGIN_DEADLINE: Duration = Duration::from_secs(30);
+/// Size of a frame before the login, unless `sasl.server.max.receive.size` is smaller. It fits in an idle buffer, so strangers can't use up the
+/// memory that frames share.
+pub const LOGIN_FRAME_BYTES_MAX: usize = READ_IDLE_BYTES - 4;
+/// Memory for decoding a request of a login, besides its frame.
+pub const LOGIN_DECODE_BYTES_MAX: usize = 64 * 1024;
+/// ApiVersions requests before the login, if their versions are refused.
+pub const API_VERSIONS_TRIES: u8 = 8;
+/// A connection may begin to renew its session this often.
+pub const REAUTHENTICATION_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// How long the response to a failed login waits for the responses before it.
+pub const DRAIN_REJECTED: Duration = Duration::from_secs(2);
+/// The audit log cuts the name of a failed login to this length.
+pub const CLAIMED_NAME_CHARS_MAX: usize = 256;
+/// One blocking thread checks passwords for this many cores.
+pub const CORES_PER_PASSWORD_THREAD: usize = 4;
+/// PLAIN logins of one address that wait for a check. The connections of further ones are closed.
+pub const PASSWORDS_PER_ADDRESS_MAX: usize = 64;
+/// Addresses whose PLAIN logins wait for a check.
+pub const PASSWORD_ADDRESSES_MAX: usize = 1_024;
+/// After a wrong password, the address's next check waits this long. So one address can't keep a thread busy.
+pub const WRONG_PASSWORD_PAUSE: Duration = Duration::from_millis(50);
+/// Users whose last accepted password is cached.
+pub const PASSWORDS_CACHED_MAX: usize = 16_384;
 /// Bytes that one Fetch may return, whatever it asks for.
 pub const FETCH_BYTES_MAX: usize = 55 * 1024 * 1024;
 /// How long a stop waits for requests in flight.

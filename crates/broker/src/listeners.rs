@@ -13,6 +13,7 @@ use mainstem_protocol::Str;
 use mainstem_security::tls::{MappingError, MappingRules, TlsAcceptor, TlsError, TlsSettings};
 
 use crate::config::{Listener, Properties, SecurityProtocol};
+use crate::logins::Sasl;
 
 #[derive(Debug)]
 pub(crate) struct OpenListener {
@@ -23,6 +24,7 @@ pub(crate) struct OpenListener {
     /// True if each client is told the host at which it reached the node: it listens on all addresses, and no other is configured.
     pub(crate) tells_local_address: bool,
     pub(crate) tls: Option<TlsAcceptor>,
+    pub(crate) sasl: Option<Arc<Sasl>>,
     /// `None` unless certificates decide the principal.
     mapping: Option<MappingRules>,
 }
@@ -42,6 +44,7 @@ impl OpenListener {
         config: Listener,
         address: SocketAddr,
         properties: &Properties,
+        sasl: Option<Sasl>,
     ) -> Result<Self, ListenerTlsError> {
         let (host, port) = config
             .advertised
@@ -72,6 +75,7 @@ impl OpenListener {
             endpoint,
             tells_local_address,
             tls,
+            sasl: sasl.map(Arc::new),
             mapping,
         })
     }

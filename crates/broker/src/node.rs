@@ -25,6 +25,7 @@ use crate::fetch_sessions::FetchSessions;
 use crate::housekeeping::Housekeeping;
 use crate::listeners::Listeners;
 use crate::log_dirs::LogDirs;
+use crate::logins::Passwords;
 use crate::memory::Memory;
 use crate::metrics::Metrics;
 use crate::offload::Offloads;
@@ -42,6 +43,7 @@ pub(crate) struct Node {
     pub(crate) node_id: i32,
     pub(crate) cluster_id: Str,
     pub(crate) listeners: Listeners,
+    pub(crate) passwords: Arc<Passwords>,
     pub(crate) log_dirs: Arc<LogDirs>,
     pub(crate) metadata: Arc<ArcSwap<MetadataImage>>,
     pub(crate) partitions: Arc<Partitions>,

@@ -380,6 +380,10 @@ pub(crate) enum StorageCommand {
         /// A feature and its level, such as transaction.version=1. Features that Mainstem doesn't support can only have level 0.
         #[arg(long, short = 'f', value_name = "NAME=LEVEL")]
         feature: Vec<String>,
+        /// Create a user, such as 'SCRAM-SHA-512=[name=admin,password=secret]'. With @FILE, each line of the file is such a value, which keeps
+        /// passwords out of the process list.
+        #[arg(long, short = 'S', value_name = "USER")]
+        add_scram: Vec<String>,
         /// Accepted for scripts: every node is its own quorum so far.
         #[arg(long, short = 's')]
         standalone: bool,

@@ -11,5 +11,5 @@ pub mod limits;
 pub use image::{
     AUDIT_TOPIC, AppliedQuota, ApplyError, Broker, Changed, ClientQuotas, ConfigResource, Endpoint,
     EntityName, METADATA_TOPIC, MetadataImage, OffsetAndEpoch, PartitionState, QuotaEntity,
-    QuotaKey, Topic, is_internal,
+    QuotaKey, Topic, Users, credential_record, is_internal, redacted,
 };

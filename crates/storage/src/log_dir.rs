@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use mainstem_protocol::Uuid;
 
-use crate::disk::{Disk, read_small, write_small};
+use crate::disk::{Disk, RealDisk, read_small, write_small};
 
 /// The names of these files.
 pub mod file {
@@ -67,7 +67,7 @@ pub fn lock(dir: &Path) -> Result<DirLock, LogDirError> {
         let path = path.to_owned();
         move |cause| LogDirError::Disk { path, cause }
     };
-    std::fs::create_dir_all(dir).map_err(disk_error(dir))?;
+    RealDisk.create_dir(dir).map_err(disk_error(dir))?;
     let path = dir.join(file::LOCK);
     let file = std::fs::File::options()
         .create(true)

@@ -5,6 +5,7 @@ mod dynamic;
 mod java;
 mod listeners;
 mod properties;
+mod sasl;
 mod unsupported;
 
 use std::collections::BTreeMap;
@@ -26,6 +27,8 @@ pub(crate) use dynamic::{dynamic_configs, effective, note_endpoints};
 pub(crate) use listeners::listener_text;
 pub use listeners::{Listener, ListenerError, SecurityProtocol};
 pub use properties::{Properties, PropertyError};
+pub use sasl::SaslError;
+pub(crate) use sasl::{Offer, SaslSettings};
 
 /// When a record counts as committed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,6 +62,17 @@ impl NodeConfig {
     /// The listeners for clients, at least one.
     pub fn listeners(&self) -> Result<Vec<Listener>, PropertyError> {
         listeners::listeners(&self.properties, self.listen.as_ref())
+    }
+
+    /// Whether clients can be told apart or refused: by SASL, by certificates, or by ACLs. Then every product demands a login.
+    pub fn has_logins(&self) -> bool {
+        let listeners = self.listeners().unwrap_or_default();
+        self.has_authorizer() || listeners.iter().any(Listener::has_logins)
+    }
+
+    pub(crate) fn has_authorizer(&self) -> bool {
+        let class = self.properties.given("authorizer.class.name");
+        class.is_some_and(|class| !class.trim().is_empty())
     }
 
     /// A node for tests, on a free port of the loopback address.

@@ -11,7 +11,7 @@ use mainstem_metadata::config::{
 use mainstem_protocol::Str;
 use mainstem_storage::RecordValidation;
 
-use super::{Durability, ListenerError, java, listeners, unsupported};
+use super::{Durability, ListenerError, SaslError, SaslSettings, java, listeners, unsupported};
 
 /// Mainstem's own properties, with their possible values.
 const OWN: [(&str, &[&str]); 3] = [
@@ -59,6 +59,8 @@ pub enum PropertyError {
         name: &'static str,
         cause: ListenerError,
     },
+    #[error("{name}: {cause}")]
+    Sasl { name: String, cause: SaslError },
     /// The value isn't valid for its property.
     #[error("{place}: {cause}")]
     Value {
@@ -144,7 +146,9 @@ impl Properties {
             place: "properties".to_owned(),
             cause,
         })?;
-        listeners::listeners(self, None)?;
+        for listener in listeners::listeners(self, None)? {
+            SaslSettings::of(&listener, self)?;
+        }
         unsupported::refuse(self)
     }
 

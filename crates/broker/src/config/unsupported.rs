@@ -15,10 +15,17 @@ const AS_IT_IS: &[&str] = &[
     "inter.broker.listener.name",
     "log.dirs",
     "process.roles",
+    "sasl.mechanism.controller.protocol",
+    "sasl.mechanism.inter.broker.protocol",
 ];
 
 /// The beginnings of the properties that a listener can have its own value for.
-const PER_LISTENER: [&str; 3] = ["ssl.", "sasl.", "connections.max.reauth.ms"];
+const PER_LISTENER: [&str; 4] = [
+    "ssl.",
+    "sasl.",
+    "connections.max.reauth.ms",
+    "connection.failed.authentication.delay.ms",
+];
 const PRINCIPAL_BUILDER: &str = "principal.builder.class";
 
 /// Rejects properties that must not be ignored.

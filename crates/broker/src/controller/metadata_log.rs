@@ -157,7 +157,7 @@ impl MetadataLog {
         }
         let epoch = last_epoch.max(stored.epoch) + 1;
         if log.log_end() == 0 && snapshots::list(&*disk, &dir)?.is_empty() {
-            write_first_snapshot(&*disk, &dir, &BTreeMap::new())?;
+            write_first_snapshot(&*disk, &dir, &first_levels(&BTreeMap::new()))?;
         }
         let found = snapshots::find(&*disk, &dir, log.log_start())?;
         let state = quorum_state(&quorum, node_id, epoch);
@@ -330,14 +330,13 @@ fn stored_state(disk: &dyn Disk, dir: &Path) -> Result<StoredState, MetadataLogE
     })
 }
 
-/// Writes the same as `kafka-storage format`: a snapshot with the features of the new cluster (KIP-1170). `levels` replaces the defaults.
+/// Writes the same as `kafka-storage format`: a snapshot with the first records of the new cluster (KIP-1170).
 pub(crate) fn write_first_snapshot(
     disk: &dyn Disk,
     dir: &Path,
-    levels: &BTreeMap<String, i16>,
+    records: &[MetadataRecord],
 ) -> Result<(), MetadataLogError> {
     let nobody = Quorum::default();
-    let records = first_levels(levels);
-    snapshots::write(disk, dir, SnapshotId::FIRST, 0, &nobody, &records)?;
+    snapshots::write(disk, dir, SnapshotId::FIRST, 0, &nobody, records)?;
     Ok(())
 }

@@ -1,9 +1,11 @@
-//! DescribeUserScramCredentials (key 50): there are no credentials, because they can't be created yet (KIP-554).
+//! DescribeUserScramCredentials (key 50): the users with their mechanisms and iterations, but never a salt or a key (KIP-554).
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use mainstem_protocol::messages::describe_user_scram_credentials_request::UserName;
-use mainstem_protocol::messages::describe_user_scram_credentials_response::DescribeUserScramCredentialsResult;
+use mainstem_metadata::Users;
+use mainstem_protocol::messages::describe_user_scram_credentials_response::{
+    CredentialInfo, DescribeUserScramCredentialsResult,
+};
 use mainstem_protocol::messages::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
 };
@@ -19,43 +21,49 @@ pub(crate) async fn handle(
     request: DescribeUserScramCredentialsRequest,
 ) -> Staged<DescribeUserScramCredentialsResponse> {
     Staged::pending(async move {
-        let users = request.users.unwrap_or_default();
-        let bytes = users.iter().map(|user| ENTRY_BYTES + 2 * user.name.len());
-        match cx.budget.take(bytes.sum()).await {
-            true => described(&users),
-            false => DescribeUserScramCredentialsResponse::default(),
+        let users = cx.node.metadata.load().users().clone();
+        let asked = request.users.unwrap_or_default();
+        let wants_all = asked.is_empty();
+        let names: Vec<&Str> = match wants_all {
+            true => users.names().collect(),
+            false => asked.iter().map(|user| &user.name).collect(),
+        };
+        let bytes = names.iter().map(|name| ENTRY_BYTES + 2 * name.len());
+        if !cx.budget.take(bytes.sum()).await {
+            return DescribeUserScramCredentialsResponse::default();
+        }
+        let mut counts = BTreeMap::<&Str, usize>::new();
+        for name in names {
+            *counts.entry(name).or_default() += 1;
+        }
+        let describe = |(name, count)| described(&users, name, !wants_all && count > 1);
+        DescribeUserScramCredentialsResponse {
+            results: counts.into_iter().map(describe).collect(),
+            ..DescribeUserScramCredentialsResponse::default()
         }
     })
 }
 
-fn described(users: &[UserName]) -> DescribeUserScramCredentialsResponse {
-    let mut seen = BTreeSet::new();
-    let repeated: BTreeSet<Str> = users
-        .iter()
-        .filter(|user| !seen.insert(&user.name))
-        .map(|user| user.name.clone())
-        .collect();
-    let mut told = BTreeSet::new();
-    let once = users.iter().filter(|user| told.insert(&user.name));
-    let results = once.map(|user| {
-        let name = &user.name;
-        let (code, what) = if repeated.contains(name) {
-            let what = format!("Cannot describe SCRAM credentials for the same user twice in a single request: {name}");
-            (ErrorCode::DuplicateResource, what)
-        } else {
-            let what = format!("Attempt to describe a user credential that does not exist: {name}");
-            (ErrorCode::ResourceNotFound, what)
-        };
-        DescribeUserScramCredentialsResult {
-            user: name.clone(),
-            error_code: code.code(),
-            error_message: Some(Str::from(what)),
-            ..DescribeUserScramCredentialsResult::default()
-        }
-    });
-    DescribeUserScramCredentialsResponse {
-        results: results.collect(),
-        error_message: Some(Str::EMPTY),
-        ..DescribeUserScramCredentialsResponse::default()
-    }
+fn described(users: &Users, name: &Str, is_repeated: bool) -> DescribeUserScramCredentialsResult {
+    let mut result = DescribeUserScramCredentialsResult {
+        user: name.clone(),
+        ..DescribeUserScramCredentialsResult::default()
+    };
+    let (code, what) = if is_repeated {
+        let what = "Cannot describe SCRAM credentials for the same user twice in a single request";
+        (ErrorCode::DuplicateResource, what)
+    } else if users.credentials(name).next().is_none() {
+        let what = "Attempt to describe a user credential that does not exist";
+        (ErrorCode::ResourceNotFound, what)
+    } else {
+        let infos = users.credentials(name).map(|credential| CredentialInfo {
+            mechanism: credential.hash.code(),
+            iterations: credential.iterations.cast_signed(),
+        });
+        result.credential_infos = infos.collect();
+        return result;
+    };
+    result.error_code = code.code();
+    result.error_message = Some(Str::from(format!("{what}: {name}")));
+    result
 }

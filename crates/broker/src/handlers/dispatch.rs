@@ -113,6 +113,7 @@ apis! {
         SyncGroup                    sync_group,
         DescribeGroups               describe_groups,
         ListGroups                   list_groups,
+        SaslHandshake                sasl_handshake,
         ApiVersions                  api_versions,
         CreateTopics                 create_topics,
         DeleteTopics                 delete_topics,
@@ -131,6 +132,7 @@ apis! {
         AlterConfigs                 alter_configs,
         AlterReplicaLogDirs          alter_replica_log_dirs,
         DescribeLogDirs              describe_log_dirs,
+        SaslAuthenticate             sasl_authenticate,
         CreatePartitions             create_partitions,
         DeleteGroups                 delete_groups,
         ElectLeaders                 elect_leaders,
@@ -141,6 +143,7 @@ apis! {
         DescribeClientQuotas         describe_client_quotas,
         AlterClientQuotas            alter_client_quotas,
         DescribeUserScramCredentials describe_user_scram_credentials,
+        AlterUserScramCredentials    alter_user_scram_credentials,
         DescribeQuorum               describe_quorum,
         UpdateFeatures               update_features,
         DescribeCluster              describe_cluster,
@@ -153,9 +156,8 @@ apis! {
     not_served {
         "Apache Kafka no longer has them": LeaderAndIsr StopReplica UpdateMetadata ControlledShutdown;
         "client metrics are not collected": GetTelemetrySubscriptions PushTelemetry;
-        "TLS and SASL are not supported yet": SaslHandshake SaslAuthenticate;
-        "authentication is not supported yet": CreateDelegationToken RenewDelegationToken ExpireDelegationToken
-            DescribeDelegationToken AlterUserScramCredentials;
+        "delegation tokens are not supported yet": CreateDelegationToken RenewDelegationToken ExpireDelegationToken
+            DescribeDelegationToken;
         "the new consumer group protocol (KIP-848) is not supported yet": ConsumerGroupHeartbeat ConsumerGroupDescribe;
         "share groups are not supported yet": ShareGroupHeartbeat ShareGroupDescribe ShareFetch ShareAcknowledge
             DescribeShareGroupOffsets AlterShareGroupOffsets DeleteShareGroupOffsets InitializeShareGroupState

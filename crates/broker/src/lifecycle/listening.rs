@@ -8,10 +8,12 @@ use mainstem_metadata::MetadataImage;
 use tokio::sync::watch;
 
 use super::StartError;
-use crate::config::{Listener, NodeConfig, effective, listener_text, note_endpoints};
+use super::own_listener::OwnListener;
+use crate::config::{Listener, NodeConfig, SaslSettings, effective, listener_text, note_endpoints};
 use crate::limits::{CERTIFICATE_CHECK, CERTIFICATE_WARNING};
 use crate::listeners::{Listeners, OpenListener};
 use crate::log_dirs::LogDirs;
+use crate::logins::{OwnLogin, Sasl};
 use crate::net::{accept, bind};
 use crate::node::Node;
 use crate::threads::Core;
@@ -20,6 +22,7 @@ use crate::threads::Core;
 pub(super) struct Bound {
     sockets: Vec<(Listener, TcpListener, SocketAddr)>,
     pub(super) first_address: SocketAddr,
+    own: Option<OwnListener>,
 }
 
 pub(super) fn bind_all(config: &NodeConfig) -> Result<Bound, StartError> {
@@ -41,6 +44,7 @@ pub(super) fn bind_all(config: &NodeConfig) -> Result<Bound, StartError> {
     Ok(Bound {
         sockets,
         first_address,
+        own: OwnListener::bind(config)?,
     })
 }
 
@@ -56,7 +60,12 @@ impl Bound {
         let (mut listeners, mut bound, mut told) = (Vec::new(), Vec::new(), Vec::new());
         for (listener, _, address) in &self.sockets {
             let name = &listener.name;
-            let open = OpenListener::new(listener.clone(), *address, &properties);
+            let sasl = SaslSettings::of(listener, &properties)?;
+            let sasl = sasl.map(|settings| Sasl {
+                settings,
+                own: None,
+            });
+            let open = OpenListener::new(listener.clone(), *address, &properties, sasl);
             let open = open.map_err(|cause| StartError::Tls {
                 listener: name.clone(),
                 cause,
@@ -71,6 +80,10 @@ impl Bound {
         Ok(Listeners(listeners))
     }
 
+    pub(super) fn own_login(&self) -> Option<OwnLogin> {
+        self.own.as_ref().map(|own| own.login.clone())
+    }
+
     pub(super) fn serve(
         self,
         node: &Arc<Node>,
@@ -79,7 +92,8 @@ impl Bound {
         closing: &watch::Receiver<bool>,
     ) {
         let sockets = self.sockets.into_iter().map(|(_, socket, _)| socket);
-        for listener in node.listeners.0.iter().cloned().zip(sockets) {
+        let own = self.own.map(|own| (own.listener, own.socket));
+        for listener in node.listeners.0.iter().cloned().zip(sockets).chain(own) {
             let cores = cores.iter().map(|core| core.handle.clone()).collect();
             control
                 .handle

@@ -7,8 +7,11 @@
 //!
 //! This module puts the parts of [`Node`] together and starts everything that uses them. `parts` selects what each thread needs.
 
+mod authority;
 mod disk_threads;
 mod listening;
+mod logins;
+mod own_listener;
 mod parts;
 mod steps;
 
@@ -36,6 +39,7 @@ use crate::housekeeping;
 use crate::limits::DRAIN;
 use crate::listeners::ListenerTlsError;
 use crate::log_dirs::{DataDirError, LogDirs};
+use crate::logins::{OwnLogin, Passwords};
 use crate::memory::Memory;
 use crate::metrics::Metrics;
 use crate::node::Node;
@@ -112,6 +116,7 @@ pub struct RunningNode {
     pub http_address: Option<SocketAddr>,
     /// What the start found.
     pub report: StartReport,
+    own_login: Option<OwnLogin>,
     node: Arc<Node>,
     /// True while the node serves Kafka.
     is_ready: Arc<AtomicBool>,
@@ -171,6 +176,7 @@ fn start_on(
         node_id,
         cluster_id: Str::from(&log_dirs.meta.cluster_id),
         listeners,
+        passwords: Arc::new(Passwords::new(log_dirs.meta.directory_id)),
         groups,
         transactions,
         fetch_sessions: fetch_sessions(&config),
@@ -201,7 +207,7 @@ fn start_on(
         DiskThreads::start(&node, commands, chores, metadata_log).map_err(thread_error)?;
     start_coordinators(&node, &control);
     let (closing, closed) = watch::channel(false);
-    let kafka_address = bound.first_address;
+    let (kafka_address, own_login) = (bound.first_address, bound.own_login());
     let is_ready = Arc::new(AtomicBool::new(false));
     let http_address = serve_http(&node, &is_ready, &control)?;
     let cores = start_cores(&wakes).map_err(thread_error)?;
@@ -211,6 +217,7 @@ fn start_on(
         kafka_address,
         http_address,
         report: report(&node, repairs, began),
+        own_login,
         node,
         is_ready,
         closing,

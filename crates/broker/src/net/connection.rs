@@ -14,19 +14,20 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use mainstem_access::Caller;
 use mainstem_protocol::frame::RequestHeader;
-use mainstem_protocol::{DecodeError, Decoder, Str};
+use mainstem_protocol::{Chunks, DecodeError, Decoder, Str};
 use mainstem_security::tls::HandshakeError;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
 use super::eviction::Evicted;
 use super::frame_reader::{FrameReader, InvalidLength, Need, Next, Room};
+use super::login::{Admission, Failure, Login, Rejection};
 use super::outgoing::{Response, ResponseQueue, WriteError, write_responses};
 use super::transport::{Established, Transport, TransportError, establish};
 use crate::connection_limits::OpenConnection;
 use crate::context::{RequestContext, Staged};
 use crate::handlers::{RequestError, dispatch};
-use crate::limits::{DECODE_BYTES_MAX, DRAIN_CONNECTION, GRACE_CHECK};
+use crate::limits::{DECODE_BYTES_MAX, DRAIN_CONNECTION, DRAIN_REJECTED, GRACE_CHECK};
 use crate::listeners::OpenListener;
 use crate::memory::{Charge, FrameClass, OverLimitPermit};
 use crate::metrics::Account;
@@ -42,6 +43,8 @@ struct Connection {
     /// The account of the latest request.
     account: Account,
     caller: Caller,
+    /// `None` on a listener without SASL.
+    login: Option<Box<Login>>,
     client_host: Str,
     told_host: Str,
     idle_max: Duration,
@@ -69,6 +72,8 @@ enum End {
     Slow(#[from] Evicted),
     #[error(transparent)]
     Transport(#[from] TransportError),
+    #[error(transparent)]
+    Login(#[from] Failure),
 }
 
 impl From<WriteError> for End {
@@ -130,14 +135,19 @@ impl Connection {
         closing: watch::Receiver<bool>,
     ) -> Self {
         let properties = &node.config.properties;
-        let frame_bytes_max = properties.number("socket.request.max.bytes");
-        let frame_bytes_max = usize::try_from(frame_bytes_max).unwrap_or(0);
         let idle_ms = properties.number("connections.max.idle.ms");
+        let idle_max = Duration::from_millis(u64::try_from(idle_ms).unwrap_or(u64::MAX));
+        let sasl = listener.sasl.clone();
+        let frame_bytes_max = sasl.as_ref().map_or_else(
+            || request_bytes_max(&node),
+            |sasl| sasl.settings.frame_bytes_max,
+        );
         Self {
             caller: established.caller,
             client_host: Str::from(format!("/{}", peer.ip())),
             told_host: established.told_host,
-            idle_max: Duration::from_millis(u64::try_from(idle_ms).unwrap_or(u64::MAX)),
+            idle_max,
+            login: sasl.map(|sasl| Box::new(Login::new(sasl, peer.ip(), idle_max))),
             frames: FrameReader::new(frame_bytes_max, node.memory.clone(), node.arriving.clone()),
             responses: ResponseQueue::default(),
             throttle: Throttle::new(&node.quotas),
@@ -192,6 +202,10 @@ impl Connection {
     /// Decodes the header and runs the first stage of the request.
     async fn handle(&mut self, frame: Bytes, mut charge: Charge) -> Result<(), End> {
         self.stream.check_certificate()?;
+        if let Some(response) = self.log_in(&frame).await? {
+            self.responses.push(Response::Ready(response, charge));
+            return Ok(());
+        }
         let frame_bytes = frame.len() + 4;
         let mut decoder = Decoder::with_budget(frame, DECODE_BYTES_MAX);
         let header = RequestHeader::decode(&mut decoder).map_err(End::Header)?;
@@ -206,6 +220,7 @@ impl Connection {
             core: self.core,
             version: header.api_version,
             caller: self.caller.clone(),
+            credential: self.login.as_ref().and_then(|login| login.credential()),
             client_id: header.client_id.clone(),
             client_host: self.client_host.clone(),
             listener: self.listener.clone(),
@@ -233,6 +248,34 @@ impl Connection {
         Ok(())
     }
 
+    /// Returns the response if the frame belongs to a login, and `None` if it's a request that the client may send.
+    async fn log_in(&mut self, frame: &Bytes) -> Result<Option<Chunks>, End> {
+        let Some(login) = &mut self.login else {
+            return Ok(None);
+        };
+        match login.admit(&self.node, frame).await {
+            Ok(Admission::Request) => Ok(None),
+            Ok(Admission::Respond(response)) => {
+                if let Some(caller) = login.caller() {
+                    self.caller = caller.clone();
+                    self.frames.limit_to(request_bytes_max(&self.node));
+                }
+                Ok(Some(response))
+            }
+            Err(Rejection { response, failure }) => {
+                let mut closing = self.closing.clone();
+                let delay = login.sasl.settings.failure_delay;
+                let _ = tokio::time::timeout(delay, closing.changed()).await;
+                if let Some(response) = response {
+                    let charge = self.node.memory.charge(response.memory_bytes());
+                    self.responses.push(Response::Ready(response, charge));
+                    let _ = tokio::time::timeout(DRAIN_REJECTED, self.drain()).await;
+                }
+                Err(failure.into())
+            }
+        }
+    }
+
     /// Waits for whatever comes first: a response, what the next frame needs, or the end of the connection.
     async fn wait(&mut self, need: Option<Need>) -> Result<(), End> {
         let is_receiving = need == Some(Need::Bytes) && self.frames.is_arriving();
@@ -241,6 +284,7 @@ impl Connection {
         }
         let has_permit = self.responses.check_permits()?;
         let is_pending = !self.responses.is_empty();
+        let login_time = self.login.as_ref().and_then(|login| login.time_left());
         self.frames.free_empty_buffer();
         let Self {
             node,
@@ -254,6 +298,7 @@ impl Connection {
         } = self;
         tokio::select! {
             biased;
+            () = tokio::time::sleep(login_time.unwrap_or_default()), if login_time.is_some() => return Err(Failure::Late.into()),
             ready = responses.front_ready(), if is_pending => ready?,
             provided = provide(need, stream, frames, node) => provided?,
             () = throttle.unmuted() => {}
@@ -302,6 +347,11 @@ impl Connection {
             has_written = true;
         }
     }
+}
+
+fn request_bytes_max(node: &Node) -> usize {
+    let bytes = node.config.properties.number("socket.request.max.bytes");
+    usize::try_from(bytes).unwrap_or(0)
 }
 
 /// Waits for what the next frame needs, and passes it to the reader.

@@ -50,7 +50,7 @@ pub(super) enum Room {
     SmallFrame,
 }
 
-/// The length isn't positive or exceeds `socket.request.max.bytes`.
+/// The length isn't positive or exceeds `socket.request.max.bytes`, or the smaller limit before a login.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a frame of {length} bytes")]
 pub(super) struct InvalidLength {
@@ -90,6 +90,11 @@ impl FrameReader {
             buffer: BytesMut::new(),
             arriving: None,
         }
+    }
+
+    /// Changes the largest frame that is accepted, from the next frame on.
+    pub(super) fn limit_to(&mut self, frame_bytes_max: usize) {
+        self.frame_bytes_max = frame_bytes_max;
     }
 
     /// Takes the next frame out of the buffer, if it has arrived and there is memory to handle it.

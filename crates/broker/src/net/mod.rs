@@ -4,6 +4,7 @@ mod connection;
 mod eviction;
 mod frame_reader;
 mod listener;
+mod login;
 mod outgoing;
 mod transport;
 

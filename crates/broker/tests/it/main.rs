@@ -35,6 +35,7 @@ mod housekeeping;
 mod internal_topics;
 mod kafka_directory;
 mod kafka_transactions;
+mod logins;
 mod metrics;
 #[path = "../../../protocol/tests/it/mutate.rs"]
 mod mutate;
@@ -49,6 +50,7 @@ mod sample;
 #[rustfmt::skip]
 #[path = "../../../protocol/tests/it/samples/mod.rs"]
 mod samples;
+mod sasl;
 mod serving;
 mod slow_work;
 mod snapshots;
@@ -56,4 +58,5 @@ mod transactional_offsets;
 mod transactional_power_failure;
 mod transactional_producers;
 mod transactions;
+mod users;
 mod wire;

@@ -15,6 +15,10 @@ use mainstem_protocol::messages::{
     MetadataRequest, MetadataResponse, ProduceRequest, metadata_request,
 };
 use mainstem_protocol::{Decoder, ErrorCode, Message, Request, Str};
+use socket2::{Domain, Socket, Type};
+
+/// How long a read waits for the node.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
 pub(crate) fn node(dir: &Path) -> RunningNode {
     start(config(dir, &[])).unwrap()
@@ -41,10 +45,20 @@ impl Wire {
 
     /// Connects to one of a node's addresses.
     pub(crate) fn at(address: SocketAddr) -> Self {
-        let stream = TcpStream::connect(address).unwrap();
-        stream
-            .set_read_timeout(Some(Duration::from_secs(20)))
-            .unwrap();
+        Self::on(TcpStream::connect(address).unwrap())
+    }
+
+    /// Connects from another loopback address.
+    pub(crate) fn from_address(own: &str, address: SocketAddr) -> Self {
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+        let own = SocketAddr::new(own.parse().unwrap(), 0);
+        socket.bind(&own.into()).unwrap();
+        socket.connect(&address.into()).unwrap();
+        Self::on(socket.into())
+    }
+
+    fn on(stream: TcpStream) -> Self {
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
         Self(stream)
     }
 

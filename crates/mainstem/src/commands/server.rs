@@ -207,6 +207,7 @@ fn hint(error: &PropertyError) -> String {
             format!("leave it out, or read more: mainstem config docs {name}")
         }
         PropertyError::Listeners { name, .. } => format!("read more: mainstem config docs {name}"),
+        PropertyError::Sasl { .. } => "read more: docs/security/logins.md".to_owned(),
         PropertyError::Value { cause, .. } => allowed(cause),
     }
 }

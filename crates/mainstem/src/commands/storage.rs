@@ -7,6 +7,7 @@ use mainstem_broker::{
     FormatError, LogDirError, METADATA_VERSION, MetaProperties, NewNode, format, random_id,
     read_meta,
 };
+use mainstem_security::sasl::ScramUser;
 use serde_json::json;
 
 use super::server::{data_dir, read_properties};
@@ -31,6 +32,7 @@ pub(crate) fn run(global: &Global, command: StorageCommand) -> Result<(), Failur
             ignore_formatted,
             release_version,
             feature,
+            add_scram,
             standalone: _,
         } => {
             check_release(release_version.as_deref())?;
@@ -38,6 +40,7 @@ pub(crate) fn run(global: &Global, command: StorageCommand) -> Result<(), Failur
                 node_id: 1,
                 cluster_id,
                 levels: levels(&feature)?,
+                users: users(&add_scram)?,
             };
             make(global, &place, node, ignore_formatted)
         }
@@ -144,6 +147,34 @@ fn levels(features: &[String]) -> Result<BTreeMap<String, i16>, Failure> {
             })
     };
     features.iter().map(level).collect()
+}
+
+/// Reads the values of `--add-scram`. An error never quotes one, because it contains a password.
+fn users(arguments: &[String]) -> Result<Vec<ScramUser>, Failure> {
+    let mut values = Vec::new();
+    for argument in arguments {
+        let Some(path) = argument.strip_prefix('@') else {
+            values.push(argument.clone());
+            continue;
+        };
+        let text = std::fs::read_to_string(path).map_err(|error| {
+            Failure::usage(
+                format!("{path}: {error}"),
+                "check the path: --add-scram @FILE",
+            )
+        })?;
+        let lines = text.lines().filter(|line| !line.trim().is_empty());
+        values.extend(lines.map(str::to_owned));
+    }
+    let user = |(number, value): (usize, &String)| {
+        ScramUser::parse(value).map_err(|error| {
+            Failure::usage(
+                format!("user {number} of --add-scram: {error}"),
+                "for example: --add-scram 'SCRAM-SHA-512=[name=admin,password=secret]'",
+            )
+        })
+    };
+    (1..).zip(&values).map(user).collect()
 }
 
 fn refused(error: FormatError) -> Failure {

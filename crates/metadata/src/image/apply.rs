@@ -21,6 +21,8 @@ pub enum ApplyError {
         record: &'static str,
         id: Uuid,
     },
+    #[error("a credential has the unknown SCRAM mechanism {code}")]
+    ScramMechanism { code: i8 },
     /// A topic's name or id is taken.
     #[error("topic {name} (id {id}) already exists")]
     TopicExists { name: Str, id: Uuid },
@@ -73,6 +75,8 @@ impl MetadataImage {
                 changed.quotas = true;
                 self.quotas.apply(fields).map_err(ApplyError::QuotaEntity)?;
             }
+            MetadataRecord::UserScramCredential(fields) => self.users.set(fields)?,
+            MetadataRecord::RemoveUserScramCredential(fields) => self.users.remove(fields)?,
             MetadataRecord::RegisterBroker(fields) => self.register_broker(fields, changed),
             MetadataRecord::UnregisterBroker(fields) => {
                 self.brokers.remove(&fields.broker_id);
@@ -99,8 +103,6 @@ impl MetadataImage {
             | MetadataRecord::UnregisterController(_)
             | MetadataRecord::AccessControlEntry(_)
             | MetadataRecord::RemoveAccessControlEntry(_)
-            | MetadataRecord::UserScramCredential(_)
-            | MetadataRecord::RemoveUserScramCredential(_)
             | MetadataRecord::DelegationToken(_)
             | MetadataRecord::RemoveDelegationToken(_) => self.unused_records.apply(record),
         }

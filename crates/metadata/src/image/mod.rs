@@ -10,12 +10,16 @@
 mod apply;
 mod quotas;
 mod records;
+mod redact;
 #[cfg(test)]
 mod tests;
 mod unused_records;
+mod users;
 
 pub(crate) use records::partition_record;
 pub use records::written_version;
+pub use redact::redacted;
+pub use users::{Users, credential_record};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -167,6 +171,7 @@ pub struct Changed {
 pub struct MetadataImage {
     pub at: OffsetAndEpoch,
     features: OrdMap<Str, i16>,
+    users: Users,
     brokers: OrdMap<i32, Arc<Broker>>,
     topics_by_id: OrdMap<Uuid, Arc<Topic>>,
     topics_by_name: OrdMap<Str, Arc<Topic>>,
@@ -184,6 +189,7 @@ impl Default for MetadataImage {
                 epoch: 0,
             },
             features: OrdMap::new(),
+            users: Users::default(),
             brokers: OrdMap::new(),
             topics_by_id: OrdMap::new(),
             topics_by_name: OrdMap::new(),
@@ -204,6 +210,10 @@ impl MetadataImage {
     /// Features that are on, with their levels.
     pub fn features(&self) -> impl Iterator<Item = (&Str, i16)> {
         self.features.iter().map(|(name, level)| (name, *level))
+    }
+
+    pub fn users(&self) -> &Users {
+        &self.users
     }
 
     pub fn broker(&self, id: i32) -> Option<&Arc<Broker>> {

@@ -34,6 +34,7 @@ impl MetadataImage {
                 .into(),
             );
         }
+        records.extend(self.users.records());
         for broker in self.brokers.values() {
             records.push(broker_record(broker).into());
         }

@@ -27,12 +27,6 @@ fn apply(image: &mut MetadataImage, record: impl Into<MetadataRecord>) {
 #[test]
 fn unused_records_are_kept_until_replaced_or_removed() {
     let mut image = MetadataImage::default();
-    let credential = |mechanism, iterations| UserScramCredentialRecord {
-        name: Str::from("ada"),
-        mechanism,
-        iterations,
-        ..UserScramCredentialRecord::default()
-    };
     let rule = |id| AccessControlEntryRecord {
         id: Uuid([id; 16]),
         ..AccessControlEntryRecord::default()
@@ -45,9 +39,6 @@ fn unused_records_are_kept_until_replaced_or_removed() {
         controller_id,
         ..RegisterControllerRecord::default()
     };
-    apply(&mut image, credential(1, 4_096));
-    apply(&mut image, credential(1, 8_192));
-    apply(&mut image, credential(2, 4_096));
     apply(&mut image, rule(1));
     apply(&mut image, rule(2));
     apply(&mut image, token("a"));
@@ -58,29 +49,18 @@ fn unused_records_are_kept_until_replaced_or_removed() {
         controller(1).into(),
         rule(1).into(),
         rule(2).into(),
-        credential(1, 8_192).into(),
-        credential(2, 4_096).into(),
         token("a").into(),
         token("b").into(),
     ];
     assert_eq!(image.records(), expected);
 
-    let name = Str::from("ada");
-    apply(
-        &mut image,
-        RemoveUserScramCredentialRecord { name, mechanism: 1 },
-    );
     let id = Uuid([1; 16]);
     apply(&mut image, RemoveAccessControlEntryRecord { id });
     let token_id = Str::from("a");
     apply(&mut image, RemoveDelegationTokenRecord { token_id });
     let controller_id = 1;
     apply(&mut image, UnregisterControllerRecord { controller_id });
-    let expected: Vec<MetadataRecord> = vec![
-        rule(2).into(),
-        credential(2, 4_096).into(),
-        token("b").into(),
-    ];
+    let expected: Vec<MetadataRecord> = vec![rule(2).into(), token("b").into()];
     assert_eq!(image.records(), expected);
 }
 
@@ -130,4 +110,28 @@ fn replication_fields_of_a_partition_are_kept() {
     let topic_name = Str::default();
     apply(&mut image, ClearElrRecord { topic_name });
     assert!(state(&image, "t2").eligible_leaders.is_empty());
+}
+
+#[test]
+fn a_user_has_one_credential_for_each_mechanism() {
+    let mut image = MetadataImage::default();
+    let credential = |mechanism, iterations| UserScramCredentialRecord {
+        name: Str::from("ada"),
+        mechanism,
+        iterations,
+        ..UserScramCredentialRecord::default()
+    };
+    apply(&mut image, credential(1, 4_096));
+    apply(&mut image, credential(1, 8_192));
+    apply(&mut image, credential(2, 4_096));
+    let expected: [MetadataRecord; 2] = [credential(1, 8_192).into(), credential(2, 4_096).into()];
+    assert_eq!(image.records(), expected);
+    for mechanism in [1, 2] {
+        let name = Str::from("ada");
+        apply(
+            &mut image,
+            RemoveUserScramCredentialRecord { name, mechanism },
+        );
+    }
+    assert_eq!(image, MetadataImage::default());
 }

@@ -1,4 +1,4 @@
-//! Records that this build doesn't use yet: controllers, access control, credentials and delegation tokens. They are kept
+//! Records that this build doesn't use yet: controllers, access control and delegation tokens. They are kept
 //! so that a snapshot has everything that the log had.
 //!
 //! Invariant: there is one record for each thing that a record can replace or remove, and it is the latest.
@@ -16,7 +16,6 @@ use super::written_version;
 enum Subject {
     Controller(i32),
     AccessControl(Uuid),
-    Credential(Str, i8),
     DelegationToken(Str),
 }
 
@@ -30,9 +29,6 @@ impl UnusedRecords {
         let subject = match record {
             MetadataRecord::RegisterController(fields) => Subject::Controller(fields.controller_id),
             MetadataRecord::AccessControlEntry(fields) => Subject::AccessControl(fields.id),
-            MetadataRecord::UserScramCredential(fields) => {
-                Subject::Credential(fields.name.detached(), fields.mechanism)
-            }
             MetadataRecord::DelegationToken(fields) => {
                 Subject::DelegationToken(fields.token_id.detached())
             }
@@ -41,9 +37,6 @@ impl UnusedRecords {
             }
             MetadataRecord::RemoveAccessControlEntry(fields) => {
                 return self.remove(&Subject::AccessControl(fields.id));
-            }
-            MetadataRecord::RemoveUserScramCredential(fields) => {
-                return self.remove(&Subject::Credential(fields.name.clone(), fields.mechanism));
             }
             MetadataRecord::RemoveDelegationToken(fields) => {
                 return self.remove(&Subject::DelegationToken(fields.token_id.clone()));

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, IoSlice};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -17,6 +17,10 @@ use super::no_descriptor::mark;
 use super::{Disk, DiskFile, Entry, SystemFile};
 #[cfg(target_os = "linux")]
 use crate::limits::CACHE_SAMPLE_BYTES;
+
+/// Only the owner may use new files and directories. They hold records and the keys of users, and no ACL protects them there.
+const FILE_MODE: u32 = 0o600;
+const DIR_MODE: u32 = 0o700;
 
 /// The real disk: the machine's file systems.
 #[derive(Debug, Clone, Copy, Default)]
@@ -145,13 +149,16 @@ impl Disk for RealDisk {
             .write(true)
             .create(create)
             .truncate(false)
+            .mode(FILE_MODE)
             .open(path)
             .map_err(|error| mark_full(mark(error)))?;
         Ok(Arc::new(RealFile(Arc::new(file))))
     }
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
-        std::fs::create_dir_all(path).map_err(mark_full)
+        let mut builder = std::fs::DirBuilder::new();
+        let created = builder.recursive(true).mode(DIR_MODE).create(path);
+        created.map_err(mark_full)
     }
 
     fn list(&self, path: &Path) -> io::Result<Vec<Entry>> {

@@ -5,6 +5,7 @@ use std::io::{self, BufReader, Read};
 use std::path::Path;
 
 use bytes::Bytes;
+use mainstem_broker::redacted;
 use mainstem_client::when::rfc3339;
 use mainstem_protocol::DecodeError;
 use mainstem_protocol::batch::{
@@ -179,7 +180,7 @@ fn decoded(record: &RecordRef<'_>, kind: RecordKind) -> Result<Option<Fields>, D
         RecordKind::Records => return Ok(None),
         RecordKind::ClusterMetadata => {
             let value = MetadataRecord::decode_value(value.unwrap_or_default())?;
-            (None, Some(format!("{value:?}")))
+            (None, Some(format!("{:?}", redacted(value))))
         }
         RecordKind::ConsumerOffsets => {
             let key = GroupKey::decode_key(key)?;

@@ -3,7 +3,7 @@
 //! Each row: the property, why it has no effect (if so), and its description.
 
 use super::super::super::BrokerDoc;
-use super::reasons::{ONE_DIRECTORY, ONE_NODE, PARKED, SECURITY, THREADS};
+use super::reasons::{ONE_DIRECTORY, ONE_NODE, PARKED, THREADS};
 use super::{honoured, not_yet, partly};
 
 #[rustfmt::skip]
@@ -11,7 +11,7 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     honoured("advertised.listeners", "Addresses that clients use to connect, if they differ from `listeners`."),
     not_yet("alter.log.dirs.replication.quota.window.num", ONE_DIRECTORY, "Number of samples used to throttle moves between data directories."),
     not_yet("alter.log.dirs.replication.quota.window.size.seconds", ONE_DIRECTORY, "Length of a sample used to throttle moves between data directories, in seconds."),
-    not_yet("connection.failed.authentication.delay.ms", SECURITY, "How long to wait before closing a connection that failed to authenticate, in milliseconds."),
+    honoured("connection.failed.authentication.delay.ms", "How long to wait before closing a connection that failed to authenticate, in milliseconds."),
     honoured("connections.max.idle.ms", "Close a connection that has been idle for this long, in milliseconds."),
     honoured("controller.quota.window.num", "Number of samples used to throttle topic changes."),
     honoured("controller.quota.window.size.seconds", "Length of a sample used to throttle topic changes, in seconds."),

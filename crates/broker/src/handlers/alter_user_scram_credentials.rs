@@ -1,0 +1,89 @@
+//! AlterUserScramCredentials (key 51): creates, replaces and deletes the credentials of users (KIP-554).
+
+use std::collections::BTreeSet;
+
+use mainstem_access::{AuditAction, AuditEvent, Surface};
+use mainstem_metadata::control::{UserChange, alter_users};
+use mainstem_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
+use mainstem_protocol::messages::{
+    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
+};
+use mainstem_protocol::{ErrorCode, Str};
+use mainstem_security::sasl::ScramHash;
+
+use crate::context::{RequestContext, Staged};
+
+/// Memory for one user of the response, besides the name.
+const ENTRY_BYTES: usize = 384;
+
+pub(crate) async fn handle(
+    cx: RequestContext,
+    request: AlterUserScramCredentialsRequest,
+) -> Staged<AlterUserScramCredentialsResponse> {
+    Staged::pending(async move {
+        let bytes = names(&request).map(|name| ENTRY_BYTES + name.len());
+        if !cx.budget.take(bytes.sum()).await {
+            return AlterUserScramCredentialsResponse::default();
+        }
+        let users: BTreeSet<Str> = names(&request).cloned().collect();
+        cx.budget.pause();
+        let controller = &cx.node.controller;
+        let decided = controller.change(move |image| alter_users(image, &request));
+        let outcomes = match decided.await {
+            Ok(outcomes) => outcomes,
+            Err(code) => return response(users.into_iter().map(|user| result(user, code, None))),
+        };
+        response(outcomes.into_iter().map(|(user, outcome)| match outcome {
+            Ok(change) => {
+                note(&cx, &user, change);
+                result(user, ErrorCode::None, None)
+            }
+            Err(error) => result(user, error.code(), Some(error.to_string())),
+        }))
+    })
+}
+
+fn names(request: &AlterUserScramCredentialsRequest) -> impl Iterator<Item = &Str> {
+    let deleted = request.deletions.iter().map(|deletion| &deletion.name);
+    deleted.chain(request.upsertions.iter().map(|upsertion| &upsertion.name))
+}
+
+/// Audits a change. A connection that has changed its own password stays open.
+fn note(cx: &RequestContext, user: &str, change: UserChange) {
+    if let Some(used) = &cx.credential {
+        used.follow_change(user, cx.node.metadata.load().users());
+    }
+    let text = |hash: ScramHash| Some(hash.name().to_owned());
+    let (what, before, after) = match change {
+        UserChange::Created(hash) => ("user.create", None, text(hash)),
+        UserChange::Replaced(hash) => ("user.password", text(hash), text(hash)),
+        UserChange::Deleted(hash) => ("user.delete", text(hash), None),
+    };
+    cx.node.audit.record(AuditEvent {
+        caller: cx.caller.clone(),
+        surface: Surface::Kafka,
+        action: AuditAction::Changed {
+            what,
+            name: user.to_owned(),
+            before,
+            after,
+        },
+    });
+}
+
+fn result(user: Str, code: ErrorCode, message: Option<String>) -> AlterUserScramCredentialsResult {
+    AlterUserScramCredentialsResult {
+        user,
+        error_code: code.code(),
+        error_message: message.map(Str::from),
+    }
+}
+
+fn response(
+    results: impl Iterator<Item = AlterUserScramCredentialsResult>,
+) -> AlterUserScramCredentialsResponse {
+    AlterUserScramCredentialsResponse {
+        results: results.collect(),
+        throttle_time_ms: 0,
+    }
+}

@@ -1,0 +1,61 @@
+//! The node's [`Authority`]: products ask it about passwords and permissions.
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use mainstem_access::{
+    AuditEvent, Authority, Caller, Login, LoginFuture, Operation, Principal, Resource,
+};
+use mainstem_metadata::MetadataImage;
+use mainstem_stdx::Secret;
+
+use crate::audit::Audit;
+use crate::logins::Passwords;
+use crate::node::Node;
+
+/// It doesn't hold the whole node, because the node's directory must be unlocked after a stop.
+#[derive(Debug)]
+pub(super) struct NodeAuthority {
+    metadata: Arc<ArcSwap<MetadataImage>>,
+    passwords: Arc<Passwords>,
+    audit: Arc<Audit>,
+    has_authorizer: bool,
+}
+
+impl NodeAuthority {
+    pub(super) fn of(node: &Node) -> Self {
+        Self {
+            metadata: node.metadata.clone(),
+            passwords: node.passwords.clone(),
+            audit: node.audit.clone(),
+            has_authorizer: node.config.has_authorizer(),
+        }
+    }
+}
+
+impl Authority for NodeAuthority {
+    fn log_in<'a>(&'a self, user: &'a str, password: &'a Secret) -> LoginFuture<'a> {
+        Box::pin(async move {
+            let users = self.metadata.load().users().clone();
+            let credential = self.passwords.check(&users, user, password).await?;
+            Some(Login {
+                principal: Principal::user(user),
+                stamp: credential.stamp(),
+            })
+        })
+    }
+
+    fn is_current(&self, login: &Login) -> bool {
+        let image = self.metadata.load();
+        let mut credentials = image.users().credentials(login.principal.name());
+        credentials.any(|credential| credential.stamp() == login.stamp)
+    }
+
+    fn allows(&self, caller: &Caller, _: Operation, _: Resource<'_>) -> bool {
+        !self.has_authorizer || caller.principal.is_node()
+    }
+
+    fn audit(&self, event: AuditEvent) {
+        self.audit.record(event);
+    }
+}

@@ -1,0 +1,48 @@
+//! What the rest of the binary may ask a running node about logins.
+
+use std::sync::{Arc, mpsc};
+
+use mainstem_access::Authority;
+use mainstem_metadata::control::Decision;
+use mainstem_metadata::{MetadataImage, credential_record};
+use mainstem_protocol::ErrorCode;
+use mainstem_security::sasl::ScramUser;
+
+use super::RunningNode;
+use super::authority::NodeAuthority;
+use crate::logins::OwnLogin;
+
+impl RunningNode {
+    /// How the node's own products log in. `None` if they need no login, and use [`RunningNode::kafka_address`].
+    pub fn own_login(&self) -> Option<OwnLogin> {
+        self.own_login.clone()
+    }
+
+    /// The node's users, ACLs and audit log. `None` if the node has no logins.
+    pub fn authority(&self) -> Option<Arc<dyn Authority>> {
+        let has_logins = self.node.config.has_logins();
+        has_logins.then(|| Arc::new(NodeAuthority::of(&self.node)) as _)
+    }
+
+    /// Whether the user has a SCRAM credential.
+    pub fn has_user(&self, name: &str) -> bool {
+        let image = self.node.metadata.load();
+        image.users().credentials(name).next().is_some()
+    }
+
+    /// Creates or replaces credentials, all or none. Blocks until they are on disk.
+    ///
+    /// Example: `node.set_users(&ScramUser::with_password("admin", &password))`.
+    pub fn set_users(&self, users: &[ScramUser]) -> Result<(), ErrorCode> {
+        let record = |user: &ScramUser| credential_record(&user.name, &user.credential);
+        let records = users.iter().map(record).collect();
+        let decide = |_: &MetadataImage| Decision {
+            records,
+            response: (),
+        };
+        let (controller, (sender, receiver)) = (self.node.controller.clone(), mpsc::channel());
+        let change = async move { sender.send(controller.change(decide).await) };
+        self.control.handle.spawn(change);
+        receiver.recv().unwrap_or(Err(ErrorCode::NotController))
+    }
+}

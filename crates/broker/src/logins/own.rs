@@ -1,0 +1,38 @@
+//! The login of the node's own products. See `docs/adr/0019-the-own-listener.md`.
+
+use std::net::{IpAddr, SocketAddr};
+
+use mainstem_access::{Caller, Principal};
+use mainstem_security::sasl::{PlainMessage, Refusal, equal_secrets, random_token};
+use mainstem_stdx::Secret;
+
+/// The address and the credentials for the node's own listener. It speaks SASL_PLAINTEXT with PLAIN.
+#[derive(Clone, Debug)]
+pub struct OwnLogin {
+    pub address: SocketAddr,
+    pub user: String,
+    /// New with every start, and only in this process's memory.
+    pub password: Secret,
+}
+
+impl OwnLogin {
+    pub(crate) fn new(address: SocketAddr) -> Self {
+        Self {
+            address,
+            user: "mainstem".to_owned(),
+            password: random_token(),
+        }
+    }
+
+    /// The caller that the connection acts as: the one in the authzid, or else the node.
+    pub(crate) fn check(&self, message: &PlainMessage, peer: IpAddr) -> Result<Caller, Refusal> {
+        let (given, expected) = (message.password.reveal(), self.password.reveal());
+        if !equal_secrets(given.as_bytes(), expected.as_bytes()) || message.user != self.user {
+            return Err(Refusal::Credentials);
+        }
+        match message.authzid.as_str() {
+            "" => Ok(Caller::new(Principal::node(), peer)),
+            caller => Caller::parse(caller).ok_or(Refusal::Malformed("the authzid isn't a caller")),
+        }
+    }
+}

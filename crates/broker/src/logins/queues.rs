@@ -1,0 +1,88 @@
+//! Lets each address have one password checked at a time. A flood from one address then delays another by a single check.
+
+use std::collections::HashMap;
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::limits::{PASSWORD_ADDRESSES_MAX, PASSWORDS_PER_ADDRESS_MAX};
+
+type Turn = Arc<tokio::sync::Mutex<()>>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("too many passwords wait to be checked")]
+pub(crate) struct Busy;
+
+/// The turn of each address, and how many logins have or await it.
+#[derive(Debug, Default)]
+pub(super) struct AddressQueues(Mutex<HashMap<IpAddr, (Turn, usize)>>);
+
+/// A login's place in the queue of its address.
+pub(super) struct Place<'a> {
+    queues: &'a AddressQueues,
+    network: IpAddr,
+    turn: Turn,
+}
+
+impl AddressQueues {
+    pub(super) fn join(&self, address: IpAddr) -> Result<Place<'_>, Busy> {
+        let network = match address.to_canonical() {
+            // One machine can use all addresses of a /64.
+            IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+            address => address,
+        };
+        let mut queues = self.lock();
+        if queues.len() >= PASSWORD_ADDRESSES_MAX && !queues.contains_key(&network) {
+            return Err(Busy);
+        }
+        let (turn, length) = queues.entry(network).or_default();
+        if *length >= PASSWORDS_PER_ADDRESS_MAX {
+            return Err(Busy);
+        }
+        *length += 1;
+        Ok(Place {
+            queues: self,
+            network,
+            turn: turn.clone(),
+        })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<IpAddr, (Turn, usize)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Place<'_> {
+    pub(super) async fn turn(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.turn.lock().await
+    }
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        let mut queues = self.queues.lock();
+        match queues.get_mut(&self.network) {
+            Some((_, length @ 2..)) => *length -= 1,
+            _ => drop(queues.remove(&self.network)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_flood_fills_only_the_queue_of_its_own_network() {
+        let queues = AddressQueues::default();
+        let join = |address: &str| queues.join(address.parse().unwrap());
+        let flood = (0..1_000).filter_map(|host| join(&format!("2001:db8::{host}")).ok());
+        let flood: Vec<_> = flood.collect();
+        assert_eq!(flood.len(), PASSWORDS_PER_ADDRESS_MAX);
+        let turn = flood[0].turn().await;
+        assert!(flood[1].turn.try_lock().is_err());
+        assert!(join("10.0.0.1").unwrap().turn.try_lock().is_ok());
+        drop(turn);
+        drop(flood);
+        assert!(queues.lock().is_empty());
+    }
+}

@@ -1,0 +1,99 @@
+//! The tokens of one login, from the first to the last. It knows neither frames nor requests.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use mainstem_access::{Caller, Principal};
+use mainstem_security::sasl::{
+    ClientFirst, Mechanism, PlainMessage, Refusal, ScramCredential, ScramHash, ScramServer,
+    equal_secrets,
+};
+
+use super::Failure;
+use crate::config::Offer;
+use crate::logins::{Sasl, UsedCredential};
+use crate::node::Node;
+
+pub(super) struct Exchange {
+    pub(super) offer: Offer,
+    /// Who the client claims to be. Empty until it has sent a name.
+    pub(super) user: String,
+    peer: IpAddr,
+    /// Set after SCRAM's first message.
+    scram: Option<ScramServer>,
+}
+
+/// Who the client has proved to be.
+pub(super) struct Identity {
+    pub(super) caller: Caller,
+    /// `None` if the password can't change while the node runs.
+    pub(super) credential: Option<Arc<UsedCredential>>,
+}
+
+/// The token to send, and the identity if that token is the last.
+type Stepped = Result<(Vec<u8>, Option<Identity>), Failure>;
+
+impl Exchange {
+    pub(super) fn new(offer: Offer, peer: IpAddr) -> Self {
+        Self {
+            offer,
+            user: String::new(),
+            peer,
+            scram: None,
+        }
+    }
+
+    pub(super) async fn step(&mut self, node: &Node, sasl: &Sasl, token: &[u8]) -> Stepped {
+        match self.offer.mechanism {
+            Mechanism::Plain => Ok((Vec::new(), Some(self.plain(node, sasl, token).await?))),
+            Mechanism::Scram(hash) => self.scram(node, hash, token),
+        }
+    }
+
+    fn scram(&mut self, node: &Node, hash: ScramHash, token: &[u8]) -> Stepped {
+        if let Some(server) = self.scram.take() {
+            let signature = server.finish(token)?;
+            let credential = Arc::new(server.credential().clone());
+            return Ok((signature, Some(self.identity(Some(credential)))));
+        }
+        let first = ClientFirst::parse(token)?;
+        self.user = first.user().to_owned();
+        let image = node.metadata.load();
+        let credential = node.passwords.credential(image.users(), &self.user, hash);
+        let (server, challenge) = ScramServer::challenge(first, (*credential).clone());
+        self.scram = Some(server);
+        Ok((challenge, None))
+    }
+
+    async fn plain(&mut self, node: &Node, sasl: &Sasl, token: &[u8]) -> Result<Identity, Failure> {
+        let message = PlainMessage::parse(token)?;
+        self.user.clone_from(&message.user);
+        if let Some(own) = &sasl.own {
+            return Ok(Identity {
+                caller: own.check(&message, self.peer)?,
+                credential: None,
+            });
+        }
+        if message.is_for_another() {
+            return Err(Refusal::OtherIdentity.into());
+        }
+        let listed = sasl.settings.listed_users.get(&message.user);
+        // A message can't have an empty password, so nothing matches for a user that isn't listed.
+        let expected = listed.map_or("", |password| password.reveal());
+        if equal_secrets(expected.as_bytes(), message.password.reveal().as_bytes()) {
+            return Ok(self.identity(None));
+        }
+        let users = node.metadata.load().users().clone();
+        let passwords = &node.passwords;
+        let check = passwords.check_from(self.peer, &users, &self.user, &message.password);
+        let credential = check.await?.ok_or(Refusal::Credentials)?;
+        Ok(self.identity(Some(credential)))
+    }
+
+    fn identity(&self, credential: Option<Arc<ScramCredential>>) -> Identity {
+        Identity {
+            caller: Caller::new(Principal::user(&self.user), self.peer),
+            credential: credential.map(|used| Arc::new(UsedCredential::new(&self.user, used))),
+        }
+    }
+}
