@@ -1,21 +1,287 @@
-//! The operations that a client may perform. There is no authorizer yet, so every client may do everything, as in Apache Kafka without one. The bits
-//! are those of `AclOperation` (KIP-430).
+//! Applies ACLs to requests. A handler states its operation with [`Access::to`], and checks each resource with the result.
+//!
+//! Invariants:
+//! - Every check uses the current ACLs, so a revoked right is gone even for a parked request.
+//! - Without an authorizer, and for super users, a check only tests an `Option`.
 
-/// The value if the client didn't request its operations.
+mod decisions;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use arc_swap::ArcSwap;
+use mainstem_access::{
+    AuditAction, AuditEvent, Caller, Operation, Policy, Resource, ResourceType, Surface,
+};
+use mainstem_metadata::{ConfigResource, MetadataImage};
+use mainstem_protocol::{ErrorCode, Str};
+
+use crate::audit::Audit;
+use crate::limits::AUDITED_DENIALS_MAX;
+use crate::partitions::TopicKey;
+use decisions::Decisions;
+
+/// The value of the operation bits if the client didn't request them (KIP-430).
 pub(crate) const NOT_REQUESTED: i32 = i32::MIN;
-/// Read, write, create, delete, alter, describe, describe and alter configurations.
-pub(crate) const TOPIC: i32 =
-    1 << 3 | 1 << 4 | 1 << 5 | 1 << 6 | 1 << 7 | 1 << 8 | 1 << 10 | 1 << 11;
-/// Read, delete, describe, describe and alter configurations.
-pub(crate) const GROUP: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
-/// Create, alter, describe, cluster action, describe and alter configurations, idempotent write.
-pub(crate) const CLUSTER: i32 = 1 << 5 | 1 << 7 | 1 << 8 | 1 << 9 | 1 << 10 | 1 << 11 | 1 << 12;
 
-/// The bits, if the client requested them.
-pub(crate) fn if_requested(is_requested: bool, operations: i32) -> i32 {
-    if is_requested {
-        operations
-    } else {
-        NOT_REQUESTED
+/// Decides with the ACLs in the metadata.
+#[derive(Debug)]
+pub(crate) struct Authorizer {
+    policy: Policy,
+    metadata: Arc<ArcSwap<MetadataImage>>,
+    audit: Arc<Audit>,
+}
+
+impl Authorizer {
+    /// `None` without a policy: then everyone may do everything.
+    pub(crate) fn new(
+        policy: Option<Policy>,
+        metadata: &Arc<ArcSwap<MetadataImage>>,
+        audit: &Arc<Audit>,
+    ) -> Option<Arc<Self>> {
+        if policy.is_none() && !metadata.load().acls().is_empty() {
+            tracing::warn!(
+                "the cluster has ACLs, but they have no effect: set authorizer.class.name"
+            );
+        }
+        let (metadata, audit) = (metadata.clone(), audit.clone());
+        Some(Arc::new(Self {
+            policy: policy?,
+            metadata,
+            audit,
+        }))
     }
+
+    /// Doesn't write an audit event.
+    pub(crate) fn allows(
+        &self,
+        caller: &Caller,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool {
+        let image = self.metadata.load();
+        self.policy
+            .decide(image.acls().index(), caller, operation, resource)
+            .is_allowed()
+    }
+}
+
+/// Keeps the decisions of a connection from one request to the next.
+#[derive(Debug, Default)]
+pub(crate) struct ConnectionAccess(Option<Arc<Decisions>>);
+
+impl ConnectionAccess {
+    pub(crate) fn for_request(
+        &mut self,
+        authorizer: Option<&Arc<Authorizer>>,
+        caller: &Caller,
+    ) -> Access {
+        let Some(authorizer) = authorizer.filter(|it| !it.policy.is_super_user(&caller.principal))
+        else {
+            return Access(None);
+        };
+        // A login changes the caller.
+        self.0.take_if(|decisions| decisions.caller != *caller);
+        let decisions = self
+            .0
+            .get_or_insert_with(|| Arc::new(Decisions::new(authorizer.clone(), caller.clone())));
+        Access(Some(Arc::new(Restricted {
+            decisions: decisions.clone(),
+            has_asked: AtomicBool::new(false),
+            denials: AtomicUsize::new(0),
+        })))
+    }
+}
+
+/// What the caller of a request may do.
+#[derive(Clone, Debug)]
+pub(crate) struct Access(Option<Arc<Restricted>>);
+
+#[derive(Debug)]
+struct Restricted {
+    decisions: Arc<Decisions>,
+    has_asked: AtomicBool,
+    denials: AtomicUsize,
+}
+
+impl Access {
+    /// Starts to check an operation. An `each` handler must call this on every path, even if the request names no resource.
+    pub(crate) fn to(&self, operation: Operation) -> Check<'_> {
+        let restricted = self.0.as_deref();
+        if let Some(restricted) = restricted {
+            restricted.has_asked.store(true, Ordering::Relaxed);
+        }
+        Check {
+            restricted,
+            operation,
+        }
+    }
+
+    /// True if ACLs apply to the caller, and nothing has called [`Self::to`].
+    pub(crate) fn is_unchecked(&self) -> bool {
+        self.0
+            .as_ref()
+            .is_some_and(|restricted| !restricted.has_asked.load(Ordering::Relaxed))
+    }
+
+    /// The bits of the operations that the caller may perform on a resource (KIP-430).
+    pub(crate) fn operations(&self, is_requested: bool, resource: Resource<'_>) -> i32 {
+        if !is_requested {
+            return NOT_REQUESTED;
+        }
+        if resource.kind == ResourceType::Cluster && !self.to(Operation::Describe).allows(resource)
+        {
+            return 0;
+        }
+        let operations = resource.kind.operations().iter();
+        let allowed = operations.filter(|operation| self.to(**operation).allows(resource));
+        allowed.fold(0, |bits, operation| bits | 1 << operation.code())
+    }
+}
+
+/// Checks one operation. The methods that return an error code are for resources that the request names, and they audit a denial.
+#[derive(Clone, Copy, Debug)]
+#[must_use]
+pub(crate) struct Check<'a> {
+    /// `None` allows everything.
+    restricted: Option<&'a Restricted>,
+    operation: Operation,
+}
+
+impl Check<'_> {
+    pub(crate) fn cluster(self) -> Result<(), ErrorCode> {
+        self.require(Resource::CLUSTER)
+    }
+
+    pub(crate) fn topic(self, name: &str) -> Result<(), ErrorCode> {
+        self.require(Resource::topic(name))
+    }
+
+    pub(crate) fn group(self, name: &str) -> Result<(), ErrorCode> {
+        self.require(Resource::group(name))
+    }
+
+    pub(crate) fn transactional_id(self, name: &str) -> Result<(), ErrorCode> {
+        self.require(Resource::transactional_id(name))
+    }
+
+    /// ACLs have names, so an unknown id can't be allowed.
+    pub(crate) fn topic_key(self, key: &TopicKey) -> Result<(), ErrorCode> {
+        match (key, self.restricted) {
+            (_, None) => Ok(()),
+            (TopicKey::Name(name), _) => self.topic(name),
+            (TopicKey::Id(id), Some(restricted)) => {
+                let image = restricted.decisions.authorizer.metadata.load();
+                self.topic(
+                    &image
+                        .topic_by_id(*id)
+                        .ok_or(ErrorCode::UnknownTopicId)?
+                        .name,
+                )
+            }
+        }
+    }
+
+    /// The configurations of brokers, loggers and client metrics belong to the cluster.
+    pub(crate) fn configuration(self, resource_type: i8, name: &str) -> Result<(), ErrorCode> {
+        match resource_type {
+            ConfigResource::TOPIC => self.topic(name),
+            ConfigResource::GROUP => self.group(name),
+            _ => self.cluster(),
+        }
+    }
+
+    /// Allows everything to a caller who may perform `operation` on the cluster.
+    pub(crate) fn or_cluster(self, operation: Operation) -> Self {
+        let has_it = Self { operation, ..self }.allows(Resource::CLUSTER);
+        Self {
+            restricted: self.restricted.filter(|_| !has_it),
+            ..self
+        }
+    }
+
+    /// For filtering lists: a denial isn't audited.
+    pub(crate) fn allows(self, resource: Resource<'_>) -> bool {
+        self.restricted.is_none_or(|Restricted { decisions, .. }| {
+            decisions
+                .authorizer
+                .allows(&decisions.caller, self.operation, resource)
+        })
+    }
+
+    pub(crate) fn allows_any_topic(self) -> bool {
+        self.restricted.is_none_or(|Restricted { decisions, .. }| {
+            let Authorizer {
+                policy, metadata, ..
+            } = &*decisions.authorizer;
+            policy.allows_any(
+                metadata.load().acls().index(),
+                &decisions.caller,
+                self.operation,
+                ResourceType::Topic,
+            )
+        })
+    }
+
+    /// Removes the entries of a request that `check` denies, and returns them with their error codes.
+    pub(crate) fn take_denied<T>(
+        self,
+        entries: &mut Vec<T>,
+        check: impl Fn(Self, &T) -> Result<(), ErrorCode>,
+    ) -> Vec<(T, ErrorCode)> {
+        let mut denied = Vec::new();
+        if self.restricted.is_some() {
+            for entry in std::mem::take(entries) {
+                match check(self, &entry) {
+                    Ok(()) => entries.push(entry),
+                    Err(code) => denied.push((entry, code)),
+                }
+            }
+        }
+        denied
+    }
+
+    fn require(self, resource: Resource<'_>) -> Result<(), ErrorCode> {
+        let operation = self.operation;
+        let Some(Restricted {
+            decisions, denials, ..
+        }) = self.restricted
+        else {
+            return Ok(());
+        };
+        if decisions.allows(operation, resource) {
+            return Ok(());
+        }
+        if denials.fetch_add(1, Ordering::Relaxed) < AUDITED_DENIALS_MAX {
+            decisions.authorizer.audit.record(AuditEvent {
+                caller: decisions.caller.clone(),
+                surface: Surface::Kafka,
+                action: AuditAction::Denied {
+                    operation,
+                    kind: resource.kind,
+                    name: resource.name.to_owned(),
+                },
+            });
+        }
+        Err(match resource.kind {
+            ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
+            ResourceType::Group => ErrorCode::GroupAuthorizationFailed,
+            ResourceType::Cluster => ErrorCode::ClusterAuthorizationFailed,
+            ResourceType::TransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
+            ResourceType::DelegationToken | ResourceType::User => {
+                ErrorCode::DelegationTokenAuthorizationFailed
+            }
+        })
+    }
+}
+
+/// Apache Kafka's message for a denial. `None` for other codes.
+pub(crate) fn denial_message(code: ErrorCode) -> Option<Str> {
+    Some(Str::from_static(match code {
+        ErrorCode::TopicAuthorizationFailed => "Topic authorization failed.",
+        ErrorCode::GroupAuthorizationFailed => "Group authorization failed.",
+        ErrorCode::ClusterAuthorizationFailed => "Cluster authorization failed.",
+        ErrorCode::TransactionalIdAuthorizationFailed => "Transactional Id authorization failed.",
+        _ => return None,
+    }))
 }

@@ -13,6 +13,7 @@ use mainstem_protocol::{ErrorCode, Str};
 use tokio::task::JoinSet;
 
 use crate::audit::Auditor;
+use crate::authorization::Access;
 use crate::listeners::OpenListener;
 use crate::logins::UsedCredential;
 use crate::metrics::{Account, CoreCounters};
@@ -29,6 +30,7 @@ pub(crate) struct RequestContext {
     pub(crate) caller: Caller,
     /// The SCRAM credential that the caller logged in with.
     pub(crate) credential: Option<Arc<UsedCredential>>,
+    pub(crate) access: Access,
     pub(crate) client_id: Option<Str>,
     /// The client's address in Kafka's form, such as `/127.0.0.1`.
     pub(crate) client_host: Str,

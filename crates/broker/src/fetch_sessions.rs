@@ -12,6 +12,7 @@
 //! - All sessions together have at most [`SESSION_PARTITIONS_MAX`] partitions.
 //! - There are at most `max.incremental.fetch.session.cache.slots` sessions. If all slots are taken, a session that was idle for two minutes is
 //!   evicted. If there is none, the client gets no session.
+//! - A session belongs to a principal. For others, its id is unknown.
 //! - Partitions that had data move to the end of the order, so that none starves.
 
 use std::collections::{BTreeMap, HashMap};
@@ -19,6 +20,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use mainstem_access::Principal;
 use mainstem_protocol::messages::FetchRequest;
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 
@@ -74,10 +76,12 @@ pub(crate) enum Opened {
     Session(Arc<Mutex<Session>>, bool),
 }
 
+type Sessions = HashMap<(Principal, i32), Arc<Mutex<Session>>>;
+
 #[derive(Debug)]
 pub(crate) struct FetchSessions {
     slots: usize,
-    sessions: Mutex<HashMap<i32, Arc<Mutex<Session>>>>,
+    sessions: Mutex<Sessions>,
     held: Arc<AtomicUsize>,
 }
 
@@ -90,7 +94,7 @@ fn key_of(version: i16, name: &Str, id: Uuid) -> TopicKey {
 }
 
 /// The partitions listed in a request.
-fn named(version: i16, request: &FetchRequest) -> Vec<Wanted> {
+pub(crate) fn named(version: i16, request: &FetchRequest) -> Vec<Wanted> {
     let mut wanted = Vec::new();
     for topic in &request.topics {
         let key = key_of(version, &topic.topic, topic.topic_id);
@@ -134,14 +138,16 @@ impl FetchSessions {
     /// Finds or starts the session of a request. `new_id` is a random id for a new session.
     pub(crate) fn open(
         &self,
+        owner: &Principal,
         version: i16,
         request: &FetchRequest,
         new_id: i32,
     ) -> Result<Opened, SessionError> {
         let mut sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
         let (id, epoch) = (request.session_id, request.session_epoch);
+        let key = |id| (owner.clone(), id);
         if epoch == FINAL_EPOCH || epoch == INITIAL_EPOCH {
-            sessions.remove(&id);
+            sessions.remove(&key(id));
             let wanted = each_once(named(version, request));
             let fits = self.fits(wanted.len());
             if epoch == FINAL_EPOCH || wanted.is_empty() || !fits || !self.make_room(&mut sessions)
@@ -149,7 +155,7 @@ impl FetchSessions {
                 return Ok(Opened::Full(wanted));
             }
             let mut id = new_id.wrapping_abs().max(1);
-            while sessions.contains_key(&id) {
+            while sessions.contains_key(&key(id)) {
                 id = id.wrapping_add(1).wrapping_abs().max(1);
             }
             let session = Arc::new(Mutex::new(Session::new(
@@ -158,11 +164,11 @@ impl FetchSessions {
                 wanted,
                 self.held.clone(),
             )));
-            sessions.insert(id, session.clone());
+            sessions.insert(key(id), session.clone());
             return Ok(Opened::Session(session, false));
         }
         let session = sessions
-            .get(&id)
+            .get(&key(id))
             .cloned()
             .ok_or(SessionError(ErrorCode::FetchSessionIdNotFound))?;
         let added: usize = request
@@ -172,7 +178,7 @@ impl FetchSessions {
             .sum();
         if !self.fits(added) {
             // The client starts again with a full request.
-            sessions.remove(&id);
+            sessions.remove(&key(id));
             return Err(SessionError(ErrorCode::FetchSessionIdNotFound));
         }
         drop(sessions);
@@ -183,29 +189,29 @@ impl FetchSessions {
         };
         if is_empty {
             let mut sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
-            sessions.remove(&id);
+            sessions.remove(&key(id));
             return Ok(Opened::Full(each_once(named(version, request))));
         }
         Ok(Opened::Session(session, true))
     }
 
     /// Ends a session whose id the client never got.
-    pub(crate) fn close(&self, id: i32) {
+    pub(crate) fn close(&self, owner: &Principal, id: i32) {
         let mut sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
-        sessions.remove(&id);
+        sessions.remove(&(owner.clone(), id));
     }
 
     fn fits(&self, partitions: usize) -> bool {
         self.held.load(Ordering::Relaxed).saturating_add(partitions) <= SESSION_PARTITIONS_MAX
     }
 
-    fn make_room(&self, sessions: &mut HashMap<i32, Arc<Mutex<Session>>>) -> bool {
+    fn make_room(&self, sessions: &mut Sessions) -> bool {
         if sessions.len() < self.slots {
             return true;
         }
         let silent = sessions.iter().filter_map(|(id, session)| {
             let last_used = session.try_lock().ok()?.last_used;
-            (last_used.elapsed() > EVICTABLE_AFTER).then_some((last_used, *id))
+            (last_used.elapsed() > EVICTABLE_AFTER).then_some((last_used, id.clone()))
         });
         match silent.min() {
             Some((_, id)) => sessions.remove(&id).is_some(),

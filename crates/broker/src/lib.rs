@@ -45,7 +45,8 @@ mod wakeups;
 mod warnings;
 
 pub use config::{
-    Durability, Listener, ListenerError, NodeConfig, Properties, PropertyError, SecurityProtocol,
+    Durability, Listener, ListenerError, NodeConfig, Properties, PropertyError,
+    STANDARD_AUTHORIZER, SecurityProtocol,
 };
 pub use contract::{Breach, CatchUp, ContractChecker, RecordCheck};
 pub use format::{FormatError, NewNode, format, random_id};

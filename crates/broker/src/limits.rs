@@ -194,6 +194,10 @@ pub const METRICS_PAGE_BYTES_MAX: usize = 32 << 20;
 pub const METRICS_PAGES_MAX: usize = 4;
 /// Pairs of a client id and a topic that `/metrics` shows.
 pub const METRICS_CLIENTS_MAX: usize = 2_000;
+/// Memory for the cached ACL decisions of a connection.
+pub(crate) const DECISION_CACHE_BYTES_MAX: usize = 16 * 1024;
+/// Denials of one request that reach the audit log.
+pub(crate) const AUDITED_DENIALS_MAX: usize = 32;
 /// `/metrics` cuts longer client ids.
 pub const METRICS_CLIENT_ID_BYTES_MAX: usize = 128;
 /// A client leaves `/metrics` after this time without traffic.

@@ -15,6 +15,7 @@ use mainstem_protocol::{ErrorCode, Str};
 use tokio::sync::SetOnce;
 
 use crate::audit::Audit;
+use crate::authorization::Authorizer;
 use crate::compaction::CompactionState;
 use crate::config::{NodeConfig, Properties, check_change, effective};
 use crate::connection_limits::Connections;
@@ -48,6 +49,8 @@ pub(crate) struct Node {
     pub(crate) metadata: Arc<ArcSwap<MetadataImage>>,
     pub(crate) partitions: Arc<Partitions>,
     pub(crate) sync: Arc<SyncQueue>,
+    /// `None` if ACLs are off.
+    pub(crate) authorizer: Option<Arc<Authorizer>>,
     pub(crate) controller: Controller,
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) transactions: Arc<TransactionCoordinator>,

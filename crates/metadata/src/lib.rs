@@ -9,7 +9,7 @@ mod image;
 pub mod limits;
 
 pub use image::{
-    AUDIT_TOPIC, AppliedQuota, ApplyError, Broker, Changed, ClientQuotas, ConfigResource, Endpoint,
-    EntityName, METADATA_TOPIC, MetadataImage, OffsetAndEpoch, PartitionState, QuotaEntity,
-    QuotaKey, Topic, Users, credential_record, is_internal, redacted,
+    AUDIT_TOPIC, Acls, AppliedQuota, ApplyError, Broker, Changed, ClientQuotas, ConfigResource,
+    Endpoint, EntityName, METADATA_TOPIC, MetadataImage, OffsetAndEpoch, PartitionState,
+    QuotaEntity, QuotaKey, Topic, Users, credential_record, is_internal, read_acl, redacted,
 };

@@ -6,6 +6,8 @@ pub const TOPIC_NAME_BYTES_MAX: usize = 249;
 pub const PARTITIONS_PER_REQUEST_MAX: i32 = 10_000;
 /// Most records that one request may need. Each topic, property, partition and credential takes one.
 pub const RECORDS_PER_REQUEST_MAX: usize = 10_000;
+/// Most ACLs that one request may create or delete.
+pub const ACLS_PER_REQUEST_MAX: usize = 10_000;
 /// Number of producer ids in a block, which a broker reserves at once.
 pub const PRODUCER_ID_BLOCK: i64 = 1_000;
 /// Longest name of a new user. Every message of its login must fit in a small frame.

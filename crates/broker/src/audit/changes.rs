@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_access::AuditAction;
 use mainstem_metadata::config::broker_config;
-use mainstem_metadata::{Changed, ConfigResource, MetadataImage, QuotaEntity, Topic};
+use mainstem_metadata::{Changed, ConfigResource, MetadataImage, QuotaEntity, Topic, read_acl};
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::{ConfigRecord, MetadataRecord};
 
@@ -74,6 +74,24 @@ fn summary(image: &MetadataImage, topic: &Topic) -> String {
 fn of_record(before: &MetadataImage, record: &MetadataRecord) -> Option<AuditAction> {
     match record {
         MetadataRecord::Config(config) => of_config(before, config),
+        MetadataRecord::AccessControlEntry(entry) => {
+            let acl = read_acl(entry)?;
+            Some(changed(
+                "acl.create",
+                acl.principal.as_str(),
+                None,
+                Some(acl.to_string()),
+            ))
+        }
+        MetadataRecord::RemoveAccessControlEntry(entry) => {
+            let acl = before.acls().get(entry.id)?;
+            Some(changed(
+                "acl.delete",
+                acl.principal.as_str(),
+                Some(acl.to_string()),
+                None,
+            ))
+        }
         MetadataRecord::FeatureLevel(feature) => {
             let [old, new] = [before.feature(&feature.name), feature.feature_level]
                 .map(|level| Some(level.to_string()));

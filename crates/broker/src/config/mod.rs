@@ -1,5 +1,6 @@
 //! The node's configuration: Kafka's properties from a file and from options, and the settings that follow from them.
 
+mod authorizer;
 mod changing;
 mod dynamic;
 mod java;
@@ -22,6 +23,7 @@ use mainstem_storage::{CompressionPolicy, LogConfig};
 
 use crate::pages::Pages;
 
+pub use authorizer::STANDARD_AUTHORIZER;
 pub(crate) use changing::check_change;
 pub(crate) use dynamic::{dynamic_configs, effective, note_endpoints};
 pub(crate) use listeners::listener_text;

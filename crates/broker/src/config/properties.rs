@@ -11,7 +11,9 @@ use mainstem_metadata::config::{
 use mainstem_protocol::Str;
 use mainstem_storage::RecordValidation;
 
-use super::{Durability, ListenerError, SaslError, SaslSettings, java, listeners, unsupported};
+use super::{
+    Durability, ListenerError, SaslError, SaslSettings, authorizer, java, listeners, unsupported,
+};
 
 /// Mainstem's own properties, with their possible values.
 const OWN: [(&str, &[&str]); 3] = [
@@ -122,6 +124,8 @@ impl Properties {
                     choices,
                 }));
             }
+        } else if let Some(checked) = authorizer::check(name, value) {
+            checked.map_err(refuse)?;
         } else if matches!(name, "audit.retention.ms" | "audit.retention.bytes") {
             check_type(name, ValueType::Long, value).map_err(refuse)?;
         } else if let Some(row) = definition(name) {

@@ -100,7 +100,7 @@ fn unsupported_settings_that_would_be_dangerous_to_ignore_are_rejected() {
     check(
         &["authorizer.class.name=org.example.Authorizer"],
         Some(
-            "authorizer.class.name = org.example.Authorizer: access control isn't supported yet, so anyone could do anything",
+            "authorizer.class.name = org.example.Authorizer: Java plug-ins aren't supported; for ACLs, use org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         ),
     );
     check(

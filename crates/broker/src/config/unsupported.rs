@@ -5,7 +5,7 @@ use mainstem_metadata::config::{Served, broker_doc};
 
 use super::listeners::words;
 use super::properties::definition;
-use super::{Properties, PropertyError};
+use super::{Properties, PropertyError, STANDARD_AUTHORIZER};
 
 /// In a file for a single Apache Kafka node, the usual values of these properties describe what Mainstem does anyway.
 const AS_IT_IS: &[&str] = &[
@@ -38,9 +38,9 @@ pub(super) fn refuse(properties: &Properties) -> Result<(), PropertyError> {
         })
     };
     let words = |name| words(properties.given(name).unwrap_or_default());
-    if words("authorizer.class.name").next().is_some() {
-        let why = "access control isn't supported yet, so anyone could do anything";
-        return refuse("authorizer.class.name", why.to_owned());
+    if words("authorizer.class.name").any(|class| class != STANDARD_AUTHORIZER) {
+        let why = format!("Java plug-ins aren't supported; for ACLs, use {STANDARD_AUTHORIZER}");
+        return refuse("authorizer.class.name", why);
     }
     for (name, value) in properties.all_given() {
         if definition(name)

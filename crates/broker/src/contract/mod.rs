@@ -63,6 +63,10 @@ pub(crate) enum ContractError {
         "{violations}; topic {topic} can't take dead letters, because it is compacted or has a contract"
     )]
     UnfitTopic { topic: Str, violations: Violations },
+    #[error(
+        "{violations}; to divert it, the producer needs WRITE on topic {topic}, and CREATE until it exists"
+    )]
+    DeniedTopic { topic: Str, violations: Violations },
     #[error(transparent)]
     DiskFull(#[from] DiskFull),
     #[error(transparent)]
@@ -72,7 +76,9 @@ pub(crate) enum ContractError {
 impl ContractError {
     pub(crate) fn code(&self) -> ErrorCode {
         match self {
-            Self::Violated(_) | Self::UnfitTopic { .. } => ErrorCode::InvalidRecord,
+            Self::Violated(_) | Self::UnfitTopic { .. } | Self::DeniedTopic { .. } => {
+                ErrorCode::InvalidRecord
+            }
             // Clients retry this without looking for another leader.
             Self::NoSchemas | Self::NotDiverted { .. } => ErrorCode::NotEnoughReplicas,
             Self::TooSlow => ErrorCode::MessageTooLarge,

@@ -42,7 +42,9 @@ fn session(opened: Result<Opened, SessionError>) -> (Arc<Mutex<Session>>, bool) 
 fn a_duplicate_partition_keeps_its_first_place_and_last_offset() {
     let sessions = FetchSessions::new(10);
     let named = [(0, 1), (1, 2), (0, 3), (2, 4), (1, 5), (0, 6)];
-    let Ok(Opened::Full(wanted)) = sessions.open(12, &request(0, -1, &named), 0) else {
+    let Ok(Opened::Full(wanted)) =
+        sessions.open(&Principal::anonymous(), 12, &request(0, -1, &named), 0)
+    else {
         panic!("no full request");
     };
     let kept: Vec<_> = wanted
@@ -55,7 +57,12 @@ fn a_duplicate_partition_keeps_its_first_place_and_last_offset() {
 #[test]
 fn an_incremental_request_updates_and_removes_partitions() {
     let sessions = FetchSessions::new(10);
-    let (begun, incremental) = session(sessions.open(12, &request(0, 0, &[(0, 5), (1, 7)]), 99));
+    let (begun, incremental) = session(sessions.open(
+        &Principal::anonymous(),
+        12,
+        &request(0, 0, &[(0, 5), (1, 7)]),
+        99,
+    ));
     assert!(!incremental);
     let id = begun.lock().unwrap().id();
     let mut next = request(id, 1, &[(1, 8)]);
@@ -64,7 +71,7 @@ fn an_incremental_request_updates_and_removes_partitions() {
         partitions: vec![0],
         ..ForgottenTopic::default()
     }];
-    let (same, incremental) = session(sessions.open(12, &next, 0));
+    let (same, incremental) = session(sessions.open(&Principal::anonymous(), 12, &next, 0));
     assert!(incremental);
     let wanted = same.lock().unwrap().wanted();
     assert_eq!(
@@ -79,9 +86,15 @@ fn an_incremental_request_updates_and_removes_partitions() {
 #[test]
 fn each_invalid_session_request_has_its_error_code() {
     let sessions = FetchSessions::new(10);
-    let (begun, _) = session(sessions.open(12, &request(0, 0, &[(0, 0)]), 5));
+    let (begun, _) =
+        session(sessions.open(&Principal::anonymous(), 12, &request(0, 0, &[(0, 0)]), 5));
     let id = begun.lock().unwrap().id();
-    let code = |request: &FetchRequest, version: i16| match sessions.open(version, request, 1) {
+    let code = |request: &FetchRequest, version: i16| match sessions.open(
+        &Principal::anonymous(),
+        version,
+        request,
+        1,
+    ) {
         Err(SessionError(code)) => code,
         Ok(_) => ErrorCode::None,
     };
@@ -111,7 +124,12 @@ fn each_invalid_session_request_has_its_error_code() {
 #[test]
 fn only_changes_are_reported_and_partitions_with_data_move_last() {
     let sessions = FetchSessions::new(10);
-    let (begun, _) = session(sessions.open(12, &request(0, 0, &[(0, 0), (1, 0)]), 5));
+    let (begun, _) = session(sessions.open(
+        &Principal::anonymous(),
+        12,
+        &request(0, 0, &[(0, 0), (1, 0)]),
+        5,
+    ));
     let mut session = begun.lock().unwrap();
     let topic = TopicKey::Name(Str::from("orders"));
     assert!(session.tell(&topic, 0, (0, 10), true, false));
@@ -125,9 +143,9 @@ fn only_changes_are_reported_and_partitions_with_data_move_last() {
 #[test]
 fn the_number_of_sessions_is_limited() {
     let sessions = FetchSessions::new(1);
-    session(sessions.open(12, &request(0, 0, &[(0, 0)]), 5));
+    session(sessions.open(&Principal::anonymous(), 12, &request(0, 0, &[(0, 0)]), 5));
     assert!(matches!(
-        sessions.open(12, &request(0, 0, &[(0, 0)]), 6),
+        sessions.open(&Principal::anonymous(), 12, &request(0, 0, &[(0, 0)]), 6),
         Ok(Opened::Full(_))
     ));
 }
@@ -136,18 +154,18 @@ fn the_number_of_sessions_is_limited() {
 fn the_number_of_partitions_in_all_sessions_is_limited() {
     let sessions = FetchSessions::new(10);
     let many: Vec<(i32, i64)> = (0..600_000).map(|index| (index, 0)).collect();
-    let (first, _) = session(sessions.open(12, &request(0, 0, &many), 1));
+    let (first, _) = session(sessions.open(&Principal::anonymous(), 12, &request(0, 0, &many), 1));
     assert!(matches!(
-        sessions.open(12, &request(0, 0, &many), 2),
+        sessions.open(&Principal::anonymous(), 12, &request(0, 0, &many), 2),
         Ok(Opened::Full(wanted)) if wanted.len() == many.len()
     ));
     let id = first.lock().unwrap().id();
     drop(first);
-    let refused = sessions.open(12, &request(id, 1, &many), 3);
+    let refused = sessions.open(&Principal::anonymous(), 12, &request(id, 1, &many), 3);
     assert!(matches!(
         refused,
         Err(SessionError(ErrorCode::FetchSessionIdNotFound))
     ));
     // The first session was removed, so its partitions no longer count.
-    session(sessions.open(12, &request(0, 0, &many), 4));
+    session(sessions.open(&Principal::anonymous(), 12, &request(0, 0, &many), 4));
 }

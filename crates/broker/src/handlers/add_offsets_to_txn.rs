@@ -1,5 +1,6 @@
 //! AddOffsetsToTxn (key 25): adds the partition with a group's offsets to a transaction.
 
+use mainstem_access::Operation::{Read, Write};
 use mainstem_coordinator::transaction::{PartitionsRequest, Producer, TransactionVersion};
 use mainstem_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use mainstem_protocol::{ErrorCode, Str};
@@ -23,6 +24,13 @@ pub(crate) async fn handle(
 }
 
 async fn add(cx: &RequestContext, request: AddOffsetsToTxnRequest) -> ErrorCode {
+    let allowed = cx
+        .access
+        .to(Write)
+        .transactional_id(&request.transactional_id);
+    if let Err(code) = allowed.and_then(|()| cx.access.to(Read).group(&request.group_id)) {
+        return code;
+    }
     // The transaction may come before anyone has looked for the group's coordinator.
     if !cx.node.ensure_internal_topic(OFFSETS_TOPIC).await {
         return ErrorCode::CoordinatorNotAvailable;

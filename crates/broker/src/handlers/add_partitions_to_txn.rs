@@ -2,10 +2,11 @@
 //!
 //! Clients use versions 0 to 3, for one transaction. Brokers use later versions, for many.
 
+use mainstem_access::Operation::{ClusterAction, Write};
 use mainstem_coordinator::transaction::{
     PartitionsRequest, Producer, TopicPartition, TransactionVersion,
 };
-use mainstem_metadata::AUDIT_TOPIC;
+use mainstem_metadata::{AUDIT_TOPIC, is_internal};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
 use mainstem_protocol::messages::add_partitions_to_txn_response::{
@@ -13,6 +14,7 @@ use mainstem_protocol::messages::add_partitions_to_txn_response::{
 };
 use mainstem_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
+use super::offset_commit::has_partition;
 use super::transactions::{NO_WAIT, add_partitions, code_before, verify_partitions};
 use crate::context::{RequestContext, Staged};
 
@@ -36,6 +38,10 @@ pub(crate) async fn handle(
                 topics: request.v3_and_below_topics,
             };
             response.results_by_topic_v3_and_below = one(&cx, transaction).await;
+            return response;
+        }
+        if let Err(code) = cx.access.to(ClusterAction).cluster() {
+            response.error_code = code.code();
             return response;
         }
         for transaction in request.transactions {
@@ -68,12 +74,22 @@ async fn one(
         return Vec::new();
     }
     cx.budget.pause();
-    let missing = missing(cx, &partitions);
-    if missing.contains(&true) {
-        let codes = missing.into_iter().map(|is_missing| match is_missing {
-            true => ErrorCode::UnknownTopicOrPartition,
-            false => ErrorCode::OperationNotAttempted,
-        });
+    if cx.version < BATCHES
+        && let Err(code) = cx
+            .access
+            .to(Write)
+            .transactional_id(&transaction.transactional_id)
+    {
+        return by_topic(partitions, std::iter::repeat(code));
+    }
+    let checked: Vec<_> = partitions
+        .iter()
+        .map(|partition| check(cx, partition))
+        .collect();
+    if checked.iter().any(Result::is_err) {
+        let codes = checked
+            .into_iter()
+            .map(|checked| checked.err().unwrap_or(ErrorCode::OperationNotAttempted));
         return by_topic(partitions, codes);
     }
     let request = PartitionsRequest {
@@ -98,15 +114,21 @@ async fn one(
     by_topic(partitions, codes)
 }
 
-/// Tells for each partition whether it doesn't exist. The audit topic counts as missing, because not even a marker may be written to it.
-fn missing(cx: &RequestContext, partitions: &[TopicPartition]) -> Vec<bool> {
+/// Checks that a partition exists, and that a client may write to it.
+fn check(cx: &RequestContext, (topic, partition): &TopicPartition) -> Result<(), ErrorCode> {
+    if cx.version < BATCHES {
+        // Apache Kafka denies these even without an authorizer.
+        if is_internal(topic) {
+            return Err(ErrorCode::TopicAuthorizationFailed);
+        }
+        cx.access.to(Write).topic(topic)?;
+    }
     let image = cx.node.metadata.load();
-    let missing = partitions.iter().map(|(topic, partition)| {
-        let count = image.topic(topic).map_or(0, |topic| topic.partitions.len());
-        *topic == AUDIT_TOPIC
-            || usize::try_from(*partition).map_or(true, |partition| partition >= count)
-    });
-    missing.collect()
+    match image.topic(topic) {
+        // Not even a marker may be written to the audit topic.
+        Some(topic) if topic.name != AUDIT_TOPIC && has_partition(topic, *partition) => Ok(()),
+        _ => Err(ErrorCode::UnknownTopicOrPartition),
+    }
 }
 
 /// The codes of partitions, in the order of the request.

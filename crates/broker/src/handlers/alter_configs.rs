@@ -1,10 +1,12 @@
 //! AlterConfigs (key 33).
 
+use mainstem_access::Operation::AlterConfigs;
 use mainstem_metadata::MetadataImage;
 use mainstem_metadata::control::alter_configs;
 use mainstem_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
 use mainstem_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 
+use crate::authorization::denial_message;
 use crate::context::{RequestContext, Staged};
 
 /// Memory for one resource of the response.
@@ -12,10 +14,17 @@ const ENTRY_BYTES: usize = 384;
 
 pub(crate) async fn handle(
     cx: RequestContext,
-    request: AlterConfigsRequest,
+    mut request: AlterConfigsRequest,
 ) -> Staged<AlterConfigsResponse> {
-    Staged::pending(async move {
-        let entries = request.resources.len();
+    let denied = cx
+        .access
+        .to(AlterConfigs)
+        .take_denied(&mut request.resources, |may, resource| {
+            may.configuration(resource.resource_type, &resource.resource_name)
+        });
+    let denials = denied.len();
+    let allowed = async move {
+        let entries = request.resources.len() + denials;
         if !cx.budget.take_each(entries, ENTRY_BYTES).await {
             return AlterConfigsResponse::default();
         }
@@ -46,5 +55,21 @@ pub(crate) async fn handle(
                 ..AlterConfigsResponse::default()
             }
         })
+    };
+    Staged::pending(async move {
+        let mut response = allowed.await;
+        response
+            .responses
+            .extend(
+                denied
+                    .into_iter()
+                    .map(|(resource, code)| AlterConfigsResourceResponse {
+                        error_code: code.code(),
+                        error_message: denial_message(code),
+                        resource_type: resource.resource_type,
+                        resource_name: resource.resource_name,
+                    }),
+            );
+        response
     })
 }

@@ -1,9 +1,11 @@
 //! CreatePartitions (key 37).
 
+use mainstem_access::Operation::Alter;
 use mainstem_metadata::control::create_partitions;
 use mainstem_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use mainstem_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 
+use crate::authorization::denial_message;
 use crate::context::{RequestContext, Staged};
 
 /// Memory for one topic of the response.
@@ -11,10 +13,15 @@ const ENTRY_BYTES: usize = 384;
 
 pub(crate) async fn handle(
     cx: RequestContext,
-    request: CreatePartitionsRequest,
+    mut request: CreatePartitionsRequest,
 ) -> Staged<CreatePartitionsResponse> {
-    Staged::pending(async move {
-        let entries = request.topics.len();
+    let denied = cx
+        .access
+        .to(Alter)
+        .take_denied(&mut request.topics, |may, topic| may.topic(&topic.name));
+    let denials = denied.len();
+    let allowed = async move {
+        let entries = request.topics.len() + denials;
         if !cx.budget.take_each(entries, ENTRY_BYTES).await {
             return CreatePartitionsResponse::default();
         }
@@ -39,5 +46,20 @@ pub(crate) async fn handle(
                 ..CreatePartitionsResponse::default()
             }
         })
+    };
+    Staged::pending(async move {
+        let mut response = allowed.await;
+        response
+            .results
+            .extend(
+                denied
+                    .into_iter()
+                    .map(|(topic, code)| CreatePartitionsTopicResult {
+                        name: topic.name,
+                        error_code: code.code(),
+                        error_message: denial_message(code),
+                    }),
+            );
+        response
     })
 }

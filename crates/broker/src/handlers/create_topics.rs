@@ -1,10 +1,12 @@
 //! CreateTopics (key 19).
 
+use mainstem_access::Operation::{Create, DescribeConfigs};
+use mainstem_access::Resource;
 use mainstem_metadata::control::create_topics;
 use mainstem_metadata::limits::PARTITIONS_PER_REQUEST_MAX;
-use mainstem_protocol::Str;
 use mainstem_protocol::messages::create_topics_response::CreatableTopicResult;
 use mainstem_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
+use mainstem_protocol::{ErrorCode, Str};
 
 use crate::clock::random_uuid;
 use crate::config::{ValueSource, topic_value};
@@ -17,10 +19,13 @@ const CONFIGS_BYTES: usize = 8 * 1024;
 
 pub(crate) async fn handle(
     cx: RequestContext,
-    request: CreateTopicsRequest,
+    mut request: CreateTopicsRequest,
 ) -> Staged<CreateTopicsResponse> {
-    Staged::pending(async move {
-        let entries = request.topics.len();
+    let may_create = cx.access.to(Create).or_cluster(Create);
+    let denied = may_create.take_denied(&mut request.topics, |may, topic| may.topic(&topic.name));
+    let denials = denied.len();
+    let allowed = async move {
+        let entries = request.topics.len() + denials;
         // Each created topic has at least one partition, and the number of partitions per request is limited.
         let made = entries.min(PARTITIONS_PER_REQUEST_MAX.unsigned_abs() as usize);
         let bytes = entries * ENTRY_BYTES + made * CONFIGS_BYTES;
@@ -38,7 +43,7 @@ pub(crate) async fn handle(
         let decided = cx
             .change(move |image| create_topics(image, &request, defaults, &mut random_uuid, &quota))
             .await;
-        let created = decided.map(|response| with_defaults(&cx, response));
+        let created = decided.map(|response| without_forbidden(&cx, with_defaults(&cx, response)));
         created.unwrap_or_else(|code| {
             let topics = names.into_iter().map(|name| CreatableTopicResult {
                 name,
@@ -51,6 +56,20 @@ pub(crate) async fn handle(
                 ..CreateTopicsResponse::default()
             }
         })
+    };
+    Staged::pending(async move {
+        let mut response = allowed.await;
+        response.topics.extend(
+            denied
+                .into_iter()
+                .map(|(topic, code)| CreatableTopicResult {
+                    name: topic.name,
+                    error_code: code.code(),
+                    error_message: Some(Str::from_static("Authorization failed.")),
+                    ..CreatableTopicResult::default()
+                }),
+        );
+        response
     })
 }
 
@@ -63,6 +82,22 @@ fn with_defaults(cx: &RequestContext, mut response: CreateTopicsResponse) -> Cre
         let (value, source) = topic_value(&properties, None, &config.name);
         config.value = Some(Str::from(value));
         config.config_source = source as i8;
+    }
+    response
+}
+
+/// Removes the settings of created topics from the response, unless the caller may describe them (KIP-525).
+fn without_forbidden(
+    cx: &RequestContext,
+    mut response: CreateTopicsResponse,
+) -> CreateTopicsResponse {
+    let may_describe = cx.access.to(DescribeConfigs);
+    for topic in &mut response.topics {
+        if topic.error_code == 0 && !may_describe.allows(Resource::topic(&topic.name)) {
+            topic.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
+            (topic.num_partitions, topic.replication_factor) = (-1, -1);
+            topic.configs = Some(Vec::new());
+        }
     }
     response
 }

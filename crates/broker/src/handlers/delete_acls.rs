@@ -1,13 +1,19 @@
-//! DeleteAcls (key 31): there is no authorizer yet, so the response is that of Apache Kafka without one.
+//! DeleteAcls (key 31).
 
+use mainstem_metadata::MetadataImage;
+use mainstem_metadata::control::delete_acls;
 use mainstem_protocol::messages::delete_acls_response::DeleteAclsFilterResult;
 use mainstem_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
+use super::create_acls::NO_AUTHORIZER;
 use crate::context::{RequestContext, Staged};
 
+/// Memory for one result of the response.
+const ENTRY_BYTES: usize = 256;
+
 pub(crate) async fn handle(
-    _cx: RequestContext,
+    cx: RequestContext,
     request: DeleteAclsRequest,
 ) -> Staged<DeleteAclsResponse> {
     let has_unknown = request.filters.iter().any(|filter| {
@@ -23,13 +29,39 @@ pub(crate) async fn handle(
     if has_unknown {
         return Staged::Close;
     }
-    let results = request.filters.iter().map(|_| DeleteAclsFilterResult {
-        error_code: ErrorCode::SecurityDisabled.code(),
-        error_message: Some(Str::from_static("No Authorizer is configured.")),
-        ..DeleteAclsFilterResult::default()
-    });
-    Staged::Ready(DeleteAclsResponse {
-        filter_results: results.collect(),
-        ..DeleteAclsResponse::default()
+    Staged::pending(async move {
+        let count = request.filters.len();
+        if !cx.budget.take_each(count, ENTRY_BYTES).await {
+            return DeleteAclsResponse::default();
+        }
+        if cx.node.authorizer.is_none() {
+            return refusal(count, ErrorCode::SecurityDisabled, NO_AUTHORIZER);
+        }
+        let decide = move |image: &MetadataImage| delete_acls(image, &request.filters);
+        cx.budget.pause();
+        match cx.change(decide).await {
+            Ok(filter_results) => DeleteAclsResponse {
+                filter_results,
+                ..DeleteAclsResponse::default()
+            },
+            Err(code) => refusal(count, code, None),
+        }
     })
+}
+
+/// The same error for each of `count` filters.
+pub(super) fn refusal(
+    count: usize,
+    code: ErrorCode,
+    error_message: Option<Str>,
+) -> DeleteAclsResponse {
+    let result = DeleteAclsFilterResult {
+        error_code: code.code(),
+        error_message,
+        matching_acls: Vec::new(),
+    };
+    DeleteAclsResponse {
+        filter_results: vec![result; count],
+        ..DeleteAclsResponse::default()
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use mainstem_access::Operation::Delete;
 use mainstem_coordinator::group::{GroupInput, GroupReply};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::delete_groups_response::DeletableGroupResult;
@@ -23,20 +24,21 @@ pub(crate) async fn handle(
         }
         let mut response = DeleteGroupsResponse::default();
         let mut named = BTreeSet::new();
+        let may_delete = cx.access.to(Delete);
         for group in request.groups_names {
             if !named.insert(group.clone()) {
                 continue; // skip duplicates
             }
             let name = group.clone();
             cx.budget.pause();
-            let attempt = cx
-                .auditor()
-                .map(|auditor| auditor.attempt("group.delete", &group));
-            let asked = cx
-                .node
-                .groups
-                .ask(&group, move |id| GroupInput::Delete { id, group: name })
-                .await;
+            let allowed = may_delete.group(&group);
+            let auditor = cx.auditor().filter(|_| allowed.is_ok());
+            let attempt = auditor.map(|auditor| auditor.attempt("group.delete", &group));
+            let input = move |id| GroupInput::Delete { id, group: name };
+            let asked = match allowed {
+                Ok(()) => cx.node.groups.ask(&group, input).await,
+                Err(code) => Err(code),
+            };
             let code = match asked {
                 Ok(GroupReply::Deleted(code)) => code,
                 other => other.err().unwrap_or(ErrorCode::UnknownServerError),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use mainstem_access::Operation::Delete;
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::delete_records_request::DeleteRecordsPartition;
 use mainstem_protocol::messages::delete_records_response::{
@@ -26,13 +27,21 @@ pub(crate) async fn handle(
         let timeout = u64::try_from(request.timeout_ms).unwrap_or(0);
         let deadline = Instant::now() + Duration::from_millis(timeout);
         let mut topics = Vec::with_capacity(request.topics.len());
+        let may_delete = cx.access.to(Delete);
+        let mut has_allowed = false;
         for topic in request.topics {
+            let allowed = may_delete.topic(&topic.name);
+            has_allowed |= allowed.is_ok();
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for asked in topic.partitions {
                 if !cx.budget.take(ENTRY_BYTES).await {
                     return DeleteRecordsResponse::default();
                 }
-                let (low_watermark, code) = match delete(&cx, &topic.name, &asked, deadline).await {
+                let deleted = match allowed {
+                    Ok(()) => delete(&cx, &topic.name, &asked, deadline).await,
+                    Err(code) => Err(code),
+                };
+                let (low_watermark, code) = match deleted {
                     Ok(start) => (start, ErrorCode::None),
                     Err(code) => (-1, code),
                 };
@@ -47,10 +56,7 @@ pub(crate) async fn handle(
                 partitions,
             });
         }
-        // This writes and syncs files, which would block the core.
-        let node = cx.node.clone();
-        let written = tokio::task::spawn_blocking(move || node.checkpoint()).await;
-        if let Err(error) = written.map_err(std::io::Error::other).flatten() {
+        if has_allowed && let Err(error) = checkpoint(&cx).await {
             tracing::error!(%error, "can't store the new log start offsets");
             for result in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
                 result.error_code = ErrorCode::KafkaStorageError.code();
@@ -61,6 +67,13 @@ pub(crate) async fn handle(
             ..DeleteRecordsResponse::default()
         }
     })
+}
+
+async fn checkpoint(cx: &RequestContext) -> std::io::Result<()> {
+    // This writes and syncs files, which would block the core.
+    let node = cx.node.clone();
+    let written = tokio::task::spawn_blocking(move || node.checkpoint()).await;
+    written.map_err(std::io::Error::other).flatten()
 }
 
 /// Moves the log start offset of a partition, and returns the new one. Records that were acknowledged with acks = 1 may not be committed yet, so this

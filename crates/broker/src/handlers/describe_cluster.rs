@@ -1,10 +1,10 @@
 //! DescribeCluster (key 60).
 
+use mainstem_access::Resource;
 use mainstem_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use mainstem_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::authorization;
 use crate::context::{RequestContext, Staged};
 
 /// The endpoint type of brokers. Controllers have another listener.
@@ -48,9 +48,9 @@ pub(crate) async fn handle(
         cluster_id: cx.node.cluster_id.clone(),
         controller_id: cx.node.node_id,
         brokers: brokers.collect(),
-        cluster_authorized_operations: authorization::if_requested(
+        cluster_authorized_operations: cx.access.operations(
             request.include_cluster_authorized_operations,
-            authorization::CLUSTER,
+            Resource::CLUSTER,
         ),
         ..DescribeClusterResponse::default()
     })

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use mainstem_access::Operation::DescribeConfigs;
 use mainstem_metadata::config::{
     BROKER_CONFIGS, BrokerConfig, TOPIC_CONFIGS, TopicConfig, broker_config, broker_doc,
     listed_topic_configs, topic_doc,
@@ -15,6 +16,7 @@ use mainstem_protocol::messages::describe_configs_response::{
 use mainstem_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
+use crate::authorization::denial_message;
 use crate::config::{Properties, dynamic_configs, topic_value};
 use crate::context::{RequestContext, Staged};
 
@@ -80,11 +82,17 @@ pub(crate) async fn handle(
         // Apache Kafka rejects the whole request if it has an unknown kind of resource.
         let unknown = |asked: &DescribeConfigsResource| !KINDS.contains(&asked.resource_type);
         let is_refused = request.resources.iter().any(unknown);
+        let may_describe = cx.access.to(DescribeConfigs);
         for asked in &request.resources {
             // Duplicates are described again, as in Apache Kafka.
             let result = match is_refused {
                 true => malformed(asked),
-                false => describe(&sources, asked, &request),
+                false => {
+                    match may_describe.configuration(asked.resource_type, &asked.resource_name) {
+                        Ok(()) => describe(&sources, asked, &request),
+                        Err(code) => refused(asked, code, denial_message(code)),
+                    }
+                }
             };
             if !cx.budget.take(result_bytes(&result)).await {
                 break;
@@ -105,9 +113,21 @@ const KINDS: [i8; 5] = [
 ];
 
 fn malformed(asked: &DescribeConfigsResource) -> DescribeConfigsResult {
+    refused(
+        asked,
+        ErrorCode::InvalidRequest,
+        Some(Str::from_static(MALFORMED)),
+    )
+}
+
+fn refused(
+    asked: &DescribeConfigsResource,
+    code: ErrorCode,
+    error_message: Option<Str>,
+) -> DescribeConfigsResult {
     DescribeConfigsResult {
-        error_code: ErrorCode::InvalidRequest.code(),
-        error_message: Some(Str::from_static(MALFORMED)),
+        error_code: code.code(),
+        error_message,
         resource_type: asked.resource_type,
         resource_name: asked.resource_name.clone(),
         ..DescribeConfigsResult::default()

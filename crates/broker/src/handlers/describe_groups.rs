@@ -1,11 +1,12 @@
 //! DescribeGroups (key 15).
 
+use mainstem_access::Operation::Describe;
+use mainstem_access::Resource;
 use mainstem_coordinator::group::{GroupDescription, GroupInput, GroupReply};
 use mainstem_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use mainstem_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::authorization;
 use crate::context::{RequestContext, Staged};
 
 /// Memory for one group or member of the response, besides its strings.
@@ -16,19 +17,16 @@ pub(crate) async fn handle(
     request: DescribeGroupsRequest,
 ) -> Staged<DescribeGroupsResponse> {
     Staged::pending(async move {
-        let operations = authorization::if_requested(
-            request.include_authorized_operations,
-            authorization::GROUP,
-        );
+        let may_describe = cx.access.to(Describe);
         let mut response = DescribeGroupsResponse::default();
         for group in request.groups {
             let name = group.clone();
             cx.budget.pause();
-            let asked = cx
-                .node
-                .groups
-                .ask(&group, move |id| GroupInput::Describe { id, group: name })
-                .await;
+            let input = move |id| GroupInput::Describe { id, group: name };
+            let asked = match may_describe.group(&group) {
+                Ok(()) => cx.node.groups.ask(&group, input).await,
+                Err(code) => Err(code),
+            };
             let mut entry = match asked {
                 Ok(GroupReply::Described(Some(description))) => described(group, description),
                 Ok(GroupReply::Described(None)) => missing(cx.version, group),
@@ -39,7 +37,10 @@ pub(crate) async fn handle(
                 },
             };
             if entry.error_code == ErrorCode::None.code() {
-                entry.authorized_operations = operations;
+                entry.authorized_operations = cx.access.operations(
+                    request.include_authorized_operations,
+                    Resource::group(&entry.group_id),
+                );
             }
             if !cx.budget.take(entry_bytes(&entry)).await {
                 return response;

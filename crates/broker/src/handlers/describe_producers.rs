@@ -1,5 +1,6 @@
 //! DescribeProducers (key 61): the state that a partition has about its producers (KIP-664).
 
+use mainstem_access::Operation::Read;
 use mainstem_metadata::control::check_topic_name;
 use mainstem_protocol::messages::describe_producers_response::{
     PartitionResponse, ProducerState, TopicResponse,
@@ -8,6 +9,7 @@ use mainstem_protocol::messages::{DescribeProducersRequest, DescribeProducersRes
 use mainstem_protocol::{ErrorCode, Str};
 use mainstem_storage::ProducerEntry;
 
+use crate::authorization::{Check, denial_message};
 use crate::context::{RequestContext, Staged};
 
 /// Memory for one partition of the response, and for each of its producers.
@@ -21,11 +23,12 @@ pub(crate) async fn handle(
     Staged::pending(async move {
         let image = cx.node.metadata.load_full();
         let mut response = DescribeProducersResponse::default();
+        let may_read = cx.access.to(Read);
         for topic in request.topics {
             let is_known = image.topic(&topic.name).is_some();
             let mut partitions = Vec::with_capacity(topic.partition_indexes.len());
             for index in topic.partition_indexes {
-                let described = partition(&cx, &topic.name, is_known, index);
+                let described = partition(&cx, may_read, &topic.name, is_known, index);
                 let bytes = described.active_producers.len() * PRODUCER_BYTES;
                 if !cx.budget.take(ENTRY_BYTES + bytes).await {
                     return response;
@@ -41,7 +44,13 @@ pub(crate) async fn handle(
     })
 }
 
-fn partition(cx: &RequestContext, topic: &str, is_known: bool, index: i32) -> PartitionResponse {
+fn partition(
+    cx: &RequestContext,
+    may_read: Check<'_>,
+    topic: &str,
+    is_known: bool,
+    index: i32,
+) -> PartitionResponse {
     let refused = |code: ErrorCode, message: Option<&str>| PartitionResponse {
         partition_index: index,
         error_code: code.code(),
@@ -50,6 +59,9 @@ fn partition(cx: &RequestContext, topic: &str, is_known: bool, index: i32) -> Pa
     };
     if let Err(error) = check_topic_name(topic) {
         return refused(ErrorCode::InvalidTopicException, Some(&error.to_string()));
+    }
+    if let Err(code) = may_read.topic(topic) {
+        return refused(code, denial_message(code).as_deref());
     }
     let Some(partition) = cx.node.partitions.by_name(topic, index) else {
         let what = "This server does not host this topic-partition.";

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use mainstem_access::Operation::Describe;
+use mainstem_access::Resource;
 use mainstem_metadata::{MetadataImage, PartitionState, Topic, is_internal};
 use mainstem_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
@@ -12,7 +14,7 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::metadata::unknown_topic_code;
-use crate::authorization;
+use crate::authorization::Access;
 use crate::context::{RequestContext, Staged};
 
 /// Memory for one topic of the response, besides its partitions.
@@ -34,7 +36,7 @@ pub(crate) async fn handle(
     Staged::pending(async move {
         // Only the number of existing partitions is limited. Unknown topics may all be in one response.
         match cx.budget.take_each(request.topics.len(), ENTRY_BYTES).await {
-            true => page(&cx.node.metadata.load(), &request, limit),
+            true => page(&cx.node.metadata.load(), &cx.access, &request, limit),
             false => DescribeTopicPartitionsResponse::default(),
         }
     })
@@ -44,9 +46,11 @@ pub(crate) async fn handle(
 /// a-1, a-2, b-0 and the cursor b-1.
 fn page(
     image: &MetadataImage,
+    access: &Access,
     request: &DescribeTopicPartitionsRequest,
     limit: usize,
 ) -> DescribeTopicPartitionsResponse {
+    let may_describe = access.to(Describe);
     let (from_topic, from_index) = match &request.cursor {
         Some(cursor) => match usize::try_from(cursor.partition_index) {
             Ok(index) => (cursor.topic_name.as_str(), index),
@@ -59,20 +63,27 @@ fn page(
     if !all && request.cursor.is_some() && !asked.any(|topic| topic.name.as_str() == from_topic) {
         return invalid(request);
     }
-    let names: BTreeSet<&Str> = if all {
-        image.topics().map(|topic| &topic.name).collect()
+    let mut names: Vec<&Str> = if all {
+        let names = image.topics().map(|topic| &topic.name);
+        names
+            .filter(|name| may_describe.allows(Resource::topic(name)))
+            .collect()
     } else {
-        request.topics.iter().map(|topic| &topic.name).collect()
+        let once: BTreeSet<_> = request.topics.iter().map(|topic| &topic.name).collect();
+        once.into_iter().collect()
     };
+    names.retain(|name| name.as_str() >= from_topic);
+    let denied = may_describe.take_denied(&mut names, |may, name| may.topic(name));
     let mut response = DescribeTopicPartitionsResponse::default();
     let mut left = limit;
-    for name in names.into_iter().filter(|name| name.as_str() >= from_topic) {
+    for name in names {
+        let operations = access.operations(true, Resource::topic(name));
         if left == 0 {
             response.next_cursor = Some(cursor(name, 0));
             break;
         }
         let Some(topic) = image.topic(name) else {
-            response.topics.push(unknown(name));
+            response.topics.push(unknown(name, operations));
             continue;
         };
         let from = if name.as_str() == from_topic {
@@ -80,7 +91,7 @@ fn page(
         } else {
             0
         };
-        let described = described(topic, from, left);
+        let described = described(topic, from, left, operations);
         let count = described.partitions.len();
         left -= count;
         response.topics.push(described);
@@ -89,6 +100,9 @@ fn page(
             break;
         }
     }
+    response
+        .topics
+        .extend(denied.into_iter().map(|(name, code)| refused(name, code)));
     response
 }
 
@@ -103,28 +117,37 @@ fn invalid(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsR
     let topics = request
         .topics
         .iter()
-        .map(|topic| DescribeTopicPartitionsResponseTopic {
-            error_code: ErrorCode::InvalidRequest.code(),
-            name: Some(topic.name.clone()),
-            ..DescribeTopicPartitionsResponseTopic::default()
-        });
+        .map(|topic| refused(&topic.name, ErrorCode::InvalidRequest));
     DescribeTopicPartitionsResponse {
         topics: topics.collect(),
         ..DescribeTopicPartitionsResponse::default()
     }
 }
 
-fn unknown(name: &Str) -> DescribeTopicPartitionsResponseTopic {
+fn refused(name: &Str, code: ErrorCode) -> DescribeTopicPartitionsResponseTopic {
     DescribeTopicPartitionsResponseTopic {
-        error_code: unknown_topic_code(name).code(),
+        error_code: code.code(),
         name: Some(name.clone()),
-        is_internal: is_internal(name),
-        topic_authorized_operations: authorization::TOPIC,
         ..DescribeTopicPartitionsResponseTopic::default()
     }
 }
 
-fn described(topic: &Topic, from: usize, limit: usize) -> DescribeTopicPartitionsResponseTopic {
+fn unknown(name: &Str, operations: i32) -> DescribeTopicPartitionsResponseTopic {
+    DescribeTopicPartitionsResponseTopic {
+        error_code: unknown_topic_code(name).code(),
+        name: Some(name.clone()),
+        is_internal: is_internal(name),
+        topic_authorized_operations: operations,
+        ..DescribeTopicPartitionsResponseTopic::default()
+    }
+}
+
+fn described(
+    topic: &Topic,
+    from: usize,
+    limit: usize,
+    operations: i32,
+) -> DescribeTopicPartitionsResponseTopic {
     let partitions = (0..)
         .zip(&topic.partitions)
         .skip(from)
@@ -136,7 +159,7 @@ fn described(topic: &Topic, from: usize, limit: usize) -> DescribeTopicPartition
         topic_id: topic.id,
         is_internal: topic.is_internal(),
         partitions: partitions.collect(),
-        topic_authorized_operations: authorization::TOPIC,
+        topic_authorized_operations: operations,
     }
 }
 

@@ -1,5 +1,7 @@
 //! DescribeTransactions (key 65).
 
+use mainstem_access::Operation::Describe;
+use mainstem_access::Resource;
 use mainstem_coordinator::transaction::{
     TransactionDescription, TransactionInput, TransactionReply,
 };
@@ -20,19 +22,23 @@ pub(crate) async fn handle(
 ) -> Staged<DescribeTransactionsResponse> {
     Staged::pending(async move {
         let mut response = DescribeTransactionsResponse::default();
+        let may_describe = cx.access.to(Describe);
         for transactional_id in request.transactional_ids {
             let key = transactional_id.clone();
             cx.budget.pause();
-            let asked = cx
-                .node
-                .transactions
-                .ask(&transactional_id, move |id| TransactionInput::Describe {
-                    id,
-                    transactional_id: key,
-                })
-                .await;
+            let input = move |id| TransactionInput::Describe {
+                id,
+                transactional_id: key,
+            };
+            let asked = match may_describe.transactional_id(&transactional_id) {
+                Ok(()) => cx.node.transactions.ask(&transactional_id, input).await,
+                Err(code) => Err(code),
+            };
             let state = match asked {
-                Ok(TransactionReply::Described(Ok(description))) => {
+                Ok(TransactionReply::Described(Ok(mut description))) => {
+                    description
+                        .partitions
+                        .retain(|(topic, _)| may_describe.allows(Resource::topic(topic)));
                     let partitions = description.partitions.len().saturating_mul(PARTITION_BYTES);
                     if !cx.budget.take(ENTRY_BYTES.saturating_add(partitions)).await {
                         return response;

@@ -7,9 +7,11 @@ use std::future::Future;
 use std::pin::{Pin, pin};
 use std::time::Instant;
 
+use mainstem_access::Operation;
 use mainstem_protocol::frame::{RequestHeader, encode_response};
 use mainstem_protocol::{ApiKey, Chunks, DecodeError, Decoder, EncodeError, Request};
 
+use super::cluster_denials::ClusterRequest;
 use crate::context::{RequestContext, Staged};
 use crate::limits::RESPONSE_MEMORY_MAX;
 use crate::memory::Charge;
@@ -34,6 +36,9 @@ pub(crate) enum RequestError {
         "the response to {api} version {version} would be larger than {RESPONSE_MEMORY_MAX} bytes"
     )]
     Budget { api: ApiKey, version: i16 },
+    /// This is a bug in the node.
+    #[error("the handler of {api} version {version} checked no permission")]
+    Unchecked { api: ApiKey, version: i16 },
     /// The response can't be encoded in this version. This is a bug in the node.
     #[error("the response to {api} version {version}: {cause}")]
     Encode {
@@ -76,13 +81,40 @@ fn range(api: ApiKey) -> ApiRange {
 /// A response as bytes, or why there is none.
 type EncodedResponse = Result<Chunks, RequestError>;
 
+/// Who may use an API.
+enum Permission<Q: Request> {
+    Open,
+    Cluster(Operation, fn(Q, i16) -> Q::Response),
+    Each,
+}
+
+impl<Q: Request> Permission<Q> {
+    /// Everyone.
+    fn open() -> Self {
+        Self::Open
+    }
+
+    /// Callers with this operation on the cluster. Others don't reach the handler.
+    fn cluster(operation: Operation) -> Self
+    where
+        Q: ClusterRequest,
+    {
+        Self::Cluster(operation, Q::denied)
+    }
+
+    /// The handler checks each resource with `cx.access`.
+    fn each() -> Self {
+        Self::Each
+    }
+}
+
 macro_rules! apis {
-    (served { $($api:ident $handler:ident,)* } not_served { $($reason:literal: $($other:ident)*;)* }) => {
+    (served { $($api:ident $handler:ident $permission:ident $(($operation:ident))?,)* } not_served { $($reason:literal: $($other:ident)*;)* }) => {
         const SERVED: &[ApiKey] = &[$(ApiKey::$api,)*];
 
         async fn route(cx: RequestContext, api: ApiKey, correlation_id: i32, decoder: Decoder, charge: &mut Charge) -> Result<Staged<EncodedResponse>, RequestError> {
             match api {
-                $(ApiKey::$api => run(cx, correlation_id, decoder, charge, super::$handler::handle).await,)*
+                $(ApiKey::$api => run(cx, correlation_id, decoder, charge, Permission::$permission($(Operation::$operation)?), super::$handler::handle).await,)*
                 $($(ApiKey::$other)|* => Err(RequestError::Api { key: api.code() }),)*
             }
         }
@@ -98,60 +130,61 @@ macro_rules! apis {
 }
 
 // Every API of the schema must be listed exactly once. The compiler rejects missing and duplicate ones.
+// A served API has its handler and its `Permission`.
 apis! {
     served {
-        Produce                      produce,
-        Fetch                        fetch,
-        ListOffsets                  list_offsets,
-        Metadata                     metadata,
-        OffsetCommit                 offset_commit,
-        OffsetFetch                  offset_fetch,
-        FindCoordinator              find_coordinator,
-        JoinGroup                    join_group,
-        Heartbeat                    heartbeat,
-        LeaveGroup                   leave_group,
-        SyncGroup                    sync_group,
-        DescribeGroups               describe_groups,
-        ListGroups                   list_groups,
-        SaslHandshake                sasl_handshake,
-        ApiVersions                  api_versions,
-        CreateTopics                 create_topics,
-        DeleteTopics                 delete_topics,
-        DeleteRecords                delete_records,
-        InitProducerId               init_producer_id,
-        OffsetForLeaderEpoch         offset_for_leader_epoch,
-        AddPartitionsToTxn           add_partitions_to_txn,
-        AddOffsetsToTxn              add_offsets_to_txn,
-        EndTxn                       end_txn,
-        WriteTxnMarkers              write_txn_markers,
-        TxnOffsetCommit              txn_offset_commit,
-        DescribeAcls                 describe_acls,
-        CreateAcls                   create_acls,
-        DeleteAcls                   delete_acls,
-        DescribeConfigs              describe_configs,
-        AlterConfigs                 alter_configs,
-        AlterReplicaLogDirs          alter_replica_log_dirs,
-        DescribeLogDirs              describe_log_dirs,
-        SaslAuthenticate             sasl_authenticate,
-        CreatePartitions             create_partitions,
-        DeleteGroups                 delete_groups,
-        ElectLeaders                 elect_leaders,
-        IncrementalAlterConfigs      incremental_alter_configs,
-        AlterPartitionReassignments  alter_partition_reassignments,
-        ListPartitionReassignments   list_partition_reassignments,
-        OffsetDelete                 offset_delete,
-        DescribeClientQuotas         describe_client_quotas,
-        AlterClientQuotas            alter_client_quotas,
-        DescribeUserScramCredentials describe_user_scram_credentials,
-        AlterUserScramCredentials    alter_user_scram_credentials,
-        DescribeQuorum               describe_quorum,
-        UpdateFeatures               update_features,
-        DescribeCluster              describe_cluster,
-        DescribeProducers            describe_producers,
-        DescribeTransactions         describe_transactions,
-        ListTransactions             list_transactions,
-        ListConfigResources          list_config_resources,
-        DescribeTopicPartitions      describe_topic_partitions,
+        Produce                      produce                         each,
+        Fetch                        fetch                           each,
+        ListOffsets                  list_offsets                    each,
+        Metadata                     metadata                        each,
+        OffsetCommit                 offset_commit                   each,
+        OffsetFetch                  offset_fetch                    each,
+        FindCoordinator              find_coordinator                each,
+        JoinGroup                    join_group                      each,
+        Heartbeat                    heartbeat                       each,
+        LeaveGroup                   leave_group                     each,
+        SyncGroup                    sync_group                      each,
+        DescribeGroups               describe_groups                 each,
+        ListGroups                   list_groups                     each,
+        SaslHandshake                sasl_handshake                  open,
+        ApiVersions                  api_versions                    open,
+        CreateTopics                 create_topics                   each,
+        DeleteTopics                 delete_topics                   each,
+        DeleteRecords                delete_records                  each,
+        InitProducerId               init_producer_id                each,
+        OffsetForLeaderEpoch         offset_for_leader_epoch         each,
+        AddPartitionsToTxn           add_partitions_to_txn           each,
+        AddOffsetsToTxn              add_offsets_to_txn              each,
+        EndTxn                       end_txn                         each,
+        WriteTxnMarkers              write_txn_markers               each,
+        TxnOffsetCommit              txn_offset_commit               each,
+        DescribeAcls                 describe_acls                   cluster(Describe),
+        CreateAcls                   create_acls                     cluster(Alter),
+        DeleteAcls                   delete_acls                     cluster(Alter),
+        DescribeConfigs              describe_configs                each,
+        AlterConfigs                 alter_configs                   each,
+        AlterReplicaLogDirs          alter_replica_log_dirs          cluster(Alter),
+        DescribeLogDirs              describe_log_dirs               cluster(Describe),
+        SaslAuthenticate             sasl_authenticate               open,
+        CreatePartitions             create_partitions               each,
+        DeleteGroups                 delete_groups                   each,
+        ElectLeaders                 elect_leaders                   cluster(Alter),
+        IncrementalAlterConfigs      incremental_alter_configs       each,
+        AlterPartitionReassignments  alter_partition_reassignments   cluster(Alter),
+        ListPartitionReassignments   list_partition_reassignments    cluster(Describe),
+        OffsetDelete                 offset_delete                   each,
+        DescribeClientQuotas         describe_client_quotas          cluster(DescribeConfigs),
+        AlterClientQuotas            alter_client_quotas             cluster(AlterConfigs),
+        DescribeUserScramCredentials describe_user_scram_credentials cluster(Describe),
+        AlterUserScramCredentials    alter_user_scram_credentials    cluster(Alter),
+        DescribeQuorum               describe_quorum                 cluster(Describe),
+        UpdateFeatures               update_features                 cluster(Alter),
+        DescribeCluster              describe_cluster                open,
+        DescribeProducers            describe_producers              each,
+        DescribeTransactions         describe_transactions           each,
+        ListTransactions             list_transactions               each,
+        ListConfigResources          list_config_resources           cluster(DescribeConfigs),
+        DescribeTopicPartitions      describe_topic_partitions       each,
     }
     not_served {
         "Apache Kafka no longer has them": LeaderAndIsr StopReplica UpdateMetadata ControlledShutdown;
@@ -228,6 +261,7 @@ async fn run<Q, F>(
     correlation_id: i32,
     mut decoder: Decoder,
     charge: &mut Charge,
+    permission: Permission<Q>,
     handler: impl FnOnce(RequestContext, Q) -> F,
 ) -> Result<Staged<EncodedResponse>, RequestError>
 where
@@ -245,6 +279,7 @@ where
         cause,
     })?;
     charge.add(budget_bytes - decoder.budget_bytes());
+    let must_check = matches!(permission, Permission::Each).then(|| cx.access.clone());
     let (budget, usage, throttled) = (cx.budget.clone(), cx.usage.clone(), cx.usage.clone());
     if let Some(usage) = &usage {
         usage.charge_time_since(began);
@@ -252,6 +287,10 @@ where
     let finish = move |mut response: Q::Response| {
         if budget.is_exceeded() {
             return Err(RequestError::Budget { api, version });
+        }
+        if must_check.is_some_and(|access| access.is_unchecked()) {
+            tracing::error!(%api, version, "a handler checked no permission");
+            return Err(RequestError::Unchecked { api, version });
         }
         let counters = node.metrics.counters(account);
         if let Some(usage) = throttled {
@@ -263,7 +302,14 @@ where
         counters.handled(api, began.elapsed());
         encoded
     };
-    let staged = measure(usage.as_deref(), pin!(handler(cx, request))).await;
+    let staged = match permission {
+        Permission::Cluster(operation, denied) if cx.access.to(operation).cluster().is_err() => {
+            Staged::Ready(denied(request, version))
+        }
+        Permission::Open | Permission::Cluster(..) | Permission::Each => {
+            measure(usage.as_deref(), pin!(handler(cx, request))).await
+        }
+    };
     Ok(match staged {
         Staged::Ready(response) => Staged::Ready(finish(response)),
         Staged::Pending(mut future) => Staged::pending(async move {

@@ -1,5 +1,6 @@
 //! EndTxn (key 26): commits or aborts a transaction.
 
+use mainstem_access::Operation::Write;
 use mainstem_coordinator::transaction::{
     EndRequest, Outcome, Producer, TransactionInput, TransactionReply, TransactionVersion,
 };
@@ -33,13 +34,11 @@ pub(crate) async fn handle(cx: RequestContext, request: EndTxnRequest) -> Staged
             },
             version,
         };
-        let asked = cx
-            .node
-            .transactions
-            .ask(&transactional_id, move |id| {
-                TransactionInput::EndTransaction { id, request }
-            })
-            .await;
+        let input = move |id| TransactionInput::EndTransaction { id, request };
+        let asked = match cx.access.to(Write).transactional_id(&transactional_id) {
+            Ok(()) => cx.node.transactions.ask(&transactional_id, input).await,
+            Err(code) => Err(code),
+        };
         let code = match asked {
             Ok(TransactionReply::Ended(Ok(producer))) if cx.version >= BUMPS_EPOCH => {
                 return EndTxnResponse {

@@ -9,6 +9,7 @@ mod read;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use mainstem_access::Operation::ClusterAction;
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use mainstem_protocol::messages::{FetchRequest, FetchResponse};
@@ -16,11 +17,11 @@ use tokio::time::Instant;
 
 use crate::clock::random_bytes;
 use crate::context::{RequestContext, Staged};
-use crate::fetch_sessions::{Opened, Session, SessionError, Wanted};
+use crate::fetch_sessions::{Opened, Session, SessionError, Wanted, named};
 use crate::partition::{Isolation, Partition};
 use crate::partitions::TopicKey;
 use crate::wakeups::FetchWait;
-use read::{Found, available, read_all};
+use read::{Found, available, failed, find, read_all};
 
 /// Memory for one partition of the response, besides its records.
 const ENTRY_BYTES: usize = 512;
@@ -37,26 +38,30 @@ struct Plan {
 
 pub(crate) async fn handle(cx: RequestContext, request: FetchRequest) -> Staged<FetchResponse> {
     let is_replica = request.replica_id >= 0 || request.replica_state.replica_id >= 0;
+    let may_replicate = cx.access.to(ClusterAction);
     if is_replica {
-        return Staged::Ready(failure(ErrorCode::NotLeaderOrFollower));
+        return Staged::Ready(match may_replicate.cluster() {
+            Ok(()) => failure(ErrorCode::NotLeaderOrFollower),
+            Err(_) => denied(&cx, &request),
+        });
     }
     let [a, b, c, d, ..] = random_bytes();
-    let (wanted, session) =
-        match cx
-            .node
-            .fetch_sessions
-            .open(cx.version, &request, i32::from_be_bytes([a, b, c, d]))
-        {
-            Ok(Opened::Full(wanted)) => (wanted, None),
-            Ok(Opened::Session(session, incremental)) => {
-                let wanted = session
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .wanted();
-                (wanted, Some((session, incremental)))
-            }
-            Err(SessionError(code)) => return Staged::Ready(failure(code)),
-        };
+    let (wanted, session) = match cx.node.fetch_sessions.open(
+        &cx.caller.principal,
+        cx.version,
+        &request,
+        i32::from_be_bytes([a, b, c, d]),
+    ) {
+        Ok(Opened::Full(wanted)) => (wanted, None),
+        Ok(Opened::Session(session, incremental)) => {
+            let wanted = session
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .wanted();
+            (wanted, Some((session, incremental)))
+        }
+        Err(SessionError(code)) => return Staged::Ready(failure(code)),
+    };
     // A parked request doesn't use this memory, so it isn't charged. But a request that would exceed the budget isn't started.
     if !cx.budget.allows(wanted.len().saturating_mul(ENTRY_BYTES)) {
         return Staged::Ready(FetchResponse::default());
@@ -93,6 +98,19 @@ fn failure(code: ErrorCode) -> FetchResponse {
         error_code: code.code(),
         ..FetchResponse::default()
     }
+}
+
+/// The response to a client that claims to be a replica.
+fn denied(cx: &RequestContext, request: &FetchRequest) -> FetchResponse {
+    let mut response = FetchResponse::default();
+    let wanted = named(cx.version, request);
+    if cx.budget.allows(wanted.len().saturating_mul(ENTRY_BYTES)) {
+        for wanted in &wanted {
+            let found = failed(wanted, ErrorCode::TopicAuthorizationFailed);
+            push(&mut response, found.topic, found.data);
+        }
+    }
+    response
 }
 
 impl Plan {
@@ -136,7 +154,11 @@ impl Plan {
             let id = session.lock().unwrap_or_else(PoisonError::into_inner).id();
             match incremental {
                 true => response.session_id = id,
-                false => self.cx.node.fetch_sessions.close(id),
+                false => self
+                    .cx
+                    .node
+                    .fetch_sessions
+                    .close(&self.cx.caller.principal, id),
             }
         }
         response
@@ -202,9 +224,7 @@ struct Waiting {
 impl Waiting {
     fn begin(cx: &RequestContext, wanted: &[Wanted]) -> Self {
         let fetch = Arc::new(FetchWait::new(cx.core));
-        let found = wanted
-            .iter()
-            .filter_map(|wanted| cx.node.partition(&wanted.topic, wanted.index).ok());
+        let found = wanted.iter().filter_map(|wanted| find(cx, wanted).ok());
         let partitions: Vec<_> = found.inspect(|partition| partition.join(&fetch)).collect();
         Self {
             fetch,

@@ -1,18 +1,25 @@
 //! FindCoordinator (key 10): the coordinator of a group or of a transactional id, which is always this node. It creates the coordinator's topic on
 //! demand.
 
+use mainstem_access::Operation::{ClusterAction, Describe};
 use mainstem_protocol::messages::find_coordinator_response::Coordinator;
 use mainstem_protocol::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
+use crate::authorization::{Access, denial_message};
 use crate::context::{RequestContext, Staged};
 use crate::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
-/// The topic in which the coordinators for a key type keep their state. `None` for types that aren't served, such as share groups (2).
+/// The types of keys.
+const GROUP: i8 = 0;
+const TRANSACTION: i8 = 1;
+const SHARE: i8 = 2;
+
+/// The topic in which the coordinators for a key type keep their state. `None` for types that aren't served, such as share groups.
 fn topic_of(key_type: i8) -> Option<&'static str> {
     match key_type {
-        0 => Some(OFFSETS_TOPIC),
-        1 => Some(TRANSACTIONS_TOPIC),
+        GROUP => Some(OFFSETS_TOPIC),
+        TRANSACTION => Some(TRANSACTIONS_TOPIC),
         _ => None,
     }
 }
@@ -25,7 +32,7 @@ pub(crate) async fn handle(
     request: FindCoordinatorRequest,
 ) -> Staged<FindCoordinatorResponse> {
     Staged::pending(async move {
-        let keys = if cx.version >= 4 {
+        let mut keys = if cx.version >= 4 {
             request.coordinator_keys
         } else {
             vec![request.key]
@@ -33,8 +40,9 @@ pub(crate) async fn handle(
         if !cx.budget.take_each(keys.len(), ENTRY_BYTES).await {
             return FindCoordinatorResponse::default();
         }
+        let denied = take_denied(&cx.access, cx.version, request.key_type, &mut keys);
         let topic = topic_of(request.key_type);
-        let available = match topic {
+        let available = match topic.filter(|_| !keys.is_empty()) {
             Some(topic) => {
                 if cx.node.metadata.load().topic(topic).is_none() {
                     cx.budget.pause();
@@ -62,6 +70,11 @@ pub(crate) async fn handle(
             coordinator(&cx, key, found)
         });
         let mut coordinators: Vec<Coordinator> = coordinators.collect();
+        coordinators.extend(
+            denied
+                .into_iter()
+                .map(|(key, code)| refused(key, code, denial_message(code))),
+        );
         if cx.version >= 4 {
             return FindCoordinatorResponse {
                 coordinators,
@@ -97,13 +110,34 @@ fn coordinator(
             // Apache Kafka's text for "no error", which depends on the version.
             error_message: Some(Str::from_static(if cx.version >= 4 { "" } else { "NONE" })),
         },
-        Err((code, message)) => Coordinator {
-            key,
-            node_id: -1,
-            host: Str::EMPTY,
-            port: -1,
-            error_code: code.code(),
-            error_message: Some(Str::from_static(message)),
-        },
+        Err((code, message)) => refused(key, code, Some(Str::from_static(message))),
     }
+}
+
+fn refused(key: Str, code: ErrorCode, error_message: Option<Str>) -> Coordinator {
+    Coordinator {
+        key,
+        node_id: -1,
+        host: Str::EMPTY,
+        port: -1,
+        error_code: code.code(),
+        error_message,
+    }
+}
+
+fn take_denied(
+    access: &Access,
+    version: i16,
+    key_type: i8,
+    keys: &mut Vec<Str>,
+) -> Vec<(Str, ErrorCode)> {
+    access
+        .to(Describe)
+        .take_denied(keys, |may, key| match key_type {
+            GROUP => may.group(key),
+            TRANSACTION => may.transactional_id(key),
+            SHARE if version >= 6 => access.to(ClusterAction).cluster(),
+            // The request is invalid.
+            _ => Ok(()),
+        })
 }

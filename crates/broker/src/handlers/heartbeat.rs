@@ -1,5 +1,6 @@
 //! Heartbeat (key 12).
 
+use mainstem_access::Operation::Read;
 use mainstem_coordinator::group::{GroupInput, GroupReply};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
@@ -12,12 +13,12 @@ pub(crate) async fn handle(
 ) -> Staged<HeartbeatResponse> {
     Staged::pending(async move {
         let group = request.group_id.clone();
-        let code = match cx
-            .node
-            .groups
-            .ask(&group, move |id| GroupInput::Heartbeat { id, request })
-            .await
-        {
+        let input = move |id| GroupInput::Heartbeat { id, request };
+        let asked = match cx.access.to(Read).group(&group) {
+            Ok(()) => cx.node.groups.ask(&group, input).await,
+            Err(code) => Err(code),
+        };
+        let code = match asked {
             Ok(GroupReply::Heartbeat(code)) => code,
             other => other.err().unwrap_or(ErrorCode::UnknownServerError),
         };

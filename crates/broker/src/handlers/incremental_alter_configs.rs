@@ -1,5 +1,6 @@
 //! IncrementalAlterConfigs (key 44).
 
+use mainstem_access::Operation::AlterConfigs;
 use mainstem_metadata::MetadataImage;
 use mainstem_metadata::control::incremental_alter_configs;
 use mainstem_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
@@ -7,6 +8,7 @@ use mainstem_protocol::messages::{
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 
+use crate::authorization::denial_message;
 use crate::context::{RequestContext, Staged};
 
 /// Memory for one resource of the response.
@@ -14,10 +16,17 @@ const ENTRY_BYTES: usize = 384;
 
 pub(crate) async fn handle(
     cx: RequestContext,
-    request: IncrementalAlterConfigsRequest,
+    mut request: IncrementalAlterConfigsRequest,
 ) -> Staged<IncrementalAlterConfigsResponse> {
-    Staged::pending(async move {
-        let entries = request.resources.len();
+    let denied = cx
+        .access
+        .to(AlterConfigs)
+        .take_denied(&mut request.resources, |may, resource| {
+            may.configuration(resource.resource_type, &resource.resource_name)
+        });
+    let denials = denied.len();
+    let allowed = async move {
+        let entries = request.resources.len() + denials;
         if !cx.budget.take_each(entries, ENTRY_BYTES).await {
             return IncrementalAlterConfigsResponse::default();
         }
@@ -48,5 +57,21 @@ pub(crate) async fn handle(
                 ..IncrementalAlterConfigsResponse::default()
             }
         })
+    };
+    Staged::pending(async move {
+        let mut response = allowed.await;
+        response
+            .responses
+            .extend(
+                denied
+                    .into_iter()
+                    .map(|(resource, code)| AlterConfigsResourceResponse {
+                        error_code: code.code(),
+                        error_message: denial_message(code),
+                        resource_type: resource.resource_type,
+                        resource_name: resource.resource_name,
+                    }),
+            );
+        response
     })
 }

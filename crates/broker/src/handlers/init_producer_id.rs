@@ -1,5 +1,6 @@
 //! InitProducerId (key 22): gives a producer its id and epoch. With a transactional id, it fences the producer that had the id before.
 
+use mainstem_access::Operation::{IdempotentWrite, TwoPhaseCommit, Write};
 use mainstem_coordinator::transaction::{
     InitRequest, Producer, TransactionInput, TransactionReply,
 };
@@ -35,6 +36,7 @@ pub(crate) async fn handle(
 }
 
 async fn init(cx: &RequestContext, request: InitProducerIdRequest) -> Result<Producer, ErrorCode> {
+    authorize(cx, &request)?;
     let producer = Producer {
         id: request.producer_id,
         epoch: request.producer_epoch,
@@ -58,6 +60,20 @@ async fn init(cx: &RequestContext, request: InitProducerIdRequest) -> Result<Pro
             let id = id.map_err(|_| ErrorCode::CoordinatorLoadInProgress)?;
             Ok(Producer { id, epoch: 0 })
         }
+    }
+}
+
+fn authorize(cx: &RequestContext, request: &InitProducerIdRequest) -> Result<(), ErrorCode> {
+    let may_write = cx.access.to(Write);
+    match &request.transactional_id {
+        Some(id) if request.enable2_pc => {
+            may_write.transactional_id(id)?;
+            cx.access.to(TwoPhaseCommit).transactional_id(id)
+        }
+        Some(id) => may_write.transactional_id(id),
+        // KIP-679
+        None if may_write.allows_any_topic() => Ok(()),
+        None => cx.access.to(IdempotentWrite).cluster(),
     }
 }
 

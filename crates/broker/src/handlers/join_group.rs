@@ -1,5 +1,6 @@
 //! JoinGroup (key 11).
 
+use mainstem_access::Operation::Read;
 use mainstem_coordinator::group::{Client, GroupInput, GroupReply};
 use mainstem_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 use mainstem_protocol::{ErrorCode, Str};
@@ -26,7 +27,11 @@ pub(crate) async fn handle(
             client,
             request,
         };
-        let mut response = match cx.node.groups.ask(&group, input).await {
+        let asked = match cx.access.to(Read).group(&group) {
+            Ok(()) => cx.node.groups.ask(&group, input).await,
+            Err(code) => Err(code),
+        };
+        let mut response = match asked {
             Ok(GroupReply::Join(response)) => response,
             other => refused(other.err().unwrap_or(ErrorCode::UnknownServerError), member),
         };

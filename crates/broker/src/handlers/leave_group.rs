@@ -1,5 +1,6 @@
 //! LeaveGroup (key 13): one member up to version 2, several from version 3 on.
 
+use mainstem_access::Operation::Read;
 use mainstem_coordinator::group::{GroupInput, GroupReply};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::leave_group_request::MemberIdentity;
@@ -27,7 +28,11 @@ pub(crate) async fn handle(
             group: name,
             members,
         };
-        let (code, members) = match cx.node.groups.ask(&group, input).await {
+        let asked = match cx.access.to(Read).group(&group) {
+            Ok(()) => cx.node.groups.ask(&group, input).await,
+            Err(code) => Err(code),
+        };
+        let (code, members) = match asked {
             Ok(GroupReply::Leave(code, members)) => (code, members),
             other => (
                 other.err().unwrap_or(ErrorCode::UnknownServerError),

@@ -2,6 +2,8 @@
 
 use std::collections::HashSet;
 
+use mainstem_access::Operation::Describe;
+use mainstem_access::Resource;
 use mainstem_coordinator::group::{GroupInput, GroupReply};
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::list_groups_response::ListedGroup;
@@ -29,6 +31,7 @@ pub(crate) async fn handle(
     request: ListGroupsRequest,
 ) -> Staged<ListGroupsResponse> {
     Staged::pending(async move {
+        let may_describe = cx.access.to(Describe).or_cluster(Describe);
         let replies = match cx.node.groups.ask_all(|id| GroupInput::List { id }).await {
             Ok(replies) => replies,
             Err(code) => {
@@ -52,7 +55,8 @@ pub(crate) async fn handle(
             };
             let wanted = groups
                 .into_iter()
-                .filter(|group| states.admits(group.state));
+                .filter(|group| states.admits(group.state))
+                .filter(|group| may_describe.allows(Resource::group(&group.group)));
             response.groups.extend(wanted.map(|group| ListedGroup {
                 group_id: group.group,
                 protocol_type: group.protocol_type,

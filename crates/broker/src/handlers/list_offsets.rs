@@ -8,6 +8,7 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::time::Instant;
 
+use mainstem_access::Operation::Describe;
 use mainstem_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use mainstem_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
@@ -83,18 +84,21 @@ pub(crate) async fn handle(
     Staged::pending(async move {
         let mut response = ListOffsetsResponse::default();
         let isolation = Isolation::from_level(request.isolation_level);
+        let may_describe = cx.access.to(Describe);
         for (name, asked) in each_once(request.topics) {
+            let denial = may_describe.topic(&name).err();
             let mut partitions = Vec::with_capacity(asked.len());
             for (index, asked) in asked {
                 if !cx.budget.take(ENTRY_BYTES).await {
                     return response;
                 }
-                let found = match asked {
-                    None => Err(ErrorCode::InvalidRequest),
-                    Some(asked) if cx.version < first_version(asked.timestamp) => {
+                let found = match (denial, asked) {
+                    (Some(code), _) => Err(code),
+                    (None, None) => Err(ErrorCode::InvalidRequest),
+                    (None, Some(asked)) if cx.version < first_version(asked.timestamp) => {
                         Err(ErrorCode::UnsupportedVersion)
                     }
-                    Some(asked) => find(&cx, &name, &asked, isolation).await,
+                    (None, Some(asked)) => find(&cx, &name, &asked, isolation).await,
                 };
                 partitions.push(match found {
                     Ok(found) => ListOffsetsPartitionResponse {

@@ -1,5 +1,7 @@
 //! ListTransactions (key 66), by state, producer id, duration (KIP-994) and transactional id (KIP-1152).
 
+use mainstem_access::Operation::Describe;
+use mainstem_access::Resource;
 use mainstem_coordinator::transaction::{
     ListFilter, Status, TransactionInput, TransactionOverview, TransactionReply,
 };
@@ -34,6 +36,7 @@ async fn list(
     cx: &RequestContext,
     request: ListTransactionsRequest,
 ) -> Result<ListTransactionsResponse, ErrorCode> {
+    let may_describe = cx.access.to(Describe);
     let pattern = request.transactional_id_pattern.as_deref();
     let pattern = pattern.filter(|pattern| !pattern.is_empty());
     let pattern = pattern.map(whole_id).transpose()?;
@@ -51,6 +54,7 @@ async fn list(
         let TransactionReply::Listed(mut listed) = reply else {
             return Err(ErrorCode::UnknownServerError);
         };
+        listed.retain(|one| may_describe.allows(Resource::transactional_id(&one.transactional_id)));
         if let Some(pattern) = &pattern {
             listed.retain(|one| pattern.is_match(&one.transactional_id));
         }

@@ -2,6 +2,8 @@
 
 use std::collections::{HashMap, HashSet};
 
+use mainstem_access::Operation::{Create, Describe};
+use mainstem_access::Resource;
 use mainstem_metadata::control::{check_topic_name, create_topics};
 use mainstem_metadata::{AUDIT_TOPIC, METADATA_TOPIC, MetadataImage, Topic, is_internal};
 use mainstem_protocol::messages::create_topics_request::CreatableTopic;
@@ -12,7 +14,7 @@ use mainstem_protocol::messages::metadata_response::{
 use mainstem_protocol::messages::{CreateTopicsRequest, MetadataRequest, MetadataResponse};
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 
-use crate::authorization;
+use crate::authorization::{Check, NOT_REQUESTED};
 use crate::clock::random_uuid;
 use crate::context::{RequestContext, Staged};
 
@@ -24,6 +26,7 @@ pub(crate) async fn handle(
     request: MetadataRequest,
 ) -> Staged<MetadataResponse> {
     Staged::pending(async move {
+        let may_describe = cx.access.to(Describe);
         if is_refused(cx.version, &request) {
             let entries = request.topics.as_ref().map_or(0, Vec::len);
             return match cx.budget.take_each(entries, ENTRY_BYTES).await {
@@ -31,11 +34,16 @@ pub(crate) async fn handle(
                 false => MetadataResponse::default(),
             };
         }
-        let missing = missing_topics(&cx, &request);
-        let failed = match missing.is_empty() {
-            true => HashMap::new(),
-            false => create(&cx, missing).await,
-        };
+        let mut missing = missing_topics(&cx, &request);
+        missing.retain(|name| may_describe.allows(Resource::topic(name)));
+        let mut failed = HashMap::new();
+        if !missing.is_empty() {
+            let may_create = cx.access.to(Create).or_cluster(Create);
+            failed.extend(may_create.take_denied(&mut missing, |may, name| may.topic(name)));
+        }
+        if !missing.is_empty() {
+            failed.extend(create(&cx, missing).await);
+        }
         respond(&cx, &request, &failed).await
     })
 }
@@ -146,45 +154,75 @@ async fn respond(
         brokers: brokers.collect(),
         cluster_id: Some(cx.node.cluster_id.clone()),
         controller_id: cx.node.node_id,
-        cluster_authorized_operations: authorization::if_requested(
+        cluster_authorized_operations: cx.access.operations(
             request.include_cluster_authorized_operations,
-            authorization::CLUSTER,
+            Resource::CLUSTER,
         ),
         ..MetadataResponse::default()
     };
-    let operations = authorization::if_requested(
-        request.include_topic_authorized_operations,
-        authorization::TOPIC,
-    );
-    for asked in asked(cx.version, &image, request) {
+    let may_describe = cx.access.to(Describe);
+    for asked in asked(cx.version, &image, request, may_describe) {
         let partitions = asked.topic.map_or(0, |topic| topic.partitions.len());
         if !cx.budget.take(ENTRY_BYTES * (1 + partitions)).await {
             return response;
         }
-        let topic = match (asked.topic, asked.by) {
-            (Some(topic), _) => described(topic, operations),
-            (None, By::Id(id)) => MetadataResponseTopic {
-                topic_id: id,
-                topic_authorized_operations: authorization::NOT_REQUESTED,
-                // Before version 12, the name can't be null.
-                ..unknown(
-                    (cx.version < 12).then_some(&Str::EMPTY),
-                    ErrorCode::UnknownTopicId,
-                    operations,
-                )
-            },
-            (None, By::Name(Some(name))) => {
-                let reason = failed.get(name).copied();
-                let reason = reason.unwrap_or_else(|| unknown_topic_code(name));
-                unknown(Some(name), reason, operations)
-            }
-            (None, By::Name(None)) => {
-                unknown(Some(&Str::EMPTY), ErrorCode::InvalidRequest, operations)
-            }
+        let topic = match asked.name().map(|name| may_describe.topic(name)) {
+            Some(Err(code)) => denied(asked.by, code),
+            _ => entry(cx, request, &asked, failed),
         };
         response.topics.push(topic);
     }
     response
+}
+
+/// The entry for a topic that the caller may describe.
+fn entry(
+    cx: &RequestContext,
+    request: &MetadataRequest,
+    asked: &Asked<'_>,
+    failed: &HashMap<Str, ErrorCode>,
+) -> MetadataResponseTopic {
+    let is_requested = request.include_topic_authorized_operations;
+    let operations = |name: &str| cx.access.operations(is_requested, Resource::topic(name));
+    match (asked.topic, asked.by) {
+        (Some(topic), _) => described(topic, operations(&topic.name)),
+        (None, By::Id(id)) => MetadataResponseTopic {
+            topic_id: id,
+            // Before version 12, the name can't be null.
+            ..unknown(
+                (cx.version < 12).then_some(&Str::EMPTY),
+                ErrorCode::UnknownTopicId,
+                NOT_REQUESTED,
+            )
+        },
+        (None, By::Name(Some(name))) => match failed.get(name).copied() {
+            Some(code @ ErrorCode::TopicAuthorizationFailed) => {
+                unknown(Some(name), code, NOT_REQUESTED)
+            }
+            reason => unknown(
+                Some(name),
+                reason.unwrap_or_else(|| unknown_topic_code(name)),
+                operations(name),
+            ),
+        },
+        (None, By::Name(None)) => {
+            unknown(Some(&Str::EMPTY), ErrorCode::InvalidRequest, operations(""))
+        }
+    }
+}
+
+/// The entry repeats only what the request contained.
+fn denied(by: By<'_>, code: ErrorCode) -> MetadataResponseTopic {
+    let (name, topic_id) = match by {
+        By::Id(id) => (None, id),
+        By::Name(name) => (name.cloned(), Uuid::ZERO),
+    };
+    MetadataResponseTopic {
+        error_code: code.code(),
+        name,
+        topic_id,
+        ..MetadataResponseTopic::default()
+    }
 }
 
 /// How a topic is requested.
@@ -200,16 +238,29 @@ struct Asked<'a> {
     topic: Option<&'a Topic>,
 }
 
+impl Asked<'_> {
+    fn name(&self) -> Option<&Str> {
+        match self.by {
+            By::Id(_) => self.topic.map(|topic| &topic.name),
+            By::Name(name) => name,
+        }
+    }
+}
+
 /// The requested topics without duplicates. If an entry has a topic id, its name is ignored.
 fn asked<'a>(
     version: i16,
     image: &'a MetadataImage,
     request: &'a MetadataRequest,
+    may_describe: Check<'_>,
 ) -> Vec<Asked<'a>> {
     let named = match &request.topics {
         Some(named) if version > 0 || !named.is_empty() => named,
         _ => {
-            let all = image.topics().map(|topic| Asked {
+            let visible = image
+                .topics()
+                .filter(|topic| may_describe.allows(Resource::topic(&topic.name)));
+            let all = visible.map(|topic| Asked {
                 by: By::Id(topic.id),
                 topic: Some(topic),
             });

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use mainstem_access::Operation::Read;
 use mainstem_coordinator::group::{CommitPartition, CommitRequest, GroupInput, GroupReply};
 use mainstem_metadata::{MetadataImage, Topic};
 use mainstem_protocol::messages::offset_commit_request::OffsetCommitRequestTopic;
@@ -11,6 +12,7 @@ use mainstem_protocol::messages::offset_commit_response::{
 use mainstem_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 
+use crate::authorization::Check;
 use crate::context::{RequestContext, Staged};
 
 pub(crate) async fn handle(
@@ -18,6 +20,10 @@ pub(crate) async fn handle(
     request: OffsetCommitRequest,
 ) -> Staged<OffsetCommitResponse> {
     Staged::pending(async move {
+        let may_read = cx.access.to(Read);
+        if let Err(code) = may_read.group(&request.group_id) {
+            return refusal(&request.topics, code);
+        }
         let image = cx.node.metadata.load_full();
         let commit = async |partitions: Vec<CommitPartition>| {
             let (group, asked_for) = (request.group_id.clone(), partitions.len());
@@ -42,13 +48,24 @@ pub(crate) async fn handle(
                 other => vec![other.err().unwrap_or(ErrorCode::UnknownServerError); asked_for],
             }
         };
-        commit_existing(&image, &request.topics, cx.version >= 10, commit).await
+        commit_existing(&image, may_read, &request.topics, cx.version >= 10, commit).await
     })
 }
 
-/// Commits the offsets of partitions that exist, and builds the response for all. `commit` returns a code for each partition.
+/// The same error for all partitions.
+pub(super) fn refusal(
+    topics: &[OffsetCommitRequestTopic],
+    code: ErrorCode,
+) -> OffsetCommitResponse {
+    let mut builder = ResponseBuilder::default();
+    topics.iter().for_each(|topic| builder.refuse(topic, code));
+    builder.response
+}
+
+/// Commits the offsets of partitions that exist and that the caller may read, and builds the response for all. `commit` returns a code for each partition.
 pub(super) async fn commit_existing(
     image: &MetadataImage,
+    may_read: Check<'_>,
     topics: &[OffsetCommitRequestTopic],
     by_id: bool,
     commit: impl AsyncFnOnce(Vec<CommitPartition>) -> Vec<ErrorCode>,
@@ -57,7 +74,7 @@ pub(super) async fn commit_existing(
         builder,
         known,
         partitions,
-    } = plan(image, topics, by_id);
+    } = plan(image, may_read, topics, by_id);
     if partitions.is_empty() {
         return builder.response; // don't create a group for nothing
     }
@@ -105,6 +122,14 @@ impl ResponseBuilder {
         &mut topics[at].partitions
     }
 
+    fn refuse(&mut self, topic: &OffsetCommitRequestTopic, code: ErrorCode) {
+        let refused = topic
+            .partitions
+            .iter()
+            .map(|asked| partition_result(asked.partition_index, code));
+        self.topic(&topic.name, topic.topic_id).extend(refused);
+    }
+
     fn with_known(
         mut self,
         known: Vec<(Str, Uuid, Vec<i32>)>,
@@ -131,29 +156,24 @@ fn partition_result(partition_index: i32, code: ErrorCode) -> OffsetCommitRespon
     }
 }
 
-fn plan(image: &MetadataImage, topics: &[OffsetCommitRequestTopic], by_id: bool) -> Plan {
+fn plan(
+    image: &MetadataImage,
+    may_read: Check<'_>,
+    topics: &[OffsetCommitRequestTopic],
+    by_id: bool,
+) -> Plan {
     let mut plan = Plan {
         builder: ResponseBuilder::default(),
         known: Vec::new(),
         partitions: Vec::new(),
     };
     for topic in topics {
-        let found = if by_id {
-            image.topic_by_id(topic.topic_id)
-        } else {
-            image.topic(&topic.name)
-        };
-        let Some(found) = found else {
-            let unknown = if by_id {
-                ErrorCode::UnknownTopicId
-            } else {
-                ErrorCode::UnknownTopicOrPartition
-            };
-            let asked = topic.partitions.iter();
-            let refused = asked.map(|asked| partition_result(asked.partition_index, unknown));
-            let results = plan.builder.topic(&topic.name, topic.topic_id);
-            results.extend(refused);
-            continue;
+        let found = match find(image, may_read, topic, by_id) {
+            Ok(found) => found,
+            Err(code) => {
+                plan.builder.refuse(topic, code);
+                continue;
+            }
         };
         let mut known = Vec::with_capacity(topic.partitions.len());
         for asked in &topic.partitions {
@@ -179,6 +199,25 @@ fn plan(image: &MetadataImage, topics: &[OffsetCommitRequestTopic], by_id: bool)
         }
     }
     plan
+}
+
+fn find<'a>(
+    image: &'a MetadataImage,
+    may_read: Check<'_>,
+    topic: &OffsetCommitRequestTopic,
+    by_id: bool,
+) -> Result<&'a Topic, ErrorCode> {
+    if by_id {
+        let found = image
+            .topic_by_id(topic.topic_id)
+            .ok_or(ErrorCode::UnknownTopicId)?;
+        may_read.topic(&found.name)?;
+        return Ok(found);
+    }
+    may_read.topic(&topic.name)?;
+    Ok(image
+        .topic(&topic.name)
+        .ok_or(ErrorCode::UnknownTopicOrPartition)?)
 }
 
 pub(super) fn has_partition(topic: &Topic, index: i32) -> bool {

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use mainstem_access::Operation::{Delete, Read};
 use mainstem_coordinator::group::{GroupInput, GroupReply};
 use mainstem_metadata::MetadataImage;
 use mainstem_protocol::messages::offset_delete_response::{
@@ -11,6 +12,7 @@ use mainstem_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::offset_commit::has_partition;
+use crate::authorization::Check;
 use crate::context::{RequestContext, Staged};
 use crate::limits::AUDIT_VALUE_BYTES_MAX;
 
@@ -19,7 +21,10 @@ pub(crate) async fn handle(
     request: OffsetDeleteRequest,
 ) -> Staged<OffsetDeleteResponse> {
     Staged::pending(async move {
-        let (builder, known) = plan(&cx.node.metadata.load_full(), &request);
+        if let Err(code) = cx.access.to(Delete).group(&request.group_id) {
+            return refusal(code);
+        }
+        let (builder, known) = plan(&cx.node.metadata.load_full(), cx.access.to(Read), &request);
         let partitions = known.iter().flat_map(|(topic, partitions)| {
             let partitions = partitions.iter();
             partitions.map(|index| (topic.clone(), *index))
@@ -46,10 +51,7 @@ pub(crate) async fn handle(
             attempt.settle(!code.is_error() && !deleted.is_empty(), Some(deleted));
         }
         if code.is_error() {
-            return OffsetDeleteResponse {
-                error_code: code.code(),
-                ..OffsetDeleteResponse::default()
-            };
+            return refusal(code);
         }
         builder.with_known(known, codes)
     })
@@ -66,6 +68,13 @@ fn deleted(known: &[(Str, Vec<i32>)], codes: &[ErrorCode]) -> String {
         .take(AUDIT_VALUE_BYTES_MAX)
         .map(|((topic, index), _)| format!("{topic}-{index}"));
     names.collect::<Vec<_>>().join(", ")
+}
+
+fn refusal(code: ErrorCode) -> OffsetDeleteResponse {
+    OffsetDeleteResponse {
+        error_code: code.code(),
+        ..OffsetDeleteResponse::default()
+    }
 }
 
 /// Builds the response in the same order as OffsetCommit. Partitions that don't exist come first, grouped by topic. The others are added to these
@@ -116,14 +125,21 @@ fn partition_result(partition_index: i32, code: ErrorCode) -> OffsetDeleteRespon
     }
 }
 
-/// The responses for partitions that don't exist, and the topics and partitions that do.
+/// The responses for partitions that are forbidden or don't exist, and the other topics and partitions.
 fn plan(
     image: &MetadataImage,
+    may_read: Check<'_>,
     request: &OffsetDeleteRequest,
 ) -> (ResponseBuilder, Vec<(Str, Vec<i32>)>) {
     let (mut builder, mut known) = (ResponseBuilder::default(), Vec::new());
     for topic in &request.topics {
         let asked = topic.partitions.iter().map(|asked| asked.partition_index);
+        if let Err(code) = may_read.topic(&topic.name) {
+            builder
+                .topic(&topic.name)
+                .extend(asked.map(|index| partition_result(index, code)));
+            continue;
+        }
         let found = image.topic(&topic.name);
         let (there, missing): (Vec<i32>, Vec<i32>) =
             asked.partition(|index| found.is_some_and(|found| has_partition(found, *index)));

@@ -1,5 +1,7 @@
 //! OffsetFetch (key 9): one group up to version 7, several from version 8 on. Topics have ids from version 10 on.
 
+use mainstem_access::Operation::Describe;
+use mainstem_access::Resource;
 use mainstem_coordinator::group::{
     CommittedOffset, GroupInput, GroupReply, PartitionOffset, TopicOffsets,
 };
@@ -12,6 +14,7 @@ use mainstem_protocol::messages::offset_fetch_response::{
 use mainstem_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 
+use crate::authorization::Check;
 use crate::context::{RequestContext, Staged};
 
 /// Memory for each group, topic and partition of the response, besides its strings.
@@ -26,10 +29,12 @@ pub(crate) async fn handle(
 ) -> Staged<OffsetFetchResponse> {
     Staged::pending(async move {
         let require_stable = request.require_stable;
+        let may_describe = cx.access.to(Describe);
         if cx.version >= 8 {
             let mut response = OffsetFetchResponse::default();
             for group in request.groups {
-                let Some(fetched) = fetch_group(&cx, group, require_stable).await else {
+                let Some(fetched) = fetch_group(&cx, may_describe, group, require_stable).await
+                else {
                     break;
                 };
                 response.groups.push(fetched);
@@ -44,7 +49,7 @@ pub(crate) async fn handle(
         });
         // Before version 2, the response has no error code of its own, so each partition has it.
         let said_by_each = wanted.clone().filter(|_| cx.version < 2);
-        let asked = ask(&cx, request.group_id, wanted, require_stable).await;
+        let asked = ask(&cx, may_describe, request.group_id, wanted, require_stable).await;
         let found = match (asked, said_by_each) {
             (Ok(found), _) => found,
             (Err(code), Some(wanted)) => refused(wanted, code),
@@ -89,10 +94,15 @@ fn found_bytes(found: &[TopicOffsets]) -> usize {
 
 async fn ask(
     cx: &RequestContext,
+    may_describe: Check<'_>,
     group: Str,
-    wanted: Wanted,
+    mut wanted: Wanted,
     require_stable: bool,
 ) -> Result<Vec<TopicOffsets>, ErrorCode> {
+    may_describe.group(&group)?;
+    let denied = wanted
+        .as_mut()
+        .map(|topics| may_describe.take_denied(topics, |may, (name, _)| may.topic(name)));
     let name = group.clone();
     let is_all = wanted.is_none();
     let input = move |id| GroupInput::FetchOffsets {
@@ -104,7 +114,16 @@ async fn ask(
     cx.budget.pause();
     match cx.node.groups.ask(&group, input).await? {
         GroupReply::Offsets(found) => {
-            Ok(without_old_topics(&cx.node.metadata.load(), found, is_all))
+            let mut found = without_old_topics(&cx.node.metadata.load(), found, is_all);
+            match denied {
+                Some(denied) => found.extend(
+                    denied
+                        .into_iter()
+                        .flat_map(|(topic, code)| refused(vec![topic], code)),
+                ),
+                None => found.retain(|(name, _)| may_describe.allows(Resource::topic(name))),
+            }
+            Ok(found)
         }
         _ => Err(ErrorCode::UnknownServerError),
     }
@@ -163,6 +182,7 @@ fn old_topics(found: Vec<TopicOffsets>) -> Vec<OffsetFetchResponseTopic> {
 
 async fn fetch_group(
     cx: &RequestContext,
+    may_describe: Check<'_>,
     group: OffsetFetchRequestGroup,
     require_stable: bool,
 ) -> Option<OffsetFetchResponseGroup> {
@@ -184,7 +204,15 @@ async fn fetch_group(
         });
         named.collect()
     });
-    let fetched = match ask(cx, group.group_id.clone(), wanted, require_stable).await {
+    let fetched = match ask(
+        cx,
+        may_describe,
+        group.group_id.clone(),
+        wanted,
+        require_stable,
+    )
+    .await
+    {
         Ok(found) => {
             let more = unknown.iter().map(|(_, partitions)| partitions.len());
             let bytes = found_bytes(&found) + more.sum::<usize>() * ENTRY_BYTES;

@@ -1,5 +1,6 @@
 //! OffsetForLeaderEpoch (key 23): the end offset of a leader epoch (KIP-101, KIP-320).
 
+use mainstem_access::Operation::{ClusterAction, Describe};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
 use mainstem_protocol::messages::offset_for_leader_epoch_response::{
@@ -18,13 +19,15 @@ pub(crate) async fn handle(
 ) -> Staged<OffsetForLeaderEpochResponse> {
     Staged::pending(async move {
         let mut response = OffsetForLeaderEpochResponse::default();
+        let may_describe = cx.access.to(Describe).or_cluster(ClusterAction);
         for topic in request.topics {
+            let allowed = may_describe.topic(&topic.topic);
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for asked in topic.partitions {
                 if !cx.budget.take(ENTRY_BYTES).await {
                     return response;
                 }
-                let (code, end) = match find(&cx, &topic.topic, &asked) {
+                let (code, end) = match allowed.and_then(|()| find(&cx, &topic.topic, &asked)) {
                     Ok(end) => (ErrorCode::None, end),
                     Err(code) => (code, None),
                 };

@@ -11,6 +11,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use mainstem_access::Operation::Write;
 use mainstem_metadata::{AUDIT_TOPIC, is_internal};
 use mainstem_protocol::batch::says_transactional;
 use mainstem_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -21,6 +22,7 @@ use mainstem_protocol::messages::{ProduceRequest, ProduceResponse};
 use mainstem_protocol::{ApiKey, ErrorCode, RecordBatches, Str};
 use mainstem_storage::Verification;
 
+use crate::authorization::denial_message;
 use crate::context::{RequestContext, Staged};
 use crate::contract::ContractError;
 use crate::limits::{RECORD_ERRORS_MAX, TURN_ENTRIES};
@@ -43,6 +45,8 @@ const ADMIN_CLIENT: &str = "__admin_client";
 /// Why the batch of a partition was rejected.
 #[derive(Debug, thiserror::Error)]
 enum ProduceError {
+    #[error("{}", denial_message(*.0).unwrap_or_default())]
+    Denied(ErrorCode),
     /// The marker of the batch would never be written, so it would block the last stable offset.
     #[error("a batch of a transaction needs a transactional id")]
     NoTransactionalId,
@@ -72,7 +76,7 @@ impl ProduceError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::NoTransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
-            Self::NotHosted(code) => *code,
+            Self::Denied(code) | Self::NotHosted(code) => *code,
             Self::NoBatch => ErrorCode::InvalidRecord,
             Self::Acks => ErrorCode::InvalidRequiredAcks,
             Self::Unverified(error) => error.code(),
@@ -102,6 +106,8 @@ struct Rules {
     acks: i16,
     /// The request has a transactional batch, but no transactional id.
     lacks_transactional_id: bool,
+    /// Whether the caller may write with the transactional id of its batches.
+    transaction: Result<(), ErrorCode>,
     may_write_internal: bool,
 }
 
@@ -111,10 +117,16 @@ impl Rules {
         let mut records = data
             .flat_map(|topic| &topic.partition_data)
             .filter_map(|data| data.records.as_ref()?.in_memory());
-        let has_transactional_id = request.transactional_id.is_some();
+        let is_transactional = records.any(says_transactional);
+        let transactional_id = request
+            .transactional_id
+            .as_ref()
+            .filter(|_| is_transactional);
+        let may_write = cx.access.to(Write);
         Self {
             acks: request.acks,
-            lacks_transactional_id: !has_transactional_id && records.any(says_transactional),
+            lacks_transactional_id: is_transactional && transactional_id.is_none(),
+            transaction: transactional_id.map_or(Ok(()), |id| may_write.transactional_id(id)),
             may_write_internal: cx.client_id.as_deref() == Some(ADMIN_CLIENT),
         }
     }
@@ -130,6 +142,13 @@ impl Rules {
             // One such batch rejects all batches of the request.
             return Err(ProduceError::NoTransactionalId);
         }
+        let allowed = self
+            .transaction
+            .and_then(|()| cx.access.to(Write).topic_key(topic));
+        allowed.map_err(|code| match code {
+            ErrorCode::UnknownTopicId => ProduceError::NotHosted(code),
+            _ => ProduceError::Denied(code),
+        })?;
         let partition = cx.node.partition(topic, data.index);
         let partition = partition.map_err(ProduceError::NotHosted)?;
         let records = data.records.as_ref().and_then(RecordBatches::in_memory);

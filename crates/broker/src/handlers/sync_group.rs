@@ -1,5 +1,6 @@
 //! SyncGroup (key 14).
 
+use mainstem_access::Operation::Read;
 use mainstem_coordinator::group::{GroupInput, GroupReply};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
@@ -15,9 +16,13 @@ pub(crate) async fn handle(
             error_code: code.code(),
             ..SyncGroupResponse::default()
         };
+        let may_read = cx.access.to(Read);
         // From version 5 on, the client must send the protocol type and name (KIP-559).
         if cx.version >= 5 && (request.protocol_type.is_none() || request.protocol_name.is_none()) {
             return refuse(ErrorCode::InconsistentGroupProtocol);
+        }
+        if let Err(code) = may_read.group(&request.group_id) {
+            return refuse(code);
         }
         let group = request.group_id.clone();
         match cx

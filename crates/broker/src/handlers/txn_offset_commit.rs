@@ -3,6 +3,7 @@
 //! The partition that stores the group belongs to the transaction, so that it gets a marker. Older clients add it with AddOffsetsToTxn. From version 5
 //! on, this request adds it (KIP-890).
 
+use mainstem_access::Operation::{Read, Write};
 use mainstem_coordinator::group::CommitRequest;
 use mainstem_coordinator::transaction::{PartitionsRequest, Producer, TransactionVersion};
 use mainstem_protocol::batch::NO_SEQUENCE;
@@ -19,7 +20,7 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::{ErrorCode, Str};
 use mainstem_storage::{TransactionStart, Verification};
 
-use super::offset_commit::commit_existing;
+use super::offset_commit::{commit_existing, refusal};
 use super::transactions::{NO_WAIT, add_partitions, verify_partitions};
 use crate::context::{RequestContext, Staged};
 use crate::coordinators::OFFSETS_TOPIC;
@@ -39,6 +40,14 @@ pub(crate) async fn handle(
         .into_iter()
         .map(without_transaction)
         .collect();
+    let may_read = cx.access.to(Read);
+    let allowed = cx
+        .access
+        .to(Write)
+        .transactional_id(&request.transactional_id);
+    if let Err(code) = allowed.and_then(|()| may_read.group(&request.group_id)) {
+        return Staged::Ready(with_transaction(refusal(&topics, code)));
+    }
     let commit = async |partitions: Vec<_>| {
         let asked_for = partitions.len();
         let commit = CommitRequest {
@@ -61,7 +70,7 @@ pub(crate) async fn handle(
             .collect()
     };
     // The connection's next request has to wait: it may end the transaction.
-    let response = commit_existing(&image, &topics, cx.version >= BY_ID, commit).await;
+    let response = commit_existing(&image, may_read, &topics, cx.version >= BY_ID, commit).await;
     Staged::Ready(with_transaction(response))
 }
 

@@ -5,6 +5,7 @@
 use std::pin::Pin;
 use std::time::Duration;
 
+use mainstem_access::Operation::{Alter, ClusterAction};
 use mainstem_metadata::AUDIT_TOPIC;
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::write_txn_markers_request::WritableTxnMarker;
@@ -29,6 +30,7 @@ pub(crate) async fn handle(
     request: WriteTxnMarkersRequest,
 ) -> Staged<WriteTxnMarkersResponse> {
     Staged::pending(async move {
+        let allowed = cx.access.to(ClusterAction).or_cluster(Alter).cluster();
         // Append every marker before the first wait, so that they share a sync.
         let mut appended = Vec::new();
         for marker in &request.markers {
@@ -37,7 +39,7 @@ pub(crate) async fn handle(
                     if !cx.budget.take(ENTRY_BYTES).await {
                         return WriteTxnMarkersResponse::default();
                     }
-                    appended.push(append(&cx, marker, &topic.name, *index));
+                    appended.push(allowed.and_then(|()| append(&cx, marker, &topic.name, *index)));
                 }
             }
         }

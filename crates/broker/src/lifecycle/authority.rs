@@ -10,6 +10,7 @@ use mainstem_metadata::MetadataImage;
 use mainstem_stdx::Secret;
 
 use crate::audit::Audit;
+use crate::authorization::Authorizer;
 use crate::logins::Passwords;
 use crate::node::Node;
 
@@ -19,7 +20,7 @@ pub(super) struct NodeAuthority {
     metadata: Arc<ArcSwap<MetadataImage>>,
     passwords: Arc<Passwords>,
     audit: Arc<Audit>,
-    has_authorizer: bool,
+    authorizer: Option<Arc<Authorizer>>,
 }
 
 impl NodeAuthority {
@@ -28,7 +29,7 @@ impl NodeAuthority {
             metadata: node.metadata.clone(),
             passwords: node.passwords.clone(),
             audit: node.audit.clone(),
-            has_authorizer: node.config.has_authorizer(),
+            authorizer: node.authorizer.clone(),
         }
     }
 }
@@ -51,8 +52,9 @@ impl Authority for NodeAuthority {
         credentials.any(|credential| credential.stamp() == login.stamp)
     }
 
-    fn allows(&self, caller: &Caller, _: Operation, _: Resource<'_>) -> bool {
-        !self.has_authorizer || caller.principal.is_node()
+    fn allows(&self, caller: &Caller, operation: Operation, resource: Resource<'_>) -> bool {
+        let authorizer = self.authorizer.as_ref();
+        authorizer.is_none_or(|authorizer| authorizer.allows(caller, operation, resource))
     }
 
     fn audit(&self, event: AuditEvent) {

@@ -30,6 +30,7 @@ use mainstem_storage::disk::{BudgetDisk, Disk};
 use mainstem_storage::log_dir::leave_clean_mark;
 use tokio::sync::{SetOnce, watch};
 
+use crate::authorization::Authorizer;
 use crate::config::{Listener, NodeConfig, PropertyError};
 use crate::connection_limits::{open_files_max, raise_descriptor_limit};
 use crate::contract::ContractChecker;
@@ -173,6 +174,7 @@ fn start_on(
     let shards = ShardContext::new(&control.handle, &metadata, &partitions, &producer_ids);
     let (groups, transactions) = coordinators(&config.properties, shards);
     let node = Arc::new(Node {
+        authorizer: Authorizer::new(config.properties.policy(), &metadata, &audit),
         node_id,
         cluster_id: Str::from(&log_dirs.meta.cluster_id),
         listeners,

@@ -24,6 +24,7 @@ use super::frame_reader::{FrameReader, InvalidLength, Need, Next, Room};
 use super::login::{Admission, Failure, Login, Rejection};
 use super::outgoing::{Response, ResponseQueue, WriteError, write_responses};
 use super::transport::{Established, Transport, TransportError, establish};
+use crate::authorization::ConnectionAccess;
 use crate::connection_limits::OpenConnection;
 use crate::context::{RequestContext, Staged};
 use crate::handlers::{RequestError, dispatch};
@@ -47,6 +48,7 @@ struct Connection {
     login: Option<Box<Login>>,
     client_host: Str,
     told_host: Str,
+    access: ConnectionAccess,
     idle_max: Duration,
     closing: watch::Receiver<bool>,
     frames: FrameReader,
@@ -151,6 +153,7 @@ impl Connection {
             frames: FrameReader::new(frame_bytes_max, node.memory.clone(), node.arriving.clone()),
             responses: ResponseQueue::default(),
             throttle: Throttle::new(&node.quotas),
+            access: ConnectionAccess::default(),
             node,
             core,
             account: Account::Core(core),
@@ -227,6 +230,9 @@ impl Connection {
             told_host: self.told_host.clone(),
             budget: budget.clone(),
             usage,
+            access: self
+                .access
+                .for_request(self.node.authorizer.as_ref(), &self.caller),
         };
         self.account = cx.account();
         let counters = self.node.metrics.counters(self.account);

@@ -94,6 +94,10 @@ fn a_snapshot_keeps_unsupported_records_and_voters() {
     let rule = AccessControlEntryRecord {
         id: Uuid([5; 16]),
         resource_name: Str::from_static("orders"),
+        resource_type: 2,
+        pattern_type: 3,
+        operation: 3,
+        permission_type: 3,
         ..AccessControlEntryRecord::default()
     };
     let foreign: [MetadataRecord; 2] = [quota.into(), rule.into()];

@@ -94,9 +94,27 @@ const OWN: &[PropertyDoc] = &[
         text: "Which produced batches have every record checked, so that consumers can read them: `full` checks all of them, like Apache Kafka; `uncompressed` those without compression; `header` none.",
         served: Served::Yes,
     },
+    PropertyDoc {
+        of_topics: false,
+        name: "allow.everyone.if.no.acl.found",
+        value_type: "BOOLEAN",
+        default: Some("false"),
+        dynamic: false,
+        text: "Whether everyone may use a resource that has no ACL at all, as with Apache Kafka's authorizer. The first ACL on a resource closes it to everyone else.",
+        served: Served::Yes,
+    },
+    PropertyDoc {
+        of_topics: false,
+        name: "super.users",
+        value_type: "STRING",
+        default: None,
+        dynamic: false,
+        text: "Principals to whom no ACL applies, as with Apache Kafka's authorizer. Semicolons separate them: `User:admin;User:CN=ops,O=Acme`.",
+        served: Served::Yes,
+    },
 ];
 
-/// Properties that Apache Kafka doesn't have.
+/// Properties that Apache Kafka's broker doesn't define.
 pub fn own_properties() -> &'static [PropertyDoc] {
     OWN
 }

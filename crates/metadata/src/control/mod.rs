@@ -2,6 +2,7 @@
 //!
 //! Nothing here changes state. The driver appends the records, applies them, and sends the response when they are committed.
 
+mod acls;
 mod audit_topic;
 mod bootstrap;
 mod config_errors;
@@ -19,6 +20,7 @@ mod users;
 
 use mainstem_protocol::messages::MetadataRecord;
 
+pub use acls::{AclError, create_acls, delete_acls, read_acl_filter};
 pub use audit_topic::{AuditTopic, prepare_audit_topic};
 pub use bootstrap::{
     Registration, bootstrap, fence_and_resign, lead_partitions, register_broker, unfence_broker,

@@ -8,6 +8,7 @@ use mainstem_protocol::messages::{
 };
 use mainstem_protocol::{Str, Uuid};
 
+use super::acls::read_acl;
 use super::{Broker, Changed, ConfigResource, Endpoint, MetadataImage, PartitionState, Topic};
 
 /// A record doesn't fit the image. The log is corrupt, or was written by software that this build doesn't understand.
@@ -23,6 +24,11 @@ pub enum ApplyError {
     },
     #[error("a credential has the unknown SCRAM mechanism {code}")]
     ScramMechanism { code: i8 },
+    /// Skipping it could drop a DENY.
+    #[error(
+        "ACL {id} has a resource type, pattern type, operation or permission that this build doesn't know"
+    )]
+    UnknownAcl { id: Uuid },
     /// A topic's name or id is taken.
     #[error("topic {name} (id {id}) already exists")]
     TopicExists { name: Str, id: Uuid },
@@ -91,6 +97,13 @@ impl MetadataImage {
             MetadataRecord::UnfenceBroker(fields) => {
                 self.fence(fields.id, fields.epoch, false, changed)?;
             }
+            MetadataRecord::AccessControlEntry(fields) => {
+                let acl = read_acl(fields).ok_or(ApplyError::UnknownAcl { id: fields.id })?;
+                Arc::make_mut(&mut self.acls).insert(fields.id, acl);
+            }
+            MetadataRecord::RemoveAccessControlEntry(fields) => {
+                Arc::make_mut(&mut self.acls).remove(fields.id);
+            }
             MetadataRecord::ProducerIds(fields) => self.next_producer_id = fields.next_producer_id,
             MetadataRecord::ClearElr(fields) => self.clear_eligible_leaders(fields, changed)?,
             // These don't change the image. Replay handles transactions, and the migration from ZooKeeper is over.
@@ -101,8 +114,6 @@ impl MetadataImage {
             | MetadataRecord::ZkMigrationState(_) => {}
             MetadataRecord::RegisterController(_)
             | MetadataRecord::UnregisterController(_)
-            | MetadataRecord::AccessControlEntry(_)
-            | MetadataRecord::RemoveAccessControlEntry(_)
             | MetadataRecord::DelegationToken(_)
             | MetadataRecord::RemoveDelegationToken(_) => self.unused_records.apply(record),
         }

@@ -7,6 +7,7 @@
 //!
 //! Maps are persistent, so a clone is O(1) and readers hold an `Arc` without a lock.
 
+mod acls;
 mod apply;
 mod quotas;
 mod records;
@@ -16,6 +17,7 @@ mod tests;
 mod unused_records;
 mod users;
 
+pub(crate) use acls::acl_record;
 pub(crate) use records::partition_record;
 pub use records::written_version;
 pub use redact::redacted;
@@ -27,6 +29,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use mainstem_protocol::{Str, Uuid};
 
+pub use acls::{Acls, read_acl};
 pub use apply::ApplyError;
 pub use quotas::{AppliedQuota, ClientQuotas, EntityName, QuotaEntity, QuotaKey};
 use unused_records::UnusedRecords;
@@ -172,6 +175,7 @@ pub struct MetadataImage {
     pub at: OffsetAndEpoch,
     features: OrdMap<Str, i16>,
     users: Users,
+    acls: Arc<Acls>,
     brokers: OrdMap<i32, Arc<Broker>>,
     topics_by_id: OrdMap<Uuid, Arc<Topic>>,
     topics_by_name: OrdMap<Str, Arc<Topic>>,
@@ -190,6 +194,7 @@ impl Default for MetadataImage {
             },
             features: OrdMap::new(),
             users: Users::default(),
+            acls: Arc::default(),
             brokers: OrdMap::new(),
             topics_by_id: OrdMap::new(),
             topics_by_name: OrdMap::new(),
@@ -214,6 +219,11 @@ impl MetadataImage {
 
     pub fn users(&self) -> &Users {
         &self.users
+    }
+
+    /// The pointer changes whenever the ACLs do.
+    pub fn acls(&self) -> &Arc<Acls> {
+        &self.acls
     }
 
     pub fn broker(&self, id: i32) -> Option<&Arc<Broker>> {

@@ -5,7 +5,7 @@ use mainstem_protocol::messages::{
     RegisterBrokerRecord, TopicRecord, register_broker_record,
 };
 
-use super::{Broker, MetadataImage, PartitionState, Topic};
+use super::{Broker, MetadataImage, PartitionState, Topic, acl_record};
 
 /// The version in which Apache Kafka 4.4 writes a record at metadata.version 33.
 pub fn written_version(record: &MetadataRecord) -> i16 {
@@ -73,6 +73,8 @@ impl MetadataImage {
                 .into(),
             );
         }
+        let acls = self.acls.with_ids();
+        records.extend(acls.map(|(id, acl)| MetadataRecord::from(acl_record(id, acl))));
         records.extend(self.unused_records.iter().cloned());
         records
     }

@@ -29,6 +29,10 @@ fn unused_records_are_kept_until_replaced_or_removed() {
     let mut image = MetadataImage::default();
     let rule = |id| AccessControlEntryRecord {
         id: Uuid([id; 16]),
+        resource_type: 2,
+        pattern_type: 3,
+        operation: 3,
+        permission_type: 3,
         ..AccessControlEntryRecord::default()
     };
     let token = |token_id| DelegationTokenRecord {

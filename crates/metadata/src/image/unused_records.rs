@@ -1,4 +1,4 @@
-//! Records that this build doesn't use yet: controllers, access control and delegation tokens. They are kept
+//! Records that this build doesn't use yet: controllers and delegation tokens. They are kept
 //! so that a snapshot has everything that the log had.
 //!
 //! Invariant: there is one record for each thing that a record can replace or remove, and it is the latest.
@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use mainstem_protocol::Str;
 use mainstem_protocol::messages::MetadataRecord;
-use mainstem_protocol::{Str, Uuid};
 
 use super::written_version;
 
@@ -15,7 +15,6 @@ use super::written_version;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Subject {
     Controller(i32),
-    AccessControl(Uuid),
     DelegationToken(Str),
 }
 
@@ -28,15 +27,11 @@ impl UnusedRecords {
     pub(super) fn apply(&mut self, record: &MetadataRecord) {
         let subject = match record {
             MetadataRecord::RegisterController(fields) => Subject::Controller(fields.controller_id),
-            MetadataRecord::AccessControlEntry(fields) => Subject::AccessControl(fields.id),
             MetadataRecord::DelegationToken(fields) => {
                 Subject::DelegationToken(fields.token_id.detached())
             }
             MetadataRecord::UnregisterController(fields) => {
                 return self.remove(&Subject::Controller(fields.controller_id));
-            }
-            MetadataRecord::RemoveAccessControlEntry(fields) => {
-                return self.remove(&Subject::AccessControl(fields.id));
             }
             MetadataRecord::RemoveDelegationToken(fields) => {
                 return self.remove(&Subject::DelegationToken(fields.token_id.clone()));

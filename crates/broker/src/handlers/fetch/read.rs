@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use mainstem_access::Operation;
 use mainstem_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
 use mainstem_protocol::{ErrorCode, RecordBatches};
 
@@ -84,7 +85,13 @@ pub(super) async fn read_all(
     read
 }
 
-fn failed(wanted: &Wanted, code: ErrorCode) -> Found {
+/// Every read checks the permission again, because a session or a parked request can outlive it.
+pub(super) fn find(cx: &RequestContext, wanted: &Wanted) -> Result<Arc<Partition>, ErrorCode> {
+    cx.access.to(Operation::Read).topic_key(&wanted.topic)?;
+    cx.node.partition(&wanted.topic, wanted.index)
+}
+
+pub(super) fn failed(wanted: &Wanted, code: ErrorCode) -> Found {
     Found {
         topic: wanted.topic.clone(),
         data: failure(wanted.index, code),
@@ -111,7 +118,7 @@ pub(super) async fn available(
     let mut counted = Available::default();
     for (at, wanted) in wanted.iter().enumerate() {
         turn(at).await;
-        let Ok(partition) = cx.node.partition(&wanted.topic, wanted.index) else {
+        let Ok(partition) = find(cx, wanted) else {
             counted.missing += 1;
             continue;
         };
@@ -140,7 +147,7 @@ async fn read_one(
     budget: usize,
     min_one_batch: bool,
 ) -> Result<Found, ErrorCode> {
-    let partition = cx.node.partition(&wanted.topic, wanted.index)?;
+    let partition = find(cx, wanted)?;
     partition.check_epoch(wanted.current_leader_epoch)?;
     let what = (isolation, wanted.offset, budget, min_one_batch);
     let cached = partition.batches(what, ForDisk::Never);
@@ -184,10 +191,13 @@ async fn read_cold(
     fetched.ok_or(ErrorCode::KafkaStorageError)
 }
 
+/// A forbidden partition counts as missing, so the timing of the response reveals nothing about it.
 fn is_missing(code: ErrorCode) -> bool {
     matches!(
         code,
-        ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId
+        ErrorCode::UnknownTopicOrPartition
+            | ErrorCode::UnknownTopicId
+            | ErrorCode::TopicAuthorizationFailed
     )
 }
 

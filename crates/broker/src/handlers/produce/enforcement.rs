@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use mainstem_access::Operation::{Create, Write};
 use mainstem_metadata::config::Contract;
 use mainstem_protocol::ErrorCode;
 use mainstem_storage::{Appended, ValidBatch, Verification};
@@ -84,6 +85,9 @@ async fn divert(
         violations,
     } = diversion;
     from.count_violations(violations.records.len());
+    if may_divert(cx, &topic).is_err() {
+        return Err(ContractError::DeniedTopic { topic, violations });
+    }
     let failed = |cause| ContractError::NotDiverted {
         topic: topic.clone(),
         cause,
@@ -110,4 +114,13 @@ async fn divert(
         .unwrap_or(Err(ErrorCode::RequestTimedOut))
         .map_err(failed)?;
     Ok(rest)
+}
+
+/// Dead letters need the producer's own rights. Otherwise a contract would open any topic to the owner of another.
+fn may_divert(cx: &RequestContext, topic: &str) -> Result<(), ErrorCode> {
+    cx.access.to(Write).topic(topic)?;
+    match cx.node.partitions.by_name(topic, 0) {
+        Some(_) => Ok(()),
+        None => cx.access.to(Create).or_cluster(Create).topic(topic),
+    }
 }

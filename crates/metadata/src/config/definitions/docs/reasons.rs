@@ -4,7 +4,6 @@ pub(in super::super) const ONE_NODE: &str = "a cluster has only one node";
 pub(in super::super) const ONE_DIRECTORY: &str = "a node has only one data directory";
 pub(in super::super) const OAUTH: &str = "OAUTHBEARER is not supported";
 pub(in super::super) const KERBEROS: &str = "Kerberos (GSSAPI) is not supported";
-pub(in super::super) const AUTHORIZATION: &str = "authorization is not supported";
 pub(in super::super) const TOKENS: &str = "delegation tokens are not supported";
 pub(in super::super) const JAVA: &str = "Java plug-ins are not supported";
 pub(in super::super) const TIERED: &str = "tiered storage is not supported";

@@ -3,12 +3,12 @@
 //! Each row: the property, why it has no effect, and its description.
 
 use super::super::super::BrokerDoc;
-use super::reasons::{AUTHORIZATION, JAVA, KERBEROS, OAUTH, ONE_NODE, TOKENS};
+use super::reasons::{JAVA, KERBEROS, OAUTH, ONE_NODE, TOKENS};
 use super::{honoured, not_yet, partly};
 
 #[rustfmt::skip]
 pub(super) const DOCS: &[BrokerDoc] = &[
-    not_yet("authorizer.class.name", AUTHORIZATION, "Class of the authorizer. An empty value allows every request."),
+    partly("authorizer.class.name", "other classes are not supported", "`org.apache.kafka.metadata.authorizer.StandardAuthorizer` turns ACLs on. An empty value allows every request."),
     honoured("connections.max.reauth.ms", "How often SASL clients must authenticate again, in milliseconds. 0 means never."),
     not_yet("delegation.token.expiry.check.interval.ms", TOKENS, "How often to check for expired delegation tokens, in milliseconds."),
     not_yet("delegation.token.expiry.time.ms", TOKENS, "How long a delegation token is valid before it must be renewed, in milliseconds."),

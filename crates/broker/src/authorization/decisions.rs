@@ -1,0 +1,66 @@
+//! The decisions for the caller of one connection, cached until the ACLs change.
+//!
+//! Invariant: the cache uses at most [`DECISION_CACHE_BYTES_MAX`]. Once it's full, further resources are evaluated each time.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use mainstem_access::{Caller, Operation, Resource, ResourceType};
+use mainstem_metadata::Acls;
+
+use super::Authorizer;
+use crate::limits::DECISION_CACHE_BYTES_MAX;
+
+/// Memory for one decision, besides its name.
+const ENTRY_BYTES: usize = 64;
+
+#[derive(Debug)]
+pub(super) struct Decisions {
+    pub(super) authorizer: Arc<Authorizer>,
+    pub(super) caller: Caller,
+    cache: Mutex<Cache>,
+}
+
+#[derive(Debug, Default)]
+struct Cache {
+    /// The ACLs that decided. The weak pointer keeps their address from being reused.
+    acls: Weak<Acls>,
+    decided: HashMap<(Operation, ResourceType), HashMap<Box<str>, bool>>,
+    bytes: usize,
+}
+
+impl Decisions {
+    pub(super) fn new(authorizer: Arc<Authorizer>, caller: Caller) -> Self {
+        Self {
+            authorizer,
+            caller,
+            cache: Mutex::default(),
+        }
+    }
+
+    pub(super) fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        let image = self.authorizer.metadata.load();
+        let acls = image.acls();
+        let cache = &mut *self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        if !std::ptr::eq(cache.acls.as_ptr(), Arc::as_ptr(acls)) {
+            *cache = Cache {
+                acls: Arc::downgrade(acls),
+                ..Cache::default()
+            };
+        }
+        let by_name = cache.decided.entry((operation, resource.kind)).or_default();
+        if let Some(is_allowed) = by_name.get(resource.name) {
+            return *is_allowed;
+        }
+        let policy = &self.authorizer.policy;
+        let is_allowed = policy
+            .decide(acls.index(), &self.caller, operation, resource)
+            .is_allowed();
+        let bytes = cache.bytes + ENTRY_BYTES + resource.name.len();
+        if bytes <= DECISION_CACHE_BYTES_MAX {
+            cache.bytes = bytes;
+            by_name.insert(resource.name.into(), is_allowed);
+        }
+        is_allowed
+    }
+}
