@@ -2,6 +2,8 @@
 //!
 //! Healthy means that the process responds. Ready means that the node serves Kafka. [`LimitedListener`] limits how many connections there are and how
 //! slow they may be.
+//!
+//! With logins, `/metrics` needs DESCRIBE on the cluster. The health checks never need a login.
 
 mod kafka_names;
 mod lag;
@@ -14,11 +16,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::Router;
-use axum::extract::Query;
+use axum::extract::{Query, Request};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
-use mainstem_web::LimitedListener;
+use mainstem_access::{Operation, Resource, Rights, Surface};
+use mainstem_web::{ApiError, Door, Gate, LimitedListener};
 
 use crate::connection_limits::{descriptor_limit, http_connections_max};
 use crate::limits::HTTP_TIMEOUT;
@@ -37,13 +40,19 @@ pub(crate) async fn serve(
     is_ready: Arc<AtomicBool>,
     page: Arc<MetricsPage>,
     more: Pages,
+    gate: Gate,
 ) -> std::io::Result<()> {
-    let metrics = move |Query(scope)| {
+    let has_logins = gate.has_logins();
+    let metrics = move |Query(scope), request: Request| {
         let page = page.clone();
         async move {
+            let rights = match has_logins {
+                true => admit_scraper(request).await?,
+                false => Rights::UNRESTRICTED,
+            };
             let kind = [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")];
-            let text = page.write(scope).await;
-            (kind, text.ok_or(StatusCode::SERVICE_UNAVAILABLE))
+            let text = page.write(scope, rights).await;
+            Ok::<_, ApiError>((kind, text.ok_or(StatusCode::SERVICE_UNAVAILABLE)))
         }
     };
     let ready = move || {
@@ -67,8 +76,17 @@ pub(crate) async fn serve(
         http_connections_max(descriptor_limit()),
         HTTP_TIMEOUT,
     )
+    .with_gate(gate)
     .serve(router)
     .await
+}
+
+async fn admit_scraper(request: Request) -> Result<Rights, ApiError> {
+    let mut request = mainstem_web::admit(request, Door::private(Surface::Console, 0)).await?;
+    let missing = || ApiError::with_status(StatusCode::UNAUTHORIZED, "/metrics needs a login.");
+    let rights: Rights = request.extensions_mut().remove().ok_or_else(missing)?;
+    rights.require(Operation::Describe, Resource::CLUSTER)?;
+    Ok(rights)
 }
 
 pub(crate) fn bind(address: SocketAddr) -> std::io::Result<std::net::TcpListener> {

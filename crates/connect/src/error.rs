@@ -1,12 +1,15 @@
 //! Why a request fails. The texts that tools look for are Kafka Connect's.
 
 use axum::http::StatusCode;
+use mainstem_access::Denied;
 use mainstem_client::{ClientError, ReadError, SendError, TransactionError};
 use mainstem_plugin::Problem;
 
 /// Why a request fails.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RequestError {
+    #[error(transparent)]
+    Denied(#[from] Denied),
     #[error("Connector {0} not found")]
     NoConnector(String),
     #[error("Unknown connector {0}")]
@@ -73,6 +76,7 @@ pub(crate) enum RequestError {
 impl RequestError {
     pub(crate) fn status(&self) -> StatusCode {
         match self {
+            Self::Denied(_) => StatusCode::FORBIDDEN,
             Self::NoConnector(_)
             | Self::NoConnectorToChange(_)
             | Self::NoConnectorToRestart(_)

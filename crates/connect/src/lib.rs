@@ -9,6 +9,7 @@ pub mod docs;
 mod error;
 mod limits;
 mod loggers;
+mod ownership;
 mod plan;
 mod rest;
 mod service;
@@ -16,5 +17,6 @@ mod task;
 mod topics;
 mod worker;
 
+pub use plan::secrets::Variables;
 pub use service::{Connect, ConnectOptions};
 pub use worker::TaskMetrics;

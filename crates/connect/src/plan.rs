@@ -7,16 +7,18 @@ pub(crate) mod classes;
 pub(crate) mod options;
 pub(crate) mod secrets;
 
+use mainstem_access::{Denied, Operation, Resource, Rights};
 use mainstem_plugin::{
-    Config, Connector, Converter, Files, Part, Plugin, Predicate, Problem, Transform,
+    Config, Connector, Converter, Direction, Files, Part, Plugin, Predicate, Problem, Transform,
 };
 use mainstem_protocol::Str;
+use mainstem_stdx::Secret;
 use regex::Regex;
 
 use crate::limits::TASKS_MAX;
 pub(crate) use check::{Section, check};
 use classes::Connectors;
-use secrets::Secrets;
+use secrets::{Secrets, Variables};
 
 /// How the default name of a dead-letter topic starts.
 const LETTERS_PREFIX: &str = "connect-dlq.";
@@ -26,8 +28,9 @@ const LETTERS_PREFIX: &str = "connect-dlq.";
 pub(crate) struct Environment {
     pub(crate) connectors: Connectors,
     pub(crate) files: Files,
-    /// The default of `schema.registry.url`.
-    pub(crate) registry_url: Option<String>,
+    pub(crate) variables: Variables,
+    /// The default of `schema.registry.url`. For a task, it contains the owner's pass.
+    pub(crate) registry_url: Option<Secret>,
 }
 
 /// A valid configuration.
@@ -118,6 +121,20 @@ impl Plan {
             }
             None => self.transport.list("topics").contains(&topic),
         }
+    }
+
+    /// Checks the rights that the configuration alone shows to be needed. Patterns and transforms decide on further topics later.
+    pub(crate) fn permit(&self, rights: &Rights) -> Result<(), Denied> {
+        if matches!(self.connector.direction, Direction::Sink(_)) {
+            for topic in self.transport.list("topics") {
+                rights.require(Operation::Read, Resource::topic(topic))?;
+            }
+            rights.require(Operation::Read, Resource::group(&self.group()))?;
+        }
+        let letters = self.dead_letters();
+        letters.map_or(Ok(()), |topic| {
+            rights.require(Operation::Write, Resource::topic(&topic))
+        })
     }
 
     /// The problem, if both connectors need something that only one may use.

@@ -1,5 +1,6 @@
 //! Kafka Connect's REST API: the routes, and what their handlers share. Each resource has a file.
 
+mod access;
 mod admin;
 mod body;
 mod connectors;
@@ -11,9 +12,8 @@ mod status;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post, put};
+use axum::routing::{delete, get, patch, post, put};
 use mainstem_plugin::Properties;
 use mainstem_web::{ApiError, Json};
 
@@ -22,68 +22,51 @@ use crate::plan::{Plan, check, classes};
 use crate::service::Service;
 use crate::topics::Topics;
 use crate::topics::configs::{Configs, Definition};
+use access::{Call, Need, Routes};
 
 /// The release whose API this is. Tools choose their requests by it.
 const VERSION: &str = "4.4.0";
 
-type Shared = State<Arc<Service>>;
 type Reply<T = Json<serde_json::Value>> = Result<T, RequestError>;
 
+#[rustfmt::skip]
 pub(crate) fn router(service: Arc<Service>) -> Router {
-    Router::new()
-        .route("/", get(admin::root))
-        .route("/health", get(admin::health))
-        .route("/admin/loggers", get(admin::loggers))
-        .route(
-            "/admin/loggers/{name}",
-            get(admin::logger).put(admin::set_logger),
-        )
-        .route("/connector-plugins", get(plugins::list))
-        .route("/connector-plugins/{class}/config", get(plugins::options))
-        .route(
-            "/connector-plugins/{class}/config/validate",
-            put(plugins::validate),
-        )
-        .route(
-            "/connectors",
-            get(connectors::list).post(connectors::create),
-        )
-        .route(
-            "/connectors/{name}",
-            get(connectors::get).delete(connectors::delete),
-        )
-        .route(
-            "/connectors/{name}/config",
-            get(connectors::config)
-                .put(connectors::put)
-                .patch(connectors::patch),
-        )
-        .route("/connectors/{name}/tasks", get(connectors::tasks))
-        .route("/connectors/{name}/pause", put(connectors::pause))
-        .route("/connectors/{name}/resume", put(connectors::resume))
-        .route("/connectors/{name}/stop", put(connectors::stop))
-        .route("/connectors/{name}/status", get(status::connector))
-        .route("/connectors/{name}/restart", post(status::restart))
-        .route("/connectors/{name}/tasks/{task}/status", get(status::task))
-        .route(
-            "/connectors/{name}/tasks/{task}/restart",
-            post(status::restart_task),
-        )
-        .route("/connectors/{name}/topics", get(status::topics))
-        .route("/connectors/{name}/topics/reset", put(status::reset_topics))
-        .route(
-            "/connectors/{name}/offsets",
-            get(offsets::get)
-                .patch(offsets::patch)
-                .delete(offsets::reset),
-        )
+    use Need::{Login, Manage, Operate, View};
+    Routes::new(service)
+        .add(Login, "/", get(admin::root))
+        .add(Login, "/health", get(admin::health))
+        .add(View, "/admin/loggers", get(admin::loggers))
+        .add(View, "/admin/loggers/{name}", get(admin::logger))
+        .add(Manage, "/admin/loggers/{name}", put(admin::set_logger))
+        .add(View, "/connector-plugins", get(plugins::list))
+        .add(View, "/connector-plugins/{class}/config", get(plugins::options))
+        // A validation resolves secrets, and its problems depend on them.
+        .add(Manage, "/connector-plugins/{class}/config/validate", put(plugins::validate))
+        .add(View, "/connectors", get(connectors::list))
+        .add(Manage, "/connectors", post(connectors::create))
+        .add(View, "/connectors/{name}", get(connectors::get))
+        .add(Manage, "/connectors/{name}", delete(connectors::delete))
+        .add(View, "/connectors/{name}/config", get(connectors::config))
+        .add(Manage, "/connectors/{name}/config", put(connectors::put))
+        .add(Manage, "/connectors/{name}/config", patch(connectors::patch))
+        .add(View, "/connectors/{name}/tasks", get(connectors::tasks))
+        .add(Operate, "/connectors/{name}/pause", put(connectors::pause))
+        .add(Operate, "/connectors/{name}/resume", put(connectors::resume))
+        .add(Operate, "/connectors/{name}/stop", put(connectors::stop))
+        .add(View, "/connectors/{name}/status", get(status::connector))
+        .add(Operate, "/connectors/{name}/restart", post(status::restart))
+        .add(View, "/connectors/{name}/tasks/{task}/status", get(status::task))
+        .add(Operate, "/connectors/{name}/tasks/{task}/restart", post(status::restart_task))
+        .add(View, "/connectors/{name}/topics", get(status::topics))
+        .add(Manage, "/connectors/{name}/topics/reset", put(status::reset_topics))
+        .add(View, "/connectors/{name}/offsets", get(offsets::get))
+        .add(Manage, "/connectors/{name}/offsets", patch(offsets::patch))
+        .add(Manage, "/connectors/{name}/offsets", delete(offsets::reset))
         // Kafka Connect doesn't have these.
-        .route("/connectors/{name}/summary", get(status::summary))
-        .route(
-            "/connectors/{name}/redrive",
-            get(redrive::progress).post(redrive::run),
-        )
-        .with_state(service)
+        .add(View, "/connectors/{name}/summary", get(status::summary))
+        .add(View, "/connectors/{name}/redrive", get(redrive::progress))
+        .add(Operate, "/connectors/{name}/redrive", post(redrive::run))
+        .finish()
 }
 
 impl IntoResponse for RequestError {
@@ -92,23 +75,27 @@ impl IntoResponse for RequestError {
     }
 }
 
-/// An existing connector.
-async fn find(service: &Service, name: &str) -> Reply<(Arc<Topics>, Definition)> {
-    let topics = service.current_topics().await?;
+/// An existing connector that the caller may use on this route.
+async fn find(call: &Call, name: &str) -> Reply<(Arc<Topics>, Definition)> {
+    let topics = call.service.current_topics().await?;
     let topics = topics.ok_or_else(|| RequestError::NoConnector(name.to_owned()))?;
     let definition = topics
         .configs
         .read(|configs| existing(configs, name).cloned())?;
+    if !call.sees(&topics, name, &definition) {
+        return Err(RequestError::NoConnector(name.to_owned()));
+    }
+    call.permit(&topics, name, &definition)?;
     Ok((topics, definition))
 }
 
 /// Like [`find`], for the routes where Kafka Connect has another text for a missing connector.
 async fn find_or(
-    service: &Service,
+    call: &Call,
     name: &str,
     missing: fn(String) -> RequestError,
 ) -> Reply<(Arc<Topics>, Definition)> {
-    find(service, name).await.map_err(|error| match error {
+    find(call, name).await.map_err(|error| match error {
         RequestError::NoConnector(name) => missing(name),
         other => other,
     })

@@ -2,15 +2,20 @@
 
 use std::sync::{Arc, Mutex};
 
+use mainstem_access::{Rights, Surface};
 use mainstem_client::{Cluster, ClusterOptions, OffsetSpec};
 use mainstem_jobs::workers::Worker as Member;
 use mainstem_plugin::{Connector, Files};
+use mainstem_stdx::Secret;
+use mainstem_web::{Endpoint, Gate, Limits};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, OnceCell};
 
 use crate::error::RequestError;
 use crate::loggers::Loggers;
+use crate::ownership::CHECKS_OWNERS;
 use crate::plan::Environment;
+use crate::plan::secrets::Variables;
 use crate::task::lock;
 use crate::topics::{Names, Topics};
 use crate::worker::{TaskMetrics, Worker};
@@ -28,8 +33,12 @@ pub struct ConnectOptions {
     pub address: String,
     pub connectors: &'static [&'static Connector],
     pub files: Files,
-    /// The schema registry for converters that name none.
-    pub registry_url: Option<String>,
+    pub variables: Variables,
+    pub gate: Gate,
+    /// False for a worker beside the cluster. Its gate doesn't know the cluster's users, so it leaves connectors with an owner to the node.
+    pub is_on_node: bool,
+    /// The schema registry for converters that name none. They call it with the rights of the connector's owner.
+    pub registry: Option<Endpoint>,
     /// False if a topic certainly doesn't exist. A node can tell without a request.
     pub may_exist: Box<dyn Fn(&str) -> bool + Send + Sync>,
     /// Applies levels for the log, such as `info,mainstem_connect=debug`.
@@ -59,7 +68,11 @@ impl Connect {
             environment: Environment {
                 connectors: options.connectors,
                 files: options.files.clone(),
-                registry_url: options.registry_url.clone(),
+                variables: options.variables.clone(),
+                registry_url: options
+                    .registry
+                    .as_ref()
+                    .map(|registry| Secret::new(registry.url())),
             },
             names: Names::new(&options.topic_prefix),
             loggers: Mutex::new(Loggers::new(options.set_log_filter)),
@@ -79,8 +92,9 @@ impl Connect {
     ) -> std::io::Result<()> {
         let mut worker = Worker::new(self.0.clone());
         let router = crate::rest::router(self.0.clone());
+        let gate = self.0.options.gate.clone();
         let served = tokio::select! {
-            served = mainstem_web::serve(listener, router, mainstem_web::Limits::default()) => served,
+            served = mainstem_web::serve(listener, router, Limits::default(), gate, Surface::Connect) => served,
             never = worker.run() => match never {},
             () = stop => Ok(()),
         };
@@ -88,9 +102,11 @@ impl Connect {
         served
     }
 
-    /// The figures of this worker's tasks.
-    pub fn metrics(&self) -> Vec<TaskMetrics> {
-        lock(&self.0.metrics).clone()
+    /// The figures of this worker's tasks, for the connectors that a caller may see.
+    pub fn metrics(&self, rights: &Rights) -> Vec<TaskMetrics> {
+        let mut tasks = lock(&self.0.metrics).clone();
+        tasks.retain(|task| task.is_visible(rights));
+        tasks
     }
 }
 
@@ -99,7 +115,12 @@ impl Service {
         Member {
             id: self.options.id.clone(),
             name: self.options.address.clone(),
-            abilities: String::new(),
+            abilities: if self.options.is_on_node {
+                CHECKS_OWNERS
+            } else {
+                ""
+            }
+            .to_owned(),
         }
     }
 

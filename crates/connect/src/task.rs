@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use mainstem_access::{Denied, Rights};
 use mainstem_jobs::limits::IDLE_WAIT;
 use mainstem_jobs::{Log, LogError, Status};
 use mainstem_plugin::{Context, Direction, Error, Files};
@@ -34,6 +35,8 @@ pub(crate) enum TaskError {
     Log(#[from] LogError),
     #[error(transparent)]
     Plugin(#[from] Error),
+    #[error("the connector runs as its owner, and {0}. Grant it and restart the task")]
+    Denied(#[from] Denied),
     /// The configurations can't be read.
     #[error(transparent)]
     Configs(#[from] RequestError),
@@ -85,6 +88,8 @@ pub(crate) struct Task {
     /// The number of tasks of the connector.
     pub(crate) tasks: usize,
     pub(crate) plan: Plan,
+    /// The rights of the connector's owner. The log has those of the worker, so check these before it touches a topic or a group.
+    pub(crate) rights: Rights,
     pub(crate) names: Names,
     pub(crate) files: Files,
     pub(crate) status: Arc<Status>,
@@ -142,6 +147,7 @@ impl Task {
             self.status.stop();
             return Ok(());
         }
+        self.plan.permit(&self.rights)?;
         match self.plan.connector.direction {
             Direction::Source(start) => match self
                 .unless_stopped(start(self.context(), offsets.all()))

@@ -15,6 +15,7 @@ use mainstem_stdx::Backoff;
 use crate::error::RequestError;
 use crate::limits::{IDLE_TICK, RECONNECT_MAX, RETRY_FIRST, TICK};
 use crate::loggers::Logger;
+use crate::ownership::{Audience, CHECKS_OWNERS};
 use crate::service::Service;
 use crate::task::lock;
 use crate::topics::configs::{self, Configs};
@@ -168,7 +169,15 @@ impl Worker {
                 self.start(topics, task).await?;
             }
         }
-        *lock(&self.service.metrics) = self.slots.values().map(Slot::metrics).collect();
+        *lock(&self.service.metrics) = topics.configs.read(|configs| {
+            let metrics = self
+                .slots
+                .iter()
+                .filter_map(|(TaskId { connector, .. }, slot)| {
+                    Some(slot.metrics(Audience::of(topics, connector, configs.get(connector)?)))
+                });
+            metrics.collect()
+        });
         let entries = topics.configs.read(|configs| {
             topics
                 .statuses
@@ -267,7 +276,17 @@ fn share(configs: &Configs, team: &Team) -> BTreeSet<TaskId> {
     let mut tasks: BTreeMap<String, TaskId> = tasks.map(|task| (task.to_string(), task)).collect();
     let names: Vec<String> = tasks.keys().cloned().collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    team.mine(&names, |_, _| true)
+    let checks_owners = |worker: &Member| worker.abilities == CHECKS_OWNERS;
+    // If no worker can check owners, any takes the task, and its status explains that.
+    let suits = |worker: usize, name: &str| {
+        let definition = tasks
+            .get(name)
+            .and_then(|task| configs.get(&task.connector));
+        definition.is_none_or(|definition| definition.runs_as.is_none())
+            || team.workers.get(worker).is_some_and(checks_owners)
+            || !team.workers.iter().any(checks_owners)
+    };
+    team.mine(&names, suits)
         .into_iter()
         .filter_map(|name| tasks.remove(name))
         .collect()

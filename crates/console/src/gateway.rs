@@ -60,7 +60,11 @@ async fn enter(State(console): State<mpsc::Sender<Exchange>>, request: Request) 
 }
 
 async fn forward(console: &mpsc::Sender<Exchange>, request: Request) -> Result<Response, ApiError> {
-    let request = mainstem_web::admit(request, BODY_BYTES_MAX).await?;
+    let request = mainstem_web::admit(
+        request,
+        mainstem_web::Door::private(mainstem_access::Surface::Console, BODY_BYTES_MAX),
+    )
+    .await?;
     if request.uri().path().starts_with("/api/") {
         check_sender(&request)?;
     }

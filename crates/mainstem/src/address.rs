@@ -72,22 +72,17 @@ pub(crate) fn listen(text: &str) -> Result<Listen, String> {
     }
 }
 
-/// Like [`listen`], for an API that other machines must not reach.
-#[cfg(feature = "products")]
-pub(crate) fn listen_locally(text: &str) -> Result<Listen, String> {
-    match listen(text)? {
-        Listen::At(address) if !address.ip().is_loopback() => Err(format!(
-            "this API has no login yet, so it listens on loopback only, such as 127.0.0.1:{}",
-            address.port()
-        )),
-        local => Ok(local),
-    }
-}
-
-/// Like [`listen_locally`], without `off`.
+/// Parses `host:port` for a server without logins, which other machines must not reach.
 #[cfg(feature = "products")]
 pub(crate) fn local_socket(text: &str) -> Result<SocketAddr, String> {
-    listen_locally(text).and_then(|_| socket(text))
+    let address = socket(text)?;
+    match address.ip().is_loopback() {
+        true => Ok(address),
+        false => Err(format!(
+            "this server has no logins, so it listens on loopback only, such as 127.0.0.1:{}",
+            address.port()
+        )),
+    }
 }
 
 /// The socket address of `host:port`. If a name has several, IPv4 comes first: `localhost` is 127.0.0.1.

@@ -1,11 +1,14 @@
 //! Confluent's REST API as a pure function: a request and the state give records and a response.
 
+mod access;
 mod request;
 mod schemas;
 mod settings;
 mod subjects;
 
 use axum::http::StatusCode;
+use mainstem_access::Operation::{Delete, Describe, Write};
+use mainstem_access::Rights;
 use mainstem_web::ApiError;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -13,6 +16,7 @@ use serde_json::{Value, json};
 use crate::RegistryError;
 use crate::decide::{Decided, Decision, delete};
 use crate::state::State;
+use access::Need;
 pub(crate) use request::Request;
 
 const METHODS: [&str; 4] = ["GET", "POST", "PUT", "DELETE"];
@@ -20,18 +24,25 @@ const METHODS: [&str; 4] = ["GET", "POST", "PUT", "DELETE"];
 /// The body of a response. An empty one has status 204.
 pub(crate) type Body = String;
 
-/// A request, and the state that it is decided on.
+/// A request, its caller's rights, and the state that it is decided on.
 struct Call<'a> {
     state: &'a State,
     request: &'a Request,
+    rights: &'a Rights,
 }
 
 type Handler<'a> = Box<dyn FnOnce(Call<'a>) -> Decided<Body> + 'a>;
 
-pub(crate) fn handle(state: &State, request: &Request) -> Decided<Body> {
+pub(crate) fn handle(state: &State, request: &Request, rights: &Rights) -> Decided<Body> {
     let path = request.path();
-    if let Some(handler) = route(request.method.as_str(), &path) {
-        return handler(Call { state, request });
+    if let Some((need, handler)) = route(request.method.as_str(), &path) {
+        let call = Call {
+            state,
+            request,
+            rights,
+        };
+        call.permit(need)?;
+        return handler(call);
     }
     match METHODS.iter().any(|method| route(method, &path).is_some()) {
         true => Err(http_error(StatusCode::METHOD_NOT_ALLOWED)),
@@ -40,47 +51,55 @@ pub(crate) fn handle(state: &State, request: &Request) -> Decided<Body> {
 }
 
 #[rustfmt::skip]
-fn route<'a>(method: &str, path: &[&'a str]) -> Option<Handler<'a>> {
+fn route<'a>(method: &str, path: &[&'a str]) -> Option<(Need<'a>, Handler<'a>)> {
     let scope = path.get(1).copied();
     Some(match (method, path) {
-        ("GET" | "POST", []) => Box::new(|_| reply(json!({}))),
+        ("GET" | "POST", []) => on(Need::Login, |_| reply(json!({}))),
 
-        ("GET", ["schemas"]) => Box::new(|call| call.schemas()),
-        ("GET", ["schemas", "types"]) => Box::new(|_| reply(["JSON", "PROTOBUF", "AVRO"])),
-        ("GET", &["schemas", "ids", id]) => Box::new(|call| call.schema(id)),
-        ("GET", &["schemas", "ids", id, "schema"]) => Box::new(|call| call.schema_text(id)),
-        ("GET", &["schemas", "ids", id, "subjects"]) => Box::new(|call| call.subjects_of(id)),
-        ("GET", &["schemas", "ids", id, "versions"]) => Box::new(|call| call.versions_of(id)),
-        ("GET", &["schemas", "guids", guid]) => Box::new(|call| call.schema_by_guid(guid)),
-        ("GET", &["schemas", "guids", guid, "ids"]) => Box::new(|call| call.ids_of(guid)),
+        ("GET", ["schemas"]) => on(Need::Login, |call| call.schemas()),
+        ("GET", ["schemas", "types"]) => on(Need::Login, |_| reply(["JSON", "PROTOBUF", "AVRO"])),
+        ("GET", &["schemas", "ids", id]) => on(Need::Login, |call| call.schema(id)),
+        ("GET", &["schemas", "ids", id, "schema"]) => on(Need::Login, |call| call.schema_text(id)),
+        ("GET", &["schemas", "ids", id, "subjects"]) => on(Need::Login, |call| call.subjects_of(id)),
+        ("GET", &["schemas", "ids", id, "versions"]) => on(Need::Login, |call| call.versions_of(id)),
+        ("GET", &["schemas", "guids", guid]) => on(Need::Login, |call| call.schema_by_guid(guid)),
+        ("GET", &["schemas", "guids", guid, "ids"]) => on(Need::Login, |call| call.ids_of(guid)),
 
-        ("GET", ["subjects"]) => Box::new(|call| call.subjects()),
-        ("POST", &["subjects", name]) => Box::new(|call| call.look_up(name)),
-        ("DELETE", &["subjects", name]) => Box::new(|call| call.delete_subject(name)),
-        ("GET", &["subjects", name, "metadata"]) => Box::new(|call| call.latest_with_metadata(name)),
-        ("GET", &["subjects", name, "versions"]) => Box::new(|call| call.versions(name)),
-        ("POST", &["subjects", name, "versions"]) => Box::new(|call| call.register(name)),
-        ("GET", &["subjects", name, "versions", number]) => Box::new(|call| call.version(name, number)),
-        ("DELETE", &["subjects", name, "versions", number]) => Box::new(|call| call.delete_version(name, number)),
-        ("GET", &["subjects", name, "versions", number, "schema"]) => Box::new(|call| call.version_text(name, number)),
-        ("GET", &["subjects", name, "versions", number, "referencedby"]) => Box::new(|call| call.referrers(name, number)),
+        ("GET", ["subjects"]) => on(Need::Login, |call| call.subjects()),
+        ("POST", &["subjects", name]) => on(Need::Subject(Describe, name), |call| call.look_up(name)),
+        ("DELETE", &["subjects", name]) => on(Need::Subject(Delete, name), |call| call.delete_subject(name)),
+        ("GET", &["subjects", name, "metadata"]) => on(Need::Subject(Describe, name), |call| call.latest_with_metadata(name)),
+        ("GET", &["subjects", name, "versions"]) => on(Need::Subject(Describe, name), |call| call.versions(name)),
+        ("POST", &["subjects", name, "versions"]) => on(Need::Subject(Write, name), |call| call.register(name)),
+        ("GET", &["subjects", name, "versions", number]) => on(Need::Version(name, number), |call| call.version(name, number)),
+        ("DELETE", &["subjects", name, "versions", number]) => on(Need::Subject(Delete, name), |call| call.delete_version(name, number)),
+        ("GET", &["subjects", name, "versions", number, "schema"]) => on(Need::Version(name, number), |call| call.version_text(name, number)),
+        ("GET", &["subjects", name, "versions", number, "referencedby"]) => on(Need::Subject(Describe, name), |call| call.referrers(name, number)),
 
-        ("POST", &["compatibility", "subjects", name, "versions"]) => Box::new(|call| call.check(name, None)),
-        ("POST", &["compatibility", "subjects", name, "versions", number]) => Box::new(|call| call.check(name, Some(number))),
+        ("POST", &["compatibility", "subjects", name, "versions"]) => on(Need::Subject(Describe, name), |call| call.check(name, None)),
+        ("POST", &["compatibility", "subjects", name, "versions", number]) => on(Need::Subject(Describe, name), |call| call.check(name, Some(number))),
 
-        ("GET", ["config"] | ["config", _]) => Box::new(move |call| call.config(scope)),
-        ("PUT", ["config"] | ["config", _]) => Box::new(move |call| call.update_config(scope)),
-        ("DELETE", ["config"] | ["config", _]) => Box::new(move |call| call.delete_config(scope)),
-        ("GET", ["mode"] | ["mode", _]) => Box::new(move |call| call.mode(scope)),
-        ("PUT", ["mode"] | ["mode", _]) => Box::new(move |call| call.set_mode(scope)),
-        ("DELETE", ["mode"] | ["mode", _]) => Box::new(move |call| call.delete_mode(scope)),
+        ("GET", ["config"] | ["config", _]) => on(Need::ReadSetting(scope), move |call| call.config(scope)),
+        ("PUT", ["config"] | ["config", _]) => on(Need::ChangeConfig(scope), move |call| call.update_config(scope)),
+        ("DELETE", ["config"] | ["config", _]) => on(Need::ChangeConfig(scope), move |call| call.delete_config(scope)),
+        ("GET", ["mode"] | ["mode", _]) => on(Need::ReadSetting(scope), move |call| call.mode(scope)),
+        // In import mode a caller chooses ids, which all subjects share.
+        ("PUT", ["mode"] | ["mode", _]) => on(Need::Admin, move |call| call.set_mode(scope)),
+        ("DELETE", ["mode"] | ["mode", _]) => on(Need::Admin, move |call| call.delete_mode(scope)),
 
-        ("GET", ["contexts"]) => Box::new(|call| call.contexts()),
-        ("DELETE", &["contexts", name]) => Box::new(|call| call.delete_context(name)),
+        ("GET", ["contexts"]) => on(Need::Login, |call| call.contexts()),
+        ("DELETE", &["contexts", name]) => on(Need::Admin, |call| call.delete_context(name)),
         // Serializers ask before their first record. Without an association, they use the subject `<topic>-value`.
-        ("GET", ["associations", "resources" | "subjects", _, ..]) => Box::new(|_| reply(json!([]))),
+        ("GET", ["associations", "resources" | "subjects", _, ..]) => on(Need::Login, |_| reply(json!([]))),
         _ => return None,
     })
+}
+
+fn on<'a>(
+    need: Need<'a>,
+    handler: impl FnOnce(Call<'a>) -> Decided<Body> + 'a,
+) -> (Need<'a>, Handler<'a>) {
+    (need, Box::new(handler))
 }
 
 impl Call<'_> {

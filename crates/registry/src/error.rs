@@ -1,6 +1,7 @@
 //! Why the registry refuses a request, with Confluent's error codes.
 
 use axum::http::StatusCode;
+use mainstem_access::Denied;
 use mainstem_client::{ClientError, ReadError, TableError, TransactionError};
 use mainstem_schema::SchemaError;
 use mainstem_schema::client::limits::{IMPORTS_BYTES_MAX, IMPORTS_MAX};
@@ -11,6 +12,8 @@ use crate::limits::{RECORD_BYTES_MAX, STATE_BYTES_MAX, SUBJECT_BYTES_MAX};
 /// Why a request failed. Programs match the start of some messages, so those start as Confluent's do.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum RegistryError {
+    #[error(transparent)]
+    Denied(#[from] Denied),
     #[error("Subject '{0}' not found.")]
     SubjectNotFound(String),
     #[error("Version {0} not found.")]
@@ -138,6 +141,7 @@ impl RegistryError {
     /// Confluent's error code. Its first three digits are the HTTP status.
     pub fn code(&self) -> i32 {
         match self {
+            Self::Denied(_) => 40301,
             Self::SubjectNotFound(_) => 40401,
             Self::VersionNotFound(_) => 40402,
             Self::IdNotFound(_) | Self::SchemaNotFound => 40403,
@@ -201,6 +205,7 @@ impl From<RegistryError> for ApiError {
             return error;
         }
         let status = match error.code() / 100 {
+            403 => StatusCode::FORBIDDEN,
             404 => StatusCode::NOT_FOUND,
             409 => StatusCode::CONFLICT,
             422 => StatusCode::UNPROCESSABLE_ENTITY,

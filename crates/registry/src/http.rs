@@ -3,25 +3,31 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use axum::Router;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
-use mainstem_web::{ApiError, Json, Limits};
+use axum::{Extension, Router};
+use mainstem_access::{Rights, Surface};
+use mainstem_web::{ApiError, Gate, Json, Limits};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-use crate::RegistryError;
 use crate::api::{self, Body, Request};
 use crate::limits::{CONNECTIONS_MAX, KNOWN_ID_WAIT};
+use crate::state::State as Schemas;
 use crate::store::Store;
+use crate::{RegistryError, audit};
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 
-pub(crate) async fn serve(listener: TcpListener, store: Arc<Store>) -> std::io::Result<()> {
+pub(crate) async fn serve(
+    listener: TcpListener,
+    store: Arc<Store>,
+    gate: Gate,
+) -> std::io::Result<()> {
     let router = Router::new()
         .route("/", any(respond))
         .route("/v1/metadata/id", get(identify))
@@ -30,7 +36,14 @@ pub(crate) async fn serve(listener: TcpListener, store: Arc<Store>) -> std::io::
         connections_max: CONNECTIONS_MAX,
         ..Limits::default()
     };
-    mainstem_web::serve(listener, router.with_state(store), limits).await
+    mainstem_web::serve(
+        listener,
+        router.with_state(store),
+        limits,
+        gate,
+        Surface::Registry,
+    )
+    .await
 }
 
 /// Names the cluster that stores the schemas.
@@ -43,26 +56,34 @@ async fn identify(State(store): State<Arc<Store>>) -> Result<Json<Value>, ApiErr
 
 async fn respond(
     State(store): State<Arc<Store>>,
+    Extension(rights): Extension<Rights>,
     method: Method,
     uri: Uri,
     body: Bytes,
 ) -> Response {
-    let result = async { run(&store, &Request::new(method, &uri, body.into())?).await };
+    let result = async { run(&store, &Request::new(method, &uri, body.into())?, &rights).await };
     match result.await {
         Ok(body) if body.is_empty() => StatusCode::NO_CONTENT.into_response(),
         result => ([(CONTENT_TYPE, MEDIA_TYPE)], result).into_response(),
     }
 }
 
-async fn run(store: &Store, request: &Request) -> Result<Body, ApiError> {
+async fn run(store: &Store, request: &Request, rights: &Rights) -> Result<Body, ApiError> {
     // Consumers can still decode records while the topic is unavailable. The refresh only detects a hard delete.
-    if request.is_by_id() && api::handle(&store.snapshot().state, request).is_ok() {
+    if request.is_by_id() && api::handle(&store.snapshot().state, request, rights).is_ok() {
         let refresh = store.refresh(Instant::now());
         if tokio::time::timeout(KNOWN_ID_WAIT, refresh).await.is_err() {
             // Otherwise every request would start a long read, and none would finish it.
             store.request_refresh();
         }
-        return Ok(api::handle(&store.snapshot().state, request)?.response);
+        return Ok(api::handle(&store.snapshot().state, request, rights)?.response);
     }
-    Ok(store.run(|state| api::handle(state, request)).await?)
+    let decide = |state: &Schemas| {
+        let decision = api::handle(state, request, rights)?;
+        let changes = audit::changes(state, &decision.records);
+        Ok(decision.map(|body| (body, changes)))
+    };
+    let (body, changes) = store.run(decide).await?;
+    changes.into_iter().for_each(|change| rights.audit(change));
+    Ok(body)
 }

@@ -5,6 +5,7 @@
 //! share it, and each one accepts writes.
 
 mod api;
+mod audit;
 pub mod contract;
 mod decide;
 mod error;
@@ -19,10 +20,12 @@ mod store;
 use std::sync::Arc;
 
 use mainstem_client::ClusterOptions;
+use mainstem_web::Gate;
 use tokio::net::TcpListener;
 
 pub use error::{RegistryError, StoreError};
 pub use lookup::Latest;
+pub use model::subject::topic as topic_of_subject;
 use store::Store;
 
 /// A schema registry. Clones are cheap, and share its state.
@@ -47,10 +50,10 @@ impl Registry {
     }
 
     /// Serves the REST API, and runs the refreshes that contracts request. It doesn't return unless the listener fails.
-    pub async fn serve(&self, listener: Option<TcpListener>) -> std::io::Result<()> {
+    pub async fn serve(&self, listener: Option<TcpListener>, gate: Gate) -> std::io::Result<()> {
         let api = async {
             match listener {
-                Some(listener) => http::serve(listener, self.store.clone()).await,
+                Some(listener) => http::serve(listener, self.store.clone(), gate).await,
                 None => std::future::pending().await,
             }
         };

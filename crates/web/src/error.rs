@@ -1,7 +1,9 @@
 //! The error response of every REST API.
 
 use axum::http::StatusCode;
+use axum::http::header::WWW_AUTHENTICATE;
 use axum::response::{IntoResponse, Response};
+use mainstem_access::Denied;
 use serde_json::json;
 
 /// An error response: `{"error_code":…,"message":"…"}`.
@@ -31,9 +33,21 @@ impl ApiError {
     }
 }
 
+impl From<Denied> for ApiError {
+    fn from(denied: Denied) -> Self {
+        Self::with_status(StatusCode::FORBIDDEN, denied.to_string())
+    }
+}
+
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let body = json!({ "error_code": self.error_code, "message": self.message });
-        (self.status, axum::Json(body)).into_response()
+        // Some clients send their password only after this challenge.
+        let challenge = [(
+            WWW_AUTHENTICATE,
+            r#"Basic realm="Mainstem", charset="UTF-8""#,
+        )];
+        let challenge = (self.status == StatusCode::UNAUTHORIZED).then_some(challenge);
+        (self.status, challenge, axum::Json(body)).into_response()
     }
 }

@@ -1,44 +1,111 @@
-//! Keeps web pages out. There is no login yet, and any page in the user's browser can send requests to 127.0.0.1.
+//! Keeps web pages out. Any page in the user's browser can send requests to this server, and the browser adds cookies and cached passwords.
 //!
-//! - A page can make its own name resolve to 127.0.0.1 (DNS rebinding). So `Host` must be local.
+//! - A page can make its own name resolve to this server (DNS rebinding). So `Host` must be local, or a name in the certificate.
 //! - A page can post a form or plain text without a CORS preflight. So a body must be declared as JSON.
 //! - A page can post without a body. The browser then sends `Origin`, which must be this server.
+//! - An image or a link sends no `Origin`. The browser then sends `Sec-Fetch-Site`.
+//!
+//! Other clients send neither header, so they need no change.
 
 use std::net::IpAddr;
 
 use axum::http::header::{CONTENT_TYPE, HOST, ORIGIN};
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, Method, StatusCode};
 
-use crate::ApiError;
+use crate::gate::Peer;
+use crate::{ApiError, Gate};
 
-pub(crate) fn check(headers: &HeaderMap, has_body: bool) -> Result<(), ApiError> {
-    let header = |name| Some(headers.get(name)?.to_str().unwrap_or_default());
-    let host = header(HOST).unwrap_or_default();
-    if !is_local(host) {
-        let message = "The Host header is not local. Use localhost or 127.0.0.1 in the URL.";
-        return Err(ApiError::with_status(StatusCode::FORBIDDEN, message));
-    }
-    if header(ORIGIN).is_some_and(|origin| origin.strip_prefix("http://") != Some(host)) {
-        let message = "Requests from web pages are not allowed.";
-        return Err(ApiError::with_status(StatusCode::FORBIDDEN, message));
-    }
-    if has_body && !header(CONTENT_TYPE).is_some_and(is_json) {
-        let message = "The request body must be JSON. Send Content-Type: application/json.";
-        return Err(ApiError::with_status(
-            StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            message,
+/// A write with the session cookie needs this header. Other sites can't make a browser send it, because no server here supports CORS.
+pub const WRITE_HEADER: &str = "x-mainstem";
+
+/// Checks how the peer has reached this server.
+pub(crate) fn check_address(headers: &HeaderMap, gate: &Gate, peer: Peer) -> Result<(), ApiError> {
+    // This covers the login page too, so that no browser asks for a password that it would send in the clear.
+    if gate.has_logins() && !peer.is_encrypted && !peer.is_local {
+        return Err(forbidden(
+            "Other machines must use HTTPS. Write https:// in the URL; the node needs a listener with TLS for that.",
         ));
+    }
+    let host = only(headers, HOST.as_str()).unwrap_or_default();
+    if !host_name(host).is_some_and(|name| is_local(&name) || gate.is_named(&name, peer)) {
+        return Err(forbidden(match gate.has_logins() {
+            true => {
+                "The Host header is neither local nor a name in the node's certificate. Use such a name in the URL."
+            }
+            false => "The Host header is not local. Use localhost or 127.0.0.1 in the URL.",
+        }));
+    }
+    let scheme = if peer.is_encrypted {
+        "https://"
+    } else {
+        "http://"
+    };
+    if only(headers, ORIGIN.as_str())
+        .is_some_and(|origin| origin.strip_prefix(scheme) != Some(host))
+    {
+        return Err(forbidden("Requests from web pages are not allowed."));
     }
     Ok(())
 }
 
-fn is_local(host: &str) -> bool {
-    host.parse::<Authority>().is_ok_and(|authority| {
-        let name = authority.host().trim_matches(['[', ']']);
-        name.eq_ignore_ascii_case("localhost")
-            || name.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
-    })
+/// Checks a request that may carry credentials. `same-site` isn't enough: it includes other ports and sibling domains.
+pub(crate) fn check_site(headers: &HeaderMap) -> Result<(), ApiError> {
+    match only(headers, "sec-fetch-site") {
+        None | Some("same-origin" | "none") => Ok(()),
+        Some(_) => Err(forbidden("Requests from other sites are not allowed.")),
+    }
+}
+
+/// Checks a request that relies on the session cookie.
+pub(crate) fn check_write(method: &Method, headers: &HeaderMap) -> Result<(), ApiError> {
+    if method.is_safe() || headers.contains_key(WRITE_HEADER) {
+        return Ok(());
+    }
+    Err(forbidden(format!(
+        "A write needs a header that other sites can't send. Add this header: {WRITE_HEADER}: 1"
+    )))
+}
+
+pub(crate) fn check_body(headers: &HeaderMap) -> Result<(), ApiError> {
+    if only(headers, CONTENT_TYPE.as_str()).is_some_and(is_json) {
+        return Ok(());
+    }
+    let message = "The request body must be JSON. Send Content-Type: application/json.";
+    Err(ApiError::with_status(
+        StatusCode::UNSUPPORTED_MEDIA_TYPE,
+        message,
+    ))
+}
+
+/// The value of a header. It is empty if it isn't ASCII, or if the header is repeated with another value.
+pub(crate) fn only<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    let mut values = headers.get_all(name).iter();
+    let first = values.next()?;
+    let text = first
+        .to_str()
+        .ok()
+        .filter(|_| values.all(|other| other == first));
+    Some(text.unwrap_or_default())
+}
+
+fn forbidden(message: impl Into<String>) -> ApiError {
+    ApiError::with_status(StatusCode::FORBIDDEN, message)
+}
+
+/// The name or address in a `Host` header, in lower case.
+fn host_name(host: &str) -> Option<String> {
+    let authority: Authority = host.parse().ok().filter(|_| !host.contains('@'))?;
+    Some(
+        authority
+            .host()
+            .trim_matches(['[', ']'])
+            .to_ascii_lowercase(),
+    )
+}
+
+fn is_local(name: &str) -> bool {
+    name == "localhost" || name.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 /// Registry clients may also declare their JSON as `application/octet-stream`, which needs a preflight too.

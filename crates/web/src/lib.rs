@@ -1,19 +1,29 @@
-//! HTTP servers of the products: limits, JSON errors and local access.
+//! HTTP servers of the products: limits, JSON errors, TLS and logins.
 //!
 //! [`serve`] runs a router as a REST API in the style of Kafka Connect and Confluent's schema registry. Handlers use [`Json`], [`Path`] and
 //! [`Query`] instead of axum's extractors, and fail with [`ApiError`]. So every error is `{"error_code":…,"message":"…"}`.
+//!
+//! All servers of a process share one [`Gate`]. [`admit`] passes a request through it, and puts the caller's `Rights` and a [`Visitor`] into the
+//! request's extensions. See `docs/adr/0022-http-logins.md`.
 
 #![warn(missing_docs)]
 
+mod endpoint;
 mod error;
 mod extract;
+mod gate;
 mod guard;
 mod limits;
 mod listener;
 mod server;
+mod visitor;
 
+pub use endpoint::Endpoint;
 pub use error::ApiError;
 pub use extract::{Json, Path, Query};
-pub use limits::Limits;
+pub use gate::Gate;
+pub use guard::WRITE_HEADER;
+pub use limits::{Limits, TOKEN_LIFETIME_MAX};
 pub use listener::LimitedListener;
-pub use server::{admit, serve};
+pub use server::{Door, admit, serve};
+pub use visitor::Visitor;

@@ -1,6 +1,47 @@
-//! Limits of one HTTP server.
+//! Limits of the HTTP servers and their logins.
 
 use std::time::Duration;
+
+/// A session ends after this time without a request.
+pub(crate) const SESSION_IDLE_MAX: Duration = Duration::from_mins(30);
+/// A session ends after this time, however busy it is.
+pub(crate) const SESSION_LIFETIME: Duration = Duration::from_hours(12);
+/// The longest life of a token.
+pub const TOKEN_LIFETIME_MAX: Duration = Duration::from_hours(30 * 24);
+/// Sessions of one user, and tokens of one user. One more ends the one that was unused the longest.
+pub(crate) const SESSIONS_PER_USER_MAX: usize = 32;
+/// Sessions and tokens of all users.
+pub(crate) const SESSIONS_MAX: usize = 16_384;
+/// How often a long response checks that its login is still valid.
+pub(crate) const SESSION_CHECK: Duration = Duration::from_secs(1);
+
+/// Bytes of an `Authorization` header.
+pub(crate) const AUTHORIZATION_BYTES_MAX: usize = 4096;
+/// Bytes of a user name.
+pub(crate) const USER_BYTES_MAX: usize = 512;
+/// Bytes of a body that the server reads from a peer without a login.
+pub(crate) const ANONYMOUS_BODY_BYTES_MAX: usize = 16 * 1024;
+/// Passwords that are checked at the same time. Each check takes milliseconds of CPU time.
+pub(crate) const PASSWORD_CHECKS_MAX: usize = 2;
+/// Accepted passwords in the cache.
+pub(crate) const CACHED_PASSWORDS_MAX: usize = 4096;
+/// How long an accepted password stays in the cache. A changed password is refused at once.
+pub(crate) const CACHED_PASSWORD_TIME: Duration = Duration::from_mins(5);
+/// The response to a failed login waits this long.
+pub(crate) const FAILURE_DELAY: Duration = Duration::from_millis(100);
+/// The time in which the two limits below recover fully.
+pub(crate) const FAILURE_WINDOW: Duration = Duration::from_mins(1);
+/// Failed logins of one user from one address.
+pub(crate) const FAILURES_PER_USER_MAX: u32 = 10;
+/// Failed logins from one address.
+pub(crate) const FAILURES_PER_ADDRESS_MAX: u32 = 100;
+/// Addresses and users whose failures are counted.
+pub(crate) const FAILURE_COUNTERS_MAX: usize = 4096;
+
+/// With logins, one other machine gets at most this many quarters of a server's connections.
+pub(crate) const QUARTERS_PER_ADDRESS: usize = 1;
+/// With logins, all other machines together get at most this many quarters. The rest is for the node's own products.
+pub(crate) const QUARTERS_REMOTE: usize = 3;
 
 /// Limits of one server. Request bodies take at most `connections_max * body_bytes_max` bytes together.
 #[derive(Clone, Copy, Debug)]
@@ -9,7 +50,7 @@ pub struct Limits {
     pub connections_max: usize,
     /// The size of a request's body.
     pub body_bytes_max: usize,
-    /// How long a peer may take to send a request, and to accept the response. The handler's time doesn't count.
+    /// How long a peer may take to finish the TLS handshake and send a request, and to accept the response. The handler's time doesn't count.
     pub timeout: Duration,
 }
 

@@ -3,14 +3,18 @@
 //! Invariants:
 //! - The number of open connections is limited. More of them wait to be accepted.
 //! - A connection is closed if nothing was written to its peer for `timeout`. A peer can't extend this by sending a byte now and then.
-//! - The deadline doesn't apply after [`Activity::work`], while the peer waits for its response.
+//! - A TLS handshake runs in the connection's task. It counts against both limits, and doesn't extend the deadline.
+//! - The deadline doesn't apply after [`Connection::work`], while the peer waits for its response.
+
+mod shares;
+mod transport;
 
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::extract::connect_info::Connected;
@@ -20,60 +24,126 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep, sleep};
 
+use crate::Gate;
+use crate::gate::Peer;
+use shares::{Share, Shares};
+use transport::{Stream, Transport};
+
 /// How long to wait after a failed accept.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// A listener for [`axum::serve()`].
 pub struct LimitedListener {
     listener: TcpListener,
+    gate: Gate,
     /// One permit for each connection that may still be accepted.
     free: Arc<Semaphore>,
+    shares: Shares,
     timeout: Duration,
 }
 
 /// An accepted connection with its deadline.
 pub struct TimedConnection {
-    stream: TcpStream,
+    transport: Transport,
     timeout: Duration,
     deadline: Pin<Box<Sleep>>,
-    activity: Activity,
+    connection: Connection,
     _permit: OwnedSemaphorePermit,
+    _share: Option<Share>,
 }
 
-/// Tells a connection that the server is working on its request.
-#[derive(Clone, Default)]
-pub(crate) struct Activity(Arc<AtomicBool>);
+/// What a connection shares with its requests.
+#[derive(Clone)]
+pub(crate) struct Connection {
+    pub(crate) gate: Gate,
+    client: SocketAddr,
+    server: SocketAddr,
+    pub(crate) is_encrypted: Arc<AtomicBool>,
+    is_working: Arc<AtomicBool>,
+}
 
-impl Activity {
+impl Connection {
     /// Suspends the deadline until the server starts to write its response.
     pub(crate) fn work(&self) {
-        self.0.store(true, Ordering::Relaxed);
+        self.is_working.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn peer(&self) -> Peer {
+        let address = self.client.ip().to_canonical();
+        Peer {
+            address,
+            server: self.server,
+            is_local: address.is_loopback() || self.client.ip() == self.server.ip(),
+            is_encrypted: self.is_encrypted.load(Ordering::Relaxed),
+        }
+    }
+
+    pub(crate) fn new(gate: Gate, client: SocketAddr, server: SocketAddr) -> Self {
+        Self {
+            gate,
+            client,
+            server,
+            is_encrypted: Arc::default(),
+            is_working: Arc::default(),
+        }
     }
 }
 
-impl Connected<IncomingStream<'_, LimitedListener>> for Activity {
+impl Connected<IncomingStream<'_, LimitedListener>> for Connection {
     fn connect_info(stream: IncomingStream<'_, LimitedListener>) -> Self {
-        stream.io().activity.clone()
+        stream.io().connection.clone()
     }
 }
 
 impl LimitedListener {
-    /// Wraps a bound listener.
+    /// Wraps a bound listener. Its gate is open.
     pub fn new(listener: TcpListener, connections_max: usize, timeout: Duration) -> Self {
         Self {
             listener,
+            gate: Gate::default(),
             free: Arc::new(Semaphore::new(connections_max)),
+            shares: Shares::new(connections_max),
             timeout,
         }
+    }
+
+    /// Sets the gate that [`crate::admit`] uses for this listener's requests.
+    pub fn with_gate(self, gate: Gate) -> Self {
+        Self { gate, ..self }
     }
 
     /// Serves a router until the runtime ends.
     pub async fn serve(self, router: axum::Router) -> io::Result<()> {
         axum::serve(
             self,
-            router.into_make_service_with_connect_info::<Activity>(),
+            router.into_make_service_with_connect_info::<Connection>(),
         )
         .await
+    }
+
+    /// `None` if the peer has used up its share of the connections.
+    fn wrap(&self, stream: TcpStream, permit: OwnedSemaphorePermit) -> Option<TimedConnection> {
+        let (client, server) = (stream.peer_addr().ok()?, stream.local_addr().ok()?);
+        let connection = Connection::new(self.gate.clone(), client, server);
+        let peer = connection.peer();
+        let share = match self.gate.has_logins() && !peer.is_local {
+            true => Some(self.shares.take(peer.address)?),
+            false => None,
+        };
+        // The parts of a stream must not wait for each other. Without this, they are only later.
+        let _ = stream.set_nodelay(true);
+        Some(TimedConnection {
+            transport: Transport::new(
+                stream,
+                self.gate.tls.clone(),
+                connection.is_encrypted.clone(),
+            ),
+            timeout: self.timeout,
+            deadline: Box::pin(sleep(self.timeout)),
+            connection,
+            _permit: permit,
+            _share: share,
+        })
     }
 }
 
@@ -89,16 +159,9 @@ impl axum::serve::Listener for LimitedListener {
             };
             match accepted {
                 Ok(((stream, peer), permit)) => {
-                    // The parts of a stream must not wait for each other. Without this, they are only later.
-                    let _ = stream.set_nodelay(true);
-                    let connection = TimedConnection {
-                        stream,
-                        timeout: self.timeout,
-                        deadline: Box::pin(sleep(self.timeout)),
-                        activity: Activity::default(),
-                        _permit: permit,
-                    };
-                    return (connection, peer);
+                    if let Some(connection) = self.wrap(stream, permit) {
+                        return (connection, peer);
+                    }
                 }
                 // The peer may be gone already, or no file descriptor was free. The next attempt may succeed.
                 Err(error) => {
@@ -116,7 +179,7 @@ impl axum::serve::Listener for LimitedListener {
 
 impl TimedConnection {
     fn check_deadline(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        if self.activity.0.load(Ordering::Relaxed) {
+        if self.connection.is_working.load(Ordering::Relaxed) {
             return Ok(());
         }
         match self.deadline.as_mut().poll(cx) {
@@ -125,13 +188,34 @@ impl TimedConnection {
         }
     }
 
+    /// Polls an operation on the stream, once the handshake is over.
+    fn poll<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        operation: impl FnOnce(Pin<&mut dyn Stream>, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        operation(ready!(self.transport.poll_stream(cx))?, cx)
+    }
+
+    /// TLS buffers what is written, so a flush waits for the peer too.
+    fn flushed(
+        &mut self,
+        cx: &mut Context<'_>,
+        flushed: Poll<io::Result<()>>,
+    ) -> Poll<io::Result<()>> {
+        if flushed.is_pending() {
+            self.check_deadline(cx)?;
+        }
+        flushed
+    }
+
     /// Extends the deadline if something was written. A peer that accepts nothing runs out of time.
     fn written(
         &mut self,
         cx: &mut Context<'_>,
         written: Poll<io::Result<usize>>,
     ) -> Poll<io::Result<usize>> {
-        let was_working = self.activity.0.swap(false, Ordering::Relaxed);
+        let was_working = self.connection.is_working.swap(false, Ordering::Relaxed);
         if was_working || written.is_ready() {
             self.deadline.as_mut().reset(Instant::now() + self.timeout);
         }
@@ -148,7 +232,7 @@ impl AsyncRead for TimedConnection {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         self.check_deadline(cx)?;
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+        self.poll(cx, |stream, cx| stream.poll_read(cx, buffer))
     }
 }
 
@@ -158,7 +242,7 @@ impl AsyncWrite for TimedConnection {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        let written = self.poll(cx, |stream, cx| stream.poll_write(cx, bytes));
         self.written(cx, written)
     }
 
@@ -167,20 +251,22 @@ impl AsyncWrite for TimedConnection {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
+        let written = self.poll(cx, |stream, cx| stream.poll_write_vectored(cx, slices));
         self.written(cx, written)
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
+        true
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+        let flushed = self.poll(cx, |stream, cx| stream.poll_flush(cx));
+        self.flushed(cx, flushed)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+        let flushed = self.poll(cx, |stream, cx| stream.poll_shutdown(cx));
+        self.flushed(cx, flushed)
     }
 }
 

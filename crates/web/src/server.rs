@@ -1,51 +1,128 @@
 //! Runs a router as a REST API.
 //!
-//! Invariant: a handler starts only after its whole request has arrived and passed the [`guard`]. From then on no deadline applies, so
-//! handlers limit their own waits.
+//! Invariants:
+//! - A handler starts only after its whole request has arrived and passed the [`guard`] and the [`Gate`]. From then on no deadline applies, so
+//!   handlers limit their own waits.
+//! - A large body is read only after the login.
 
 use std::io;
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use axum::extract::{ConnectInfo, DefaultBodyLimit, Request};
-use axum::http::{StatusCode, Uri};
+use axum::http::request::Parts;
+use axum::http::{Method, StatusCode, Uri};
 use axum::middleware::map_request;
 use futures::StreamExt;
+use mainstem_access::Surface;
 use tokio::net::TcpListener;
 
-use crate::listener::Activity;
-use crate::{ApiError, LimitedListener, Limits, guard};
+use crate::limits::ANONYMOUS_BODY_BYTES_MAX;
+use crate::listener::Connection;
+use crate::{ApiError, Gate, LimitedListener, Limits, Visitor, guard};
+
+/// What one API accepts.
+#[derive(Clone, Copy, Debug)]
+pub struct Door {
+    /// Its name in the audit log. Only the console accepts the session cookie.
+    pub surface: Surface,
+    /// The size of a request's body.
+    pub body_bytes_max: usize,
+    /// True for a method and path that need no login. With logins, such a request gets no `Rights`.
+    pub is_public: fn(&Method, &str) -> bool,
+}
+
+impl Door {
+    /// A door that needs a login for every path.
+    pub const fn private(surface: Surface, body_bytes_max: usize) -> Self {
+        Self {
+            surface,
+            body_bytes_max,
+            is_public: |_, _| false,
+        }
+    }
+}
 
 /// Serves a router until the runtime ends. If a peer disconnects, its handler is dropped.
-pub async fn serve(listener: TcpListener, router: Router, limits: Limits) -> io::Result<()> {
+pub async fn serve(
+    listener: TcpListener,
+    router: Router,
+    limits: Limits,
+    gate: Gate,
+    surface: Surface,
+) -> io::Result<()> {
     let refuse = |status| async move || ApiError::with_status(status, format!("HTTP {status}"));
     let routes = router
         .fallback(refuse(StatusCode::NOT_FOUND))
         .method_not_allowed_fallback(refuse(StatusCode::METHOD_NOT_ALLOWED));
+    let door = Door::private(surface, limits.body_bytes_max);
     // A router's layers run after its routing. The outer router lets `admit` change the path first.
     let service = Router::new()
         .fallback_service(routes)
         .layer(DefaultBodyLimit::disable())
-        .layer(map_request(move |request| {
-            admit(request, limits.body_bytes_max)
-        }));
+        .layer(map_request(move |request| admit(request, door)));
     LimitedListener::new(listener, limits.connections_max, limits.timeout)
+        .with_gate(gate)
         .serve(service)
         .await
 }
 
-/// Reads a whole request and checks that no other web site sent it. From then on, its connection waits for the response without a deadline.
-pub async fn admit(request: Request, body_bytes_max: usize) -> Result<Request, ApiError> {
+/// Checks that no other web site sent a request, identifies its caller, and reads it whole. From then on, its connection waits for the response
+/// without a deadline.
+///
+/// The request must come from [`LimitedListener::serve`]. Its extensions get a [`Visitor`], and the `Rights` of the caller.
+pub async fn admit(request: Request, door: Door) -> Result<Request, ApiError> {
     let (mut parts, body) = request.into_parts();
-    let body = read(body, body_bytes_max).await?;
-    guard::check(&parts.headers, !body.is_empty())?;
     if let Some(uri) = without_outer_slashes(&parts.uri) {
         parts.uri = uri;
     }
-    if let Some(ConnectInfo(activity)) = parts.extensions.get::<ConnectInfo<Activity>>() {
-        activity.work();
+    let Some(ConnectInfo(connection)) = parts.extensions.remove::<ConnectInfo<Connection>>() else {
+        let message = "The request has bypassed the listener.";
+        return Err(ApiError::with_status(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            message,
+        ));
+    };
+    let visitor = match identify(&parts, &connection, door).await {
+        Ok(visitor) => visitor,
+        Err(refusal) => {
+            discard_if_small(body).await;
+            return Err(refusal);
+        }
+    };
+    let rights = visitor.rights();
+    let bytes_max = match rights {
+        Some(_) => door.body_bytes_max,
+        None => door.body_bytes_max.min(ANONYMOUS_BODY_BYTES_MAX),
+    };
+    let body = read(body, bytes_max).await?;
+    if !body.is_empty() {
+        guard::check_body(&parts.headers)?;
     }
+    if let Some(rights) = rights {
+        parts.extensions.insert(rights);
+    }
+    parts.extensions.insert(visitor);
+    connection.work();
     Ok(Request::from_parts(parts, body.into()))
+}
+
+async fn identify(parts: &Parts, connection: &Connection, door: Door) -> Result<Visitor, ApiError> {
+    let (gate, peer) = (&connection.gate, connection.peer());
+    guard::check_address(&parts.headers, gate, peer)?;
+    let stranger = Visitor::new(gate.clone(), peer, door.surface);
+    if (door.is_public)(&parts.method, parts.uri.path()) {
+        return Ok(stranger);
+    }
+    stranger.identify(&parts.method, &parts.headers).await
+}
+
+/// If a body stays unread, the peer may see a reset connection instead of the refusal.
+async fn discard_if_small(body: Body) {
+    let bytes = body.size_hint().exact();
+    if bytes.is_some_and(|bytes| bytes <= ANONYMOUS_BODY_BYTES_MAX as u64) {
+        let _ = read(body, 0).await;
+    }
 }
 
 /// Reads even an oversized body to its end. Otherwise the peer would see a reset connection instead of the error.

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use mainstem_access::Rights;
 use mainstem_protocol::{ApiKey, ErrorCode, Str};
 use serde::Deserialize;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -72,21 +73,23 @@ impl AsRef<[u8]> for FullPage {
 
 impl MetricsPage {
     /// Writes the page on a blocking thread, because the current one also accepts connections. `None` if the node stops.
-    pub(super) async fn write(self: Arc<Self>, scope: Scope) -> Option<Bytes> {
+    pub(super) async fn write(self: Arc<Self>, scope: Scope, rights: Rights) -> Option<Bytes> {
         if scope.summary {
-            return spawn_blocking(move || self.summary().into()).await.ok();
+            return spawn_blocking(move || self.summary(rights).into())
+                .await
+                .ok();
         }
         let permit = self.full_pages.clone().acquire_owned().await.ok()?;
         let groups = lag::lags(&self.groups, &self.partitions).await;
         let page = spawn_blocking(move || FullPage {
-            text: self.full(&groups),
+            text: self.full(&groups, rights),
             _permit: permit,
         });
         page.await.ok().map(Bytes::from_owner)
     }
 
-    fn summary(&self) -> String {
-        let mut text = self.counters();
+    fn summary(&self, rights: Rights) -> String {
+        let mut text = self.counters(rights);
         let partitions = self.partitions.all();
         let used = TopicTotals::of(&partitions).filter(TopicTotals::is_used);
         topics::write(&mut text, used);
@@ -94,8 +97,8 @@ impl MetricsPage {
     }
 
     /// The most important families come first, because the page may fill up.
-    fn full(&self, groups: &[GroupLag]) -> String {
-        let mut text = self.counters();
+    fn full(&self, groups: &[GroupLag], rights: Rights) -> String {
+        let mut text = self.counters(rights);
         let mut partitions = self.partitions.all();
         partitions.sort_unstable_by(|a, b| (&a.topic, a.index).cmp(&(&b.topic, b.index)));
         let counts = Counts {
@@ -133,8 +136,8 @@ impl MetricsPage {
     }
 
     /// The start of both pages.
-    fn counters(&self) -> Text {
-        let mut text = Text::default();
+    fn counters(&self, rights: Rights) -> Text {
+        let mut text = Text::for_reader(rights);
         traffic(&mut text, self);
         requests(&mut text, &self.metrics);
         disk(&mut text, &self.sync, &self.space);

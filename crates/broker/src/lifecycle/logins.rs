@@ -11,6 +11,12 @@ use mainstem_security::sasl::ScramUser;
 use super::RunningNode;
 use super::authority::NodeAuthority;
 use crate::logins::OwnLogin;
+use crate::node::Node;
+
+pub(super) fn authority(node: &Node) -> Option<Arc<dyn Authority>> {
+    let has_logins = node.config.has_logins();
+    has_logins.then(|| Arc::new(NodeAuthority::of(node)) as _)
+}
 
 impl RunningNode {
     /// How the node's own products log in. `None` if they need no login, and use [`RunningNode::kafka_address`].
@@ -20,8 +26,7 @@ impl RunningNode {
 
     /// The node's users, ACLs and audit log. `None` if the node has no logins.
     pub fn authority(&self) -> Option<Arc<dyn Authority>> {
-        let has_logins = self.node.config.has_logins();
-        has_logins.then(|| Arc::new(NodeAuthority::of(&self.node)) as _)
+        authority(&self.node)
     }
 
     /// Whether the user has a SCRAM credential.

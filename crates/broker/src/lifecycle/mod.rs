@@ -24,10 +24,10 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use mainstem_metadata::control::fence_and_resign;
 use mainstem_protocol::Str;
-use mainstem_security::tls::TlsAcceptor;
 use mainstem_storage::Repair;
 use mainstem_storage::disk::{BudgetDisk, Disk};
 use mainstem_storage::log_dir::leave_clean_mark;
+use mainstem_web::Gate;
 use tokio::sync::{SetOnce, watch};
 
 use crate::authorization::Authorizer;
@@ -115,6 +115,8 @@ pub struct RunningNode {
     pub kafka_address: SocketAddr,
     /// The address that serves HTTP. `None` if HTTP is off, or if its port was taken and HTTP is optional.
     pub http_address: Option<SocketAddr>,
+    /// The certificate and the logins that all HTTP servers of this process share.
+    pub gate: Gate,
     /// What the start found.
     pub report: StartReport,
     own_login: Option<OwnLogin>,
@@ -211,13 +213,15 @@ fn start_on(
     let (closing, closed) = watch::channel(false);
     let (kafka_address, own_login) = (bound.first_address, bound.own_login());
     let is_ready = Arc::new(AtomicBool::new(false));
-    let http_address = serve_http(&node, &is_ready, &control)?;
+    let gate = Gate::new(logins::authority(&node), node.listeners.https());
+    let http_address = serve_http(&node, gate.clone(), &is_ready, &control)?;
     let cores = start_cores(&wakes).map_err(thread_error)?;
     bound.serve(&node, &cores, &control, &closed);
     is_ready.store(true, Ordering::Relaxed);
     Ok(RunningNode {
         kafka_address,
         http_address,
+        gate,
         report: report(&node, repairs, began),
         own_login,
         node,
@@ -268,11 +272,6 @@ impl RunningNode {
             .listeners
             .iter()
             .map(|open| (&open.config, open.address))
-    }
-
-    /// TLS for HTTP servers, with the current certificate of the first TLS listener. It never asks for client certificates.
-    pub fn https(&self) -> Option<TlsAcceptor> {
-        self.node.listeners.https()
     }
 
     /// Returns a cheap way to ask whether a topic exists.

@@ -14,6 +14,7 @@ use mainstem_metadata::{Changed, Endpoint, MetadataImage};
 use mainstem_protocol::Uuid;
 use mainstem_protocol::messages::MetadataRecord;
 use mainstem_storage::Repair;
+use mainstem_web::Gate;
 
 use super::parts::{applier, metrics_page};
 use super::{StartError, StartReport};
@@ -164,6 +165,7 @@ pub(super) fn open_partitions(
 
 pub(super) fn serve_http(
     node: &Node,
+    gate: Gate,
     is_ready: &Arc<AtomicBool>,
     control: &Core,
 ) -> Result<Option<SocketAddr>, StartError> {
@@ -186,7 +188,7 @@ pub(super) fn serve_http(
     let more = node.config.pages.clone();
     control.handle.spawn(async move {
         let served = match tokio::net::TcpListener::from_std(listener) {
-            Ok(listener) => crate::http::serve(listener, is_ready, page, more).await,
+            Ok(listener) => crate::http::serve(listener, is_ready, page, more, gate).await,
             Err(error) => Err(error),
         };
         if let Err(error) = served {

@@ -1,25 +1,55 @@
 //! Prometheus' text format, version 0.0.4: families with help and type, and samples with escaped labels.
+//!
+//! Invariant: a page has no sample that names a topic or a group that its reader may not describe.
 
 use std::fmt::Write;
+
+use mainstem_access::{Operation, Resource, Rights};
 
 use crate::limits::METRICS_PAGE_BYTES_MAX;
 
 /// A page that is being written.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Text {
     page: String,
+    reader: Rights,
     /// Whether a limit has left out samples.
     pub(crate) is_truncated: bool,
 }
 
+impl Default for Text {
+    fn default() -> Self {
+        Self::for_reader(Rights::UNRESTRICTED)
+    }
+}
+
 impl Text {
+    pub(crate) fn for_reader(reader: Rights) -> Self {
+        Self {
+            page: String::new(),
+            reader,
+            is_truncated: false,
+        }
+    }
+
+    /// The rights of the caller who gets this page.
+    pub fn reader(&self) -> &Rights {
+        &self.reader
+    }
+
     /// Starts a family. Its samples must follow directly.
     pub fn family(&mut self, name: &str, kind: &str, help: &str) {
         let _ = writeln!(self.page, "# HELP {name} {help}\n# TYPE {name} {kind}");
     }
 
-    /// Writes one sample, unless the page is full.
+    /// Writes one sample, unless the page is full or the reader may not see it.
     pub fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: impl std::fmt::Display) {
+        if !labels
+            .iter()
+            .all(|&(label, value)| self.may_show(label, value))
+        {
+            return;
+        }
         // Samples without labels are few, and one of them reports the truncation.
         if self.page.len() >= METRICS_PAGE_BYTES_MAX && !labels.is_empty() {
             self.is_truncated = true;
@@ -34,6 +64,16 @@ impl Text {
             self.page.push('}');
         }
         let _ = writeln!(self.page, " {value}");
+    }
+
+    fn may_show(&self, label: &str, value: &str) -> bool {
+        let resource = match label {
+            // A view writes the topic with its name.
+            "topic" | "job" => Resource::topic(value),
+            "group" | "consumergroup" => Resource::group(value),
+            _ => return true,
+        };
+        self.reader.allows(Operation::Describe, resource)
     }
 
     /// Writes a family with one sample and no labels.

@@ -48,7 +48,10 @@ pub(crate) fn check(environment: &Environment, given: &Properties) -> Checked {
         problems: Vec::new(),
     };
     for (option, value) in &mut checker.properties {
-        match checker.secrets.resolve(option, value, &environment.files) {
+        match checker
+            .secrets
+            .resolve(option, value, &environment.files, &environment.variables)
+        {
             Ok(resolved) => *value = resolved,
             Err(problem) => checker.problems.push(problem),
         }
@@ -253,7 +256,7 @@ impl Checker<'_> {
             let given = self
                 .properties
                 .entry(format!("{option}.schema.registry.url"));
-            given.or_insert_with(|| url.clone());
+            given.or_insert_with(|| url.reveal().to_owned());
         }
         let (plugin, _) = self.class(CONVERTERS, option, &self.common(option))?;
         self.configure(plugin, part, "Converters", &format!("{option}."))

@@ -13,6 +13,29 @@ pub(crate) const HIDDEN: &str = "[hidden]";
 /// A shorter secret is hidden only where it is a whole word. Otherwise the secret `1` would ruin every number.
 const DISTINCT_BYTES: usize = 6;
 
+/// The environment variables that a configuration may read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Variables {
+    All,
+    /// Names, and prefixes that end with `*`.
+    Only(Vec<String>),
+}
+
+impl Variables {
+    fn read(&self, name: &str) -> Result<String, String> {
+        let covers = |pattern: &String| match pattern.strip_suffix('*') {
+            Some(prefix) => name.starts_with(prefix),
+            None => name == pattern,
+        };
+        match self {
+            Self::Only(patterns) if !patterns.iter().any(covers) => Err(format!(
+                "this worker doesn't share that variable; start it with --connect-env {name}"
+            )),
+            _ => std::env::var(name).map_err(|_| "the worker has no such variable".to_owned()),
+        }
+    }
+}
+
 /// Each secret of a configuration, with the text to show instead.
 #[derive(Clone, Default)]
 pub(crate) struct Secrets(Vec<(String, String)>);
@@ -35,13 +58,14 @@ impl Secrets {
         option: &str,
         value: &str,
         files: &Files,
+        variables: &Variables,
     ) -> Result<String, Problem> {
         let (mut resolved, mut rest) = (String::new(), value);
         while let Some((before, after)) = rest.split_once("${")
             && let Some((reference, after)) = after.split_once('}')
         {
             let placeholder = format!("${{{reference}}}");
-            let secret = provide(reference, files).transpose();
+            let secret = provide(reference, files, variables).transpose();
             let secret = secret.map_err(|cause| {
                 // The placeholder stays in the option, and would be hidden as if it were the password.
                 self.add(&placeholder, &placeholder);
@@ -91,15 +115,14 @@ pub(crate) fn has_unknown_provider(value: &str) -> bool {
 }
 
 /// Reads a secret. `None` if the reference names no provider.
-fn provide(reference: &str, files: &Files) -> Option<Result<String, String>> {
+fn provide(
+    reference: &str,
+    files: &Files,
+    variables: &Variables,
+) -> Option<Result<String, String>> {
     let (provider, place) = reference.split_once(':')?;
     Some(match (provider, place.split_once(':')) {
-        // Such a node serves other machines, and anybody there can write a configuration to its topic.
-        ("env", _) if *files == Files::Below(Vec::new()) => {
-            Err("this worker shares no secrets; start it with --files DIRECTORY".to_owned())
-        }
-        ("env", _) => std::env::var(place.trim_start_matches(':'))
-            .map_err(|_| "the worker has no such variable".to_owned()),
+        ("env", _) => variables.read(place.trim_start_matches(':')),
         ("file", None) => read(place, files),
         ("file", Some((path, key))) => read(path, files).and_then(|text| property(&text, key)),
         ("dir" | "directory", Some((path, file))) => read(&format!("{path}/{file}"), files),
@@ -159,7 +182,7 @@ mod tests {
     fn a_missing_password_is_named() {
         let (mut secrets, value) = (Secrets::default(), "${env:NO_SUCH_VARIABLE}");
         let problem = secrets
-            .resolve("password", value, &Files::Anywhere)
+            .resolve("password", value, &Files::Anywhere, &Variables::All)
             .unwrap_err();
         secrets.add(value, HIDDEN);
         assert!(secrets.hide(&problem.message).starts_with(value));
@@ -175,6 +198,8 @@ mod tests {
         .unwrap();
         std::fs::write(dir.path().join("token"), "abcdefg\n").unwrap();
         let files = Files::Below(vec![dir.path().to_owned()]);
+        let variables = ["CARGO_PKG_N*", "NO_SUCH_VARIABLE", "CARGO_PKG"];
+        let variables = Variables::Only(variables.map(str::to_owned).into());
         for (value, expected) in [
             ("x${file:DIR/db:password}y", Some("xs3=cret!y")),
             ("10:${file:DIR/db:port}", Some("10:1")),
@@ -186,10 +211,11 @@ mod tests {
             ("${file:DIR/db:user}", None),
             ("${file:/etc/passwd}", None),
             ("${env:NO_SUCH_VARIABLE}", None),
+            ("${env:CARGO_PKG_VERSION}", None),
         ] {
             let value = value.replace("DIR", dir.path().to_str().unwrap());
             let mut secrets = Secrets::default();
-            let resolved = secrets.resolve("option", &value, &files).ok();
+            let resolved = secrets.resolve("option", &value, &files, &variables).ok();
             assert_eq!(resolved.as_deref(), expected, "{value}");
             assert!(
                 resolved.is_none_or(|resolved| secrets.hide(&resolved) == value),

@@ -1,27 +1,26 @@
 //! The worker itself: version, health and loggers.
 
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use mainstem_web::{Json, Path, Query};
 use serde_json::{Value, json};
 
-use super::{Reply, Shared, VERSION};
+use super::{Call, Reply, VERSION};
 use crate::error::RequestError;
 use crate::loggers::Logger;
 use crate::task::lock;
 use crate::topics::configs;
 
-pub(super) async fn root(State(service): Shared) -> Reply {
-    let cluster = service.cluster().await?.describe().await?;
+pub(super) async fn root(call: Call) -> Reply {
+    let cluster = call.service.cluster().await?.describe().await?;
     Ok(Json(
         json!({"version": VERSION, "commit": concat!("mainstem-", env!("CARGO_PKG_VERSION")), "kafka_cluster_id": cluster.id}),
     ))
 }
 
 /// KIP-1017.
-pub(super) async fn health(State(service): Shared) -> (StatusCode, Json<Value>) {
-    let (code, status, message) = match service.current_topics().await {
+pub(super) async fn health(call: Call) -> (StatusCode, Json<Value>) {
+    let (code, status, message) = match call.service.current_topics().await {
         Ok(_) => (
             StatusCode::OK,
             "healthy",
@@ -36,15 +35,12 @@ pub(super) async fn health(State(service): Shared) -> (StatusCode, Json<Value>) 
     (code, Json(json!({"status": status, "message": message})))
 }
 
-pub(super) async fn loggers(State(service): Shared) -> Json<Value> {
-    Json(json!(lock(&service.loggers).all))
+pub(super) async fn loggers(call: Call) -> Json<Value> {
+    Json(json!(lock(&call.service.loggers).all))
 }
 
-pub(super) async fn logger(
-    State(service): Shared,
-    Path(name): Path<String>,
-) -> Reply<Json<Logger>> {
-    lock(&service.loggers)
+pub(super) async fn logger(call: Call, Path(name): Path<String>) -> Reply<Json<Logger>> {
+    lock(&call.service.loggers)
         .all
         .get(&name)
         .copied()
@@ -53,7 +49,7 @@ pub(super) async fn logger(
 }
 
 pub(super) async fn set_logger(
-    State(service): Shared,
+    call: Call,
     Path(name): Path<String>,
     query: Query,
     Json(body): Json<Value>,
@@ -62,14 +58,15 @@ pub(super) async fn set_logger(
         "Desired 'level' parameter was not specified in request.",
     ))?;
     let logger = Logger::parse(&name, level)?;
-    let changed = lock(&service.loggers).set(&name, logger);
+    let changed = lock(&call.service.loggers).set(&name, logger);
+    call.audit("logger.change", &name);
     if !query
         .get("scope")
         .is_some_and(|scope| scope.eq_ignore_ascii_case("cluster"))
     {
         return Ok(Json(changed).into_response());
     }
-    service
+    call.service
         .create_topics()
         .await?
         .change(|_| Ok(vec![configs::logger(&name, logger.level)]))

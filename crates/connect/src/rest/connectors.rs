@@ -1,18 +1,20 @@
 //! `/connectors`: create, read, change, pause and delete.
 //!
 //! A configuration is returned exactly as it was sent, plus its name. Operators such as Strimzi write it again for as long as it differs.
+//! Only callers who may not write it get it without its secrets.
 
-use axum::extract::State;
+use axum::Extension;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use mainstem_access::Caller;
 use mainstem_plugin::Properties;
-use mainstem_web::{Json, Path, Query};
+use mainstem_web::{Json, Path, Query, Visitor};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::body::Given;
-use super::{Reply, Shared, existing, find, find_or, kind, plan, status};
+use super::{Call, Reply, existing, find, find_or, kind, plan, status};
 use crate::error::RequestError;
 use crate::plan::Plan;
 use crate::service::Service;
@@ -29,14 +31,17 @@ pub(super) struct NewConnector {
     initial_state: Option<String>,
 }
 
-pub(super) async fn list(State(service): Shared, query: Query) -> Reply {
+pub(super) async fn list(call: Call, query: Query) -> Reply {
     let mut all = Map::new();
-    if let Some(topics) = service.current_topics().await? {
+    if let Some(topics) = call.service.current_topics().await? {
         topics.configs.read(|configs| {
-            for (name, definition) in configs.all() {
+            for (name, definition) in configs
+                .all()
+                .filter(|(name, found)| call.sees(&topics, name, found))
+            {
                 let parts = query.all("expand").filter_map(|part| match part {
-                    "info" => Some((part, info(&service, name, definition))),
-                    "status" => Some((part, status::describe(&service, &topics, name, definition))),
+                    "info" => Some((part, info(&call, name, definition))),
+                    "status" => Some((part, status::describe(&call, &topics, name, definition))),
                     _ => None,
                 });
                 all.insert(name.clone(), parts.collect());
@@ -49,27 +54,25 @@ pub(super) async fn list(State(service): Shared, query: Query) -> Reply {
     }))
 }
 
-pub(super) async fn get(State(service): Shared, Path(name): Path<String>) -> Reply {
-    let (_, definition) = find(&service, &name).await?;
-    Ok(Json(info(&service, &name, &definition)))
+pub(super) async fn get(call: Call, Path(name): Path<String>) -> Reply {
+    let (_, definition) = find(&call, &name).await?;
+    Ok(Json(info(&call, &name, &definition)))
 }
 
-pub(super) async fn config(
-    State(service): Shared,
-    Path(name): Path<String>,
-) -> Reply<Json<Properties>> {
-    Ok(Json(find(&service, &name).await?.1.properties))
+pub(super) async fn config(call: Call, Path(name): Path<String>) -> Reply<Json<Properties>> {
+    Ok(Json(call.show(&find(&call, &name).await?.1.properties)))
 }
 
-pub(super) async fn tasks(State(service): Shared, Path(name): Path<String>) -> Reply {
-    let (_, definition) = find(&service, &name).await?;
-    let task =
-        |index| json!({"id": {"connector": name, "task": index}, "config": definition.properties});
+pub(super) async fn tasks(call: Call, Path(name): Path<String>) -> Reply {
+    let (_, definition) = find(&call, &name).await?;
+    let config = call.show(&definition.properties);
+    let task = |index| json!({"id": {"connector": name, "task": index}, "config": config});
     Ok(Json((0..definition.tasks()).map(task).collect()))
 }
 
 pub(super) async fn create(
-    State(service): Shared,
+    call: Call,
+    Extension(visitor): Extension<Visitor>,
     headers: HeaderMap,
     Json(new): Json<NewConnector>,
 ) -> Reply<Response> {
@@ -94,7 +97,7 @@ pub(super) async fn create(
         .unwrap_or_default()
         .trim()
         .to_owned();
-    let update = Update::check(&service, &name, properties)?;
+    let update = Update::check(&call, &name, properties)?;
     let decide = |configs: &Configs| {
         if configs.get(&name).is_some() {
             return Err(RequestError::Exists(name.clone()));
@@ -103,83 +106,95 @@ pub(super) async fn create(
         let target = (target != Target::Started).then(|| configs::target(&name, target));
         Ok(target
             .into_iter()
-            .chain(update.entries(&service, configs)?)
+            .chain(update.entries(&call.service, configs)?)
             .collect())
     };
-    service.create_topics().await?.change(decide).await?;
+    call.service.create_topics().await?.change(decide).await?;
+    update.audit(&call, None);
     Ok(created(
-        &headers,
+        (&visitor, &headers),
         &name,
-        get(State(service), Path(name.clone())).await?,
+        get(call, Path(name.clone())).await?,
     ))
 }
 
 pub(super) async fn put(
-    State(service): Shared,
+    call: Call,
     Path(name): Path<String>,
+    Extension(visitor): Extension<Visitor>,
     headers: HeaderMap,
     Json(given): Json<Given>,
 ) -> Reply<Response> {
-    let update = Update::check(&service, &name, given.whole()?)?;
-    let mut is_new = false;
-    let topics = service.create_topics().await?;
+    let update = Update::check(&call, &name, given.whole()?)?;
+    let mut before = None;
+    let topics = call.service.create_topics().await?;
     topics
         .change(|configs| {
-            is_new = configs.get(&name).is_none();
-            update.entries(&service, configs)
+            let old = configs.get(&name);
+            if old.is_some_and(|old| !call.sees(&topics, &name, old)) {
+                return Err(RequestError::Exists(name.clone()));
+            }
+            before = old.map(|old| old.properties.clone());
+            update.entries(&call.service, configs)
         })
         .await?;
-    let info = get(State(service), Path(name.clone())).await?;
-    Ok(if is_new {
-        created(&headers, &name, info)
+    update.audit(&call, before.as_ref());
+    let info = get(call, Path(name.clone())).await?;
+    Ok(if before.is_none() {
+        created((&visitor, &headers), &name, info)
     } else {
         info.into_response()
     })
 }
 
-pub(super) async fn patch(
-    State(service): Shared,
-    Path(name): Path<String>,
-    Json(given): Json<Given>,
-) -> Reply {
-    let (topics, _) = find(&service, &name).await?;
+pub(super) async fn patch(call: Call, Path(name): Path<String>, Json(given): Json<Given>) -> Reply {
+    let (topics, before) = find(&call, &name).await?;
+    let mut after = None;
     topics
         .change(|configs| {
             let properties = given.over(existing(configs, &name)?.properties.clone())?;
-            Update::check(&service, &name, properties)?.entries(&service, configs)
+            after = Some(properties.clone());
+            Update::check(&call, &name, properties)?.entries(&call.service, configs)
         })
         .await?;
-    get(State(service), Path(name)).await
+    call.audit_config(
+        "connector.change",
+        &name,
+        Some(&before.properties),
+        after.as_ref(),
+    );
+    get(call, Path(name)).await
 }
 
-pub(super) async fn delete(State(service): Shared, Path(name): Path<String>) -> Reply<StatusCode> {
-    let (topics, _) = find(&service, &name).await?;
+pub(super) async fn delete(call: Call, Path(name): Path<String>) -> Reply<StatusCode> {
+    let (topics, before) = find(&call, &name).await?;
     topics
         .change(|configs| existing(configs, &name).map(|found| configs::deletion(&name, found)))
         .await?;
+    call.audit_config("connector.delete", &name, Some(&before.properties), None);
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(super) async fn pause(State(service): Shared, Path(name): Path<String>) -> Reply<StatusCode> {
-    set_target(&service, &name, Target::Paused)
+pub(super) async fn pause(call: Call, Path(name): Path<String>) -> Reply<StatusCode> {
+    set_target(&call, &name, Target::Paused)
         .await
         .map(|()| StatusCode::ACCEPTED)
 }
 
-pub(super) async fn resume(State(service): Shared, Path(name): Path<String>) -> Reply<StatusCode> {
-    set_target(&service, &name, Target::Started)
+pub(super) async fn resume(call: Call, Path(name): Path<String>) -> Reply<StatusCode> {
+    set_target(&call, &name, Target::Started)
         .await
         .map(|()| StatusCode::ACCEPTED)
 }
 
-pub(super) async fn stop(State(service): Shared, Path(name): Path<String>) -> Reply<StatusCode> {
-    set_target(&service, &name, Target::Stopped)
+pub(super) async fn stop(call: Call, Path(name): Path<String>) -> Reply<StatusCode> {
+    set_target(&call, &name, Target::Stopped)
         .await
         .map(|()| StatusCode::NO_CONTENT)
 }
 
-async fn set_target(service: &Service, name: &str, target: Target) -> Reply<()> {
-    let (topics, _) = find_or(service, name, RequestError::NoConnectorToChange).await?;
+async fn set_target(call: &Call, name: &str, target: Target) -> Reply<()> {
+    let (topics, _) = find_or(call, name, RequestError::NoConnectorToChange).await?;
     topics
         .change(|configs| {
             let old = existing(configs, name)?;
@@ -193,14 +208,21 @@ async fn set_target(service: &Service, name: &str, target: Target) -> Reply<()> 
                 (Target::Stopped, _) => configs::tasks(
                     name,
                     &old.properties,
-                    plan(service, &old.properties).map_or(1, |plan| plan.tasks()),
+                    plan(&call.service, &old.properties).map_or(1, |plan| plan.tasks()),
                 ),
                 _ => Vec::new(),
             };
             entries.push(configs::target(name, target));
             Ok(entries)
         })
-        .await
+        .await?;
+    let what = match target {
+        Target::Started => "connector.resume",
+        Target::Paused => "connector.pause",
+        Target::Stopped => "connector.stop",
+    };
+    call.audit(what, name);
+    Ok(())
 }
 
 /// A valid configuration that is about to be stored.
@@ -208,10 +230,11 @@ struct Update {
     name: String,
     properties: Properties,
     plan: Plan,
+    owner: Option<Caller>,
 }
 
 impl Update {
-    fn check(service: &Service, name: &str, mut properties: Properties) -> Reply<Self> {
+    fn check(call: &Call, name: &str, mut properties: Properties) -> Reply<Self> {
         let name = name.to_owned();
         let own = properties.entry("name".to_owned()).or_insert(name.clone());
         if *own != name {
@@ -220,11 +243,20 @@ impl Update {
                 url: name,
             });
         }
+        let plan = plan(&call.service, &properties)?;
+        plan.permit(&call.rights)?;
+        let owner = call.rights.caller().cloned();
         Ok(Self {
             name,
-            plan: plan(service, &properties)?,
             properties,
+            plan,
+            owner,
         })
+    }
+
+    fn audit(&self, call: &Call, before: Option<&Properties>) {
+        let what = before.map_or("connector.create", |_| "connector.change");
+        call.audit_config(what, &self.name, before, Some(&self.properties));
     }
 
     /// The records that store it, unless it would disturb another connector.
@@ -234,7 +266,11 @@ impl Update {
         if let Some(problem) = others.find_map(|other| self.plan.clash(&other)) {
             return Err(RequestError::Invalid(vec![problem]));
         }
-        let mut entries = vec![configs::connector(&self.name, &self.properties)];
+        let mut entries = vec![configs::connector(
+            &self.name,
+            &self.properties,
+            self.owner.as_ref(),
+        )];
         entries.extend(configs::tasks(
             &self.name,
             &self.properties,
@@ -244,19 +280,19 @@ impl Update {
     }
 }
 
-fn info(service: &Service, name: &str, definition: &Definition) -> Value {
+fn info(call: &Call, name: &str, definition: &Definition) -> Value {
     let tasks: Value = (0..definition.tasks())
         .map(|index| json!({"connector": name, "task": index}))
         .collect();
-    json!({"name": name, "config": definition.properties, "tasks": tasks, "type": kind(service, &definition.properties)})
+    json!({"name": name, "config": call.show(&definition.properties), "tasks": tasks, "type": kind(&call.service, &definition.properties)})
 }
 
-fn created(request: &HeaderMap, name: &str, info: Json<Value>) -> Response {
+fn created((visitor, request): (&Visitor, &HeaderMap), name: &str, info: Json<Value>) -> Response {
     let host = request
         .get(header::HOST)
         .and_then(|host| host.to_str().ok());
     let server = host
-        .map(|host| format!("http://{host}"))
+        .map(|host| format!("{}://{host}", visitor.scheme()))
         .unwrap_or_default();
     let location = format!(
         "{server}/connectors/{}",

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use axum::extract::State;
+use mainstem_access::{Operation, Resource};
 use mainstem_jobs::{ClusterLog, Place};
 use mainstem_web::{Json, Path};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Reply, Shared, find, kind};
+use super::{Call, Reply, find, kind};
 use crate::error::RequestError;
 use crate::limits::REQUEST_TIME;
+use crate::ownership::Audience;
 use crate::plan::{GROUP, group};
-use crate::service::Service;
 use crate::task::Task;
 use crate::task::alter::{self, Alteration, partition_key};
 use crate::topics::configs::Target;
@@ -74,18 +74,28 @@ impl Change {
     }
 }
 
-pub(super) async fn get(State(service): Shared, Path(name): Path<String>) -> Reply {
-    let (topics, definition) = find(&service, &name).await?;
-    let offsets: Value = if kind(&service, &definition.properties) == "sink" {
+pub(super) async fn get(call: Call, Path(name): Path<String>) -> Reply {
+    let (topics, definition) = find(&call, &name).await?;
+    let offsets: Value = if kind(&call.service, &definition.properties) == "sink" {
         let group = group(&name, definition.properties.get(GROUP).map(String::as_str));
-        let committed = topics
-            .cluster
-            .committed(&group)
-            .await?
-            .into_iter()
-            .filter(|(_, next)| *next >= 0);
+        call.rights
+            .require(Operation::Describe, Resource::group(&group))?;
+        let committed =
+            topics
+                .cluster
+                .committed(&group)
+                .await?
+                .into_iter()
+                .filter(|((topic, _), next)| {
+                    *next >= 0
+                        && call
+                            .rights
+                            .allows(Operation::Describe, Resource::topic(topic))
+                });
         committed.map(|(place, next)| json!({"partition": partition_key(&place), "offset": {"kafka_offset": next}})).collect()
     } else {
+        // The offsets of a source may be values of its records.
+        Audience::of(&topics, &name, &definition).require(&call.rights, Operation::Read)?;
         let stored =
             Follower::open(&topics.cluster, &topics.names.offsets, Offsets::new(&name)).await?;
         stored.reach(mainstem_client::OffsetSpec::Latest).await?;
@@ -99,7 +109,7 @@ pub(super) async fn get(State(service): Shared, Path(name): Path<String>) -> Rep
 }
 
 pub(super) async fn patch(
-    State(service): Shared,
+    call: Call,
     Path(name): Path<String>,
     Json(changes): Json<Changes>,
 ) -> Reply {
@@ -108,27 +118,27 @@ pub(super) async fn patch(
             "Partitions / offsets need to be provided for an alter offsets request",
         ));
     }
-    let (_, definition) = find(&service, &name).await?;
+    let (_, definition) = find(&call, &name).await?;
     let changes = changes.offsets.into_iter();
-    let alteration = match kind(&service, &definition.properties) {
+    let alteration = match kind(&call.service, &definition.properties) {
         "sink" => Alteration::Sink(changes.map(Change::of_sink).collect::<Reply<_>>()?),
         _ => Alteration::Source(changes.map(Change::of_source).collect::<Reply<_>>()?),
     };
-    alter(&service, name, alteration).await?;
+    alter(&call, name, alteration).await?;
     Ok(Json(
         json!({"message": "The offsets for this connector have been altered successfully"}),
     ))
 }
 
-pub(super) async fn reset(State(service): Shared, Path(name): Path<String>) -> Reply {
-    alter(&service, name, Alteration::Reset).await?;
+pub(super) async fn reset(call: Call, Path(name): Path<String>) -> Reply {
+    alter(&call, name, Alteration::Reset).await?;
     Ok(Json(
         json!({"message": "The offsets for this connector have been reset successfully"}),
     ))
 }
 
-async fn alter(service: &Arc<Service>, connector: String, alteration: Alteration) -> Reply<()> {
-    let (topics, definition) = find(service, &connector).await?;
+async fn alter(call: &Call, connector: String, alteration: Alteration) -> Reply<()> {
+    let (topics, definition) = find(call, &connector).await?;
     if definition.target != Target::Stopped {
         return Err(RequestError::NotStopped(connector));
     }
@@ -138,15 +148,16 @@ async fn alter(service: &Arc<Service>, connector: String, alteration: Alteration
         .wait_for(|statuses| !statuses.has_tasks(&connector))
         .await?;
     topics.fence(&connector, definition.unfenced_tasks).await?;
+    call.audit("connector.offsets", &connector);
     let work = async move |task: &Task, log: &mut ClusterLog| {
         tokio::time::timeout(REQUEST_TIME, alter::run(task, log, alteration))
             .await
             .map_err(RequestError::from)?
     };
     let job = crate::worker::spawn(
-        service,
+        &call.service,
         (TaskId::new(&connector, 0), 1),
-        definition.properties,
+        definition,
         Arc::default(),
         work,
     );

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use axum::extract::State;
 use mainstem_convert::{CONVERTERS, PREDICATES, TRANSFORMS};
 use mainstem_plugin::{OptionDef, OptionType, Problem, Properties};
 use mainstem_web::{Json, Path, Query};
 use serde_json::{Value, json};
 
 use super::body::Given;
-use super::{Reply, Shared, VERSION};
+use super::{Call, Reply, VERSION};
 use crate::error::RequestError;
 use crate::plan::secrets::HIDDEN;
 use crate::plan::{Section, check, classes};
@@ -17,8 +16,8 @@ use crate::plan::{Section, check, classes};
 /// Stands in for an option that has a problem, but no row in a table.
 const UNLISTED: OptionDef = OptionDef::optional("", OptionType::String, "");
 
-pub(super) async fn list(State(service): Shared, query: Query) -> Json<Value> {
-    let connectors = service.environment.connectors.iter();
+pub(super) async fn list(call: Call, query: Query) -> Json<Value> {
+    let connectors = call.service.environment.connectors.iter();
     let mut all: Vec<_> = connectors
         .map(|connector| (classes::kind(connector), connector.class.to_owned()))
         .collect();
@@ -43,8 +42,8 @@ pub(super) async fn list(State(service): Shared, query: Query) -> Json<Value> {
     )
 }
 
-pub(super) async fn options(State(service): Shared, Path(class): Path<String>) -> Reply {
-    let table = classes::connector(service.environment.connectors, &class)
+pub(super) async fn options(call: Call, Path(class): Path<String>) -> Reply {
+    let table = classes::connector(call.service.environment.connectors, &class)
         .map(|connector| connector.options)
         .or_else(|| Some(classes::plugin(CONVERTERS, &class)?.0.options))
         .or_else(|| Some(classes::plugin(TRANSFORMS, &class)?.0.options))
@@ -58,7 +57,7 @@ pub(super) async fn options(State(service): Shared, Path(class): Path<String>) -
 
 /// With `?warnings=true`, the response also lists unknown options. Strict clients would refuse that field.
 pub(super) async fn validate(
-    State(service): Shared,
+    call: Call,
     Path(class): Path<String>,
     query: Query,
     Json(given): Json<Given>,
@@ -69,7 +68,7 @@ pub(super) async fn validate(
         "Connector config contains no connector type",
     ))?;
     let [in_url, in_body] = [&class, own].map(|name| {
-        classes::connector(service.environment.connectors, name).map(|found| found.class)
+        classes::connector(call.service.environment.connectors, name).map(|found| found.class)
     });
     if in_url != in_body {
         return Err(RequestError::OtherClass {
@@ -77,7 +76,7 @@ pub(super) async fn validate(
             url: class,
         });
     }
-    let checked = check(&service.environment, &given);
+    let checked = check(&call.service.environment, &given);
     let guarantee = checked
         .plan
         .as_ref()

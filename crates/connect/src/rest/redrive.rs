@@ -1,7 +1,7 @@
 //! `/connectors/{name}/redrive` puts the dead letters of a sink back. Its progress is in the topic of offsets.
 
 use axum::body::Bytes;
-use axum::extract::State;
+use mainstem_access::{Operation, Resource};
 use mainstem_client::OffsetSpec;
 use mainstem_jobs::redrive::{Mailbox, Marks, Owner, Progress, Redriven, redrive};
 use mainstem_plugin::SourceOffset;
@@ -10,9 +10,9 @@ use mainstem_web::{Json, Path};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Reply, Shared, find, kind, plan};
+use super::{Call, Reply, find, kind, plan};
 use crate::error::RequestError;
-use crate::service::Service;
+use crate::plan::Plan;
 use crate::topics::Follower;
 use crate::topics::offsets::{Object, Offsets};
 
@@ -22,26 +22,21 @@ struct Bounds {
     until: Option<Marks>,
 }
 
-pub(super) async fn progress(
-    State(service): Shared,
-    Path(name): Path<String>,
-) -> Reply<Json<Value>> {
-    let next = match open(&service, &name).await? {
-        Some((_, stored)) => stored.read().await?,
+pub(super) async fn progress(call: Call, Path(name): Path<String>) -> Reply<Json<Value>> {
+    let next = match open(&call, &name).await? {
+        Some((_, stored, _)) => stored.read().await?,
         None => Marks::new(),
     };
     Ok(Json(json!({ "next": next })))
 }
 
-pub(super) async fn run(
-    State(service): Shared,
-    Path(name): Path<String>,
-    body: Bytes,
-) -> Reply<Json<Value>> {
+pub(super) async fn run(call: Call, Path(name): Path<String>, body: Bytes) -> Reply<Json<Value>> {
     let bounds: Bounds = serde_json::from_slice(if body.is_empty() { b"{}" } else { &body })
         .map_err(|_| RequestError::Body(r#"The body must be empty, or like {"until":{"0":9}}"#))?;
     let mut done = Redriven::default();
-    if let Some((mut mailbox, stored)) = open(&service, &name).await? {
+    if let Some((mut mailbox, stored, plan)) = open(&call, &name).await? {
+        permit(&call, &plan, &mut mailbox)?;
+        call.audit("connector.redrive", &name);
         if let Some(until) = &bounds.until {
             mailbox.end_at(until);
         }
@@ -56,13 +51,30 @@ pub(super) async fn run(
     ))
 }
 
+/// A redrive uses the worker's login. So it may do only what the caller could do by hand, and a forged letter reaches no other topic.
+fn permit(call: &Call, plan: &Plan, mailbox: &mut Mailbox) -> Reply<()> {
+    let (rights, Some(letters)) = (&call.rights, plan.dead_letters()) else {
+        return Ok(());
+    };
+    if rights.caller().is_none() {
+        return Ok(());
+    }
+    rights.require(Operation::Read, Resource::topic(&letters))?;
+    let is_origin = |topic: &str| {
+        plan.reads(topic)
+            && !call.service.names.contains(topic)
+            && rights.allows(Operation::Describe, Resource::topic(topic))
+    };
+    let mut origins = mailbox.limit_origins(is_origin);
+    Ok(origins.try_for_each(|topic| rights.require(Operation::Write, Resource::topic(topic)))?)
+}
+
 /// `None` before the first dead letter.
-async fn open(service: &Service, connector: &str) -> Reply<Option<(Mailbox, Stored)>> {
-    let (topics, definition) = find(service, connector).await?;
-    let is_sink = kind(service, &definition.properties) == "sink";
-    let letters = plan(service, &definition.properties)?
-        .dead_letters()
-        .filter(|_| is_sink);
+async fn open(call: &Call, connector: &str) -> Reply<Option<(Mailbox, Stored, Plan)>> {
+    let (topics, definition) = find(call, connector).await?;
+    let is_sink = kind(&call.service, &definition.properties) == "sink";
+    let plan = plan(&call.service, &definition.properties)?;
+    let letters = plan.dead_letters().filter(|_| is_sink);
     let letters = letters.ok_or_else(|| RequestError::NoLetters(connector.to_owned()))?;
     let Some(mailbox) = Mailbox::open(&topics.cluster, &letters).await? else {
         return Ok(None);
@@ -76,7 +88,7 @@ async fn open(service: &Service, connector: &str) -> Reply<Option<(Mailbox, Stor
         name,
         topic,
     };
-    Ok(Some((mailbox, stored)))
+    Ok(Some((mailbox, stored, plan)))
 }
 
 struct Stored {

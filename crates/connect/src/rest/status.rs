@@ -1,15 +1,16 @@
 //! What connectors and tasks do: statuses, restarts, and the topics in use.
 
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use mainstem_access::{Caller, Operation, Resource, Rights};
 use mainstem_client::OffsetSpec;
 use mainstem_plugin::Direction;
 use mainstem_web::{Json, Path, Query};
 use serde_json::{Value, json};
 
-use super::{Reply, Shared, VERSION, existing, find, find_or, kind};
+use super::{Call, Reply, VERSION, existing, find, find_or, kind};
 use crate::error::RequestError;
+use crate::ownership::Audience;
 use crate::plan::{Plan, check};
 use crate::service::Service;
 use crate::task::lock;
@@ -17,33 +18,26 @@ use crate::topics::configs::{self, Definition, Restart};
 use crate::topics::statuses::{self, Report};
 use crate::topics::{TaskId, Topics};
 
-pub(super) async fn connector(State(service): Shared, Path(name): Path<String>) -> Reply {
-    let (topics, definition) = find_or(&service, &name, RequestError::NoStatus).await?;
-    Ok(Json(describe(&service, &topics, &name, &definition)))
+pub(super) async fn connector(call: Call, Path(name): Path<String>) -> Reply {
+    let (topics, definition) = find_or(&call, &name, RequestError::NoStatus).await?;
+    Ok(Json(describe(&call, &topics, &name, &definition)))
 }
 
-pub(super) async fn task(
-    State(service): Shared,
-    Path((name, index)): Path<(String, usize)>,
-) -> Reply {
+pub(super) async fn task(call: Call, Path((name, index)): Path<(String, usize)>) -> Reply {
     let task = TaskId::new(&name, index);
-    match find(&service, &name).await {
+    match find(&call, &name).await {
         Ok((topics, definition)) if index < definition.tasks() => {
-            Ok(Json(describe_task(&topics, &task, &definition)))
+            Ok(Json(describe_task(&call, &topics, &task, &definition)))
         }
         Ok(_) | Err(RequestError::NoConnector(_)) => Err(RequestError::NoTask(task.to_string())),
         Err(error) => Err(error),
     }
 }
 
-pub(super) async fn restart(
-    State(service): Shared,
-    Path(name): Path<String>,
-    query: Query,
-) -> Reply<Response> {
-    let (topics, definition) = find_or(&service, &name, RequestError::NoConnectorToRestart).await?;
+pub(super) async fn restart(call: Call, Path(name): Path<String>, query: Query) -> Reply<Response> {
+    let (topics, definition) = find_or(&call, &name, RequestError::NoConnectorToRestart).await?;
     let (includes_tasks, only_failed) = (query.flag("includeTasks"), query.flag("onlyFailed"));
-    let mut status = describe(&service, &topics, &name, &definition);
+    let mut status = describe(&call, &topics, &name, &definition);
     // Apart from its tasks, a connector has nothing to restart.
     if includes_tasks {
         let entry = configs::restart(
@@ -57,6 +51,7 @@ pub(super) async fn restart(
         topics
             .change(|configs| existing(configs, &name).map(|_| vec![entry.clone()]))
             .await?;
+        call.audit("connector.restart", &name);
         restarting(&mut status["connector"], only_failed);
         status["tasks"]
             .as_array_mut()
@@ -78,10 +73,10 @@ fn restarting(status: &mut Value, only_failed: bool) {
 }
 
 pub(super) async fn restart_task(
-    State(service): Shared,
+    call: Call,
     Path((name, index)): Path<(String, usize)>,
 ) -> Reply<StatusCode> {
-    let (topics, _) = find_or(&service, &name, RequestError::NoConnectorToRestart).await?;
+    let (topics, _) = find_or(&call, &name, RequestError::NoConnectorToRestart).await?;
     topics
         .change(|configs| match index < existing(configs, &name)?.tasks() {
             true => Ok(vec![configs::restart(&name, Restart::Task(index))]),
@@ -90,23 +85,39 @@ pub(super) async fn restart_task(
             )),
         })
         .await?;
+    call.audit("connector.restart", &name);
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(super) async fn topics(State(service): Shared, Path(name): Path<String>) -> Reply {
-    let used = service.topics().await?.map(|topics| {
+pub(super) async fn topics(call: Call, Path(name): Path<String>) -> Reply {
+    let used = call.service.topics().await?.map(|topics| {
         topics
             .statuses
             .read(|statuses| statuses.topics(&name).clone())
     });
-    Ok(Json(json!({name: {"topics": used.unwrap_or_default()}})))
+    let mut used = used.unwrap_or_default();
+    used.retain(|topic| {
+        call.rights
+            .allows(Operation::Describe, Resource::topic(topic))
+    });
+    Ok(Json(json!({name: {"topics": used}})))
 }
 
-pub(super) async fn reset_topics(
-    State(service): Shared,
-    Path(name): Path<String>,
-) -> Reply<StatusCode> {
-    if let Some(topics) = service.topics().await? {
+pub(super) async fn reset_topics(call: Call, Path(name): Path<String>) -> Reply<StatusCode> {
+    if let Some(topics) = call.service.topics().await? {
+        // These topics decide who sees the connector.
+        for topic in topics
+            .statuses
+            .read(|statuses| statuses.topics(&name).clone())
+        {
+            if !call
+                .rights
+                .allows(Operation::Describe, Resource::topic(&topic))
+            {
+                return Ok(StatusCode::ACCEPTED);
+            }
+        }
+        call.audit("connector.topics.reset", &name);
         topics
             .report(
                 &topics
@@ -119,11 +130,14 @@ pub(super) async fn reset_topics(
 }
 
 /// The status, and what else a person wants to know.
-pub(super) async fn summary(State(service): Shared, Path(name): Path<String>) -> Reply {
-    let (topics, definition) = find(&service, &name).await?;
-    let mut summary = describe(&service, &topics, &name, &definition);
-    add_counters(&mut summary, &service, &name, definition.tasks());
-    let checked = check(&service.environment, &definition.properties);
+pub(super) async fn summary(call: Call, Path(name): Path<String>) -> Reply {
+    let (topics, definition) = find(&call, &name).await?;
+    let mut summary = describe(&call, &topics, &name, &definition);
+    add_counters(&mut summary, &call.service, &name, definition.tasks());
+    let checked = check(&call.service.environment, &definition.properties);
+    if let Some(owner) = definition.runs_as.as_deref().and_then(Caller::parse) {
+        summary["owner"] = owner.principal.as_str().into();
+    }
     summary["warnings"] = json!(checked.warnings);
     if let Ok(plan) = checked.plan {
         summary["class"] = plan.connector.alias.into();
@@ -133,7 +147,7 @@ pub(super) async fn summary(State(service): Shared, Path(name): Path<String>) ->
             .map(|topic| plan.secrets.restore_placeholders(&topic))
             .into();
         if matches!(plan.connector.direction, Direction::Sink(_)) {
-            let (lag, missing) = progress(&topics, &plan).await?;
+            let (lag, missing) = progress(&topics, &plan, &call.rights).await?;
             summary["lag"] = lag.into();
             summary["missing_topics"] = missing
                 .iter()
@@ -157,12 +171,17 @@ fn add_counters(summary: &mut Value, service: &Service, name: &str, tasks: usize
 }
 
 /// The lag of a sink, and the topics that it waits for.
-async fn progress<'a>(topics: &Topics, plan: &'a Plan) -> Reply<(i64, Vec<&'a str>)> {
+async fn progress<'a>(
+    topics: &Topics,
+    plan: &'a Plan,
+    rights: &Rights,
+) -> Reply<(i64, Vec<&'a str>)> {
     let cluster = &topics.cluster;
     let mut read = cluster.topics().await?;
     read.retain(|topic| {
         !topic.is_internal && !topics.names.contains(&topic.name) && plan.reads(&topic.name)
     });
+    read.retain(|topic| rights.allows(Operation::Describe, Resource::topic(&topic.name)));
     let mut missing = plan.transport.list("topics");
     missing.retain(|name| read.iter().all(|topic| topic.name != *name));
     let places = read.iter().flat_map(|topic| {
@@ -181,28 +200,28 @@ async fn progress<'a>(topics: &Topics, plan: &'a Plan) -> Reply<(i64, Vec<&'a st
     Ok((lags.sum(), missing))
 }
 
-pub(super) fn describe(
-    service: &Service,
-    topics: &Topics,
-    name: &str,
-    definition: &Definition,
-) -> Value {
+pub(super) fn describe(call: &Call, topics: &Topics, name: &str, definition: &Definition) -> Value {
     let connector = topics
         .statuses
         .read(|statuses| statuses.connectors.get(name).cloned());
     let tasks: Value = (0..definition.tasks())
-        .map(|index| describe_task(topics, &TaskId::new(name, index), definition))
+        .map(|index| describe_task(call, topics, &TaskId::new(name, index), definition))
         .collect();
-    json!({"name": name, "connector": with_report(json!({}), connector.unwrap_or_default()), "tasks": tasks, "type": kind(service, &definition.properties)})
+    json!({"name": name, "connector": with_report(json!({}), connector.unwrap_or_default()), "tasks": tasks, "type": kind(&call.service, &definition.properties)})
 }
 
-fn describe_task(topics: &Topics, task: &TaskId, definition: &Definition) -> Value {
-    with_report(
-        json!({"id": task.index}),
-        topics
-            .statuses
-            .read(|statuses| statuses.current(task, definition)),
-    )
+fn describe_task(call: &Call, topics: &Topics, task: &TaskId, definition: &Definition) -> Value {
+    let mut report = topics
+        .statuses
+        .read(|statuses| statuses.current(task, definition));
+    report.trace = report.trace.map(|trace| {
+        call.show_trace(
+            &Audience::of(topics, &task.connector, definition),
+            definition,
+            trace,
+        )
+    });
+    with_report(json!({"id": task.index}), report)
 }
 
 fn with_report(mut status: Value, report: Report) -> Value {

@@ -7,13 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+use mainstem_access::{Operation, Resource};
 use mainstem_jobs::{Log, LogError, Place, Topic};
 use mainstem_plugin::{Partition, Position};
 use mainstem_protocol::Str;
 use mainstem_protocol::hash::murmur2;
 use serde_json::Value as Json;
 
-use super::{Task, lock};
+use super::{Task, TaskError, lock};
 use crate::limits::LETTERS_REMEMBERED;
 use crate::topics::Entry;
 use crate::topics::offsets::{Object, Offsets};
@@ -95,7 +96,8 @@ pub(super) struct Inputs {
 
 impl Inputs {
     /// Finds the partitions of a task. They depend only on names and numbers, so tasks needn't agree on anything.
-    pub(super) async fn find(task: &Task, log: &mut impl Log) -> Result<Self, LogError> {
+    pub(super) async fn find(task: &Task, log: &mut impl Log) -> Result<Self, TaskError> {
+        task.plan.permit(&task.rights)?;
         let mut names = match task.plan.pattern {
             Some(_) => log.topics().await?,
             None => task
@@ -108,6 +110,7 @@ impl Inputs {
         };
         // A broad pattern mustn't copy the passwords of other connectors, or its own offsets.
         names.retain(|name| task.plan.reads(name) && !task.names.contains(name));
+        names.retain(|name| task.rights.allows(Operation::Read, Resource::topic(name)));
         let mut inputs = Self {
             topics: BTreeMap::new(),
             places: BTreeMap::new(),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use mainstem_access::{Operation, Resource};
 use mainstem_client::{NewRecord, NewTopic};
 use mainstem_jobs::Log;
 use mainstem_protocol::Str;
@@ -60,7 +61,11 @@ impl Outbox {
         log: &mut impl Log,
         offsets: &[Entry],
     ) -> Result<(), TaskError> {
-        self.create_topics(&task.plan, log).await?;
+        for topic in self.records.keys() {
+            task.rights
+                .require(Operation::Write, Resource::topic(topic))?;
+        }
+        self.create_topics(task, log).await?;
         let records = std::mem::take(&mut self.records);
         let records = records
             .iter()
@@ -95,13 +100,17 @@ impl Outbox {
         Ok(())
     }
 
-    async fn create_topics(&mut self, plan: &Plan, log: &mut impl Log) -> Result<(), TaskError> {
+    async fn create_topics(&mut self, task: &Task, log: &mut impl Log) -> Result<(), TaskError> {
         for topic in self.records.keys() {
             if self.existing.len() > TOPICS_MAX {
                 return Err(TaskError::TooManyTopics);
             }
             if self.existing.insert(topic.clone()) && log.find(topic).await?.is_none() {
-                log.create(&new_topic(plan, topic)).await?;
+                if !task.rights.allows(Operation::Create, Resource::CLUSTER) {
+                    task.rights
+                        .require(Operation::Create, Resource::topic(topic))?;
+                }
+                log.create(&new_topic(&task.plan, topic)).await?;
             }
         }
         Ok(())

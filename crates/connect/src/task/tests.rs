@@ -150,6 +150,7 @@ fn task(class: &str, options: &[(&str, &str)]) -> Task {
     let environment = Environment {
         connectors: CONNECTORS,
         files: Files::Anywhere,
+        variables: crate::Variables::All,
         registry_url: None,
     };
     let plan = check(&environment, &properties.collect()).plan.unwrap();
@@ -157,6 +158,7 @@ fn task(class: &str, options: &[(&str, &str)]) -> Task {
         id: TaskId::new("c", 0),
         tasks: 1,
         plan,
+        rights: Rights::UNRESTRICTED,
         names: Names::new("connect"),
         files: Files::Anywhere,
         status: Arc::default(),

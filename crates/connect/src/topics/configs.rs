@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use mainstem_access::Caller;
 use mainstem_client::Record;
 use mainstem_plugin::Properties;
 use serde_json::json;
@@ -45,6 +46,8 @@ pub(crate) enum Restart {
 pub(crate) struct Definition {
     /// Empty if the connector doesn't exist. After compaction, its other records may come first.
     pub(crate) properties: Properties,
+    /// The text of the caller who wrote the properties. `None` without logins.
+    pub(crate) runs_as: Option<String>,
     pub(crate) target: Target,
     /// The offset after the last change of the above, or of the number of tasks.
     pub(crate) generation: i64,
@@ -142,7 +145,9 @@ impl Fold for Configs {
             let pairs = value["properties"].as_object().into_iter().flatten();
             let pairs =
                 pairs.filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())));
-            self.changing(name, next).properties = pairs.collect();
+            let definition = self.changing(name, next);
+            definition.properties = pairs.collect();
+            definition.runs_as = value["owner"].as_str().map(str::to_owned);
         } else if let Some(task) = key.strip_prefix("task-").and_then(TaskId::parse) {
             let stored = &mut self.of(&task.connector).stored_tasks;
             *stored = (task.index.min(TASKS_MAX) + 1).max(*stored);
@@ -177,11 +182,13 @@ impl Fold for Configs {
     }
 }
 
-pub(crate) fn connector(name: &str, properties: &Properties) -> Entry {
-    Entry::new(
-        format!("connector-{name}"),
-        Some(json!({"properties": properties})),
-    )
+/// Apache's workers ignore the owner.
+pub(crate) fn connector(name: &str, properties: &Properties, owner: Option<&Caller>) -> Entry {
+    let mut value = json!({"properties": properties});
+    if let Some(owner) = owner {
+        value["owner"] = owner.to_string().into();
+    }
+    Entry::new(format!("connector-{name}"), Some(value))
 }
 
 /// The configurations of the tasks, and the record that makes them count.

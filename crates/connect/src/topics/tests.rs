@@ -31,7 +31,7 @@ fn properties(value: &str) -> mainstem_plugin::Properties {
 #[test]
 fn records_have_the_formats_of_kafka_connect() {
     let task = TaskId::new("a-b", 0);
-    let mut entries = vec![configs::connector("a-b", &properties("v"))];
+    let mut entries = vec![configs::connector("a-b", &properties("v"), None)];
     entries.extend(configs::tasks("a-b", &properties("v"), 1));
     entries.extend([
         configs::target("a-b", Target::Stopped),
@@ -61,7 +61,7 @@ fn records_have_the_formats_of_kafka_connect() {
 fn tasks_without_their_commit_change_nothing() {
     let mut entries = vec![
         configs::target("a", Target::Paused),
-        configs::connector("a", &properties("old")),
+        configs::connector("a", &properties("old"), None),
     ];
     entries.extend(configs::tasks("a", &properties("old"), 2));
     entries.extend(
@@ -99,12 +99,12 @@ fn a_report_counts_until_the_user_asks_for_a_change() {
     for (reported, change, shown) in [
         (
             State::Failed,
-            configs::connector("b", &properties("v")),
+            configs::connector("b", &properties("v"), None),
             State::Failed,
         ),
         (
             State::Failed,
-            configs::connector("a", &properties("w")),
+            configs::connector("a", &properties("w"), None),
             State::Unassigned,
         ),
         (
@@ -130,7 +130,10 @@ fn a_report_counts_until_the_user_asks_for_a_change() {
     ] {
         let configs = fold(
             Configs::default(),
-            &[configs::connector("a", &properties("v")), change.clone()],
+            &[
+                configs::connector("a", &properties("v"), None),
+                change.clone(),
+            ],
         );
         let report = Report {
             state: reported,

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use mainstem_access::{Operation, Rights};
 use mainstem_client::OffsetSpec;
 use mainstem_jobs::{ClusterLog, RunningJob, Status};
-use mainstem_plugin::Properties;
 use mainstem_protocol::Str;
 
 use crate::error::lines;
-use crate::plan::check;
+use crate::ownership::{Audience, rights_of};
+use crate::plan::{Environment, check};
 use crate::service::Service;
 use crate::task::{Notes, Task, TaskError, lock};
 use crate::topics::configs::{Definition, Target};
@@ -30,6 +31,13 @@ pub struct TaskMetrics {
     pub lag: u64,
     /// The time of the last commit, in milliseconds since 1970.
     pub committed_at: Option<i64>,
+    audience: Audience,
+}
+
+impl TaskMetrics {
+    pub(crate) fn is_visible(&self, rights: &Rights) -> bool {
+        self.audience.includes(rights, Operation::Describe)
+    }
 }
 
 enum Activity {
@@ -73,7 +81,7 @@ impl Slot {
             Target::Started => spawn(
                 service,
                 (task.clone(), definition.tasks()),
-                definition.properties,
+                definition,
                 notes.clone(),
                 work,
             )
@@ -165,7 +173,7 @@ impl Slot {
         std::mem::take(&mut lock(&self.notes).topics)
     }
 
-    pub(super) fn metrics(&self) -> TaskMetrics {
+    pub(super) fn metrics(&self, audience: Audience) -> TaskMetrics {
         let status = self.status();
         let is_up =
             self.state().0 == State::Running && status.and_then(Status::open_problem).is_none();
@@ -178,6 +186,7 @@ impl Slot {
             bad_records: lock(&self.notes).bad_records,
             lag: status.map_or(0, Status::lag),
             committed_at: status.and_then(Status::committed_at),
+            audience,
         }
     }
 }
@@ -186,13 +195,19 @@ impl Slot {
 pub(crate) fn spawn(
     service: &Arc<Service>,
     (id, tasks): (TaskId, usize),
-    properties: Properties,
+    definition: Definition,
     notes: Arc<Mutex<Notes>>,
     work: impl AsyncFnOnce(&Task, &mut ClusterLog) -> Result<(), TaskError> + Send + 'static,
 ) -> std::io::Result<RunningJob> {
     let service = service.clone();
     RunningJob::start(&id.to_string(), async move |status| {
-        let checked = check(&service.environment, &properties);
+        let rights = rights_of(&service.options, &definition).map_err(|error| error.to_string())?;
+        let registry = service.options.registry.as_ref();
+        let environment = Environment {
+            registry_url: registry.map(|registry| registry.url_for(&rights)),
+            ..service.environment.clone()
+        };
+        let checked = check(&environment, &definition.properties);
         let plan = checked.plan.map_err(|problems| lines(&problems))?;
         for warning in checked.warnings {
             tracing::warn!(task = %id, "{warning}");
@@ -201,6 +216,7 @@ pub(crate) fn spawn(
             id,
             tasks,
             plan,
+            rights,
             names: service.names.clone(),
             files: service.environment.files.clone(),
             status,

@@ -203,7 +203,11 @@ async fn start_services(node: &RunningNode, cluster: ClusterOptions) -> ConsoleO
         Registry::new(cluster.clone()),
         Some(format!("http://{address}")),
     );
-    tokio::spawn(async move { registry.serve(Some(listener)).await });
+    let (gate, endpoint) = (
+        node.gate.clone(),
+        mainstem_web::Endpoint::own(&node.gate, listener.local_addr().unwrap()),
+    );
+    tokio::spawn(async move { registry.serve(Some(listener), gate).await });
     let (address, listener) = listen().await;
     let connect = Connect::new(ConnectOptions {
         cluster: cluster.clone(),
@@ -213,7 +217,10 @@ async fn start_services(node: &RunningNode, cluster: ClusterOptions) -> ConsoleO
         address: address.clone(),
         connectors: mainstem_connectors::CONNECTORS,
         files: mainstem_plugin::Files::Anywhere,
-        registry_url: registry_url.clone(),
+        variables: mainstem_connect::Variables::All,
+        gate: node.gate.clone(),
+        is_on_node: true,
+        registry: Some(endpoint),
         may_exist: Box::new(node.topic_check()),
         set_log_filter: |_| (),
     });

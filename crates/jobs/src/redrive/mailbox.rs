@@ -56,6 +56,12 @@ impl Mailbox {
         }
     }
 
+    /// Keeps only some topics as origins, and returns them. Whoever writes a letter chooses its origin.
+    pub fn limit_origins(&mut self, keeps: impl Fn(&str) -> bool) -> impl Iterator<Item = &str> {
+        self.existing.retain(|topic, _| keeps(topic));
+        self.existing.keys().map(String::as_str)
+    }
+
     /// Where a letter goes back to. `None` if it names no partition, or its topic was deleted.
     pub fn origin(&self, envelope: &Envelope) -> Option<Place> {
         let (topic, index) = (self.existing.get(envelope.topic?)?, envelope.partition?);

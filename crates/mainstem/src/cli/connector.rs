@@ -4,19 +4,22 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use crate::address::{Listen, listen_locally};
+use crate::address::{Listen, listen};
 
 #[derive(Debug, Args)]
 pub(crate) struct ServiceOptions {
-    /// The address of the schema registry, on this machine only [default: 127.0.0.1:8081 for a node, off for a worker]
-    #[arg(long, value_name = "HOST:PORT|off", env = "MAINSTEM_REGISTRY", value_parser = listen_locally)]
+    /// The address of the schema registry. Other machines need a node with TLS and logins [default: 127.0.0.1:8081 for a node, off for a worker]
+    #[arg(long, value_name = "HOST:PORT|off", env = "MAINSTEM_REGISTRY", value_parser = listen)]
     pub(crate) registry: Option<Listen>,
-    /// The address of Kafka Connect's API, on this machine only. With off, no connectors run here [default: 127.0.0.1:8083 for a node, off for a worker]
-    #[arg(long, value_name = "HOST:PORT|off", env = "MAINSTEM_CONNECT", value_parser = listen_locally)]
+    /// The address of Kafka Connect's API. Other machines need a node with TLS and logins. With off, no connectors run here [default: 127.0.0.1:8083 for a node, off for a worker]
+    #[arg(long, value_name = "HOST:PORT|off", env = "MAINSTEM_CONNECT", value_parser = listen)]
     pub(crate) connect: Option<Listen>,
     /// Connectors are stored in the topics PREFIX-configs, PREFIX-offsets and PREFIX-status.
     #[arg(long, value_name = "PREFIX", default_value = "connect", value_parser = super::sql::name)]
     pub(crate) connect_topics: String,
+    /// An environment variable that connectors may read with ${env:NAME}, or a prefix such as DB_*. A node with logins shares no others.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) connect_env: Vec<String>,
 }
 
 #[derive(Debug, Args)]

@@ -50,7 +50,13 @@ pub(crate) async fn run(global: &Global, options: ConsoleOptions) -> Result<(), 
         alerts,
     };
     let (router, requests) = mainstem_console::gateway();
-    let monitoring = Monitoring::start(watched, options.registry_url, None, Some(requests))?;
+    let shown = mainstem_console::ConsoleOptions {
+        cluster: watched.cluster.clone(),
+        registry_url: options.registry_url,
+        connect_url: watched.connect_url.clone(),
+        connect_configs: None,
+    };
+    let monitoring = Monitoring::start(watched, shown, Some(requests))?;
     let monitor = monitoring.monitor.clone();
     let router = router
         .route("/healthz", get("ok\n"))

@@ -32,16 +32,9 @@ impl Monitoring {
     /// Without requests, there is no console.
     pub(super) fn start(
         options: MonitorOptions,
-        registry_url: Option<String>,
-        connect_configs: Option<String>,
+        shown: ConsoleOptions,
         requests: Option<Requests>,
     ) -> std::io::Result<Self> {
-        let shown = ConsoleOptions {
-            cluster: options.cluster.clone(),
-            registry_url,
-            connect_configs,
-            connect_url: options.connect_url.clone(),
-        };
         let monitor = Monitor::new(options);
         let console = Console::new(shown, monitor.clone());
         let serve = |requests: Requests| {

@@ -5,6 +5,8 @@ mod banner;
 mod contracts;
 #[cfg(feature = "products")]
 mod products;
+#[cfg(feature = "products")]
+mod shared_files;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -55,7 +57,7 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
     }
     let config = configure(options)?;
     #[cfg(feature = "products")]
-    let mut products = products::Products::new(options)?;
+    let mut products = products::Products::new(options, &config)?;
     #[cfg(feature = "products")]
     let config = products.add_pages(config);
     let wanted = Wanted {
@@ -153,9 +155,8 @@ fn configure(options: &ServerOptions) -> Result<NodeConfig, Failure> {
         properties,
     };
     check_listeners(&config, options)?;
-    if let Some(http) = http.filter(|_| !options.insecure) {
-        let is_local = http.ip().is_loopback();
-        check_reach(&http.to_string(), is_local, "--http 127.0.0.1:8080")?;
+    if !options.insecure {
+        check_http(&config)?;
     }
     Ok(config)
 }
@@ -184,16 +185,27 @@ fn check_listeners(config: &NodeConfig, options: &ServerOptions) -> Result<(), F
     Ok(())
 }
 
-/// Without `--insecure`, the node serves only this machine. There is no login yet, so anyone could read and delete everything.
-fn check_reach(address: &str, is_local: bool, alternative: &str) -> Result<(), Failure> {
-    if is_local {
-        return Ok(());
+/// What the node's HTTP servers lack to face a network.
+fn http_lacks(config: &NodeConfig) -> Option<&'static str> {
+    let listeners = config.listeners().unwrap_or_default();
+    let has_tls = listeners.iter().any(|listener| listener.protocol.has_tls());
+    match (config.has_logins(), has_tls) {
+        (true, true) => None,
+        (true, false) => Some("encryption"),
+        (false, true) => Some("login"),
+        (false, false) => Some("login or encryption"),
     }
+}
+
+/// The same rule as for listeners.
+fn check_http(config: &NodeConfig) -> Result<(), Failure> {
+    let public = config.http.filter(|http| !http.ip().is_loopback());
+    let Some((http, lacks)) = public.zip(http_lacks(config)) else {
+        return Ok(());
+    };
     Err(Failure::usage(
-        format!("{address} is open to other machines, and Mainstem has no login or encryption yet"),
-        format!(
-            "if your network is safe, add --insecure   ·   serve this machine only: {alternative}"
-        ),
+        format!("{http} is open to other machines without {lacks}"),
+        "for TLS and logins, use --secure   ·   if your network is safe, add --insecure   ·   serve this machine only: --http 127.0.0.1:8080",
     ))
 }
 

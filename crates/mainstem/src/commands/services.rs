@@ -3,9 +3,11 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
-use mainstem_connect::{Connect, ConnectOptions};
+use mainstem_broker::RunningNode;
+use mainstem_connect::{Connect, ConnectOptions, Variables};
 use mainstem_registry::Registry;
 use mainstem_sql::{Files, WorkerOptions};
+use mainstem_web::{Endpoint, Gate};
 
 use super::service_thread::{Priority, ServiceThread};
 use crate::address::Listen;
@@ -21,8 +23,18 @@ struct Socket {
 }
 
 impl Socket {
-    fn bind(name: &'static str, wanted: Option<Listen>) -> Result<Self, Failure> {
-        let bind = |address| {
+    fn bind(name: &'static str, wanted: Option<Listen>, is_secured: bool) -> Result<Self, Failure> {
+        let bind = |address: SocketAddr| {
+            // Not even with --insecure: a connector reads and writes this machine's files.
+            if !is_secured && !address.ip().is_loopback() {
+                return Err(Failure::usage(
+                    format!("without TLS and logins, --{name} listens on loopback only"),
+                    format!(
+                        "serve this machine only: --{name} 127.0.0.1:{}   ·   serve others: mainstem server --secure",
+                        address.port()
+                    ),
+                ));
+            }
             let hint = format!(
                 "choose another address: --{name} HOST:PORT   ·   do without: --{name} off"
             );
@@ -47,12 +59,26 @@ impl Socket {
         self.listener.is_none().then(|| format!("{name} is off, because another program uses {address}; choose another address: --{name} HOST:PORT"))
     }
 
-    fn url(&self) -> Option<String> {
-        Some(format!(
-            "http://{}",
-            self.listener.as_ref()?.local_addr().ok()?
-        ))
+    fn endpoint(&self, node: Option<&RunningNode>) -> Option<Endpoint> {
+        Some(endpoint(node, self.listener.as_ref()?.local_addr().ok()?))
     }
+}
+
+/// The API on one of this process's sockets. On all addresses, it has the name that the node advertises.
+pub(super) fn endpoint(node: Option<&RunningNode>, socket: SocketAddr) -> Endpoint {
+    let endpoint = Endpoint::own(&gate(node), socket);
+    let first = node.and_then(|node| node.listeners().next());
+    match first.and_then(|(listener, _)| listener.advertised.as_ref()) {
+        Some((host, _)) if socket.ip().is_unspecified() && !host.is_empty() => {
+            endpoint.shown_at(host)
+        }
+        _ => endpoint,
+    }
+}
+
+/// A worker beside a cluster has no logins of its own.
+fn gate(node: Option<&RunningNode>) -> Gate {
+    node.map(|node| node.gate.clone()).unwrap_or_default()
 }
 
 /// The services before their start.
@@ -60,15 +86,17 @@ pub(super) struct Sockets {
     registry: Socket,
     connect: Socket,
     topic_prefix: String,
+    variables: Vec<String>,
 }
 
 impl Sockets {
-    /// Takes the ports that the user asked for.
-    pub(super) fn bind(options: &ServiceOptions) -> Result<Self, Failure> {
+    /// Takes the ports that the user asked for. `is_secured` is true for a node with TLS and logins.
+    pub(super) fn bind(options: &ServiceOptions, is_secured: bool) -> Result<Self, Failure> {
         Ok(Self {
-            registry: Socket::bind("registry", options.registry)?,
-            connect: Socket::bind("connect", options.connect)?,
+            registry: Socket::bind("registry", options.registry, is_secured)?,
+            connect: Socket::bind("connect", options.connect, is_secured)?,
             topic_prefix: options.connect_topics.clone(),
+            variables: options.connect_env.clone(),
         })
     }
 
@@ -84,32 +112,33 @@ impl Sockets {
     }
 
     /// The name and the URL of each service that listens.
-    pub(super) fn urls(&self) -> Vec<(&'static str, String)> {
+    pub(super) fn urls(&self, node: Option<&RunningNode>) -> Vec<(&'static str, String)> {
         [&self.registry, &self.connect]
             .into_iter()
-            .filter_map(|socket| Some((socket.name, socket.url()?)))
+            .filter_map(|socket| Some((socket.name, socket.endpoint(node)?.url().to_owned())))
             .collect()
     }
 
-    /// Starts the services, with the identity and the files of SQL's worker. See [`ConnectOptions::may_exist`].
+    /// Starts the services, with the identity and the files of SQL's worker.
     pub(super) fn start(
         self,
         worker: &WorkerOptions,
-        may_exist: impl Fn(&str) -> bool + Send + Sync + 'static,
+        node: Option<&RunningNode>,
     ) -> io::Result<Services> {
-        let (registry, registry_url) = (Registry::new(worker.cluster.clone()), self.registry.url());
+        let (registry, gate) = (Registry::new(worker.cluster.clone()), gate(node));
+        let registry_gate = gate.clone();
         let mut services = Services {
             registry: registry.clone(),
-            registry_url: registry_url.clone(),
+            registry_api: self.registry.endpoint(node),
             connect: None,
-            connect_url: self.connect.url(),
+            connect_api: self.connect.endpoint(node),
             connect_configs: format!("{}-configs", self.topic_prefix),
             threads: Vec::new(),
         };
         let thread = ServiceThread::spawn("registry", Priority::Normal, async move |stop| {
             let listener = self.registry.listener.map(asynchronous).transpose()?;
             tokio::select! {
-                served = registry.serve(listener) => served,
+                served = registry.serve(listener, registry_gate) => served,
                 _ = stop => Ok(()),
             }
         })?;
@@ -117,6 +146,10 @@ impl Sockets {
         let Some(listener) = self.connect.listener else {
             return Ok(services);
         };
+        // A node that serves other machines shares no directory by default. Anybody there may be able to write a configuration.
+        let is_private = !gate.has_logins()
+            && !matches!(&worker.files, Files::Below(shared) if shared.is_empty());
+        let exists = node.map(RunningNode::topic_check);
         let connect = Connect::new(ConnectOptions {
             cluster: worker.cluster.clone(),
             topic_prefix: self.topic_prefix,
@@ -128,8 +161,14 @@ impl Sockets {
                 Files::Anywhere => mainstem_plugin::Files::Anywhere,
                 Files::Below(directories) => mainstem_plugin::Files::Below(directories.clone()),
             },
-            registry_url,
-            may_exist: Box::new(may_exist),
+            variables: match self.variables {
+                names if names.is_empty() && is_private => Variables::All,
+                names => Variables::Only(names),
+            },
+            gate,
+            is_on_node: node.is_some(),
+            registry: services.registry_api.clone(),
+            may_exist: Box::new(move |topic| exists.as_ref().is_none_or(|exists| exists(topic))),
             set_log_filter: crate::logging::set_filter,
         });
         services.connect = Some(connect.clone());
@@ -152,9 +191,9 @@ fn asynchronous(listener: TcpListener) -> io::Result<tokio::net::TcpListener> {
 pub(super) struct Services {
     /// Exists without a socket, too: contracts use it.
     pub(super) registry: Registry,
-    pub(super) registry_url: Option<String>,
+    pub(super) registry_api: Option<Endpoint>,
     pub(super) connect: Option<Connect>,
-    pub(super) connect_url: Option<String>,
+    pub(super) connect_api: Option<Endpoint>,
     pub(super) connect_configs: String,
     /// They stop in this order. Connect is first, because its last commits may need the registry.
     threads: Vec<ServiceThread>,

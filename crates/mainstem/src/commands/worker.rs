@@ -34,12 +34,12 @@ pub(crate) async fn run(global: &Global, options: &cli::WorkerOptions) -> Result
         worker.keeps_seat = true;
     }
     let line = format!("{} works for {}", worker.name, global.bootstrap);
-    let sockets = Sockets::bind(&options.services)?;
-    for (name, url) in sockets.urls() {
+    let sockets = Sockets::bind(&options.services, false)?;
+    for (name, url) in sockets.urls(None) {
         crate::logging::start(cli::LogFormat::Text);
         say(global, &format!("{name:<10} {url}"));
     }
-    let _services = sockets.start(&worker, |_| true)?;
+    let _services = sockets.start(&worker, None)?;
     let worker = Worker::start(worker)?;
     say(global, &format!("{line}   ·   Ctrl-C stops"));
     tokio::signal::ctrl_c().await?;

@@ -34,7 +34,11 @@ async fn second_registry(node: &Node) -> Client {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let registry = Registry::new(options(node));
-    tokio::spawn(async move { registry.serve(Some(listener)).await });
+    tokio::spawn(async move {
+        registry
+            .serve(Some(listener), mainstem_web::Gate::default())
+            .await
+    });
     Client::new(&url).unwrap()
 }
 

@@ -50,6 +50,7 @@ impl Call<'_> {
             let rules = version.definition.rule_set.as_ref();
             (deleted || version.is_live())
                 && subject::has_prefix(&version.subject, &prefix)
+                && self.sees(&version.subject)
                 && (!latest_only || latest().is_ok_and(|latest| latest.number == version.number))
                 && (rule_type.is_empty() || rules.is_some_and(|rules| rules.has_type(rule_type)))
         });
@@ -97,25 +98,35 @@ impl Call<'_> {
         guid.parse()
             .into_iter()
             .flat_map(|guid| self.state.with_guid(guid))
+            .filter(|version| self.may_read(version))
     }
 
     /// The parameter `subject` selects the context. A name without a context prefers any context in which that subject has the id.
+    /// An id that the caller may not read doesn't exist.
     fn by_id(&self, id: &str) -> Result<&Version, RegistryError> {
         let id = id.parse().map_err(|_| http_error(StatusCode::NOT_FOUND))?;
         let hint = self
             .request
             .qualify(self.request.query.get("subject").unwrap_or_default());
-        let versions = || self.state.with_id(id);
+        let versions = || {
+            self.state
+                .with_id(id)
+                .filter(|version| self.may_read(version))
+        };
         versions()
             .find(|version| version.subject == hint)
             .or_else(|| versions().find(|version| subject::split(&version.subject).1 == hint))
-            .map_or_else(|| self.state.by_id(subject::context(&hint), id), Ok)
+            .or_else(|| versions().find(|version| version.context() == subject::context(&hint)))
+            .ok_or(RegistryError::IdNotFound(id))
     }
 
     /// The versions that have an id.
     fn uses(&self, id: &str) -> Result<impl Iterator<Item = &Version>, RegistryError> {
         let (one, deleted) = (self.by_id(id)?, self.flag("deleted"));
-        let uses = self.state.with_id(one.id);
+        let uses = self
+            .state
+            .with_id(one.id)
+            .filter(|other| self.sees(&other.subject));
         Ok(uses
             .filter(move |other| other.context() == one.context() && (deleted || other.is_live())))
     }

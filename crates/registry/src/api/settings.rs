@@ -3,6 +3,7 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::access::Need;
 use super::request::decode;
 use super::{Body, Call, encode, reply};
 use crate::RegistryError;
@@ -35,6 +36,10 @@ impl Call<'_> {
             }
         }
         let mut change: Config = decode(fields.clone())?;
+        // Contracts and SQL follow an alias without asking for the rights on its target.
+        if change.alias.is_some() {
+            self.permit(Need::Admin)?;
+        }
         if let Some(level) = fields.get("compatibility") {
             change.compatibility_level = Some(variant(level, RegistryError::InvalidLevel)?);
         }
@@ -73,7 +78,7 @@ impl Call<'_> {
         Ok(decision.map(|mode| encode(ModeValue { mode })))
     }
 
-    fn scope(&self, name: Option<&str>) -> Option<String> {
+    pub(super) fn scope(&self, name: Option<&str>) -> Option<String> {
         Some(self.request.qualify(name.unwrap_or_default())).filter(|name| !name.is_empty())
     }
 }

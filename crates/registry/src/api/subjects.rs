@@ -18,8 +18,9 @@ impl Call<'_> {
         for version in self.state.all() {
             *subjects.entry(&version.subject).or_insert(true) &= version.deleted;
         }
-        subjects
-            .retain(|name, deleted| self.is_listed(*deleted) && subject::has_prefix(name, &prefix));
+        subjects.retain(|name, deleted| {
+            self.is_listed(*deleted) && subject::has_prefix(name, &prefix) && self.sees(name)
+        });
         self.list(subjects.keys())
     }
 
@@ -48,6 +49,7 @@ impl Call<'_> {
             .state
             .version(&self.subject(name), version_number(number)?, true)?;
         let referrers = self.state.referrers(version, self.flag("deleted"));
+        let referrers = referrers.filter(|referrer| self.sees(&referrer.subject));
         self.list(BTreeSet::from_iter(referrers.map(|referrer| referrer.id)))
     }
 
@@ -65,7 +67,7 @@ impl Call<'_> {
     pub(super) fn look_up(&self, name: &str) -> Decided<Body> {
         let (subject, deleted) = (self.subject(name), self.flag("deleted"));
         self.state.latest(&subject, deleted)?;
-        let mut candidate = Candidate::new(self.state, &subject, &self.request.proposal()?)?;
+        let mut candidate = Candidate::new(self.state, &subject, &self.proposal(&subject)?)?;
         let found = candidate.find(deleted).or_else(|| {
             candidate.inherit();
             candidate.find(deleted)
@@ -74,7 +76,8 @@ impl Call<'_> {
     }
 
     pub(super) fn register(&self, name: &str) -> Decided<Body> {
-        let decision = register(self.state, &self.subject(name), &self.request.proposal()?)?;
+        let subject = self.subject(name);
+        let decision = register(self.state, &subject, &self.proposal(&subject)?)?;
         let mut response = self.version_json(&decision.response)?;
         response.subject = None;
         Ok(Decision {
@@ -95,7 +98,7 @@ impl Call<'_> {
                 vec![found.ok_or(RegistryError::VersionNotFound(number))?]
             }
         };
-        let candidate = Candidate::new(self.state, &subject, &self.request.proposal()?);
+        let candidate = Candidate::new(self.state, &subject, &self.proposal(&subject)?);
         let messages = match candidate.and_then(|new| new.check_new().map(|()| new)) {
             Ok(mut candidate) => {
                 candidate.inherit();
@@ -120,7 +123,7 @@ impl Call<'_> {
         Ok(delete::version(self.state, &subject, number, self.flag("permanent"))?.map(encode))
     }
 
-    fn subject(&self, name: &str) -> String {
+    pub(super) fn subject(&self, name: &str) -> String {
         self.state.follow_alias(&self.request.qualify(name))
     }
 

@@ -49,7 +49,7 @@ impl Harness {
             &target.parse().unwrap(),
             body.into(),
         );
-        let decision = match handle(&self.state, &request.unwrap()) {
+        let decision = match handle(&self.state, &request.unwrap(), &Rights::UNRESTRICTED) {
             Ok(decision) => decision,
             Err(error) => return format!("error {}: {error}\n", error.code()),
         };

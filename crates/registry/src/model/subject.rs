@@ -20,6 +20,14 @@ pub(crate) fn context(subject: &str) -> &str {
     split(subject).0
 }
 
+/// The topic whose ACLs apply to a subject: its name up to the last hyphen, in any context.
+///
+/// That fits `orders-value`, `orders-key` and `orders-com.acme.Order`. A name without a hyphen, such as `com.acme.Order`, stands for itself.
+pub fn topic(subject: &str) -> &str {
+    let name = split(subject).1;
+    name.rsplit_once('-').map_or(name, |(topic, _)| topic)
+}
+
 /// The stored name of a subject. `context` applies unless the subject names its own.
 pub(crate) fn qualify(context: &str, subject: &str) -> String {
     let is_qualified = subject.starts_with(":.");

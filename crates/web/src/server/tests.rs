@@ -21,7 +21,13 @@ async fn start(router: Router, timeout: Duration) -> SocketAddr {
         timeout,
         ..Limits::default()
     };
-    tokio::spawn(serve(listener, router, limits));
+    tokio::spawn(serve(
+        listener,
+        router,
+        limits,
+        Gate::default(),
+        Surface::Connect,
+    ));
     address
 }
 

@@ -81,8 +81,9 @@ fn text(
         }
     }
     if let Some(http) = node.http_address {
-        writeln!(out, "  health     http://{http}/readyz")?;
-        writeln!(out, "  metrics    http://{http}/metrics")?;
+        let scheme = node.gate.scheme();
+        writeln!(out, "  health     {scheme}://{http}/readyz")?;
+        writeln!(out, "  metrics    {scheme}://{http}/metrics")?;
     }
     for (name, url) in &apis.urls {
         writeln!(out, "  {name:<10} {url}")?;

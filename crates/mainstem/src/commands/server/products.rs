@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock, PoisonError};
 use mainstem_broker::{MetricsText, MoreMetrics, NodeConfig, Pages, RunningNode};
 use mainstem_client::ClusterOptions;
 use mainstem_connect::{Connect, TaskMetrics};
-use mainstem_console::Requests;
+use mainstem_console::{ConsoleOptions, Requests};
 use mainstem_monitor::alerts::AlertOptions;
 use mainstem_monitor::{Monitor, MonitorOptions};
 use mainstem_sql::{
@@ -15,9 +15,10 @@ use mainstem_sql::{
 
 use super::banner::Apis;
 use super::contracts::RegistryChecker;
+use super::{http_lacks, shared_files};
 use crate::cli::ServerOptions;
 use crate::commands::monitoring::{self, Monitoring};
-use crate::commands::services::{Services, Sockets};
+use crate::commands::services::{Services, Sockets, endpoint};
 use crate::failure::Failure;
 
 /// The parts of the products that exist before the node starts.
@@ -27,6 +28,7 @@ pub(super) struct Products {
     requests: Option<Requests>,
     reports: Reports,
     sockets: Sockets,
+    files: Files,
     /// What else has metrics, once the node runs.
     started: Arc<OnceLock<(Option<Connect>, Monitor)>>,
 }
@@ -39,20 +41,22 @@ pub(super) struct Running {
 }
 
 impl Products {
-    pub(super) fn new(options: &ServerOptions) -> Result<Self, Failure> {
+    pub(super) fn new(options: &ServerOptions, config: &NodeConfig) -> Result<Self, Failure> {
         Ok(Self {
             alerts: monitoring::read_alerts(&options.alerts)?,
             requests: None,
             reports: Reports::default(),
-            sockets: Sockets::bind(&options.services)?,
+            sockets: Sockets::bind(&options.services, http_lacks(config).is_none())?,
+            files: shared_files::choose(options, config)?,
             started: Arc::default(),
         })
     }
 
-    /// Adds pages to the node's HTTP server. Only this machine gets more than metrics, because there is no login yet.
+    /// Adds pages to the node's HTTP server. Without logins, only this machine gets more than metrics.
     pub(super) fn add_pages(&mut self, config: NodeConfig) -> NodeConfig {
         let is_local = config.http.is_some_and(|http| http.ip().is_loopback());
-        let (router, requests) = is_local.then(mainstem_console::gateway).unzip();
+        let has_console = is_local || config.has_logins();
+        let (router, requests) = has_console.then(mainstem_console::gateway).unzip();
         self.requests = requests;
         let (reports, started) = (self.reports.clone(), self.started.clone());
         let metrics = move |text: &mut MetricsText| {
@@ -67,7 +71,7 @@ impl Products {
                 return;
             };
             if let Some(connect) = connect {
-                write_task_metrics(text, &connect.metrics());
+                write_task_metrics(text, &connect.metrics(text.reader()));
             }
             monitoring::write_metrics(text, monitor);
         };
@@ -84,21 +88,18 @@ impl Products {
         node: &RunningNode,
         options: &ServerOptions,
     ) -> std::io::Result<(Running, Apis)> {
-        let is_local = node.kafka_address.ip().is_loopback();
-        let cluster = ClusterOptions {
-            bootstrap: reachable(node.kafka_address).to_string(),
-            ..ClusterOptions::default()
-        };
-        let directories = options.files.iter().map(std::path::absolute);
-        let files = match directories.collect::<Result<Vec<_>, _>>()? {
-            all if all.is_empty() && is_local => Files::Anywhere,
-            directories => Files::Below(directories),
+        let cluster = match node.own_login() {
+            Some(own) => ClusterOptions::own_login(own.address, &own.user, own.password),
+            None => ClusterOptions {
+                bootstrap: reachable(node.kafka_address).to_string(),
+                ..ClusterOptions::default()
+            },
         };
         let node_id = node.report.node_id;
         let exists = node.topic_check();
         let worker = WorkerOptions {
             cluster,
-            files,
+            files: self.files,
             state_memory: options.state_memory,
             helps_out: false,
             keeps_seat: true,
@@ -109,35 +110,46 @@ impl Products {
         };
         // Only now, because the user may have given one of their ports to the node.
         let warnings = self.sockets.bind_defaults();
-        let http = node
-            .http_address
-            .map(|http| format!("http://{}", reachable(http)));
+        let http = node.http_address.map(|http| endpoint(Some(node), http));
         let requests = self.requests.filter(|_| http.is_some());
-        self.alerts.console_url = http.clone().filter(|_| requests.is_some());
+        self.alerts.console_url = requests
+            .as_ref()
+            .and(http.as_ref())
+            .map(|http| http.url().to_owned());
         let console = self
             .alerts
             .console_url
             .iter()
             .map(|url| ("console", url.clone()));
         let apis = Apis {
-            urls: console.chain(self.sockets.urls()).collect(),
+            urls: console.chain(self.sockets.urls(Some(node))).collect(),
             warnings,
         };
-        let services = self.sockets.start(&worker, node.topic_check())?;
+        let services = self.sockets.start(&worker, Some(node))?;
         node.check_contracts_with(Arc::new(RegistryChecker(services.registry.clone())));
         let watched = MonitorOptions {
             cluster: worker.cluster.clone(),
             directory: Some(node.report.data_dir.clone()),
-            connect_url: services.connect_url.clone(),
-            metrics_url: http.map(|url| url + "/metrics"),
+            connect_url: services
+                .connect_api
+                .as_ref()
+                .map(|api| api.url_for_node().reveal().to_owned()),
+            metrics_url: http.map(|api| format!("{}/metrics", api.url_for_node().reveal())),
             alerts: self.alerts,
         };
-        let monitoring = Monitoring::start(
-            watched,
-            services.registry_url.clone(),
-            Some(services.connect_configs.clone()),
-            requests,
-        )?;
+        let shown = ConsoleOptions {
+            cluster: worker.cluster.clone(),
+            registry_url: services
+                .registry_api
+                .as_ref()
+                .map(|api| api.url().to_owned()),
+            connect_url: services
+                .connect_api
+                .as_ref()
+                .map(|api| api.url().to_owned()),
+            connect_configs: Some(services.connect_configs.clone()),
+        };
+        let monitoring = Monitoring::start(watched, shown, requests)?;
         self.started
             .get_or_init(|| (services.connect.clone(), monitoring.monitor.clone()));
         Ok((

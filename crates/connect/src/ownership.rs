@@ -1,0 +1,94 @@
+//! Whose rights a connector has, and who may see it.
+//!
+//! A connector belongs to the caller who last wrote its configuration. Its tasks use the worker's login, because a source's records and offsets
+//! share a transaction. So the tasks check the owner's rights themselves.
+
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+
+use mainstem_access::{Caller, Denied, Operation, Principal, Resource, Rights, Surface};
+
+use crate::service::ConnectOptions;
+use crate::topics::Topics;
+use crate::topics::configs::Definition;
+
+/// The ability of a worker that can check the rights of owners.
+pub(crate) const CHECKS_OWNERS: &str = "owners";
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the connector belongs to {0}, and this worker can't check that user's rights. Run Connect on the node, or store the configuration again through this worker"
+)]
+pub(crate) struct UnknownOwner(String);
+
+/// The rights of a connector. One without an owner was written without logins, or by somebody who may write the topic of configurations.
+pub(crate) fn rights_of(
+    options: &ConnectOptions,
+    definition: &Definition,
+) -> Result<Rights, UnknownOwner> {
+    let owner = match &definition.runs_as {
+        None => Caller::new(Principal::node(), Ipv4Addr::LOCALHOST.into()),
+        Some(text) => {
+            let owner = Caller::parse(text).filter(|_| options.is_on_node);
+            owner.ok_or_else(|| UnknownOwner(text.clone()))?
+        }
+    };
+    Ok(options.gate.rights_of(owner, Surface::Connect))
+}
+
+/// The owner of a connector, and the topics that it names or has used.
+#[derive(Clone, Debug)]
+pub(crate) struct Audience {
+    owner: Option<Principal>,
+    /// Never empty. A pattern or a prefix counts as a name, so only an ACL with a wildcard or a prefix covers it.
+    topics: BTreeSet<String>,
+}
+
+impl Audience {
+    pub(crate) fn of(stored: &Topics, name: &str, definition: &Definition) -> Self {
+        let used = stored
+            .statuses
+            .read(|statuses| statuses.topics(name).clone());
+        Self::new(definition, used)
+    }
+
+    fn new(definition: &Definition, mut topics: BTreeSet<String>) -> Self {
+        let named = definition
+            .properties
+            .iter()
+            .filter(|(option, _)| names_topics(option));
+        let named = named.flat_map(|(_, list)| list.split(',')).map(str::trim);
+        topics.extend(named.filter(|name| !name.is_empty()).map(str::to_owned));
+        if topics.is_empty() {
+            topics.insert("*".to_owned());
+        }
+        let owner = definition.runs_as.as_deref().and_then(Caller::parse);
+        Self {
+            owner: owner.map(|owner| owner.principal),
+            topics,
+        }
+    }
+
+    /// True for the owner, who must be able to see why the connector has failed, and for a caller with the permission on all its topics.
+    pub(crate) fn includes(&self, rights: &Rights, operation: Operation) -> bool {
+        let is_owner = rights
+            .caller()
+            .is_some_and(|caller| self.owner.as_ref() == Some(&caller.principal));
+        is_owner
+            || self
+                .topics
+                .iter()
+                .all(|topic| rights.allows(operation, Resource::topic(topic)))
+    }
+
+    pub(crate) fn require(&self, rights: &Rights, operation: Operation) -> Result<(), Denied> {
+        let mut topics = self.topics.iter();
+        topics.try_for_each(|topic| rights.require(operation, Resource::topic(topic)))
+    }
+}
+
+fn names_topics(option: &str) -> bool {
+    matches!(option, "topic" | "topics" | "topics.regex" | "topic.prefix")
+        || option.ends_with(".topic")
+        || option.ends_with(".topic.name")
+}

@@ -1,0 +1,89 @@
+//! The gate that all HTTP servers of a process share: their certificate, and their logins.
+//!
+//! Invariant: an address alone grants nothing. A connector may send requests from this machine, so every caller needs a credential.
+
+pub(crate) mod attempts;
+pub(crate) mod logins;
+pub(crate) mod sessions;
+
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use mainstem_access::{Authority, Caller, Rights, Surface};
+use mainstem_security::tls::TlsAcceptor;
+
+use logins::Logins;
+
+/// Decides who may call the HTTP servers. Clones share their sessions.
+///
+/// The default is open: it has no logins, accepts only local host names, and grants `Rights::UNRESTRICTED`.
+#[derive(Clone, Default)]
+pub struct Gate {
+    pub(crate) logins: Option<Arc<Logins>>,
+    pub(crate) tls: Option<TlsAcceptor>,
+}
+
+/// Where a request comes from.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Peer {
+    pub(crate) address: IpAddr,
+    /// The socket that the peer has connected to.
+    pub(crate) server: SocketAddr,
+    /// True if the traffic never leaves this machine.
+    pub(crate) is_local: bool,
+    pub(crate) is_encrypted: bool,
+}
+
+impl Gate {
+    /// With an authority, every request needs a login. With a certificate, the servers also speak HTTPS.
+    pub fn new(authority: Option<Arc<dyn Authority>>, tls: Option<TlsAcceptor>) -> Self {
+        Self {
+            logins: authority.map(|authority| Arc::new(Logins::new(authority))),
+            tls,
+        }
+    }
+
+    /// False if the gate is open.
+    pub fn has_logins(&self) -> bool {
+        self.logins.is_some()
+    }
+
+    /// `https` or `http`.
+    pub fn scheme(&self) -> &'static str {
+        if self.tls.is_some() { "https" } else { "http" }
+    }
+
+    /// The rights of a caller that isn't present, such as the owner of a connector.
+    pub fn rights_of(&self, caller: Caller, surface: Surface) -> Rights {
+        match &self.logins {
+            Some(logins) => Rights::of(logins.authority.clone(), caller, surface),
+            None => Rights::UNRESTRICTED,
+        }
+    }
+
+    /// True if a host that isn't local names this server. The node's own products use the address of the socket.
+    pub(crate) fn is_named(&self, host: &str, peer: Peer) -> bool {
+        let is_socket = peer.is_local && host.parse() == Ok(peer.server.ip());
+        let is_certified = || {
+            self.tls
+                .as_ref()
+                .is_some_and(|tls| tls.certificate().covers(host))
+        };
+        self.has_logins() && (is_socket || is_certified())
+    }
+}
+
+impl fmt::Debug for Gate {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            out,
+            "Gate({}, logins: {})",
+            self.scheme(),
+            self.has_logins()
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,73 @@
+//! TLS or plain HTTP on one port. The first byte decides.
+//!
+//! So health checks and the node's own products need no certificate, and a client that forgot `https://` gets a clear error. The guard refuses
+//! plain requests from other machines.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, ready};
+
+use futures::future::BoxFuture;
+use mainstem_security::tls::TlsAcceptor;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+
+/// The first byte of every TLS handshake. No HTTP method starts with it.
+const HANDSHAKE: u8 = 0x16;
+
+pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+pub(super) enum Transport {
+    Opening(BoxFuture<'static, io::Result<Box<dyn Stream>>>),
+    Open(Box<dyn Stream>),
+    Failed,
+}
+
+impl Transport {
+    /// Sets `is_encrypted` after a handshake.
+    pub(super) fn new(
+        stream: TcpStream,
+        tls: Option<TlsAcceptor>,
+        is_encrypted: Arc<AtomicBool>,
+    ) -> Self {
+        match tls {
+            Some(tls) => Self::Opening(Box::pin(open(stream, tls, is_encrypted))),
+            None => Self::Open(Box::new(stream)),
+        }
+    }
+
+    pub(super) fn poll_stream(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<Pin<&mut dyn Stream>>> {
+        if let Self::Opening(opening) = self {
+            let opened = ready!(opening.as_mut().poll(cx));
+            let opened =
+                opened.inspect_err(|error| tracing::debug!(%error, "an HTTPS handshake failed"));
+            *self = opened.map_or(Self::Failed, Self::Open);
+        }
+        Poll::Ready(match self {
+            Self::Open(stream) => Ok(Pin::new(&mut **stream)),
+            _ => Err(io::ErrorKind::ConnectionAborted.into()),
+        })
+    }
+}
+
+async fn open(
+    stream: TcpStream,
+    tls: TlsAcceptor,
+    is_encrypted: Arc<AtomicBool>,
+) -> io::Result<Box<dyn Stream>> {
+    let mut first = [0];
+    stream.peek(&mut first).await?;
+    if first != [HANDSHAKE] {
+        return Ok(Box::new(stream));
+    }
+    let stream = tls.accept(stream).await.map_err(io::Error::other)?.stream;
+    is_encrypted.store(true, Ordering::Relaxed);
+    Ok(Box::new(stream))
+}

@@ -1,0 +1,248 @@
+//! The sender of one request: how it has logged in, and what it can do with its login.
+
+use std::time::Duration;
+
+use axum::http::header::{AUTHORIZATION, COOKIE};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use mainstem_access::{AuditAction, Caller, Login, Principal, Rights, Surface};
+use mainstem_stdx::Secret;
+
+use crate::gate::Peer;
+use crate::gate::logins::{LoginError, Logins};
+use crate::gate::sessions::{Digest, Kind};
+use crate::limits::{AUTHORIZATION_BYTES_MAX, SESSION_CHECK, SESSION_LIFETIME, TOKEN_LIFETIME_MAX};
+use crate::{ApiError, Gate, guard};
+
+/// With this prefix, browsers accept the cookie only from this very host, and only if it is `Secure`.
+const COOKIE_NAME: &str = "__Host-mainstem";
+
+/// The sender of a request. [`crate::admit`] puts it into the request's extensions.
+#[derive(Clone)]
+pub struct Visitor {
+    gate: Gate,
+    peer: Peer,
+    surface: Surface,
+    /// `None` without logins, and on a public path.
+    proof: Option<Proof>,
+}
+
+#[derive(Clone)]
+enum Proof {
+    Password(Login),
+    Session(Kind, Digest, Login),
+    /// One of the node's own products acts for this caller.
+    Pass(Caller),
+}
+
+impl Visitor {
+    pub(crate) fn new(gate: Gate, peer: Peer, surface: Surface) -> Self {
+        Self {
+            gate,
+            peer,
+            surface,
+            proof: None,
+        }
+    }
+
+    /// False if the gate is open.
+    pub fn has_logins(&self) -> bool {
+        self.gate.has_logins()
+    }
+
+    /// `https` or `http`, as this request arrived.
+    pub fn scheme(&self) -> &'static str {
+        if self.peer.is_encrypted {
+            "https"
+        } else {
+            "http"
+        }
+    }
+
+    /// `None` if the gate has logins and the visitor hasn't logged in.
+    pub fn rights(&self) -> Option<Rights> {
+        let caller = match &self.proof {
+            None => return (!self.has_logins()).then_some(Rights::UNRESTRICTED),
+            Some(Proof::Pass(caller)) => caller.clone(),
+            Some(Proof::Password(login) | Proof::Session(_, _, login)) => {
+                Caller::new(login.principal.clone(), self.peer.address)
+            }
+        };
+        Some(self.gate.rights_of(caller, self.surface))
+    }
+
+    /// Checks a password and starts a session. Returns the user's rights, and the value for `Set-Cookie`.
+    pub async fn log_in(
+        &self,
+        user: &str,
+        password: &Secret,
+    ) -> Result<(Rights, HeaderValue), ApiError> {
+        let logins = self.logins()?;
+        let (login, _) = logins
+            .check_password((user, password), self.peer, self.surface)
+            .await?;
+        let rights = self.note_login(&login);
+        let secret = logins.open(Kind::Cookie, login, SESSION_LIFETIME)?;
+        Ok((rights, cookie(secret.reveal(), SESSION_LIFETIME)))
+    }
+
+    /// Ends the session or the token of this request. Returns the value for `Set-Cookie` that removes the cookie.
+    pub fn log_out(&self) -> HeaderValue {
+        if let (Some(logins), Some(Proof::Session(_, digest, _))) = (&self.gate.logins, &self.proof)
+        {
+            logins.close(digest);
+        }
+        cookie("", Duration::ZERO)
+    }
+
+    /// Issues a token with the visitor's rights. It ends after `lifetime`, with the user's password, or with the process.
+    pub fn issue_token(&self, lifetime: Duration) -> Result<Secret, ApiError> {
+        let logins = self.logins()?;
+        // Otherwise a stolen token could renew itself for ever.
+        let Some(Proof::Password(login) | Proof::Session(Kind::Cookie, _, login)) = &self.proof
+        else {
+            let message = "A token can't issue tokens. Log in with a password.";
+            return Err(ApiError::with_status(StatusCode::FORBIDDEN, message));
+        };
+        if lifetime.is_zero() || lifetime > TOKEN_LIFETIME_MAX {
+            let message = format!(
+                "A token lives for 1 to {} seconds.",
+                TOKEN_LIFETIME_MAX.as_secs()
+            );
+            return Err(ApiError::with_status(StatusCode::BAD_REQUEST, message));
+        }
+        let token = logins.open(Kind::Token, login.clone(), lifetime)?;
+        self.rights_of(login).audit(AuditAction::Changed {
+            what: "token.create",
+            name: login.principal.to_string(),
+            before: None,
+            after: Some(format!("valid for {} s", lifetime.as_secs())),
+        });
+        Ok(token)
+    }
+
+    /// False once the session or the token has ended, or the password has changed. Asking doesn't count as activity.
+    pub fn is_current(&self) -> bool {
+        let Some(logins) = &self.gate.logins else {
+            return true;
+        };
+        match &self.proof {
+            None => false,
+            Some(Proof::Pass(_)) => true,
+            Some(Proof::Password(login)) => logins.authority.is_current(login),
+            Some(Proof::Session(_, digest, login)) => {
+                logins.is_open(digest) && logins.authority.is_current(login)
+            }
+        }
+    }
+
+    /// Completes within a second after [`Self::is_current`] turns false. A long response must end then. Without logins, it never completes.
+    pub async fn ended(&self) {
+        if !self.has_logins() {
+            return std::future::pending().await;
+        }
+        while self.is_current() {
+            tokio::time::sleep(SESSION_CHECK).await;
+        }
+    }
+
+    /// Checks the credentials of a request. An `Authorization` header wins over the cookie, even if it is wrong.
+    pub(crate) async fn identify(
+        mut self,
+        method: &Method,
+        headers: &HeaderMap,
+    ) -> Result<Self, ApiError> {
+        let Some(logins) = &self.gate.logins else {
+            return Ok(self);
+        };
+        guard::check_site(headers)?;
+        let proof = match guard::only(headers, AUTHORIZATION.as_str()) {
+            Some(header) => self.check_header(logins, header).await?,
+            None => {
+                // Browsers send the cookie to every port of the host.
+                let secret = session_cookie(headers).filter(|_| self.surface == Surface::Console);
+                let secret = secret.ok_or(LoginError::Missing)?;
+                guard::check_write(method, headers)?;
+                let (digest, login) = logins
+                    .visit(Kind::Cookie, secret)
+                    .ok_or(LoginError::Ended)?;
+                Proof::Session(Kind::Cookie, digest, login)
+            }
+        };
+        self.proof = Some(proof);
+        Ok(self)
+    }
+
+    async fn check_header(&self, logins: &Logins, header: &str) -> Result<Proof, LoginError> {
+        let parts = header
+            .split_once(' ')
+            .filter(|_| header.len() <= AUTHORIZATION_BYTES_MAX);
+        let (scheme, value) = parts.ok_or(LoginError::Malformed)?;
+        if scheme.eq_ignore_ascii_case("bearer") {
+            let Some((digest, login)) = logins.visit(Kind::Token, value.trim()) else {
+                logins
+                    .fail(Principal::anonymous(), "token", self.peer, self.surface)
+                    .await;
+                return Err(LoginError::Ended);
+            };
+            return Ok(Proof::Session(Kind::Token, digest, login));
+        }
+        let basic = basic(value.trim()).filter(|_| scheme.eq_ignore_ascii_case("basic"));
+        let (user, password) = basic.ok_or(LoginError::Malformed)?;
+        let given = (user.as_str(), &password);
+        if let Some(caller) = logins.check_pass(given, self.peer) {
+            return Ok(Proof::Pass(caller));
+        }
+        let (login, is_cached) = logins
+            .check_password(given, self.peer, self.surface)
+            .await?;
+        if !is_cached {
+            self.note_login(&login);
+        }
+        Ok(Proof::Password(login))
+    }
+
+    fn note_login(&self, login: &Login) -> Rights {
+        let rights = self.rights_of(login);
+        rights.audit(AuditAction::LoggedIn {
+            mechanism: "password",
+        });
+        rights
+    }
+
+    fn rights_of(&self, login: &Login) -> Rights {
+        let caller = Caller::new(login.principal.clone(), self.peer.address);
+        self.gate.rights_of(caller, self.surface)
+    }
+
+    fn logins(&self) -> Result<&Logins, ApiError> {
+        let none = || ApiError::with_status(StatusCode::NOT_FOUND, "This server has no logins.");
+        self.gate.logins.as_deref().ok_or_else(none)
+    }
+}
+
+/// The user and the password of a `Basic` header.
+fn basic(encoded: &str) -> Option<(String, Secret)> {
+    let text = String::from_utf8(BASE64_STANDARD.decode(encoded).ok()?).ok()?;
+    let (user, password) = text.split_once(':')?;
+    Some((user.to_owned(), Secret::new(password)))
+}
+
+fn session_cookie(headers: &HeaderMap) -> Option<&str> {
+    // Other programs on this host may have set cookies that aren't ASCII.
+    let lines = headers.get_all(COOKIE).iter();
+    let pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+    let mut pairs =
+        pairs.filter_map(|pair| str::from_utf8(pair).ok()?.trim_ascii().split_once('='));
+    Some(pairs.find(|(name, _)| *name == COOKIE_NAME)?.1)
+}
+
+fn cookie(secret: &str, lifetime: Duration) -> HeaderValue {
+    let seconds = lifetime.as_secs();
+    let text = format!(
+        "{COOKIE_NAME}={secret}; Path=/; Max-Age={seconds}; Secure; HttpOnly; SameSite=Strict"
+    );
+    let mut value = HeaderValue::try_from(text).expect("Base64 is valid in a header");
+    value.set_sensitive(true);
+    value
+}
