@@ -46,7 +46,7 @@ mod warnings;
 
 pub use config::{
     Durability, Listener, ListenerError, NodeConfig, Properties, PropertyError,
-    STANDARD_AUTHORIZER, SecurityProtocol,
+    STANDARD_AUTHORIZER, SecurityProtocol, java_properties,
 };
 pub use contract::{Breach, CatchUp, ContractChecker, RecordCheck};
 pub use format::{FormatError, NewNode, format, random_id};

@@ -71,7 +71,8 @@ impl Console {
 
     pub(crate) fn registry(&self) -> Result<Registry, ApiError> {
         let client = || match &self.options().registry_url {
-            Some(url) => Registry::new(url).map_err(ApiError::unavailable),
+            Some(url) => Registry::secured(url, self.monitor().http_security())
+                .map_err(ApiError::unavailable),
             None => Err(off("The schema registry", "registry")),
         };
         self.0.registry.get_or_init(client).clone()
@@ -79,7 +80,10 @@ impl Console {
 
     pub(crate) fn connect(&self) -> Result<ConnectClient, ApiError> {
         let client = || match &self.options().connect_url {
-            Some(url) => ConnectClient::new(url, CLUSTER_TIMEOUT).map_err(ApiError::unavailable),
+            Some(url) => {
+                ConnectClient::secured(url, CLUSTER_TIMEOUT, self.monitor().http_security())
+                    .map_err(ApiError::unavailable)
+            }
             None => Err(off("Connect", "connect")),
         };
         self.0.connect.get_or_init(client).clone()

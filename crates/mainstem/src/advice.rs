@@ -4,8 +4,12 @@
 //! the advice works for both.
 
 use mainstem_broker::property_docs;
+use mainstem_client::SecurityError;
 use mainstem_protocol::ErrorCode;
 use mainstem_stdx::nearest;
+
+/// What to do without a permission.
+pub(crate) const DENIED: &str = "this user lacks the permission; an admin can grant it with `acl allow`, and explain it with `acl check`";
 
 /// What a command asks a broker for, as the user typed it.
 #[derive(Clone, Debug, Default)]
@@ -73,6 +77,14 @@ impl<'a> Asked<'a> {
             ErrorCode::UnknownMemberId => {
                 "the group has members: stop its consumers, then try again".to_owned()
             }
+            ErrorCode::TopicAuthorizationFailed
+            | ErrorCode::GroupAuthorizationFailed
+            | ErrorCode::ClusterAuthorizationFailed
+            | ErrorCode::TransactionalIdAuthorizationFailed => DENIED.to_owned(),
+            ErrorCode::SecurityDisabled => {
+                "turn ACLs on: start the node with --secure, or set authorizer.class.name"
+                    .to_owned()
+            }
             ErrorCode::KafkaStorageError => {
                 "the node's disk is full or failed: read the node's log".to_owned()
             }
@@ -103,6 +115,43 @@ impl<'a> Asked<'a> {
         let properties = self.properties.iter().copied();
         let named = properties.filter(|(name, _)| message.contains(name));
         named.max_by_key(|(name, _)| name.len()) // `local.retention.ms` contains `retention.ms`
+    }
+}
+
+/// What to do if encryption or the login fails.
+pub(crate) fn of_security(cause: &SecurityError) -> &'static str {
+    match cause {
+        SecurityError::NeedsTls => {
+            "log in: --user NAME --ca FILE   ·   or use a client's properties: --command-config FILE"
+        }
+        SecurityError::NeedsLogin { .. } => {
+            "log in: --user NAME   ·   or use a client's properties: --command-config FILE"
+        }
+        SecurityError::NoTls => {
+            "check the port, or leave out --user and --ca   ·   to log in without encryption, set security.protocol=SASL_PLAINTEXT in --command-config FILE"
+        }
+        SecurityError::NoLogin => {
+            "check the port, or leave out --user, and SASL in security.protocol"
+        }
+        SecurityError::Mechanism { .. } => {
+            "set sasl.mechanism in --command-config FILE to SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN"
+        }
+        SecurityError::Login { .. } => {
+            "check the name and the password   ·   an admin can set a new one with `user password`"
+        }
+        SecurityError::Untrusted => {
+            "name the cluster's authority: --ca FILE. A node with --secure has it in its data directory, as ca.pem"
+        }
+        SecurityError::OtherName { .. } => {
+            "use one of the certificate's names in --bootstrap and in the node's advertised.listeners"
+        }
+        SecurityError::ClientCertificate { .. } => {
+            "set ssl.keystore.location, or ssl.certificate.location and ssl.key.location, in --command-config FILE"
+        }
+        SecurityError::Tls { .. } => "check the node's certificate, and this machine's clock",
+        SecurityError::Sasl(_) | SecurityError::NotOwnLogin => {
+            "check that the address belongs to your cluster"
+        }
     }
 }
 

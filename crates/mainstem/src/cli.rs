@@ -16,6 +16,7 @@ pub(crate) mod pipeline;
 mod records;
 #[cfg(feature = "products")]
 mod schema;
+mod security;
 #[cfg(feature = "products")]
 mod sql;
 mod topic;
@@ -29,6 +30,7 @@ use clap_complete::engine::ArgValueCandidates;
 
 use crate::address::Listen;
 use crate::complete;
+use crate::profile::{CA_VARIABLE, CONFIG_VARIABLE, Profile, USER_VARIABLE};
 
 #[cfg(feature = "products")]
 pub(crate) use alert::{AlertCommand, AlertOptions, DoctorOptions};
@@ -42,11 +44,14 @@ pub(crate) use console::{AlertSources, ConsoleOptions};
 pub(crate) use demo::DemoOptions;
 pub(crate) use group::{GroupCommand, ResetOptions, ResetTarget};
 pub(crate) use help::{program, proposed};
-pub(crate) use origins::{Origin, parsed};
+pub(crate) use origins::{Origin, parsed, parsed_from};
 pub(crate) use records::{CodecName, ConsumeOptions, InputFormat, ProduceOptions};
 #[cfg(feature = "products")]
 pub(crate) use schema::{
     RegistryOptions, SchemaCommand, SchemaFile, SchemaOptions, SchemaTypeName,
+};
+pub(crate) use security::{
+    AclCommand, CheckOptions, PasswordOptions, QuotaCommand, RuleOptions, UserCommand, spelled,
 };
 #[cfg(feature = "products")]
 pub(crate) use sql::{SqlOptions, WorkerOptions};
@@ -95,6 +100,15 @@ pub(crate) struct Global {
         help_heading = CONNECTION
     )]
     pub(crate) bootstrap: String,
+    /// A file with the properties of a Kafka client, for Java or librdkafka: TLS, login, and bootstrap.servers.
+    #[arg(long, global = true, env = CONFIG_VARIABLE, value_name = "FILE", help_heading = CONNECTION)]
+    pub(crate) command_config: Option<PathBuf>,
+    /// Log in as this user, over TLS. The password comes from MAINSTEM_PASSWORD, or from a prompt.
+    #[arg(long, global = true, env = USER_VARIABLE, value_name = "NAME", help_heading = CONNECTION)]
+    pub(crate) user: Option<String>,
+    /// Use TLS, and trust the certificate authority in this PEM file.
+    #[arg(long, global = true, env = CA_VARIABLE, value_name = "FILE", help_heading = CONNECTION)]
+    pub(crate) ca: Option<PathBuf>,
     /// Print one JSON object per line.
     #[arg(long, global = true, help_heading = GLOBAL)]
     pub(crate) json: bool,
@@ -117,13 +131,27 @@ pub(crate) struct Global {
     /// Where each value comes from. [`parsed`] fills this.
     #[arg(skip)]
     pub(crate) origins: Vec<Origin>,
+    /// True if the command can connect to something. [`parsed`] fills this.
+    #[arg(skip)]
+    pub(crate) connects: bool,
+    /// Empty until [`Self::load_security`] has run.
+    #[arg(skip)]
+    pub(crate) profile: Profile,
 }
 
 impl Global {
     /// Whether the command line says which cluster to use. The environment doesn't count.
     pub(crate) fn names_cluster(&self) -> bool {
+        self.typed("--bootstrap")
+            .or(self.typed("--command-config"))
+            .is_some()
+    }
+
+    /// The value of an option, if it is on the command line.
+    pub(crate) fn typed(&self, option: &str) -> Option<&str> {
         let mut origins = self.origins.iter();
-        origins.any(|origin| origin.option == "--bootstrap" && origin.from == "command line")
+        let found = origins.find(|origin| origin.option == option && origin.from == "command line");
+        found.map(|origin| origin.value.as_str())
     }
 }
 
@@ -171,6 +199,15 @@ pub(crate) enum Command {
     /// List, describe and abort transactions, and find hanging ones.
     #[command(subcommand)]
     Txn(TxnCommand),
+    /// Create, list and delete users, and change their passwords.
+    #[command(subcommand)]
+    User(UserCommand),
+    /// Allow and deny operations, and check what a user may do.
+    #[command(subcommand)]
+    Acl(AclCommand),
+    /// Limit the rates of users, clients and addresses.
+    #[command(subcommand)]
+    Quota(QuotaCommand),
     /// Show and change the configuration, and explain properties.
     #[command(subcommand)]
     Config(ConfigCommand),
@@ -212,7 +249,7 @@ pub(crate) enum Command {
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem server
-  mainstem server --data-dir /var/lib/mainstem --listen 0.0.0.0:9092 --insecure
+  mainstem server --data-dir /var/lib/mainstem --secure
   mainstem server --config server.properties -o num.partitions=6")]
 pub(crate) struct ServerOptions {
     /// Where the node stores its data [default: ./mainstem-data]
@@ -238,6 +275,12 @@ pub(crate) struct ServerOptions {
     #[cfg(feature = "products")]
     #[arg(long, value_name = "MIB", value_parser = sql::mebibytes)]
     pub(crate) state_memory: Option<u64>,
+    /// Serve all addresses with TLS, logins and ACLs. The first start creates the certificates and the user admin.
+    #[arg(long, conflicts_with = "insecure")]
+    pub(crate) secure: bool,
+    /// Give the user admin a new password.
+    #[arg(long, requires = "secure")]
+    pub(crate) reset_admin: bool,
     /// Serve other machines without login or encryption.
     #[arg(long)]
     pub(crate) insecure: bool,

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use clap_complete::engine::CompletionCandidate;
 use mainstem_broker::property_docs;
-use mainstem_client::{ClientError, Cluster, ClusterOptions, TransactionFilter};
+use mainstem_client::{ClientError, Cluster, TransactionFilter};
 
-use crate::cli::{BOOTSTRAP, BOOTSTRAP_VARIABLE};
+use crate::cli::{Global, parsed_from};
+use crate::profile::PASSWORD_VARIABLE;
 
 /// The timeout for a request to the cluster.
 const ASK: Duration = Duration::from_secs(1);
@@ -32,6 +33,13 @@ pub(crate) fn transactional_ids() -> Vec<CompletionCandidate> {
         let all = TransactionFilter::default();
         let transactions = cluster.transactions(&all).await?.into_iter();
         Ok(transactions.map(|transaction| transaction.id).collect())
+    })
+}
+
+pub(crate) fn users() -> Vec<CompletionCandidate> {
+    asked(async |cluster| {
+        let users = cluster.users().await?.into_iter();
+        Ok(users.map(|user| user.name).collect())
     })
 }
 
@@ -60,10 +68,8 @@ fn asked(
     let Ok(runtime) = runtime else {
         return Vec::new();
     };
-    let options = ClusterOptions {
-        bootstrap: bootstrap(std::env::args()),
-        timeout: ASK,
-        ..ClusterOptions::default()
+    let Some(options) = global().and_then(|global| global.cluster_options().ok()) else {
+        return Vec::new();
     };
     let names = async { ask(Cluster::connect(options).await?).await };
     let names = runtime.block_on(async { tokio::time::timeout(ASK, names).await });
@@ -74,21 +80,25 @@ fn asked(
     }
 }
 
-/// The brokers in the line that is being completed, or those of the environment. Bash splits the line at `=` and `:`. Example: `--bootstrap=a:1`
-/// becomes the words `--bootstrap`, `=`, `a`, `:` and `1`.
-fn bootstrap(words: impl Iterator<Item = String>) -> String {
-    let of_line = option_value(words);
-    let of_environment = std::env::var(BOOTSTRAP_VARIABLE).unwrap_or_default();
-    let given = [of_line, of_environment, BOOTSTRAP.to_owned()];
-    given
-        .into_iter()
-        .find(|brokers| !brokers.is_empty())
-        .unwrap_or_default()
+/// The connection options in the line that is being completed, or those of the environment. `None` if they would need a prompt.
+fn global() -> Option<Global> {
+    let mut words = vec!["mainstem".to_owned(), "cluster".to_owned()];
+    for option in ["--bootstrap", "--command-config", "--user", "--ca"] {
+        let value = option_value(std::env::args(), option);
+        words.extend((!value.is_empty()).then(|| format!("{option}={value}")));
+    }
+    let mut global = parsed_from(words).ok()?.global;
+    if global.user.is_some() {
+        std::env::var(PASSWORD_VARIABLE).ok()?;
+    }
+    global.load_security().ok()?;
+    Some(global)
 }
 
-/// The value of `--bootstrap`, put together from its pieces. Empty if the line has none.
-fn option_value(mut words: impl Iterator<Item = String>) -> String {
-    let after = |word: String| Some(word.strip_prefix("--bootstrap")?.to_owned());
+/// The value of an option, or nothing. Bash splits the line at `=` and `:`. Example: `--bootstrap=a:1` becomes the words `--bootstrap`, `=`, `a`,
+/// `:` and `1`.
+fn option_value(mut words: impl Iterator<Item = String>, option: &str) -> String {
+    let after = |word: String| Some(word.strip_prefix(option)?.to_owned());
     let is_option = |rest: &String| rest.is_empty() || rest.starts_with('=');
     let Some(rest) = words.by_ref().filter_map(after).find(is_option) else {
         return String::new();
@@ -117,7 +127,7 @@ mod tests {
     fn the_brokers_are_found_in_split_lines() {
         let check = |line: &str, expected: &str| {
             let words = line.split_whitespace().map(str::to_owned);
-            assert_eq!(bootstrap(words), expected, "{line}");
+            assert_eq!(option_value(words, "--bootstrap"), expected, "{line}");
         };
         check("mainstem -- mainstem --bootstrap a:1 topic", "a:1");
         check("mainstem -- mainstem --bootstrap a : 1 topic", "a:1");

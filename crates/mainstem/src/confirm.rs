@@ -15,11 +15,17 @@ impl Drop for OpenLine {
 }
 
 /// Asks whether to continue. `what` is an imperative, such as "delete topic orders". Without a terminal, `--yes` is required.
-///
-/// A separate thread waits for the answer, so that Ctrl-C can end the command.
 pub(crate) async fn confirm(global: &Global, what: &str) -> Result<(), Failure> {
+    match agrees(global, what).await? {
+        true => Ok(()),
+        false => Err(Failure::no("not confirmed, so nothing was changed")),
+    }
+}
+
+/// Like [`confirm`], for a step that the command can do without. A separate thread waits for the answer, so that Ctrl-C can end the command.
+pub(crate) async fn agrees(global: &Global, what: &str) -> Result<bool, Failure> {
     if global.yes {
-        return Ok(());
+        return Ok(true);
     }
     if !io::stdin().is_terminal() {
         return Err(Failure::usage(
@@ -40,9 +46,5 @@ pub(crate) async fn confirm(global: &Global, what: &str) -> Result<(), Failure> 
     if answer.ends_with('\n') {
         std::mem::forget(open_line);
     }
-    if matches!(answer.trim(), "y" | "Y" | "yes") {
-        Ok(())
-    } else {
-        Err(Failure::no("not confirmed, so nothing was changed"))
-    }
+    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
 }

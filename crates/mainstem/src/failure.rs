@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use mainstem_broker::StartError;
 use mainstem_client::ClientError;
 
-use crate::advice::Asked;
+use crate::advice::{Asked, of_security};
 use crate::cli::{BOOTSTRAP, Global};
 
 /// Why a command failed.
@@ -23,11 +23,7 @@ pub(crate) enum Failure {
     },
     /// The cluster cannot be reached.
     Unreachable { message: String, hint: String },
-    /// A comparison found differences. They are its output, so this has no message.
-    #[cfg_attr(
-        not(feature = "products"),
-        expect(dead_code, reason = "only schemas are compared")
-    )]
+    /// A comparison found differences, or a check says no. That is its output, so this has no message.
     Different,
     /// Ctrl-C.
     Interrupted,
@@ -70,6 +66,10 @@ impl Failure {
                     "the node may be overloaded or stopping: try again, or read its log".to_owned();
                 Self::Unreachable { message, hint }
             }
+            ClientError::Security { cause, .. } => Self::Unreachable {
+                message,
+                hint: of_security(cause).to_owned(),
+            },
             ClientError::Refused {
                 code,
                 message: reason,

@@ -26,3 +26,7 @@ pub(crate) const UNUSABLE_SCHEMAS_MAX: usize = 10_000;
 /// Series in each family that the monitor adds to `/metrics`.
 #[cfg(feature = "products")]
 pub(crate) const MONITOR_SERIES_MAX: usize = 10_000;
+/// The longest password.
+pub(crate) const PASSWORD_BYTES_MAX: usize = 1_024;
+/// How often `server --secure` checks whether its certificate has to be replaced.
+pub(crate) const RENEWAL_INTERVAL: Duration = Duration::from_secs(10 * 60);

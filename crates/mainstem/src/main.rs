@@ -20,14 +20,16 @@ mod input;
 mod limits;
 mod logging;
 mod output;
+mod password;
 mod paste;
+mod profile;
 mod spelling;
 
 use std::io::IsTerminal;
 
 use tokio::signal::unix::{SignalKind, signal};
 
-use cli::Command;
+use cli::{Command, ConfigCommand};
 use failure::Failure;
 
 #[global_allocator]
@@ -54,14 +56,27 @@ fn main() -> std::process::ExitCode {
     run(cli)
 }
 
-fn run(cli: cli::Cli) -> std::process::ExitCode {
+fn run(mut cli: cli::Cli) -> std::process::ExitCode {
     let result = match cli.command {
-        Command::Server(options) => return commands::server::run(&options),
-        other => run_client(&cli.global, other),
+        Command::Server(options) => return commands::server::run(options),
+        other => prepare(&mut cli.global, &other).and_then(|()| run_client(&cli.global, other)),
     };
     match result {
         Ok(()) => std::process::ExitCode::SUCCESS,
         Err(failure) => failure.for_user(&cli.global).report(),
+    }
+}
+
+/// Loads the credentials, unless the command has no use for them.
+fn prepare(global: &mut cli::Global, command: &Command) -> Result<(), Failure> {
+    match command {
+        Command::Config(ConfigCommand::Where) => global.read_profile(),
+        // These start a node of their own.
+        Command::Verify(_) if !global.names_cluster() => Ok(()),
+        #[cfg(feature = "products")]
+        Command::Demo(_) if !global.names_cluster() => Ok(()),
+        _ if global.connects => global.load_security(),
+        _ => Ok(()),
     }
 }
 

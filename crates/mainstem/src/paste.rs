@@ -6,7 +6,10 @@ use crate::cli::{BOOTSTRAP, BOOTSTRAP_VARIABLE, Global};
 const SEPARATOR: &str = "   ";
 
 /// Commands that talk to a cluster.
-const TO_CLUSTER: [&str; 9] = [
+const TO_CLUSTER: [&str; 12] = [
+    "mainstem user ",
+    "mainstem acl ",
+    "mainstem quota ",
     "mainstem topic ",
     "mainstem group ",
     "mainstem txn ",
@@ -18,22 +21,39 @@ const TO_CLUSTER: [&str; 9] = [
     "mainstem consume ",
 ];
 
-/// Adds `--bootstrap` to each command in a hint, if the user gave it on the command line.
+/// Adds the connection options to each command in a hint, if the user gave them on the command line.
 pub(crate) fn for_user(global: &Global, hint: &str) -> String {
     let is_default =
         global.bootstrap == BOOTSTRAP && std::env::var_os(BOOTSTRAP_VARIABLE).is_none();
-    match global.names_cluster() && !is_default {
-        true => with_bootstrap(hint, &global.bootstrap),
-        false => hint.to_owned(),
+    let is_default = is_default && global.command_config.is_none();
+    let options = ["--bootstrap", "--command-config", "--user", "--ca"].into_iter();
+    let options = options.filter(|option| !(is_default && *option == "--bootstrap"));
+    let typed =
+        options.filter_map(|option| Some(format!(" {option} {}", quoted(global.typed(option)?))));
+    with_options(hint, &typed.collect::<String>())
+}
+
+/// A word as a shell needs it.
+pub(crate) fn quoted(word: &str) -> String {
+    match word
+        .chars()
+        .all(|c| c.is_alphanumeric() || "-_./:,=@[]".contains(c))
+    {
+        true => word.to_owned(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
     }
 }
 
 /// Adds `--bootstrap` to each command in a hint.
 pub(crate) fn with_bootstrap(hint: &str, bootstrap: &str) -> String {
+    with_options(hint, &format!(" --bootstrap {bootstrap}"))
+}
+
+fn with_options(hint: &str, options: &str) -> String {
     let parts = hint.split(SEPARATOR).map(|part| {
         let is_command = TO_CLUSTER.iter().any(|command| part.contains(command));
         match is_command {
-            true => format!("{part} --bootstrap {bootstrap}"),
+            true => format!("{part}{options}"),
             false => part.to_owned(),
         }
     });

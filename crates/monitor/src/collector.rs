@@ -64,14 +64,16 @@ impl Collector {
             ..options.cluster.clone()
         })
         .await?;
-        let connectors =
-            |url| ConnectClient::new(url, REQUEST_TIMEOUT).map(ConnectorCollector::new);
+        let connectors = |url| {
+            ConnectClient::secured(url, REQUEST_TIMEOUT, &options.http).map(ConnectorCollector::new)
+        };
+        let scraper = |url| Scraper::new(url, options.http.clone());
         Ok(Self {
             topics: TopicCollector::default(),
             groups: GroupCollector::default(),
             jobs: None,
             connectors: options.connect_url.as_deref().map(connectors),
-            scraper: options.metrics_url.clone().map(Scraper::new),
+            scraper: options.metrics_url.clone().map(scraper),
             free_bytes: HashMap::new(),
             cluster,
         })

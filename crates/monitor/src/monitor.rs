@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use mainstem_client::when::now_ms;
 use mainstem_client::{ClientError, ClusterOptions};
+use mainstem_schema::client::HttpSecurity;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};
 
@@ -25,6 +26,8 @@ pub struct MonitorOptions {
     pub connect_url: Option<String>,
     /// The `/metrics` page of a Mainstem node.
     pub metrics_url: Option<String>,
+    /// For the two URLs.
+    pub http: HttpSecurity,
     pub alerts: AlertOptions,
 }
 
@@ -68,6 +71,11 @@ impl Monitor {
             demand: Notify::new(),
             has_recorded: AtomicBool::new(false),
         }))
+    }
+
+    /// Whom HTTP clients in this process trust, and where they log in.
+    pub fn http_security(&self) -> &HttpSecurity {
+        &self.0.options.http
     }
 
     pub fn alerts(&self) -> &Alerts {

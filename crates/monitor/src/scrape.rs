@@ -5,6 +5,8 @@ mod page;
 mod tests;
 mod window;
 
+use mainstem_schema::client::HttpSecurity;
+
 use crate::limits::{SCRAPE_BYTES_MAX, SCRAPE_TIMEOUT};
 use crate::model::NodeHealth;
 use page::Page;
@@ -25,15 +27,17 @@ pub enum ScrapeError {
 #[derive(Debug)]
 pub struct Scraper {
     url: String,
+    security: HttpSecurity,
     http: Option<reqwest::Client>,
     history: History,
 }
 
 impl Scraper {
     /// `url` is the address of `/metrics`.
-    pub fn new(url: String) -> Self {
+    pub fn new(url: String, security: HttpSecurity) -> Self {
         Self {
             url,
+            security,
             http: None,
             history: History::default(),
         }
@@ -49,11 +53,10 @@ impl Scraper {
         let http = match &self.http {
             Some(http) => http,
             None => {
-                // Loading certificates takes longer than a scrape.
-                let builder = reqwest::Client::builder()
-                    .tls_built_in_root_certs(self.url.starts_with("https:"));
-                self.http
-                    .insert(builder.no_proxy().timeout(SCRAPE_TIMEOUT).build()?)
+                // The request reports an invalid URL.
+                let url = reqwest::Url::parse(&self.url).ok();
+                let builder = self.security.client(url.as_slice());
+                self.http.insert(builder.timeout(SCRAPE_TIMEOUT).build()?)
             }
         };
         let request = http.get(&self.url).query(&[("summary", true)]);

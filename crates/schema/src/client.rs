@@ -6,6 +6,7 @@
 mod cache;
 mod error;
 pub mod limits;
+mod security;
 mod transport;
 mod verdict;
 
@@ -22,6 +23,7 @@ use crate::{Reference, Schema, SchemaType};
 pub use cache::SchemaCache;
 pub use error::ClientError;
 use limits::{IMPORTS_BYTES_MAX, IMPORTS_MAX, TIMEOUT};
+pub use security::{HttpSecurity, root_cause};
 use transport::{Transport, escape};
 pub use verdict::{Reason, Verdict};
 
@@ -72,8 +74,13 @@ pub struct Client {
 impl Client {
     /// A client for one URL, or several with commas. A URL may contain `user:password@`. Nothing connects yet.
     pub fn new(urls: &str) -> Result<Self, ClientError> {
+        Self::secured(urls, &HttpSecurity::default())
+    }
+
+    /// Like [`Self::new`], with certificate authorities and a login. A password in the URL wins over that login.
+    pub fn secured(urls: &str, security: &HttpSecurity) -> Result<Self, ClientError> {
         Ok(Self {
-            transport: Transport::new(urls, TIMEOUT)?,
+            transport: Transport::new(urls, TIMEOUT, security)?,
             normalize: false,
             cache: Arc::default(),
         })

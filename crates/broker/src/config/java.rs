@@ -3,6 +3,11 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
+/// The names and values in the text of a properties file, such as that of a client.
+pub fn java_properties(text: &str) -> impl Iterator<Item = (String, String)> {
+    lines(text).map(|(_, line)| name_and_value(&line))
+}
+
 /// The logical lines without comments and empty lines, each with the number of its first line.
 pub(super) fn lines(text: &str) -> impl Iterator<Item = (usize, String)> {
     let mut lines = text.lines().enumerate();

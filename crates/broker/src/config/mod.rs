@@ -26,6 +26,7 @@ use crate::pages::Pages;
 pub use authorizer::STANDARD_AUTHORIZER;
 pub(crate) use changing::check_change;
 pub(crate) use dynamic::{dynamic_configs, effective, note_endpoints};
+pub use java::java_properties;
 pub(crate) use listeners::listener_text;
 pub use listeners::{Listener, ListenerError, SecurityProtocol};
 pub use properties::{Properties, PropertyError};

@@ -11,9 +11,9 @@ use clap::{Args, Subcommand};
   mainstem alert rules
   mainstem alert check alerts.yaml")]
 pub(crate) struct AlertOptions {
-    /// The address of the console, which evaluates the rules.
-    #[arg(long, global = true, value_name = "URL", env = "MAINSTEM_CONSOLE_URL", default_value = "http://127.0.0.1:8080", help_heading = super::CONNECTION)]
-    pub(crate) console_url: reqwest::Url,
+    /// The address of the console, which evaluates the rules [default: http://127.0.0.1:8080]
+    #[arg(long, global = true, value_name = "URL", env = "MAINSTEM_CONSOLE_URL", help_heading = super::CONNECTION)]
+    pub(crate) console_url: Option<reqwest::Url>,
     #[command(subcommand)]
     pub(crate) command: AlertCommand,
 }

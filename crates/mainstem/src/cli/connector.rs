@@ -29,9 +29,9 @@ pub(crate) struct ServiceOptions {
   mainstem connector list
   mainstem connector status orders")]
 pub(crate) struct ConnectorOptions {
-    /// The address of Kafka Connect's API: Mainstem's, or Apache's.
-    #[arg(long, global = true, value_name = "URL", env = "MAINSTEM_CONNECT_URL", default_value = "http://127.0.0.1:8083", help_heading = super::CONNECTION)]
-    pub(crate) connect_url: String,
+    /// The address of Kafka Connect's API: Mainstem's, or Apache's [default: http://127.0.0.1:8083]
+    #[arg(long, global = true, value_name = "URL", env = "MAINSTEM_CONNECT_URL", help_heading = super::CONNECTION)]
+    pub(crate) connect_url: Option<String>,
     #[command(subcommand)]
     pub(crate) command: ConnectorCommand,
 }

@@ -4,7 +4,21 @@ use clap::{Arg, Command, CommandFactory};
 
 use super::Cli;
 
-/// The global options that a command uses. Example of a path: `topic create`.
+/// Whether a command uses a global option. Example of a path: `topic create`.
+fn uses(path: &str, option: &Arg) -> bool {
+    match option.get_id().as_str() {
+        "command_config" | "user" | "ca" => connects(path),
+        other => used(path).contains(&other),
+    }
+}
+
+/// Whether a command talks to a cluster or to one of its services.
+pub(super) fn connects(path: &str) -> bool {
+    let is_connection = |option: &&str| matches!(*option, "bootstrap" | "timeout");
+    used(path).iter().any(is_connection)
+}
+
+/// The global options that a command uses, apart from those for logging in.
 fn used(path: &str) -> &'static [&'static str] {
     match path {
         "server" | "completions" => &[],
@@ -20,7 +34,9 @@ fn used(path: &str) -> &'static [&'static str] {
         "config docs" | "log" | "log dump" | "storage random-uuid" => &["json"],
         "storage" | "storage info" | "storage format" => &["json", "quiet"],
         "topic" | "topic delete" | "group" | "group delete" | "group reset" | "txn"
-        | "txn abort" | "config where" => &["bootstrap", "timeout", "json", "quiet", "yes"],
+        | "txn abort" | "user" | "user delete" | "acl" | "acl remove" | "config where" => {
+            &["bootstrap", "timeout", "json", "quiet", "yes"]
+        }
         "connector" | "connector delete" | "connector offsets" | "connector redrive" => {
             &["timeout", "json", "quiet", "yes"]
         }
@@ -34,7 +50,7 @@ pub(crate) fn program() -> Command {
     let (program, global) = parts();
     below(program, "", &|path| {
         let own = global.iter().cloned().map(|arg| {
-            let is_shown = used(path).contains(&arg.get_id().as_str());
+            let is_shown = uses(path, &arg);
             arg.hide(!is_shown)
         });
         own.collect()
@@ -47,8 +63,7 @@ pub(crate) fn proposed() -> Command {
     let program = program.mut_args(|arg| arg.global(false));
     below(program, "", &|path| {
         let own = global.iter().cloned().map(|arg| arg.global(false));
-        own.filter(|arg| used(path).contains(&arg.get_id().as_str()))
-            .collect()
+        own.filter(|arg| uses(path, arg)).collect()
     })
 }
 

@@ -1,8 +1,11 @@
 //! Parses the command line, and records where each global option comes from.
 
+use std::ffi::OsString;
+
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches};
 
+use super::help::connects;
 use super::{Cli, program};
 
 /// A global option, its value, and the source of the value.
@@ -15,9 +18,18 @@ pub(crate) struct Origin {
 
 /// Parses the command line.
 pub(crate) fn parsed() -> Result<Cli, clap::Error> {
-    let matches = program().try_get_matches()?;
+    parsed_from(std::env::args_os())
+}
+
+pub(crate) fn parsed_from(
+    words: impl IntoIterator<Item: Into<OsString> + Clone>,
+) -> Result<Cli, clap::Error> {
+    let matches = program().try_get_matches_from(words)?;
     let mut cli = Cli::from_arg_matches(&matches)?;
     cli.global.origins = origins(&matches);
+    let commands = std::iter::successors(matches.subcommand(), |(_, below)| below.subcommand());
+    let path: Vec<&str> = commands.map(|(name, _)| name).collect();
+    cli.global.connects = connects(&path.join(" "));
     Ok(cli)
 }
 
@@ -35,7 +47,7 @@ fn origins(matches: &ArgMatches) -> Vec<Origin> {
             _ => "default".to_owned(),
         };
         Origin {
-            option: format!("--{id}"),
+            option: format!("--{}", arg.get_long().unwrap_or(id)),
             value: values.join(" "),
             from,
         }

@@ -19,14 +19,6 @@ pub(crate) struct RegistryOptions {
     pub(crate) registry_url: Option<String>,
 }
 
-impl RegistryOptions {
-    pub(crate) fn url(&self) -> &str {
-        self.registry_url
-            .as_deref()
-            .unwrap_or("http://127.0.0.1:8081")
-    }
-}
-
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem schema register orders-value order.avsc

@@ -4,12 +4,14 @@ use std::path::PathBuf;
 
 use mainstem_client::when::rfc3339;
 use mainstem_monitor::alerts::RuleSet;
+use mainstem_schema::client::{HttpSecurity, root_cause};
 use reqwest::Url;
 use serde_json::Value;
 
 use crate::cli::{AlertCommand, AlertOptions, Global};
 use crate::failure::Failure;
 use crate::output::{Column, print, rows, say};
+use crate::profile::http::{Service, advice};
 
 const ACTIVE: &[Column] = &[
     Column("STATE", "state", false),
@@ -40,15 +42,19 @@ pub(crate) async fn run(global: &Global, options: AlertOptions) -> Result<(), Fa
         AlertCommand::Rules => ("/api/alerts/rules", "rules", RULES),
         AlertCommand::Check { files } => return check(global, &files),
     };
-    let mut url = options.console_url;
+    let mut http = global.profile.http();
+    let url = http.url(
+        Service::Console,
+        options.console_url.as_ref().map(Url::as_str),
+    );
+    let mut url = Url::parse(&url).map_err(|error| {
+        Failure::usage(
+            format!("the console's URL is invalid: {error}"),
+            "check mainstem.console.url",
+        )
+    })?;
     url.set_path(path);
-    let body = get(global, url)
-        .await
-        .map_err(|error| Failure::Unreachable {
-            message: format!("cannot read the console: {error}"),
-            hint: "name it with --console-url   ·   or check once without it: mainstem doctor"
-                .to_owned(),
-        })?;
+    let body = get(global, &http.security, url).await.map_err(unreadable)?;
     let items = body[key].as_array().map_or(&[][..], Vec::as_slice);
     if global.json {
         return items
@@ -66,11 +72,22 @@ pub(crate) async fn run(global: &Global, options: AlertOptions) -> Result<(), Fa
     )?)
 }
 
-async fn get(global: &Global, url: Url) -> reqwest::Result<Value> {
-    let http = reqwest::Client::builder()
-        .timeout(global.timeout)
-        .no_proxy()
-        .tls_built_in_root_certs(url.scheme() == "https");
+fn unreadable(error: reqwest::Error) -> Failure {
+    let message = format!("cannot read the console: {}", root_cause(&error));
+    match error.status().and_then(|status| advice(status.as_u16())) {
+        Some(hint) => Failure::with_hint(message, hint),
+        None => Failure::Unreachable {
+            message,
+            hint: "name it with --console-url   ·   or check once without it: mainstem doctor"
+                .to_owned(),
+        },
+    }
+}
+
+async fn get(global: &Global, security: &HttpSecurity, url: Url) -> reqwest::Result<Value> {
+    let http = security
+        .client(std::slice::from_ref(&url))
+        .timeout(global.timeout);
     http.build()?
         .get(url)
         .send()

@@ -13,12 +13,15 @@ use crate::cli::{ConnectorCommand, ConnectorConfig, ConnectorOptions, Global, Na
 use crate::confirm::confirm;
 use crate::failure::Failure;
 use crate::output::{Column, counted, print, rows, say, thousands, warn};
+use crate::profile::http::Service;
 
 /// How often a command looks at the status while it waits.
 const LOOK: Duration = Duration::from_millis(50);
 
 pub(crate) async fn run(global: &Global, options: ConnectorOptions) -> Result<(), Failure> {
-    let api = &ConnectClient::new(&options.connect_url, global.timeout)?;
+    let mut http = global.profile.http();
+    let url = http.url(Service::Connect, options.connect_url.as_deref());
+    let api = &ConnectClient::secured(&url, global.timeout, &http.security)?;
     let change = async |name: &str, verb, state| {
         api.ask(Method::PUT, name, verb).await?;
         settle(global, api, name, state).await

@@ -3,7 +3,6 @@
 use axum::routing::get;
 use mainstem_broker::MetricsText;
 use mainstem_broker::limits::{HTTP_CONNECTIONS_MAX, HTTP_TIMEOUT};
-use mainstem_client::ClusterOptions;
 use mainstem_monitor::{Monitor, MonitorOptions};
 use mainstem_web::LimitedListener;
 
@@ -11,6 +10,7 @@ use super::monitoring::{self, Monitoring};
 use crate::cli::{ConsoleOptions, Global, LogFormat};
 use crate::failure::Failure;
 use crate::output::{print, say};
+use crate::profile::http::Service;
 
 pub(crate) async fn run(global: &Global, options: ConsoleOptions) -> Result<(), Failure> {
     if options.openapi {
@@ -38,21 +38,20 @@ pub(crate) async fn run(global: &Global, options: ConsoleOptions) -> Result<(), 
     let url = format!("http://{}", listener.local_addr()?);
     alerts.console_url = Some(url.clone());
     crate::logging::start(LogFormat::Text);
+    let mut http = global.profile.http();
+    let registry_url = http.chosen(Service::Registry, options.registry_url.as_deref());
     let watched = MonitorOptions {
-        cluster: ClusterOptions {
-            bootstrap: global.bootstrap.clone(),
-            timeout: global.timeout,
-            ..ClusterOptions::default()
-        },
+        cluster: global.cluster_options()?,
         directory: options.data_dir,
-        connect_url: options.connect_url,
-        metrics_url: options.metrics_url,
+        connect_url: http.chosen(Service::Connect, options.connect_url.as_deref()),
+        metrics_url: http.chosen(Service::Metrics, options.metrics_url.as_deref()),
+        http: http.security,
         alerts,
     };
     let (router, requests) = mainstem_console::gateway();
     let shown = mainstem_console::ConsoleOptions {
         cluster: watched.cluster.clone(),
-        registry_url: options.registry_url,
+        registry_url,
         connect_url: watched.connect_url.clone(),
         connect_configs: None,
     };

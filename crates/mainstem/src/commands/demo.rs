@@ -15,7 +15,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use mainstem_client::{Cluster, ClusterOptions};
+use mainstem_client::{Cluster, ClusterOptions, Security};
 use mainstem_pipeline::Template;
 use mainstem_protocol::Str;
 use mainstem_sql::Session;
@@ -42,6 +42,7 @@ struct Run {
     live: Live,
     cluster: Cluster,
     bootstrap: String,
+    security: Security,
     /// The start of all topic names. On an existing cluster, every run has its own topics.
     prefix: String,
     /// The last field, because fields are dropped in order and the node writes to this directory.
@@ -92,12 +93,18 @@ impl Run {
         if let Some(node) = &node {
             node.connect().await?; // waits until it listens
         }
-        let cluster = Cluster::connect(cluster_options(&bootstrap)).await?;
+        // Without a cluster on the command line, no credentials were loaded.
+        let security = global.profile.security.clone();
+        let login = || {
+            node.as_ref()
+                .map_or_else(|| global.login_variables(), |_| Vec::new())
+        };
+        let cluster = Cluster::connect(cluster_options(&bootstrap, &security)).await?;
         let needs_worker = options.chaos || node.is_none();
-        let worker = needs_worker.then(|| OwnProcess::worker(&dir.path, &bootstrap));
+        let worker = needs_worker.then(|| OwnProcess::worker(&dir.path, &bootstrap, login()));
         let console = node
             .is_none()
-            .then(|| OwnProcess::console(&dir.path, &bootstrap, http));
+            .then(|| OwnProcess::console(&dir.path, &bootstrap, login(), http));
         Ok(Self {
             templates,
             _console: console.transpose()?,
@@ -108,6 +115,7 @@ impl Run {
             node,
             cluster,
             bootstrap,
+            security,
             prefix,
         })
     }
@@ -118,7 +126,10 @@ impl Run {
     }
 
     fn session(&self) -> Session {
-        Session::new(cluster_options(&self.bootstrap), self.dir.path.clone())
+        Session::new(
+            cluster_options(&self.bootstrap, &self.security),
+            self.dir.path.clone(),
+        )
     }
 
     fn introduce(&self) {
@@ -171,9 +182,10 @@ impl Run {
     }
 }
 
-fn cluster_options(bootstrap: &str) -> ClusterOptions {
+fn cluster_options(bootstrap: &str, security: &Security) -> ClusterOptions {
     ClusterOptions {
         bootstrap: bootstrap.to_owned(),
+        security: security.clone(),
         client_id: "demo-shop".to_owned(),
         ..ClusterOptions::default()
     }

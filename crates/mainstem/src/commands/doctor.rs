@@ -79,6 +79,7 @@ async fn addresses(global: &Global, detail: &ClusterDetail) -> Vec<Finding> {
         let options = ClusterOptions {
             bootstrap: node.address.clone(),
             timeout: global.timeout.min(ADDRESS_TIMEOUT),
+            security: global.profile.security.clone(),
             ..ClusterOptions::default()
         };
         let cause = match async { Cluster::connect(options).await?.describe().await }.await {

@@ -1,5 +1,6 @@
 //! The commands, with one file for each noun or everyday verb.
 
+mod acl;
 #[cfg(feature = "products")]
 mod alert;
 mod cluster;
@@ -22,6 +23,7 @@ mod own_process;
 #[cfg(feature = "products")]
 mod pipeline;
 mod produce;
+mod quota;
 #[cfg(feature = "products")]
 mod schema;
 pub(crate) mod server;
@@ -34,14 +36,14 @@ mod sql;
 mod storage;
 mod topic;
 mod txn;
+mod user;
 mod verify;
 #[cfg(feature = "products")]
 mod worker;
 
-use mainstem_client::{Cluster, ClusterOptions};
+use mainstem_client::Cluster;
 use mainstem_stdx::nearest;
 
-use crate::address::check_bootstrap;
 use crate::cli::{Command, Global};
 use crate::failure::Failure;
 
@@ -71,6 +73,9 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Failure
         Command::Verify(options) => verify::run(global, &options).await,
         Command::Group(command) => group::run(global, command).await,
         Command::Txn(command) => txn::run(global, command).await,
+        Command::User(command) => user::run(global, command).await,
+        Command::Acl(command) => acl::run(global, command).await,
+        Command::Quota(command) => quota::run(global, command).await,
         Command::Config(command) => config::run(global, command).await,
         Command::Cluster => cluster::run(global).await,
         #[cfg(feature = "products")]
@@ -103,13 +108,7 @@ fn end_with_parent() -> std::io::Result<()> {
 
 /// Connects according to the global options.
 async fn connect(global: &Global) -> Result<Cluster, Failure> {
-    check_bootstrap(&global.bootstrap)?;
-    let options = ClusterOptions {
-        bootstrap: global.bootstrap.clone(),
-        timeout: global.timeout,
-        ..ClusterOptions::default()
-    };
-    Ok(Cluster::connect(options).await?)
+    Ok(Cluster::connect(global.cluster_options()?).await?)
 }
 
 /// All partitions, or only the given one, which must exist.
@@ -138,6 +137,12 @@ async fn existing_topic(
     let topics = cluster.topics().await?;
     if let Some(topic) = topics.iter().find(|topic| topic.name == name) {
         return Ok(topic.clone());
+    }
+    // The list leaves out topics that the user may not describe. They aren't missing.
+    if let Err(error) = cluster.find_topic(name).await
+        && error.is_denied()
+    {
+        return Err(error.into());
     }
     let near = nearest(name, topics.iter().map(|topic| topic.name.as_str()));
     let create = format!("create it: mainstem topic create {name}");

@@ -10,6 +10,10 @@ use std::time::{Duration, Instant};
 use mainstem_client::{Cluster, ClusterOptions};
 
 use crate::failure::Failure;
+use crate::profile::{CA_VARIABLE, CONFIG_VARIABLE, PASSWORD_VARIABLE, USER_VARIABLE};
+
+/// The variables with which a process logs in.
+pub(super) type Login = Vec<(&'static str, OsString)>;
 
 /// How often to check whether a process still runs.
 const GLANCE: Duration = Duration::from_millis(20);
@@ -46,6 +50,7 @@ struct Process {
     /// Found once: after a rebuild, the system names the deleted file.
     program: PathBuf,
     arguments: Vec<OsString>,
+    login: Login,
     log: PathBuf,
     child: Child,
     restarts: u64,
@@ -53,12 +58,13 @@ struct Process {
 }
 
 impl OwnProcess {
-    fn start(arguments: Vec<OsString>, log: PathBuf) -> Result<Self, Failure> {
+    fn start(arguments: Vec<OsString>, login: Login, log: PathBuf) -> Result<Self, Failure> {
         let program = std::env::current_exe()?;
         let process = Arc::new(Mutex::new(Process {
-            child: spawn(&program, &arguments, &log)?,
+            child: spawn(&program, &arguments, &login, &log)?,
             program,
             arguments,
+            login,
             log,
             restarts: 0,
             is_over: false,
@@ -74,17 +80,22 @@ impl OwnProcess {
 
     /// Starts a worker for views and sinks.
     #[cfg(feature = "products")]
-    pub(super) fn worker(dir: &Path, bootstrap: &str) -> Result<Self, Failure> {
+    pub(super) fn worker(dir: &Path, bootstrap: &str, login: Login) -> Result<Self, Failure> {
         let arguments = ["worker", "--with-parent", "--bootstrap", bootstrap];
         let mut arguments: Vec<OsString> = arguments.into_iter().map(OsString::from).collect();
         // With a name, it has its jobs back before it is killed again.
         arguments.push(format!("--name=demo-{}", std::process::id()).into());
         arguments.extend(["--files".into(), dir.into()]);
-        Self::start(arguments, dir.join("worker.log"))
+        Self::start(arguments, login, dir.join("worker.log"))
     }
 
     #[cfg(feature = "products")]
-    pub(super) fn console(dir: &Path, bootstrap: &str, http: SocketAddr) -> Result<Self, Failure> {
+    pub(super) fn console(
+        dir: &Path,
+        bootstrap: &str,
+        login: Login,
+        http: SocketAddr,
+    ) -> Result<Self, Failure> {
         let arguments = [
             "console",
             "--with-parent",
@@ -95,6 +106,7 @@ impl OwnProcess {
         ];
         Self::start(
             arguments.map(OsString::from).into(),
+            login,
             dir.join("console.log"),
         )
     }
@@ -124,7 +136,7 @@ impl Process {
         let has_died = matches!(self.child.try_wait(), Ok(Some(_)));
         if has_died
             && !self.is_over
-            && let Ok(child) = spawn(&self.program, &self.arguments, &self.log)
+            && let Ok(child) = spawn(&self.program, &self.arguments, &self.login, &self.log)
         {
             self.child = child;
             self.restarts += 1;
@@ -143,14 +155,29 @@ impl Drop for OwnProcess {
     }
 }
 
-fn spawn(program: &Path, arguments: &[OsString], log: &Path) -> Result<Child, Failure> {
+fn spawn(
+    program: &Path,
+    arguments: &[OsString],
+    login: &Login,
+    log: &Path,
+) -> Result<Child, Failure> {
     let log = std::fs::File::options()
         .create(true)
         .append(true)
         .open(log)?;
     let mut command = Command::new(program);
+    // The credentials in the environment may be for another cluster.
+    for name in [
+        CONFIG_VARIABLE,
+        USER_VARIABLE,
+        CA_VARIABLE,
+        PASSWORD_VARIABLE,
+    ] {
+        command.env_remove(name);
+    }
     command
         .args(arguments)
+        .envs(login.iter().cloned())
         .envs([("MAINSTEM_REGISTRY", "off"), ("MAINSTEM_CONNECT", "off")])
         // Nobody should be paged for a demo.
         .env_remove("MAINSTEM_ALERTS")
@@ -197,7 +224,7 @@ impl Node {
         let arguments = arguments.chain(["-o", "group.initial.rebalance.delay.ms=0"]);
         let mut arguments: Vec<OsString> = arguments.map(OsString::from).collect();
         arguments.extend(["--data-dir".into(), dir.join("node").into()]);
-        let process = OwnProcess::start(arguments, dir.join("node.log"))?;
+        let process = OwnProcess::start(arguments, Login::new(), dir.join("node.log"))?;
         Ok(Self {
             address,
             process,
@@ -217,6 +244,7 @@ impl Node {
             bootstrap: self.address.clone(),
             registry: urls.next(),
             connect: urls.next(),
+            ..Default::default()
         }
     }
 

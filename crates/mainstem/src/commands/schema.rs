@@ -13,6 +13,7 @@ use crate::cli::{BOOTSTRAP, Global, RegistryOptions, SchemaCommand, SchemaOption
 use crate::confirm::confirm;
 use crate::failure::Failure;
 use crate::output::{Column, print, rows, say};
+use crate::profile::http::{Service, advice};
 
 /// Confluent's error codes.
 const SUBJECT_NOT_FOUND: i32 = 40401;
@@ -53,7 +54,16 @@ pub(crate) async fn run(global: &Global, options: SchemaOptions) -> Result<(), F
 }
 
 pub(super) fn client(global: &Global, options: &RegistryOptions) -> Result<Client, Failure> {
-    Ok(Client::new(options.url())?.with_timeout(global.timeout))
+    let mut http = global.profile.http();
+    let url = http.url(Service::Registry, options.registry_url.as_deref());
+    Ok(Client::secured(&url, &http.security)?.with_timeout(global.timeout))
+}
+
+/// Whether the user chose the registry.
+pub(super) fn is_named(global: &Global, options: &RegistryOptions) -> bool {
+    let mut http = global.profile.http();
+    http.chosen(Service::Registry, options.registry_url.as_deref())
+        .is_some()
 }
 
 /// Refuses the default registry if it belongs to another cluster, where the same ids stand for other schemas.
@@ -62,11 +72,11 @@ pub(super) async fn client_for_cluster(
     options: &RegistryOptions,
 ) -> Result<Client, Failure> {
     let client = client(global, options)?;
-    if options.registry_url.is_none()
+    if !is_named(global, options)
         && let Some(id) = client.cluster_id().await?
         && id != super::connect(global).await?.describe().await?.id
     {
-        let (url, bootstrap) = (options.url(), &global.bootstrap);
+        let (url, bootstrap) = (Service::Registry.default_url(), &global.bootstrap);
         return Err(Failure::usage(
             format!("the schema registry at {url} belongs to another cluster than {bootstrap}"),
             "name the registry: --registry-url URL",
@@ -85,12 +95,16 @@ impl From<ClientError> for Failure {
             ClientError::Unreachable { .. } => Self::Unreachable {
                 message,
                 hint:
-                    "start a node: mainstem server   ·   use another registry: --registry-url URL"
+                    "start a node: mainstem server   ·   use another registry: --registry-url URL   ·   a secured node needs https:// and --ca FILE"
                         .to_owned(),
             },
             _ if error.is_not_found() => {
                 Self::with_hint(message, "see what is registered: mainstem schema list")
             }
+            ClientError::Refused { status, .. } => Self::No {
+                message,
+                hint: advice(status).map(str::to_owned),
+            },
             _ => Self::no(message),
         }
     }

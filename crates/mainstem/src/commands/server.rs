@@ -7,6 +7,7 @@ mod contracts;
 mod products;
 #[cfg(feature = "products")]
 mod shared_files;
+mod secure;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -20,14 +21,16 @@ use crate::cli::{LogFormat, ServerOptions};
 use crate::failure::Failure;
 use crate::logging;
 use banner::Wanted;
+use secure::Secure;
 
 const DATA_DIR: &str = "./mainstem-data";
 const HTTP: ([u8; 4], u16) = ([127, 0, 0, 1], 8080);
 
 /// Runs a node until a signal stops it.
-pub(crate) fn run(options: &ServerOptions) -> ExitCode {
+pub(crate) fn run(mut options: ServerOptions) -> ExitCode {
     logging::start(options.log_format);
-    match (serve(options), options.log_format) {
+    let served = secure::expand(&mut options).and_then(|()| serve(&options));
+    match (served, options.log_format) {
         (Ok(()), _) => ExitCode::SUCCESS,
         (Err(failure), LogFormat::Text) => failure.report(),
         (Err(failure), LogFormat::Json) => failure.log(),
@@ -56,6 +59,10 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
         super::end_with_parent()?;
     }
     let config = configure(options)?;
+    let secure = options
+        .secure
+        .then(|| Secure::prepare(&config))
+        .transpose()?;
     #[cfg(feature = "products")]
     let mut products = products::Products::new(options, &config)?;
     #[cfg(feature = "products")]
@@ -75,7 +82,11 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
     let (products, apis) = products.start(&node, options)?;
     #[cfg(not(feature = "products"))]
     let apis = banner::Apis::default();
+    let guide = secure
+        .map(|secure| secure.finish(&node, &apis, options))
+        .transpose()?;
     banner::show(&node, &wanted, &apis, format)?;
+    guide.map_or(Ok(()), |guide| guide.show(format))?;
     runtime.block_on(signals.next());
     tell(format, "stopping (Ctrl-C again stops at once)");
     std::thread::spawn(move || {
@@ -108,8 +119,18 @@ pub(super) fn read_properties(
     file: Option<&Path>,
     options: &[String],
 ) -> Result<Properties, Failure> {
+    let properties = given_properties(file, options)?;
+    properties.check_together().map_err(refuse)?;
+    Ok(properties)
+}
+
+fn refuse(error: PropertyError) -> Failure {
+    Failure::usage(error.to_string(), hint(&error))
+}
+
+/// Checks each property alone, but not against the others.
+fn given_properties(file: Option<&Path>, options: &[String]) -> Result<Properties, Failure> {
     let mut properties = Properties::default();
-    let refuse = |error: PropertyError| Failure::usage(error.to_string(), hint(&error));
     if let Some(file) = file {
         let text = std::fs::read_to_string(file).map_err(|error| {
             Failure::usage(
@@ -124,7 +145,6 @@ pub(super) fn read_properties(
     for option in options {
         properties.set(option).map_err(refuse)?;
     }
-    properties.check_together().map_err(refuse)?;
     Ok(properties)
 }
 

@@ -9,7 +9,6 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures::StreamExt;
-use mainstem_client::ClusterOptions;
 use mainstem_sql::{BrokenRecords, Outcome, Rows, Session, SqlError, Unavailable, hide_passwords};
 
 use crate::cli::{Global, SqlOptions};
@@ -23,12 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const GLANCE: Duration = Duration::from_millis(200);
 
 pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Failure> {
-    crate::address::check_bootstrap(&global.bootstrap)?;
-    let cluster = ClusterOptions {
-        bootstrap: global.bootstrap.clone(),
-        timeout: global.timeout,
-        ..ClusterOptions::default()
-    };
+    let cluster = global.cluster_options()?;
     let mut session = Session::new(cluster, std::env::current_dir()?);
     session.waits = options.wait;
     let mut scripts = Vec::new();

@@ -1,6 +1,5 @@
 //! `mainstem worker`: runs views, sinks, connectors and a schema registry for Apache Kafka, or for a node that needs help.
 
-use mainstem_client::ClusterOptions;
 use mainstem_sql::{Files, Worker, WorkerOptions};
 
 use super::services::Sockets;
@@ -14,11 +13,7 @@ pub(crate) async fn run(global: &Global, options: &cli::WorkerOptions) -> Result
     }
     // Fail at once if the address is wrong.
     super::connect(global).await?;
-    let cluster = ClusterOptions {
-        bootstrap: global.bootstrap.clone(),
-        timeout: global.timeout,
-        ..ClusterOptions::default()
-    };
+    let cluster = global.cluster_options()?;
     let mut directories = Vec::new();
     for directory in &options.files {
         directories.push(std::path::absolute(directory)?);

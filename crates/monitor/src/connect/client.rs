@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use mainstem_schema::client::{HttpSecurity, root_cause};
 use mainstem_stdx::nearest;
 use reqwest::{Method, StatusCode, Url};
 use serde_json::Value;
@@ -17,8 +18,8 @@ pub enum ConnectError {
     Setup { cause: String },
     #[error("a name can't be empty, \".\" or \"..\", or contain control characters")]
     Name,
-    #[error("Connect at {server} can't be reached")]
-    Unreachable { server: String },
+    #[error("Connect at {server} can't be reached: {cause}")]
+    Unreachable { server: String, cause: String },
     #[error("Connect at {server} didn't respond in time")]
     Timeout { server: String },
     #[error("a response of {server} has more than {RESPONSE_BYTES_MAX} bytes")]
@@ -45,15 +46,20 @@ pub struct ConnectClient {
 
 impl ConnectClient {
     pub fn new(url: &str, timeout: Duration) -> Result<Self, ConnectError> {
+        Self::secured(url, timeout, &HttpSecurity::default())
+    }
+
+    /// Like [`Self::new`], with certificate authorities and a login.
+    pub fn secured(
+        url: &str,
+        timeout: Duration,
+        security: &HttpSecurity,
+    ) -> Result<Self, ConnectError> {
         let url = Url::parse(url)
             .ok()
             .filter(|url| ["http", "https"].contains(&url.scheme()))
             .ok_or(ConnectError::Url)?;
-        // Loading certificates takes longer than most requests.
-        let http = reqwest::Client::builder()
-            .timeout(timeout)
-            .no_proxy()
-            .tls_built_in_root_certs(url.scheme() == "https");
+        let http = security.client(std::slice::from_ref(&url)).timeout(timeout);
         let http = http.build().map_err(|error| ConnectError::Setup {
             cause: error.to_string(),
         })?;
@@ -197,7 +203,10 @@ impl ConnectClient {
         let server = self.server();
         match error.is_timeout() {
             true => ConnectError::Timeout { server },
-            false => ConnectError::Unreachable { server },
+            false => ConnectError::Unreachable {
+                server,
+                cause: root_cause(error),
+            },
         }
     }
 }

@@ -10,9 +10,9 @@ mod watch;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use mainstem_client::{Cluster, ClusterOptions};
+use mainstem_client::{Cluster, ClusterOptions, Security};
 use mainstem_monitor::connect::ConnectClient;
-use mainstem_schema::client::Client as Registry;
+use mainstem_schema::client::{Client as Registry, HttpSecurity};
 use mainstem_sql::Session;
 
 use super::error::DeployError;
@@ -30,6 +30,10 @@ pub struct Endpoints {
     pub bootstrap: String,
     pub registry: Option<String>,
     pub connect: Option<String>,
+    /// For the cluster.
+    pub security: Security,
+    /// For the registry and Connect.
+    pub http: HttpSecurity,
 }
 
 /// What an apply reports while it runs.
@@ -45,6 +49,7 @@ pub struct Target {
     cluster: Cluster,
     registry: Option<Registry>,
     connect_url: Option<String>,
+    http: HttpSecurity,
 }
 
 impl Target {
@@ -61,18 +66,20 @@ impl Target {
             bootstrap: endpoints.bootstrap,
             client_id: "mainstem-pipeline".to_owned(),
             timeout,
+            security: endpoints.security,
             ..ClusterOptions::default()
         };
         let registry = endpoints
             .registry
             .as_deref()
-            .map(Registry::new)
+            .map(|url| Registry::secured(url, &endpoints.http))
             .transpose()?;
         Ok(Self {
             cluster: Cluster::connect(options.clone()).await?,
             options,
             registry: registry.map(|registry| registry.with_timeout(timeout)),
             connect_url: endpoints.connect,
+            http: endpoints.http,
         })
     }
 
@@ -220,7 +227,11 @@ impl Target {
 
     fn connect_client(&self) -> Result<ConnectClient, DeployError> {
         let url = self.connect_url.as_ref().ok_or(DeployError::NoConnect)?;
-        Ok(ConnectClient::new(url, self.options.timeout)?)
+        Ok(ConnectClient::secured(
+            url,
+            self.options.timeout,
+            &self.http,
+        )?)
     }
 }
 

@@ -1,10 +1,8 @@
 //! JSON over HTTP to the first registry that responds. Redirects aren't followed, so a password goes only to the configured hosts.
 
-use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base64::prelude::{BASE64_STANDARD, Engine};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use reqwest::{Method, StatusCode, Url, redirect};
@@ -14,6 +12,7 @@ use serde_json::Value;
 
 use super::ClientError;
 use super::limits::{IDLE_TIMEOUT, RESPONSE_BYTES_MAX};
+use super::security::{HttpSecurity, basic, root_cause};
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
@@ -28,8 +27,12 @@ pub(super) struct Transport {
 }
 
 impl Transport {
-    pub(super) fn new(list: &str, timeout: Duration) -> Result<Self, ClientError> {
-        let (mut urls, mut authorization) = (Vec::new(), None);
+    pub(super) fn new(
+        list: &str,
+        timeout: Duration,
+        security: &HttpSecurity,
+    ) -> Result<Self, ClientError> {
+        let (mut servers, mut urls, mut authorization) = (Vec::new(), Vec::new(), None);
         for text in list.split(',') {
             let url = Url::parse(text.trim()).map_err(|_| ClientError::Url)?;
             if !matches!(url.scheme(), "http" | "https") {
@@ -41,13 +44,12 @@ impl Transport {
                 authorization = Some(basic(&percent_decode_str(&user_info).decode_utf8_lossy()));
             }
             urls.push(url.origin().ascii_serialization() + url.path().trim_end_matches('/'));
+            servers.push(url);
         }
-        let http = reqwest::Client::builder()
-            // Loading the system's certificates takes longer than a request.
-            .tls_built_in_root_certs(urls.iter().any(|url| url.starts_with("https:")))
+        let http = security
+            .client(&servers)
             .redirect(redirect::Policy::none())
             .pool_idle_timeout(IDLE_TIMEOUT)
-            .no_proxy()
             .build()
             .map_err(|error| unreachable(&urls.join(","), &error))?;
         Ok(Self {
@@ -129,22 +131,10 @@ pub(super) fn escape(subject: &str) -> impl std::fmt::Display {
     utf8_percent_encode(subject, ESCAPED)
 }
 
-fn basic(user_info: &str) -> HeaderValue {
-    let text = format!("Basic {}", BASE64_STANDARD.encode(user_info));
-    let mut value = HeaderValue::try_from(text).expect("Base64 is valid in a header");
-    value.set_sensitive(true);
-    value
-}
-
-/// Keeps the innermost cause. The outer ones only say "error sending request".
 fn unreachable(url: &str, error: &reqwest::Error) -> ClientError {
-    let mut cause: &dyn Error = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
     ClientError::Unreachable {
         url: url.to_owned(),
-        cause: cause.to_string(),
+        cause: root_cause(error),
     }
 }
 
@@ -173,7 +163,7 @@ mod tests {
     #[test]
     fn a_password_moves_from_the_url_into_a_hidden_header() {
         let urls = "http://ann:s%40cret@one:8081/api/, http://two";
-        let transport = Transport::new(urls, Duration::ZERO).unwrap();
+        let transport = Transport::new(urls, Duration::ZERO, &HttpSecurity::default()).unwrap();
         assert_eq!(*transport.urls, ["http://one:8081/api", "http://two"]);
         assert!(!format!("{transport:?}").contains("Basic"));
         assert_eq!(transport.authorization.unwrap(), "Basic YW5uOnNAY3JldA==");
@@ -181,7 +171,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_subject_never_vanishes_from_the_path() {
-        let transport = Transport::new("http://127.0.0.1:0", Duration::ZERO).unwrap();
+        let transport = Transport::new(
+            "http://127.0.0.1:0",
+            Duration::ZERO,
+            &HttpSecurity::default(),
+        )
+        .unwrap();
         for path in ["/config/", "/config/.", "/subjects/..?permanent=true"] {
             let sent = transport.send::<Value>(Method::DELETE, path, None).await;
             assert!(matches!(sent, Err(ClientError::Subject)), "{path}");
@@ -191,7 +186,10 @@ mod tests {
     #[test]
     fn only_http_urls_are_accepted() {
         for url in ["", "localhost:8081", "ftp://host", "http://one,"] {
-            assert!(Transport::new(url, Duration::ZERO).is_err(), "{url}");
+            assert!(
+                Transport::new(url, Duration::ZERO, &HttpSecurity::default()).is_err(),
+                "{url}"
+            );
         }
     }
 }

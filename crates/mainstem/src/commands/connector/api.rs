@@ -3,6 +3,7 @@
 use mainstem_monitor::connect::ConnectError;
 
 use crate::failure::Failure;
+use crate::profile::http::advice;
 
 impl From<ConnectError> for Failure {
     fn from(error: ConnectError) -> Self {
@@ -11,7 +12,7 @@ impl From<ConnectError> for Failure {
             ConnectError::Url => Self::usage(message, "check --connect-url"),
             ConnectError::Unreachable { .. } => Self::Unreachable {
                 message,
-                hint: "start a node, or use another address: --connect-url URL".to_owned(),
+                hint: "start a node, or use another address: --connect-url URL   ·   a secured node needs https:// and --ca FILE".to_owned(),
             },
             ConnectError::Timeout { .. } => Self::Unreachable {
                 message,
@@ -26,6 +27,10 @@ impl From<ConnectError> for Failure {
             ConnectError::NoPath { .. } => {
                 Self::with_hint(message, "check the address: --connect-url URL")
             }
+            ConnectError::Refused { status, .. } => Self::No {
+                message,
+                hint: advice(status.as_u16()).map(str::to_owned),
+            },
             _ => Self::no(message),
         }
     }

@@ -17,6 +17,7 @@ use crate::commands::schema::{client, client_for_cluster};
 use crate::failure::Failure;
 use crate::limits::UNUSABLE_SCHEMAS_MAX;
 use crate::output::warn;
+use crate::profile::http::Service;
 
 pub(super) struct Decoder {
     registry: Client,
@@ -34,7 +35,7 @@ impl Decoder {
     pub(super) fn new(global: &Global, options: &ConsumeOptions) -> Result<Self, Failure> {
         Ok(Self {
             registry: client(global, &options.registry)?,
-            is_named: options.registry.registry_url.is_some(),
+            is_named: crate::commands::schema::is_named(global, &options.registry),
             unchecked: Some((global.clone(), options.registry.clone())),
             is_enabled: !options.raw,
             should_warn: true,
@@ -83,7 +84,7 @@ impl Decoder {
             && client_for_cluster(&global, &options).await.is_err()
         {
             self.is_enabled = false;
-            let url = options.url();
+            let url = Service::Registry.default_url();
             let cause = format!("this cluster has no registry at {url}; set --registry-url");
             self.warn(record, id, cause);
             return Ok(None);

@@ -78,6 +78,7 @@ impl Run {
             Some(node) => node.endpoints(),
             None => Endpoints {
                 bootstrap: self.bootstrap.clone(),
+                security: self.security.clone(),
                 ..Endpoints::default()
             },
         };

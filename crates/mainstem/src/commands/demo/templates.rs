@@ -84,7 +84,10 @@ impl Deployment {
             "{}   ·   get its files: mainstem pipeline init --template {}\n",
             template.summary, template.name
         );
-        let mut session = Session::new(cluster_options(&node.address), dir.path.clone());
+        let mut session = Session::new(
+            cluster_options(&node.address, &Default::default()),
+            dir.path.clone(),
+        );
         session.follow(pipeline.places.into_keys());
         Ok(Self {
             session,

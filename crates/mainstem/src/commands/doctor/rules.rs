@@ -9,6 +9,7 @@ use super::{Finding, failed, unchecked};
 use crate::cli::{DoctorOptions, Global};
 use crate::failure::Failure;
 use crate::output::say;
+use crate::profile::http::Service;
 
 pub(super) async fn check(
     global: &Global,
@@ -34,17 +35,19 @@ pub(super) async fn check(
 async fn watch(global: &Global, options: &DoctorOptions) -> Result<Snapshot, Failure> {
     // A node at the default address probably has its other services at theirs.
     let is_default = global.bootstrap == ClusterOptions::default().bootstrap;
-    let or_guess = |url: &Option<String>, default: &str| {
-        url.clone().or(is_default.then(|| default.to_owned()))
+    let is_default = is_default && global.profile.security.is_plaintext();
+    let mut http = global.profile.http();
+    let connect_url = http.chosen(Service::Connect, options.connect_url.as_deref());
+    let metrics_url = http.chosen(Service::Metrics, options.metrics_url.as_deref());
+    let or_guess = |url: &Option<String>, service: Service| {
+        url.clone()
+            .or(is_default.then(|| service.default_url().to_owned()))
     };
     let sources = MonitorOptions {
-        cluster: ClusterOptions {
-            bootstrap: global.bootstrap.clone(),
-            timeout: global.timeout,
-            ..ClusterOptions::default()
-        },
-        connect_url: or_guess(&options.connect_url, "http://127.0.0.1:8083"),
-        metrics_url: or_guess(&options.metrics_url, "http://127.0.0.1:8080/metrics"),
+        cluster: global.cluster_options()?,
+        connect_url: or_guess(&connect_url, Service::Connect),
+        metrics_url: or_guess(&metrics_url, Service::Metrics),
+        http: http.security,
         ..MonitorOptions::default()
     };
     let mut collector = Collector::connect(&sources).await?;
@@ -52,8 +55,8 @@ async fn watch(global: &Global, options: &DoctorOptions) -> Result<Snapshot, Fai
     tokio::time::sleep(options.watch).await;
     let mut snapshot = collector.collect().await?;
     for (part, url, flag) in [
-        (Part::Connectors, &options.connect_url, "--connect-url"),
-        (Part::Health, &options.metrics_url, "--metrics-url"),
+        (Part::Connectors, connect_url, "--connect-url"),
+        (Part::Health, metrics_url, "--metrics-url"),
     ] {
         // A wrong guess isn't a problem of the cluster.
         if url.is_none() && (!is_default || snapshot.failure(part).is_some()) {

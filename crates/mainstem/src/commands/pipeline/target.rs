@@ -12,17 +12,22 @@ use crate::cli::pipeline::deploy::TargetOptions;
 use crate::commands::{schema, sql};
 use crate::failure::Failure;
 use crate::output::{print, say};
+use crate::profile::http::Service;
 
 pub(super) async fn connect(global: &Global, options: &TargetOptions) -> Result<Target, Failure> {
     // The default registry may be absent or belong to another cluster. That matters only to pipelines with schemas.
-    let has_registry = options.registry.registry_url.is_some()
+    let has_registry = schema::is_named(global, &options.registry)
         || schema::client_for_cluster(global, &options.registry)
             .await
             .is_ok();
+    let mut http = global.profile.http();
+    let registry = http.url(Service::Registry, options.registry.registry_url.as_deref());
     let endpoints = Endpoints {
         bootstrap: global.bootstrap.clone(),
-        registry: has_registry.then(|| options.registry.url().to_owned()),
-        connect: Some(options.connect_url.clone()),
+        registry: has_registry.then_some(registry),
+        connect: Some(http.url(Service::Connect, options.connect_url.as_deref())),
+        security: global.profile.security.clone(),
+        http: http.security,
     };
     Ok(Target::connect_with(endpoints, global.timeout).await?)
 }

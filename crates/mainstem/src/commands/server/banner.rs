@@ -107,7 +107,7 @@ fn text(
     };
     let took = report.took.as_millis().max(1);
     writeln!(out, "ready in {took} ms · {promise}{reach}")?;
-    if report.is_new {
+    if report.is_new && node.authority().is_none() {
         writeln!(out, "{}", first_steps(node.kafka_address))?;
     }
     Ok(())

@@ -136,6 +136,7 @@ impl Products {
                 .map(|api| api.url_for_node().reveal().to_owned()),
             metrics_url: http.map(|api| format!("{}/metrics", api.url_for_node().reveal())),
             alerts: self.alerts,
+            ..MonitorOptions::default()
         };
         let shown = ConsoleOptions {
             cluster: worker.cluster.clone(),

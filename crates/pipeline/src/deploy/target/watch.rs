@@ -27,6 +27,7 @@ impl Target {
         let options = MonitorOptions {
             cluster: self.options.clone(),
             connect_url: self.connect_url.clone().filter(|_| has_connectors),
+            http: self.http.clone(),
             ..MonitorOptions::default()
         };
         let snapshot = Collector::connect(&options).await?.collect().await?;

@@ -1,0 +1,171 @@
+//! `mainstem server --secure`: TLS, logins and ACLs without any setup. See `docs/adr/0021-secure-in-one-command.md`.
+//!
+//! It only sets Kafka's properties and writes files, so the node is the same as one that was configured by hand.
+
+mod admin;
+mod certificates;
+mod files;
+
+use std::io::Write;
+use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
+use std::path::Path;
+
+use mainstem_broker::{NodeConfig, Properties, RunningNode, STANDARD_AUTHORIZER, SecurityProtocol};
+
+use super::banner::Apis;
+use super::{data_dir, given_properties};
+use crate::address::{Listen, host_and_port};
+use crate::cli::{LogFormat, ServerOptions};
+use crate::failure::Failure;
+use admin::{ADMIN, Admin};
+use certificates::Certificates;
+use files::{AUTHORITY_KEY, KEYSTORE};
+
+const AUTHORIZER: &str = "authorizer.class.name";
+
+/// Replaces `--secure` by the options that it stands for.
+pub(super) fn expand(options: &mut ServerOptions) -> Result<(), Failure> {
+    let properties = given_properties(options.config.as_deref(), &options.options)?;
+    let dir = std::path::absolute(data_dir(options.data_dir.as_deref(), &properties))?;
+    if !options.secure {
+        return check_stays_closed(options, &properties, &dir);
+    }
+    let mut own_keys = ["ssl.keystore.location", "ssl.keystore.key"].into_iter();
+    if let Some(name) = own_keys.find(|name| properties.given(name).is_some()) {
+        return Err(Failure::usage(
+            format!("--secure makes its own certificate, but {name} is set"),
+            "to use your certificate, leave out --secure; see docs/security.md",
+        ));
+    }
+    let others = properties.given("super.users").unwrap_or_default();
+    let super_users = format!("User:{ADMIN};{others}");
+    options.options.extend([
+        format!(
+            "listeners={}",
+            properties.given("listeners").unwrap_or("SASL_SSL://:9092")
+        ),
+        "ssl.keystore.type=PEM".to_owned(),
+        format!("ssl.keystore.location={}", dir.join(KEYSTORE).display()),
+        // A machine's addresses come and go.
+        "ssl.allow.san.changes=true".to_owned(),
+        format!("{AUTHORIZER}={STANDARD_AUTHORIZER}"),
+        format!("super.users={}", super_users.trim_end_matches(';')),
+    ]);
+    open_http(options)
+}
+
+/// Without ACLs, everybody could read the records and change the users of a directory that was secured.
+fn check_stays_closed(
+    options: &ServerOptions,
+    properties: &Properties,
+    dir: &Path,
+) -> Result<(), Failure> {
+    let was_secured = [AUTHORITY_KEY, KEYSTORE]
+        .iter()
+        .any(|file| dir.join(file).exists());
+    let has_acls = properties
+        .given(AUTHORIZER)
+        .is_some_and(|class| !class.is_empty());
+    if !was_secured || has_acls || options.insecure {
+        return Ok(());
+    }
+    Err(Failure::usage(
+        format!(
+            "{} was secured, and this start would open it without a login",
+            dir.display()
+        ),
+        "keep it secured: --secure   ·   open it all the same: --insecure",
+    ))
+}
+
+/// HTTP reaches as far as `--listen` does. Addresses that the user gave stay.
+fn open_http(options: &mut ServerOptions) -> Result<(), Failure> {
+    let listen = options.listen.as_deref().map(host_and_port).transpose()?;
+    let found = listen.and_then(|address| address.to_socket_addrs().ok()?.next());
+    let ip = found.map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
+    if ip.is_loopback() {
+        return Ok(());
+    }
+    let at = |port| Listen::At(SocketAddr::new(ip, port));
+    options.http.get_or_insert(at(8080));
+    #[cfg(feature = "products")]
+    {
+        options.services.registry.get_or_insert(at(8081));
+        options.services.connect.get_or_insert(at(8083));
+    }
+    Ok(())
+}
+
+/// A node with `--secure`, before it starts.
+pub(super) struct Secure {
+    certificates: Certificates,
+    advertised: Option<(String, u16)>,
+}
+
+impl Secure {
+    /// Creates or renews the certificates.
+    pub(super) fn prepare(config: &NodeConfig) -> Result<Self, Failure> {
+        let listeners = config
+            .listeners()
+            .map_err(|error| Failure::no(error.to_string()))?;
+        let first = listeners.first();
+        let first = first.filter(|first| first.protocol == SecurityProtocol::SaslSsl);
+        let first = first.ok_or_else(|| {
+            Failure::usage(
+                "with --secure, the first of the listeners must use SASL_SSL",
+                "remove the property, or write listeners=SASL_SSL://:9092",
+            )
+        })?;
+        let advertised = listeners
+            .iter()
+            .filter_map(|listener| listener.advertised.as_ref());
+        let mut hosts: Vec<String> = advertised.map(|(host, _)| host.clone()).collect();
+        hosts.extend(listeners.iter().map(|listener| listener.host.clone()));
+        hosts.extend(config.http.map(|http| http.ip().to_string()));
+        let dir = std::path::absolute(&config.data_dir)?;
+        Ok(Self {
+            certificates: Certificates::open(dir, hosts)?,
+            advertised: first
+                .advertised
+                .clone()
+                .filter(|(host, _)| !host.is_empty()),
+        })
+    }
+
+    /// Makes sure that `admin` exists, and keeps the certificate fresh. Returns how to connect, for the end of the banner.
+    pub(super) fn finish(
+        self,
+        node: &RunningNode,
+        apis: &Apis,
+        options: &ServerOptions,
+    ) -> Result<Guide, Failure> {
+        let bootstrap = match self.advertised {
+            Some((host, port)) if host.contains(':') => format!("[{host}]:{port}"),
+            Some((host, port)) => format!("{host}:{port}"),
+            None => admin::on_this_machine(&node.kafka_address.to_string()),
+        };
+        let admin = Admin::ensure(
+            node,
+            apis,
+            &self.certificates.dir,
+            bootstrap,
+            options.reset_admin,
+        )?;
+        let text = admin.guide(&self.certificates, options.log_format);
+        self.certificates.renew_in_background()?;
+        Ok(Guide(text))
+    }
+}
+
+/// How to connect. It has the password only if a person reads it.
+pub(super) struct Guide(String);
+
+impl Guide {
+    pub(super) fn show(&self, format: LogFormat) -> std::io::Result<()> {
+        match format {
+            LogFormat::Text => std::io::stderr().write_all(self.0.as_bytes())?,
+            LogFormat::Json => tracing::info!("{}", self.0.trim()),
+        }
+        Ok(())
+    }
+}

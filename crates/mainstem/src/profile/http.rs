@@ -1,0 +1,83 @@
+//! The URLs of the HTTP services, and the login for them.
+//!
+//! Invariant: the password goes only to a URL from an option, a variable or the file of `--command-config`. Any program may listen at a default.
+
+use mainstem_schema::client::HttpSecurity;
+
+use super::Profile;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Service {
+    Registry,
+    Connect,
+    Console,
+    Metrics,
+}
+
+impl Service {
+    /// Its property in the file of `--command-config`, and the URL of a node without `--secure`.
+    fn names(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Registry => ("schema.registry.url", "http://127.0.0.1:8081"),
+            Self::Connect => ("mainstem.connect.url", "http://127.0.0.1:8083"),
+            Self::Console => ("mainstem.console.url", "http://127.0.0.1:8080"),
+            Self::Metrics => ("mainstem.metrics.url", "http://127.0.0.1:8080/metrics"),
+        }
+    }
+
+    pub(crate) fn default_url(self) -> &'static str {
+        self.names().1
+    }
+}
+
+/// What to do after a status that rejects a login or a request.
+pub(crate) fn advice(status: u16) -> Option<&'static str> {
+    match status {
+        401 => Some(
+            "check the login: --user NAME or --command-config FILE. It is sent only to a URL that you name, with https:// or on this machine",
+        ),
+        403 => Some(crate::advice::DENIED),
+        _ => None,
+    }
+}
+
+/// Collects the logins for the services that a command uses.
+pub(crate) struct Http<'a> {
+    profile: &'a Profile,
+    pub(crate) security: HttpSecurity,
+}
+
+impl Profile {
+    pub(crate) fn http(&self) -> Http<'_> {
+        let mut security = HttpSecurity::default();
+        for authority in self.security.authorities() {
+            security.trust(authority);
+        }
+        Http {
+            profile: self,
+            security,
+        }
+    }
+}
+
+impl Http<'_> {
+    /// The URL that the user chose, if any. `option` comes from the command line or the environment.
+    pub(crate) fn chosen(&mut self, service: Service, option: Option<&str>) -> Option<String> {
+        let url = option.or(self.profile.get(service.names().0))?;
+        // Confluent's registry often has users of its own.
+        let own = self.profile.get("basic.auth.user.info");
+        let own = own.filter(|_| service == Service::Registry);
+        let shared = self.profile.security.user_and_password();
+        let shared = shared.map(|(user, password)| format!("{user}:{}", password.reveal()));
+        if let Some(user_info) = own.or(shared.as_deref()) {
+            self.security.log_in(url, user_info);
+        }
+        Some(url.to_owned())
+    }
+
+    /// The URL that the user chose, or else the default.
+    pub(crate) fn url(&mut self, service: Service, option: Option<&str>) -> String {
+        let chosen = self.chosen(service, option);
+        chosen.unwrap_or_else(|| service.default_url().to_owned())
+    }
+}
