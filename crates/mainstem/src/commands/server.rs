@@ -5,9 +5,9 @@ mod banner;
 mod contracts;
 #[cfg(feature = "products")]
 mod products;
+mod secure;
 #[cfg(feature = "products")]
 mod shared_files;
-mod secure;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

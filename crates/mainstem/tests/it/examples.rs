@@ -52,6 +52,10 @@ struct Reader {
     shell: Option<Busy>,
     /// The statements that create sinks.
     sinks: String,
+    /// The `export` commands so far. A reader stays in one shell.
+    exports: String,
+    /// `https` once a node runs with `--secure`.
+    scheme: &'static str,
 }
 
 impl Drop for Reader {
@@ -78,6 +82,8 @@ impl Reader {
             addresses: SERVERS.map(|_| "127.0.0.1:0".to_owned()),
             shell: None,
             sinks: String::new(),
+            exports: String::new(),
+            scheme: "http",
         }
     }
 
@@ -85,15 +91,21 @@ impl Reader {
     fn paste(&self, command: &str) -> Busy {
         let path = std::env::var("PATH").unwrap();
         let [kafka, _, registry, connect] = &self.addresses;
-        let (mut command, mut sh) = (command.to_owned(), Command::new("sh"));
+        let (mut command, mut sh) = (format!("{}{command}", self.exports), Command::new("sh"));
         for ((_, port, variable), address) in SERVERS.iter().zip(&self.addresses) {
             command = command.replace(&usual(*port), address);
             sh.env(variable, address);
         }
         sh.args(["-c", &command]);
         sh.env("PATH", format!("{}/bin:{path}", self.dir.path().display()));
-        sh.env("MAINSTEM_REGISTRY_URL", format!("http://{registry}"));
-        sh.env("MAINSTEM_CONNECT_URL", format!("http://{connect}"));
+        sh.env(
+            "MAINSTEM_REGISTRY_URL",
+            format!("{}://{registry}", self.scheme),
+        );
+        sh.env(
+            "MAINSTEM_CONNECT_URL",
+            format!("{}://{connect}", self.scheme),
+        );
         sh.env("MAINSTEM_BOOTSTRAP", kafka);
         sh.env("XDG_STATE_HOME", self.dir.path());
         sh.env("NO_COLOR", "1").env("TERM", "dumb");
@@ -121,7 +133,7 @@ impl Reader {
         let address = |name: &str| {
             let mut words = shown.split_whitespace().skip_while(|word| *word != name);
             let address = words.nth(1).expect("the node shows its address");
-            let address = address.trim_start_matches("http://");
+            let address = address.rsplit("://").next().unwrap();
             address.split('/').next().unwrap().to_owned()
         };
         self.addresses = SERVERS.map(|(name, ..)| address(name));
@@ -178,10 +190,16 @@ impl Reader {
                 self.ask(text)
             }
             Language::Sh if text.ends_with(" server\n") => self.start_node(text),
+            Language::Sh if text == "mainstem server --secure\n" => {
+                self.scheme = "https";
+                self.start_node(text)
+            }
             Language::Sh if text.starts_with("mainstem sql\n") => self.start_shell(text),
             Language::Sh if text == "mainstem sql --wait\n" => self.start_shell(text),
             Language::Sh => self.run(text),
         };
+        let exports = text.lines().filter(|line| line.starts_with("export "));
+        self.exports.extend(exports.flat_map(|line| [line, "\n"]));
         let mut shown = shown
             .replace('\r', "")
             .replace(&format!(" --bootstrap {}", self.addresses[0]), "");
@@ -299,6 +317,11 @@ fn the_page_about_schemas_works() {
 #[test]
 fn the_page_about_apply_works() {
     check("docs/pipelines/apply.md", 0);
+}
+
+#[test]
+fn the_page_about_security_works() {
+    check("docs/security.md", 4);
 }
 
 #[test]

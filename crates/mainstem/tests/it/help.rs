@@ -37,7 +37,13 @@ fn help_lists_only_the_options_that_a_command_uses() {
         assert_eq!(options, own, "{help}");
         assert_eq!(common.len(), 2, "{help}");
     };
-    let connection = ["--bootstrap", "--timeout"];
+    let connection = [
+        "--bootstrap",
+        "--command-config",
+        "--user",
+        "--ca",
+        "--timeout",
+    ];
     let common = ["--json", "--quiet"];
     let asking = ["--json", "--quiet", "--yes"];
     check("topic list", &["--internal"], &connection, &common);
@@ -58,6 +64,8 @@ fn help_lists_only_the_options_that_a_command_uses() {
         "--webhook",
         "--files",
         "--state-memory",
+        "--secure",
+        "--reset-admin",
         "--insecure",
         "--config",
         "--log-format",
@@ -79,6 +87,10 @@ fn help_starts_with_examples() {
         "group reset",
         "txn",
         "txn abort",
+        "user",
+        "acl",
+        "acl allow",
+        "quota",
         "config",
         "cluster",
         "storage",

@@ -41,6 +41,9 @@ mod records;
 mod schema_records;
 #[cfg(feature = "products")]
 mod schemas;
+mod secure_clients;
+mod secure_server;
+mod secured;
 mod serving;
 #[cfg(feature = "products")]
 mod sql;
@@ -52,5 +55,6 @@ mod storage;
 mod templates;
 mod terminal;
 mod txn;
+mod users;
 mod verify;
 mod wire;

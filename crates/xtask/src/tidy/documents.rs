@@ -18,7 +18,7 @@ pub(super) fn check(root: &Path) -> Result<Vec<Finding>> {
         "interop/judges/README.md".to_owned(),
         "fuzz/README.md".to_owned(),
     ];
-    for folder in ["docs", "docs/adr", "docs/sql"] {
+    for folder in ["docs", "docs/adr", "docs/security", "docs/sql"] {
         for entry in std::fs::read_dir(root.join(folder))? {
             let name = entry?.file_name().to_string_lossy().into_owned();
             if name.ends_with(".md") {
