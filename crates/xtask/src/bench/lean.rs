@@ -3,9 +3,11 @@
 use std::collections::VecDeque;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
+use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
 use super::wire;
 
@@ -42,7 +44,7 @@ impl Shape {
 /// What to run.
 #[derive(Debug, Clone, Copy)]
 pub struct Load<'a> {
-    pub bootstrap: &'a str,
+    pub target: Target<'a>,
     pub topic: &'a str,
     pub shape: Shape,
     /// Total number of requests.
@@ -57,18 +59,60 @@ pub struct Outcome {
     pub latencies: Vec<Duration>,
 }
 
-pub(super) struct Connection(TcpStream);
+/// Logs in on a new connection.
+pub type Login = fn(&mut Connection) -> Result<()>;
+
+/// A listener, and how to connect to it.
+#[derive(Debug, Clone, Copy)]
+pub struct Target<'a> {
+    pub address: &'a str,
+    pub tls: Option<&'a Arc<ClientConfig>>,
+    pub login: Option<Login>,
+}
+
+/// A plaintext listener at this address.
+impl<'a, A: AsRef<str> + ?Sized> From<&'a A> for Target<'a> {
+    fn from(address: &'a A) -> Self {
+        Self { address: address.as_ref(), tls: None, login: None }
+    }
+}
+
+trait Stream: Read + Write + Send {}
+
+impl<S: Read + Write + Send> Stream for S {}
+
+pub struct Connection(Box<dyn Stream>);
 
 impl Connection {
-    pub(super) fn open(bootstrap: &str) -> Result<Self> {
-        let stream = TcpStream::connect(bootstrap)?;
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(SILENCE))?;
-        Ok(Self(stream))
+    pub(super) fn open<'a>(target: impl Into<Target<'a>>) -> Result<Self> {
+        let target = target.into();
+        let socket = TcpStream::connect(target.address)?;
+        socket.set_nodelay(true)?;
+        socket.set_read_timeout(Some(SILENCE))?;
+        let mut connection = Self(match target.tls {
+            None => Box::new(socket),
+            Some(config) => {
+                let tls = ClientConnection::new(config.clone(), socket.peer_addr()?.ip().into())?;
+                Box::new(StreamOwned::new(tls, socket))
+            }
+        });
+        if let Some(login) = target.login {
+            login(&mut connection)?;
+        }
+        Ok(connection)
+    }
+
+    /// Sends a request and returns its response.
+    pub(super) fn ask(&mut self, frame: &[u8]) -> Result<Vec<u8>> {
+        let mut response = Vec::new();
+        self.send(frame)?;
+        self.receive(&mut response)?;
+        Ok(response)
     }
 
     pub(super) fn send(&mut self, frame: &[u8]) -> Result<()> {
-        Ok(self.0.write_all(frame)?)
+        self.0.write_all(frame)?;
+        Ok(self.0.flush()?)
     }
 
     pub(super) fn receive(&mut self, into: &mut Vec<u8>) -> Result<()> {
@@ -149,7 +193,7 @@ pub fn produce(load: Load<'_>) -> Result<Outcome> {
         });
         let frames: Vec<Vec<u8>> = frames.collect();
         let mut outcome = send(
-            load.bootstrap,
+            load.target,
             frames.iter().cycle().take(each),
             shape.in_flight,
         )?;
@@ -160,11 +204,11 @@ pub fn produce(load: Load<'_>) -> Result<Outcome> {
 
 /// Sends Produce requests on one connection, and waits for all responses.
 pub(super) fn send<'a>(
-    bootstrap: &str,
+    target: impl Into<Target<'a>>,
     frames: impl Iterator<Item = &'a Vec<u8>>,
     in_flight: usize,
 ) -> Result<Outcome> {
-    let mut connection = Connection::open(bootstrap)?;
+    let mut connection = Connection::open(target)?;
     let mut sent = VecDeque::new();
     let mut outcome = Outcome::default();
     let mut response = Vec::new();
@@ -200,7 +244,7 @@ pub fn fetch(load: Load<'_>, bytes: u64) -> Result<Outcome> {
     let shape = load.shape;
     let each = bytes / u64::try_from(shape.partitions)?;
     on_each(shape.connections, |at| {
-        let mut connection = Connection::open(load.bootstrap)?;
+        let mut connection = Connection::open(load.target)?;
         let mut outcome = Outcome::default();
         let mut response = Vec::new();
         for partition in (0..shape.partitions).filter(|index| index % shape.connections == at) {

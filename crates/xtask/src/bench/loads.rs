@@ -51,7 +51,7 @@ pub fn lean(
         node.system.bootstrap(),
     );
     let load = lean::Load {
-        bootstrap: &bootstrap,
+        target: (&bootstrap).into(),
         topic: &topic,
         shape,
         requests: shape.requests(bytes),
@@ -122,7 +122,7 @@ pub fn durable(
         node.system.bootstrap(),
     );
     let load = lean::Load {
-        bootstrap: &bootstrap,
+        target: (&bootstrap).into(),
         topic: &topic,
         shape,
         requests: shape.requests(APPENDS * share * shape.value_bytes as f64),

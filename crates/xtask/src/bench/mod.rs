@@ -1,7 +1,7 @@
 //! `cargo xtask bench`: compares Mainstem with Apache Kafka, and prints a table of medians, spreads and ratios. `beside` covers plain
 //! producing and consuming, `transactions` covers exactly-once producing, and `load` covers the offsets of groups after a start. `sql`
 //! compares views with Flink, and `connect` compares connectors with Apache Kafka Connect. `console` measures what the
-//! console costs producers.
+//! console costs producers, and `security` what TLS, logins and ACLs cost.
 //!
 //! All contenders run at the same time and take turns with each load. Compare CPU seconds: on shared cores they vary by less than a
 //! tenth, but wall-clock times vary more. `docs/performance.md` says how to read the table.
@@ -15,6 +15,7 @@ mod loads;
 mod node;
 mod process;
 mod report;
+mod security;
 mod sql;
 mod transactional_wire;
 mod transactions;
@@ -45,6 +46,8 @@ enum Bench {
     Transactions(Beside),
     /// Compare how long a node needs to load the committed offsets of its groups.
     Load(Beside),
+    /// Compare the price of TLS, logins and ACLs with Apache Kafka.
+    Security(Beside),
     /// Compare views with Flink SQL on the same node.
     Sql(sql::Options),
     /// Compare connectors with Apache Kafka Connect and Debezium on the same node.
@@ -149,6 +152,7 @@ pub fn run(options: &Options) -> Result<()> {
                 load::run((node, &mut run.report), run.rounds, run.quick)?;
             }
         }
+        Bench::Security(beside) => run = security::run(beside)?,
         Bench::Connect(options) => return connect::run(options),
         Bench::Console(options) => return console::run(options),
         Bench::Sql(options) => return sql::run(options),
@@ -207,12 +211,16 @@ impl Run {
 
     /// Starts the nodes.
     fn start(beside: &Beside, contenders: &[Contender]) -> Result<Self> {
+        Self::start_with(beside, contenders, Node::start)
+    }
+
+    fn start_with(beside: &Beside, contenders: &[Contender], start: impl Fn(Contender, PathBuf) -> Result<Node>) -> Result<Self> {
         if let Some(built) = &beside.built {
             node::use_binary(built);
         }
         let dir = TempDir::new("bench")?;
         let chosen = choose(beside, contenders).into_iter();
-        let nodes = chosen.map(|one| Node::start(one, dir.path().join(one.name)));
+        let nodes = chosen.map(|one| start(one, dir.path().join(one.name)));
         let nodes = nodes.collect::<Result<_>>()?;
         let rounds = if beside.quick { 1 } else { beside.rounds };
         let held = match beside.quick || beside.share_memory {

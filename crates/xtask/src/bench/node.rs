@@ -35,6 +35,7 @@ pub struct Node {
     dir: PathBuf,
     topics: VecDeque<String>,
     topics_created: usize,
+    counts_syncs: bool,
 }
 
 /// Resources used by a piece of work.
@@ -79,13 +80,21 @@ pub fn owned(properties: &[(&str, &str)]) -> Vec<(String, String)> {
 impl Node {
     /// Starts the contender with a new directory.
     pub fn start(contender: Contender, dir: PathBuf) -> Result<Self> {
+        Self::start_with(contender, dir, |_| {})
+    }
+
+    /// The same, with settings that the contender doesn't have.
+    pub fn start_with(contender: Contender, dir: PathBuf, adjust: impl FnOnce(&mut Settings)) -> Result<Self> {
         std::fs::create_dir_all(&dir)?;
         let mut settings = Settings::of(Profile::Dist);
         settings.heap = &["-Xms1g", "-Xmx1g", "-XX:+UseG1GC"];
         settings.properties = owned(contender.properties);
         settings.binary = Some(contender.binary.map_or_else(binary, Ok)?.to_owned());
+        adjust(&mut settings);
         Ok(Self {
             contender,
+            // With more listeners, the node has logins, and `/metrics` demands one.
+            counts_syncs: contender.which == Which::Mainstem && settings.listeners.is_empty(),
             system: System::start(contender.which, dir.clone(), settings)?,
             dir,
             topics: VecDeque::new(),
@@ -162,7 +171,7 @@ impl Node {
 
     /// Partition syncs since the start, from `/metrics`.
     fn syncs(&self) -> Result<Option<f64>> {
-        if self.contender.which == Which::Kafka {
+        if !self.counts_syncs {
             return Ok(None);
         }
         let mut stream = TcpStream::connect(self.system.http()?)?;

@@ -10,6 +10,7 @@ const PRODUCE: (i16, i16) = (0, 3);
 const FETCH: (i16, i16) = (1, 4);
 const OFFSET_FETCH: (i16, i16) = (9, 1);
 const FIND_COORDINATOR: (i16, i16) = (10, 1);
+const API_VERSIONS: (i16, i16) = (18, 0);
 /// The error codes of a coordinator that isn't ready.
 pub(super) const COORDINATOR_NOT_READY: [i16; 3] = [14, 15, 16];
 /// Bytes of a batch header.
@@ -197,6 +198,10 @@ pub fn check_produced(response: &[u8]) -> Result<()> {
         }
     }
     Ok(())
+}
+
+pub fn api_versions() -> Vec<u8> {
+    frame(API_VERSIONS, |_| {})
 }
 
 /// The coordinators that a node has.

@@ -15,6 +15,7 @@ pub mod flink;
 mod kills;
 mod postgres;
 mod programs;
+mod quotas;
 pub mod running;
 mod streams;
 mod swap;
@@ -33,7 +34,7 @@ pub use cli::Mainstem;
 pub use deadline::Deadline;
 use programs::Program;
 pub use programs::{class_path, must, python, python_with, target_dir};
-pub use systems::{Profile, Settings, System, TempDir, Which, binary};
+pub use systems::{Profile, Settings, System, TempDir, Which, binary, free_port};
 use transcript::Transcript;
 
 /// Time limit per program. The slowest takes minutes.
@@ -84,6 +85,7 @@ fn scenario(program: Program) -> Option<Scenario> {
         Program::Duckdb => Some(duckdb::run),
         Program::Flink => Some(flink::run),
         Program::Postgres => Some(postgres::run),
+        Program::Quotas => Some(quotas::run),
         Program::Streams => Some(streams::run),
         Program::Verify => Some(verify::run),
         _ => None,

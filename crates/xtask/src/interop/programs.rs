@@ -38,6 +38,8 @@ pub enum Program {
     Duckdb,
     /// A program of Kafka Streams, while it and the node are killed.
     Streams,
+    /// Java's producer and consumer under quotas.
+    Quotas,
     /// `mainstem verify`.
     Verify,
     /// Mainstem and Apache Kafka take over each other's data directory.
@@ -147,6 +149,7 @@ impl Program {
             Self::Copier => "copier",
             Self::Duckdb => "duckdb",
             Self::Streams => "streams",
+            Self::Quotas => "quotas",
             Self::Verify => "verify",
             Self::Swap => "swap",
             Self::Tools => "tools",
@@ -163,6 +166,7 @@ impl Program {
     pub fn command(self, bootstrap: &str) -> Result<Command> {
         let mut command = match self {
             Self::Java => java(self, "Interop", &class_path()?)?,
+            Self::Quotas => java(self, "Quotas", &class_path()?)?,
             Self::Swap => java(self, "Swap", &class_path()?)?,
             Self::Tools => java(self, "Tools", &class_path()?)?,
             Self::Streams => {

@@ -50,6 +50,8 @@ pub struct Settings {
     pub heap: &'static [&'static str],
     /// Properties in addition to the default ones.
     pub properties: Vec<(String, String)>,
+    /// Listeners besides PLAINTEXT, each with its port. A listener has the name of its protocol.
+    pub listeners: Vec<(&'static str, u16)>,
     /// Both systems read the same properties file, so that one can replace the other. Apache Kafka also writes a log.
     pub exchangeable: bool,
     /// The quorum's voters are in the metadata log, not in the properties.
@@ -66,11 +68,19 @@ impl Settings {
             binary: None,
             heap: &["-Xms256m", "-Xmx512m"],
             properties: Vec::new(),
+            listeners: Vec::new(),
             exchangeable: false,
             logged_voters: false,
             // Otherwise Apache Kafka stores a value for min.insync.replicas as if a user had set it.
             features: &["eligible.leader.replicas.version=0"],
         }
+    }
+
+    /// The value of `listeners`, without the controller's.
+    fn client_listeners(&self, port: u16) -> String {
+        let all = [("PLAINTEXT", port)].into_iter().chain(self.listeners.clone());
+        let all = all.map(|(name, port)| format!("{name}://127.0.0.1:{port}"));
+        all.collect::<Vec<_>>().join(",")
     }
 
     fn binary(&self) -> Result<PathBuf> {
@@ -171,6 +181,9 @@ fn spawn(which: Which, dir: &Path, settings: &Settings, port: u16) -> Result<Chi
                 "--http",
                 "127.0.0.1:0",
             ]);
+            if !settings.listeners.is_empty() {
+                command.args(["-o", &format!("listeners={}", settings.client_listeners(port))]);
+            }
             for (key, value) in &settings.properties {
                 command.arg("-o").arg(format!("{key}={value}"));
             }
@@ -204,10 +217,11 @@ fn write_properties(dir: &Path, port: u16, settings: &Settings) -> Result<()> {
         true => format!("controller.quorum.bootstrap.servers=127.0.0.1:{controller}"),
         false => format!("controller.quorum.voters=1@127.0.0.1:{controller}"),
     };
+    let listeners = settings.client_listeners(port);
     let mut properties = format!(
         "process.roles=broker,controller\nnode.id=1\n{voters}\n\
-         listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n\
-         advertised.listeners=PLAINTEXT://127.0.0.1:{port}\ncontroller.listener.names=CONTROLLER\n\
+         listeners={listeners},CONTROLLER://127.0.0.1:{controller}\n\
+         advertised.listeners={listeners}\ncontroller.listener.names=CONTROLLER\n\
          log.dirs={}\noffsets.topic.replication.factor=1\ntransaction.state.log.replication.factor=1\n\
          transaction.state.log.min.isr=1\n",
         dir.join("data").display()
@@ -333,6 +347,13 @@ impl System {
     /// The address for clients.
     pub fn bootstrap(&self) -> String {
         format!("127.0.0.1:{}", self.port)
+    }
+
+    /// The address of one of [`Settings::listeners`].
+    pub fn address_of(&self, listener: &str) -> Result<String> {
+        let mut listeners = self.settings.listeners.iter();
+        let (_, port) = listeners.find(|(name, _)| *name == listener).context("no such listener")?;
+        Ok(format!("127.0.0.1:{port}"))
     }
 
     /// The system's output so far.

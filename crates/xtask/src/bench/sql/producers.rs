@@ -39,7 +39,7 @@ pub(super) fn measure(bench: &mut Bench) -> Result<()> {
     let bootstrap = bench.node.bootstrap();
     lean::wait_until_led(&bootstrap, topic, SHAPE.partitions)?;
     let load = Load {
-        bootstrap: &bootstrap,
+        target: (&bootstrap).into(),
         topic,
         shape: SHAPE,
         requests: usize::try_from(bench.count(REQUESTS))?,
