@@ -39,6 +39,11 @@ pub enum ListenerTlsError {
 }
 
 impl OpenListener {
+    /// Whether this is the listener for the node's own products.
+    pub(crate) fn is_own(&self) -> bool {
+        self.sasl.as_ref().is_some_and(|sasl| sasl.own.is_some())
+    }
+
     /// Reads the listener's stores, if it has TLS. `address` is where it is bound.
     pub(crate) fn new(
         config: Listener,

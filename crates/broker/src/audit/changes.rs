@@ -9,6 +9,7 @@ use mainstem_metadata::config::broker_config;
 use mainstem_metadata::{Changed, ConfigResource, MetadataImage, QuotaEntity, Topic, read_acl};
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::{ConfigRecord, MetadataRecord};
+use mainstem_security::sasl::ScramHash;
 
 pub(super) fn describe(before: &MetadataImage, records: &[MetadataRecord]) -> Vec<AuditAction> {
     let (mut after, mut changed) = (before.clone(), Changed::default());
@@ -73,6 +74,23 @@ fn summary(image: &MetadataImage, topic: &Topic) -> String {
 /// Describes a record that sets or removes one value.
 fn of_record(before: &MetadataImage, record: &MetadataRecord) -> Option<AuditAction> {
     match record {
+        MetadataRecord::UserScramCredential(set) => {
+            let hash = ScramHash::from_code(set.mechanism)?;
+            let old = before
+                .users()
+                .credential(&set.name, hash)
+                .map(|_| hash.name().to_owned());
+            let what = if old.is_some() {
+                "user.password"
+            } else {
+                "user.create"
+            };
+            Some(changed(what, &set.name, old, Some(hash.name().to_owned())))
+        }
+        MetadataRecord::RemoveUserScramCredential(removed) => {
+            let old = ScramHash::from_code(removed.mechanism)?.name().to_owned();
+            Some(changed("user.delete", &removed.name, Some(old), None))
+        }
         MetadataRecord::Config(config) => of_config(before, config),
         MetadataRecord::AccessControlEntry(entry) => {
             let acl = read_acl(entry)?;

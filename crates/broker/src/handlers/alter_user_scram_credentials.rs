@@ -2,14 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use mainstem_access::{AuditAction, AuditEvent, Surface};
-use mainstem_metadata::control::{UserChange, alter_users};
+use mainstem_metadata::control::alter_users;
 use mainstem_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use mainstem_protocol::messages::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
 };
 use mainstem_protocol::{ErrorCode, Str};
-use mainstem_security::sasl::ScramHash;
 
 use crate::context::{RequestContext, Staged};
 
@@ -27,15 +25,17 @@ pub(crate) async fn handle(
         }
         let users: BTreeSet<Str> = names(&request).cloned().collect();
         cx.budget.pause();
-        let controller = &cx.node.controller;
-        let decided = controller.change(move |image| alter_users(image, &request));
+        let decided = cx.change(move |image| alter_users(image, &request));
         let outcomes = match decided.await {
             Ok(outcomes) => outcomes,
             Err(code) => return response(users.into_iter().map(|user| result(user, code, None))),
         };
         response(outcomes.into_iter().map(|(user, outcome)| match outcome {
-            Ok(change) => {
-                note(&cx, &user, change);
+            Ok(()) => {
+                // A connection that has changed its own password stays open.
+                if let Some(used) = &cx.credential {
+                    used.follow_change(&user, cx.node.metadata.load().users());
+                }
                 result(user, ErrorCode::None, None)
             }
             Err(error) => result(user, error.code(), Some(error.to_string())),
@@ -46,29 +46,6 @@ pub(crate) async fn handle(
 fn names(request: &AlterUserScramCredentialsRequest) -> impl Iterator<Item = &Str> {
     let deleted = request.deletions.iter().map(|deletion| &deletion.name);
     deleted.chain(request.upsertions.iter().map(|upsertion| &upsertion.name))
-}
-
-/// Audits a change. A connection that has changed its own password stays open.
-fn note(cx: &RequestContext, user: &str, change: UserChange) {
-    if let Some(used) = &cx.credential {
-        used.follow_change(user, cx.node.metadata.load().users());
-    }
-    let text = |hash: ScramHash| Some(hash.name().to_owned());
-    let (what, before, after) = match change {
-        UserChange::Created(hash) => ("user.create", None, text(hash)),
-        UserChange::Replaced(hash) => ("user.password", text(hash), text(hash)),
-        UserChange::Deleted(hash) => ("user.delete", text(hash), None),
-    };
-    cx.node.audit.record(AuditEvent {
-        caller: cx.caller.clone(),
-        surface: Surface::Kafka,
-        action: AuditAction::Changed {
-            what,
-            name: user.to_owned(),
-            before,
-            after,
-        },
-    });
 }
 
 fn result(user: Str, code: ErrorCode, message: Option<String>) -> AlterUserScramCredentialsResult {

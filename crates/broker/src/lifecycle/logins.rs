@@ -1,8 +1,9 @@
 //! What the rest of the binary may ask a running node about logins.
 
+use std::net::Ipv4Addr;
 use std::sync::{Arc, mpsc};
 
-use mainstem_access::Authority;
+use mainstem_access::{Authority, Caller, Principal};
 use mainstem_metadata::control::Decision;
 use mainstem_metadata::{MetadataImage, credential_record};
 use mainstem_protocol::ErrorCode;
@@ -46,7 +47,11 @@ impl RunningNode {
             response: (),
         };
         let (controller, (sender, receiver)) = (self.node.controller.clone(), mpsc::channel());
-        let change = async move { sender.send(controller.change(decide).await) };
+        let auditor = self
+            .node
+            .audit
+            .of(&Caller::new(Principal::node(), Ipv4Addr::LOCALHOST.into()));
+        let change = async move { sender.send(controller.change_audited(auditor, decide).await) };
         self.control.handle.spawn(change);
         receiver.recv().unwrap_or(Err(ErrorCode::NotController))
     }

@@ -92,7 +92,7 @@ pub(super) fn start_audit(
     image: &mut MetadataImage,
     node_id: i32,
 ) -> Result<Arc<Audit>, StartError> {
-    let is_enabled = config.properties.has_audit_log(false);
+    let is_enabled = config.properties.has_audit_log(config.has_logins());
     if is_enabled {
         let records = prepare_audit_topic(image, &audit_topic(&config.properties, node_id));
         append(log, image, &records)?;

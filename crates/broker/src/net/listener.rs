@@ -75,8 +75,11 @@ pub(crate) async fn accept(
                     }
                     continue;
                 };
-                let Some((stream, open)) = node.quotas.admit_connection(peer.ip(), (stream, open))
-                else {
+                let admitted = match listener.is_own() {
+                    true => Some((stream, open)),
+                    false => node.quotas.admit_connection(peer.ip(), (stream, open)),
+                };
+                let Some((stream, open)) = admitted else {
                     continue;
                 };
                 let _ = stream.set_nodelay(true);

@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
+use bytes::Bytes;
 use mainstem_broker::{RunningNode, start};
 use mainstem_metadata::AUDIT_TOPIC;
+use mainstem_protocol::batch::{BatchHeader, records};
 use mainstem_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use mainstem_protocol::messages::create_topics_request::CreatableTopic;
 use mainstem_protocol::messages::incremental_alter_configs_request::{
@@ -17,6 +19,7 @@ use mainstem_protocol::messages::{
     IncrementalAlterConfigsRequest, WriteTxnMarkersRequest,
 };
 use mainstem_protocol::{ErrorCode, Str};
+use mainstem_security::sasl::ScramHash;
 use serde_json::Value;
 
 use crate::metrics::commit;
@@ -24,7 +27,9 @@ use crate::power_failure::{
     config_of, delete_records, delete_records_request, delete_topic, listed, set_config,
 };
 use crate::quotas::set_quota;
+use crate::sasl::{PLAIN, connect, credentials, sasl_node, set_password};
 use crate::serving::{fetch_request, fetched};
+use crate::users;
 use crate::wire::{Wire, batch, config, node, produce, produce_request, request_bytes_of, topic};
 
 const TOPIC: i8 = 2;
@@ -40,22 +45,21 @@ fn audited(dir: &Path, options: &[&str]) -> RunningNode {
 }
 
 /// The events in a partition of the audit topic. Waits until there is one.
-pub(crate) fn events(wire: &mut Wire, partition: i32) -> Vec<Value> {
+fn events(wire: &mut Wire, partition: i32) -> Vec<Value> {
     let mut request = fetch_request(0, 10_000);
     request.max_bytes = i32::MAX;
     request.topics[0].topic = Str::from(AUDIT_TOPIC);
     request.topics[0].partitions[0].partition = partition;
     let (_, _, batches) = fetched(&wire.ask(12, &request));
-    // Each value is an object whose text begins like this.
-    let starts = (0..batches.len()).filter(|at| {
-        batches[*at..].starts_with(b"{\"specversion\"") || batches[*at..].starts_with(b"{\"data\"")
-    });
-    let values = starts.map(|at| {
-        serde_json::Deserializer::from_slice(&batches[at..])
-            .into_iter()
-            .next()
-    });
-    values.map(|value| value.unwrap().unwrap()).collect()
+    let (mut batches, mut events) = (Bytes::from(batches), Vec::new());
+    while !batches.is_empty() {
+        let header = BatchHeader::parse(&batches).unwrap();
+        let batch = batches.split_to(header.size_in_bytes());
+        for record in records(&header, &batch, usize::MAX).unwrap().iter() {
+            events.push(serde_json::from_slice(record.unwrap().value.unwrap()).unwrap());
+        }
+    }
+    events
 }
 
 fn alter(wire: &mut Wire, (resource_type, name): (i8, &str), (key, value): (&str, &str)) -> i16 {
@@ -218,4 +222,60 @@ fn only_the_node_creates_the_topic_and_sets_its_retention() {
         );
         node.stop().unwrap();
     }
+}
+
+#[test]
+fn a_node_with_logins_records_them_and_writes_their_sums_when_it_stops() {
+    let dir = tempfile::tempdir().unwrap();
+    let first = sasl_node(dir.path(), &[]);
+    set_password(&first, "ada", "hunter2");
+    let log_in = |password| connect(first.kafka_address, &credentials(PLAIN, "ada", password));
+    assert!((0..3).all(|_| log_in("hunter3").is_err()));
+    let own = first.own_login().unwrap();
+    connect(
+        own.address,
+        &credentials(PLAIN, &own.user, own.password.reveal()),
+    )
+    .unwrap();
+    let mut wire = log_in("hunter2").unwrap();
+    for _ in 0..2 {
+        users::alter(
+            &mut wire,
+            &[],
+            vec![users::upsert("bob", ScramHash::Sha256, "hunter4")],
+        );
+    }
+    users::alter(&mut wire, &[("bob", 1)], Vec::new());
+    first.stop().unwrap();
+
+    let node = node(dir.path());
+    let events: Vec<_> = (0..3)
+        .flat_map(|partition| events(&mut Wire::to(&node), partition))
+        .collect();
+    assert!(
+        events
+            .iter()
+            .all(|event| !event.to_string().contains("hunter"))
+    );
+    let lines = events.iter().map(|event| {
+        let fields = [
+            &event["data"]["principal"],
+            &event["type"],
+            &event["subject"],
+            &event["data"]["count"],
+        ];
+        fields.map(Value::to_string).join(" ").replace('"', "")
+    });
+    let expected = [
+        "Mainstem:node mainstem.user.create ada 1",
+        "Mainstem:node mainstem.user.create ada 1",
+        "User:ada mainstem.user.create bob 1",
+        "User:ada mainstem.user.password bob 1",
+        "User:ada mainstem.user.delete bob 1",
+        "User:ada mainstem.login User:ada 1",
+        "User:ada mainstem.login.failed User:ada 1",
+        "User:ada mainstem.login.failed User:ada 2",
+    ];
+    assert_eq!(lines.collect::<Vec<_>>(), expected);
+    node.stop().unwrap();
 }

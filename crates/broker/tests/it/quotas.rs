@@ -15,6 +15,7 @@ use mainstem_protocol::{ErrorCode, Request, Str};
 
 use crate::metrics::{get, samples};
 use crate::power_failure::list_offset;
+use crate::sasl::{PLAIN, connect, credentials, sasl_node, set_password};
 use crate::serving::{fetch_request, fetched};
 use crate::wire::{
     Wire, batch, config, node, produce, produce_request, request_bytes, request_bytes_of, topic,
@@ -267,5 +268,31 @@ fn a_connection_over_the_quota_of_its_address_is_closed() {
         Some(1e6),
     );
     assert!((0..20).all(|_| is_served()));
+    node.stop().unwrap();
+}
+
+#[test]
+fn each_user_has_a_share_of_the_default_quota_and_the_node_has_no_quota() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = sasl_node(dir.path(), &[]);
+    let own = node.own_login().unwrap();
+    let as_node = || {
+        connect(
+            own.address,
+            &credentials(PLAIN, &own.user, own.password.reveal()),
+        )
+        .unwrap()
+    };
+    let as_user = |user| connect(node.kafka_address, &credentials(PLAIN, user, "pw")).unwrap();
+    set_password(&node, "ada", "pw");
+    set_password(&node, "bob", "pw");
+    topic(&mut as_node(), "orders");
+    let mut wires = [as_user("ada"), as_user("bob"), as_user("ada")];
+    set_quota(&mut as_node(), "user", "producer_byte_rate", Some(1_000.0));
+    set_quota(&mut as_node(), "ip", "connection_creation_rate", Some(1.0));
+    let request = produce_request("orders", batch(&[0; 7_000]));
+    let is_throttled = |wire: &mut Wire| wire.ask(9, &request).throttle_time_ms > 0;
+    assert_eq!(wires.each_mut().map(is_throttled), [false, false, true]);
+    assert!((0..15).all(|_| !is_throttled(&mut as_node())));
     node.stop().unwrap();
 }

@@ -18,7 +18,7 @@ use mainstem_stdx::Secret;
 use crate::sasl::{PLAIN, SCRAM_256, SCRAM_512, connect, credentials, sasl_node, set_password};
 use crate::wire::{Wire, node};
 
-fn upsert(name: &str, hash: ScramHash, password: &str) -> ScramCredentialUpsertion {
+pub(crate) fn upsert(name: &str, hash: ScramHash, password: &str) -> ScramCredentialUpsertion {
     let salted = SaltedPassword::new(hash, &Secret::new(password), 4_096);
     ScramCredentialUpsertion {
         name: name.into(),
@@ -30,7 +30,7 @@ fn upsert(name: &str, hash: ScramHash, password: &str) -> ScramCredentialUpserti
 }
 
 /// Returns `NAME=CODE` for each user.
-fn alter(
+pub(crate) fn alter(
     wire: &mut Wire,
     deleted: &[(&str, i8)],
     upsertions: Vec<ScramCredentialUpsertion>,

@@ -39,7 +39,7 @@ pub use producer_ids::allocate_producer_ids;
 pub use quotas::alter_client_quotas;
 pub use reassign::{alter_partition_reassignments, elect_leaders};
 pub use update_features::update_features;
-pub use users::{UserChange, UserError, UserOutcomes, alter_users};
+pub use users::{UserError, UserOutcomes, alter_users};
 
 pub use crate::image::written_version;
 

@@ -17,14 +17,6 @@ use super::Decision;
 use crate::limits::{RECORDS_PER_REQUEST_MAX, SALT_BYTES_MAX, USER_NAME_BYTES_MAX};
 use crate::{MetadataImage, Users, credential_record};
 
-/// What a request did to a user's credential for one mechanism.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UserChange {
-    Created(ScramHash),
-    Replaced(ScramHash),
-    Deleted(ScramHash),
-}
-
 /// The texts are Apache Kafka's, where it has the error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UserError {
@@ -68,9 +60,9 @@ impl UserError {
 }
 
 /// The outcome for each user of a request.
-pub type UserOutcomes = BTreeMap<Str, Result<UserChange, UserError>>;
+pub type UserOutcomes = BTreeMap<Str, Result<(), UserError>>;
 
-type Decided = Result<(UserChange, MetadataRecord), UserError>;
+type Decided = Result<MetadataRecord, UserError>;
 
 pub fn alter_users(
     image: &MetadataImage,
@@ -89,14 +81,11 @@ pub fn alter_users(
         add(&deletion.name, &|| delete(image.users(), deletion));
     }
     for upsertion in &request.upsertions {
-        add(&upsertion.name, &|| upsert(image.users(), upsertion));
+        add(&upsertion.name, &|| upsert(upsertion));
     }
     let (mut records, mut response) = (Vec::new(), UserOutcomes::new());
     for (user, decided) in by_user {
-        let outcome = decided.map(|(change, record)| {
-            records.push(record);
-            change
-        });
+        let outcome = decided.map(|record| records.push(record));
         response.insert(user, outcome);
     }
     Decision { records, response }
@@ -110,10 +99,10 @@ fn delete(users: &Users, deletion: &ScramCredentialDeletion) -> Decided {
         name: deletion.name.clone(),
         mechanism: hash.code(),
     };
-    Ok((UserChange::Deleted(hash), record.into()))
+    Ok(record.into())
 }
 
-fn upsert(users: &Users, upsertion: &ScramCredentialUpsertion) -> Decided {
+fn upsert(upsertion: &ScramCredentialUpsertion) -> Decided {
     let hash = check(&upsertion.name, upsertion.mechanism)?;
     let iterations = match u32::try_from(upsertion.iterations).unwrap_or(0) {
         ..ITERATIONS_MIN => return Err(UserError::FewIterations),
@@ -135,12 +124,7 @@ fn upsert(users: &Users, upsertion: &ScramCredentialUpsertion) -> Decided {
         iterations,
         bytes: upsertion.salted_password.to_vec(),
     };
-    let change = match users.credential(&upsertion.name, hash) {
-        Some(_) => UserChange::Replaced(hash),
-        None => UserChange::Created(hash),
-    };
-    let record = credential_record(&upsertion.name, &salted.credential());
-    Ok((change, record))
+    Ok(credential_record(&upsertion.name, &salted.credential()))
 }
 
 fn check(user: &str, mechanism: i8) -> Result<ScramHash, UserError> {

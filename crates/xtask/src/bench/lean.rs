@@ -73,7 +73,11 @@ pub struct Target<'a> {
 /// A plaintext listener at this address.
 impl<'a, A: AsRef<str> + ?Sized> From<&'a A> for Target<'a> {
     fn from(address: &'a A) -> Self {
-        Self { address: address.as_ref(), tls: None, login: None }
+        Self {
+            address: address.as_ref(),
+            tls: None,
+            login: None,
+        }
     }
 }
 

@@ -214,7 +214,11 @@ impl Run {
         Self::start_with(beside, contenders, Node::start)
     }
 
-    fn start_with(beside: &Beside, contenders: &[Contender], start: impl Fn(Contender, PathBuf) -> Result<Node>) -> Result<Self> {
+    fn start_with(
+        beside: &Beside,
+        contenders: &[Contender],
+        start: impl Fn(Contender, PathBuf) -> Result<Node>,
+    ) -> Result<Self> {
         if let Some(built) = &beside.built {
             node::use_binary(built);
         }

@@ -84,7 +84,11 @@ impl Node {
     }
 
     /// The same, with settings that the contender doesn't have.
-    pub fn start_with(contender: Contender, dir: PathBuf, adjust: impl FnOnce(&mut Settings)) -> Result<Self> {
+    pub fn start_with(
+        contender: Contender,
+        dir: PathBuf,
+        adjust: impl FnOnce(&mut Settings),
+    ) -> Result<Self> {
         std::fs::create_dir_all(&dir)?;
         let mut settings = Settings::of(Profile::Dist);
         settings.heap = &["-Xms1g", "-Xmx1g", "-XX:+UseG1GC"];

@@ -41,11 +41,20 @@ const CONTENDERS: &[Contender] = &[
 
 const SCRAM_MODULE: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
 const PROPERTIES: &[(&str, &str)] = &[
-    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+    (
+        "authorizer.class.name",
+        "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    ),
     ("super.users", "User:ANONYMOUS"),
     ("sasl.enabled.mechanisms", accounts::MECHANISM),
-    ("listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config", SCRAM_MODULE),
-    ("listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config", SCRAM_MODULE),
+    (
+        "listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config",
+        SCRAM_MODULE,
+    ),
+    (
+        "listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config",
+        SCRAM_MODULE,
+    ),
     ("ssl.keystore.type", "PEM"),
 ];
 /// The listeners besides PLAINTEXT.
@@ -72,8 +81,13 @@ pub(super) fn run(beside: &Beside) -> Result<Run> {
     let dir = TempDir::new("certificate")?;
     let keystore = dir.path().join("node.pem");
     let tls = certificate(&keystore)?;
-    let mut run = Run::start_with(beside, CONTENDERS, |contender, dir| start(contender, dir, &keystore))?;
-    let round = Round { tls, share: run.bytes(1.0) };
+    let mut run = Run::start_with(beside, CONTENDERS, |contender, dir| {
+        start(contender, dir, &keystore)
+    })?;
+    let round = Round {
+        tls,
+        share: run.bytes(1.0),
+    };
     for node in run.nodes.iter_mut().filter(|_| !beside.quick) {
         let began = Instant::now();
         eprintln!("warming up {}", node.contender.name);
@@ -94,12 +108,16 @@ pub(super) fn run(beside: &Beside) -> Result<Run> {
 /// Writes a P-256 key and its certificate. Returns the settings of a client that trusts it, and never resumes a session.
 fn certificate(keystore: &Path) -> Result<Arc<ClientConfig>> {
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
-    std::fs::write(keystore, made.signing_key.serialize_pem() + &made.cert.pem())?;
+    std::fs::write(
+        keystore,
+        made.signing_key.serialize_pem() + &made.cert.pem(),
+    )?;
     let mut roots = RootCertStore::empty();
     roots.add(made.cert.der().clone())?;
     // Both systems get the same work: TLS 1.3 with X25519 and AES-256-GCM.
     let mut provider = rustls::crypto::aws_lc_rs::default_provider();
-    provider.cipher_suites = vec![rustls::crypto::aws_lc_rs::cipher_suite::TLS13_AES_256_GCM_SHA384];
+    provider.cipher_suites =
+        vec![rustls::crypto::aws_lc_rs::cipher_suite::TLS13_AES_256_GCM_SHA384];
     provider.kx_groups = vec![rustls::crypto::aws_lc_rs::kx_group::X25519];
     let builder = ClientConfig::builder_with_provider(Arc::new(provider));
     let builder = builder.with_protocol_versions(&[&rustls::version::TLS13])?;
@@ -114,7 +132,10 @@ fn start(contender: Contender, dir: PathBuf, keystore: &Path) -> Result<Node> {
     let node = Node::start_with(contender, dir, |settings| {
         settings.listeners = listeners;
         settings.properties.extend(owned(PROPERTIES));
-        settings.properties.push(("ssl.keystore.location".to_owned(), keystore.display().to_string()));
+        settings.properties.push((
+            "ssl.keystore.location".to_owned(),
+            keystore.display().to_string(),
+        ));
     })?;
     let mut admin = Connection::open(&node.system.bootstrap())?;
     add_acls(&mut admin)?;
@@ -128,43 +149,101 @@ impl Round {
         let [ssl, sasl, sasl_ssl] = LISTENERS.map(|name| node.system.address_of(name));
         let (ssl, sasl, sasl_ssl) = (ssl?, sasl?, sasl_ssl?);
         let (tls, login) = (Some(&self.tls), Some(log_in as lean::Login));
-        let encrypted = Target { address: &ssl, tls, login: None };
+        let encrypted = Target {
+            address: &ssl,
+            tls,
+            login: None,
+        };
         let ways = [
             ("plaintext".to_owned(), Target::from(&plain)),
             ("TLS".to_owned(), encrypted),
-            (format!("{ACLS} ACLs"), Target { address: &sasl, tls: None, login }),
+            (
+                format!("{ACLS} ACLs"),
+                Target {
+                    address: &sasl,
+                    tls: None,
+                    login,
+                },
+            ),
         ];
         for (way, target) in ways {
             self.records(node, report, &way, target)?;
         }
         self.connections(node, report, "TLS handshakes", encrypted)?;
-        self.connections(node, report, "TLS handshakes with a SCRAM login", Target { address: &sasl_ssl, tls, login })
+        self.connections(
+            node,
+            report,
+            "TLS handshakes with a SCRAM login",
+            Target {
+                address: &sasl_ssl,
+                tls,
+                login,
+            },
+        )
     }
 
-    fn records(&self, node: &mut Node, report: &mut Report, way: &str, target: Target<'_>) -> Result<()> {
-        let (topic, name) = (node.create_topic(LARGE.partitions, &[])?, node.contender.name);
+    fn records(
+        &self,
+        node: &mut Node,
+        report: &mut Report,
+        way: &str,
+        target: Target<'_>,
+    ) -> Result<()> {
+        let (topic, name) = (
+            node.create_topic(LARGE.partitions, &[])?,
+            node.contender.name,
+        );
         lean::wait_until_led(&node.system.bootstrap(), &topic, LARGE.partitions)?;
-        let load = |shape: Shape, bytes: f64| Load { target, topic: &topic, shape, requests: shape.requests(bytes * self.share) };
+        let load = |shape: Shape, bytes: f64| Load {
+            target,
+            topic: &topic,
+            shape,
+            requests: shape.requests(bytes * self.share),
+        };
         let mut note = |what: &str, unit, usage: super::node::Usage, count: f64| {
             let row = (&*format!("{way}: {what}"), unit);
             report.note_cpu(row, name, (usage.user / count, usage.system / count));
         };
         let large = load(LARGE, LARGE_BYTES);
         let (usage, written) = node.measure(|| lean::produce(large))?;
-        note("128 KiB batches in", "CPU-s/GB", usage, written.bytes as f64 / 1e9);
+        note(
+            "128 KiB batches in",
+            "CPU-s/GB",
+            usage,
+            written.bytes as f64 / 1e9,
+        );
         let (usage, read) = node.measure(|| lean::fetch(large, written.bytes))?;
-        note("1 MiB fetches out", "CPU-s/GB", usage, read.bytes as f64 / 1e9);
+        note(
+            "1 MiB fetches out",
+            "CPU-s/GB",
+            usage,
+            read.bytes as f64 / 1e9,
+        );
         let single = load(SINGLE, REQUESTS * SINGLE.value_bytes as f64);
         let (usage, sent) = node.measure(|| lean::produce(single))?;
-        note("requests with one 1 KB record", "CPU-µs each", usage, sent.latencies.len() as f64 / 1e6);
+        note(
+            "requests with one 1 KB record",
+            "CPU-µs each",
+            usage,
+            sent.latencies.len() as f64 / 1e6,
+        );
         Ok(())
     }
 
     /// Each connection sends one request, so the node has finished its handshake.
-    fn connections(&self, node: &mut Node, report: &mut Report, what: &str, target: Target<'_>) -> Result<()> {
+    fn connections(
+        &self,
+        node: &mut Node,
+        report: &mut Report,
+        what: &str,
+        target: Target<'_>,
+    ) -> Result<()> {
         let request = wire::api_versions();
         let connect = |_| {
-            let (mut outcome, deadline) = (Outcome::default(), Instant::now() + CONNECTING.mul_f64(self.share));
+            let (mut outcome, deadline) = (
+                Outcome::default(),
+                Instant::now() + CONNECTING.mul_f64(self.share),
+            );
             while Instant::now() < deadline {
                 let began = Instant::now();
                 Connection::open(target)?.ask(&request)?;
@@ -174,7 +253,11 @@ impl Round {
         };
         let (usage, outcome) = node.measure(|| lean::on_each(CONNECTING_THREADS, connect))?;
         let (name, count) = (node.contender.name, outcome.latencies.len() as f64);
-        report.note_cpu((what, "CPU-µs each"), name, (usage.user * 1e6 / count, usage.system * 1e6 / count));
+        report.note_cpu(
+            (what, "CPU-µs each"),
+            name,
+            (usage.user * 1e6 / count, usage.system * 1e6 / count),
+        );
         report.note_rate((what, "per second"), name, count / outcome.seconds);
         Ok(())
     }

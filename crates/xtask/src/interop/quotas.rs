@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
-use super::programs::{Program, class_path};
+use super::programs::{Program, tool};
 use super::systems::{Profile, Settings, System, TempDir, Which};
 
 /// The name in the client's metrics, the key, and the quota in bytes per second.
@@ -29,12 +29,19 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
     let values = QUOTAS.map(|(_, key, quota)| format!("{key}={quota:.1}"));
     output(configs(&system)?.args(["--alter", "--add-config", &values.join(",")]))?;
     let described = output(configs(&system)?.arg("--describe"))?;
-    ensure!(values.iter().all(|value| described.contains(value)), "kafka-configs printed: {described}");
+    ensure!(
+        values.iter().all(|value| described.contains(value)),
+        "kafka-configs printed: {described}"
+    );
     let printed = output(&mut Program::Quotas.command(&system.bootstrap())?)?;
     for (name, key, quota) in QUOTAS {
-        let (rate, throttle_ms) = figures(&printed, name).with_context(|| format!("no rate for {name} in: {printed}"))?;
+        let (rate, throttle_ms) =
+            figures(&printed, name).with_context(|| format!("no rate for {name} in: {printed}"))?;
         println!("  {key}={quota}: {rate} bytes per second, throttled for up to {throttle_ms} ms");
-        ensure!((rate / quota - 1.0).abs() <= TOLERANCE, "the rate is too far from the quota");
+        ensure!(
+            (rate / quota - 1.0).abs() <= TOLERANCE,
+            "the rate is too far from the quota"
+        );
         ensure!(throttle_ms > 0.0, "the client's metrics show no throttling");
     }
     system.stop()
@@ -42,22 +49,27 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
 
 /// kafka-configs for the limited client.
 fn configs(system: &System) -> Result<Command> {
-    let mut command = Command::new("java");
-    command.args(["-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", &class_path()?, "kafka.admin.ConfigCommand"]);
-    command.args(["--bootstrap-server", &system.bootstrap()]).args(ENTITY);
+    let mut command = tool("ConfigCommand", "--bootstrap-server")?;
+    command.arg(system.bootstrap()).args(ENTITY);
     Ok(command)
 }
 
 fn output(command: &mut Command) -> Result<String> {
     let output = command.stderr(Stdio::inherit()).output()?;
-    ensure!(output.status.success(), "{command:?} failed: {}", output.status);
+    ensure!(
+        output.status.success(),
+        "{command:?} failed: {}",
+        output.status
+    );
     Ok(String::from_utf8(output.stdout)?)
 }
 
 /// The numbers in a line like `RATE fetch 298000 412.0`.
 fn figures(printed: &str, name: &str) -> Option<(f64, f64)> {
     let prefix = format!("RATE {name} ");
-    let line = printed.lines().find_map(|line| line.strip_prefix(&prefix))?;
+    let line = printed
+        .lines()
+        .find_map(|line| line.strip_prefix(&prefix))?;
     let (rate, throttle_ms) = line.split_once(' ')?;
     Some((rate.parse().ok()?, throttle_ms.parse().ok()?))
 }

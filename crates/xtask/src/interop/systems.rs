@@ -78,7 +78,9 @@ impl Settings {
 
     /// The value of `listeners`, without the controller's.
     fn client_listeners(&self, port: u16) -> String {
-        let all = [("PLAINTEXT", port)].into_iter().chain(self.listeners.clone());
+        let all = [("PLAINTEXT", port)]
+            .into_iter()
+            .chain(self.listeners.clone());
         let all = all.map(|(name, port)| format!("{name}://127.0.0.1:{port}"));
         all.collect::<Vec<_>>().join(",")
     }
@@ -182,7 +184,10 @@ fn spawn(which: Which, dir: &Path, settings: &Settings, port: u16) -> Result<Chi
                 "127.0.0.1:0",
             ]);
             if !settings.listeners.is_empty() {
-                command.args(["-o", &format!("listeners={}", settings.client_listeners(port))]);
+                command.args([
+                    "-o",
+                    &format!("listeners={}", settings.client_listeners(port)),
+                ]);
             }
             for (key, value) in &settings.properties {
                 command.arg("-o").arg(format!("{key}={value}"));
@@ -352,7 +357,9 @@ impl System {
     /// The address of one of [`Settings::listeners`].
     pub fn address_of(&self, listener: &str) -> Result<String> {
         let mut listeners = self.settings.listeners.iter();
-        let (_, port) = listeners.find(|(name, _)| *name == listener).context("no such listener")?;
+        let (_, port) = listeners
+            .find(|(name, _)| *name == listener)
+            .context("no such listener")?;
         Ok(format!("127.0.0.1:{port}"))
     }
 

@@ -27,7 +27,13 @@ const ITERATIONS: NonZeroU32 = NonZeroU32::new(4_096).expect("it isn't zero");
 /// Computed once, so that the client isn't the bottleneck of logins.
 static SALTED_PASSWORD: LazyLock<[u8; 64]> = LazyLock::new(|| {
     let mut salted = [0; 64];
-    pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA512, ITERATIONS, SALT, b"password", &mut salted);
+    pbkdf2::derive(
+        pbkdf2::PBKDF2_HMAC_SHA512,
+        ITERATIONS,
+        SALT,
+        b"password",
+        &mut salted,
+    );
     salted
 });
 
@@ -82,7 +88,10 @@ pub(super) fn add_user(admin: &mut Connection) -> Result<()> {
     let mut cursor = Cursor(&response);
     cursor.skip(4 + 1 + 4 + 1 + 1 + USER.len())?;
     let code = cursor.short()?;
-    ensure!(code == 0, "AlterUserScramCredentials failed with error {code}");
+    ensure!(
+        code == 0,
+        "AlterUserScramCredentials failed with error {code}"
+    );
     Ok(())
 }
 
@@ -91,15 +100,22 @@ pub(super) fn log_in(connection: &mut Connection) -> Result<()> {
     connection.ask(&frame(SASL_HANDSHAKE, |frame| string(frame, MECHANISM)))?;
     let first = format!("n={USER},r=nonce");
     let challenge = authenticate(connection, &format!("n,,{first}"))?;
-    let (nonce, _) = challenge.split_once(',').context("a challenge begins with its nonce")?;
+    let (nonce, _) = challenge
+        .split_once(',')
+        .context("a challenge begins with its nonce")?;
     let last = format!("c=biws,{nonce}");
-    let sign = |key: &[u8], text: &str| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA512, key), text.as_bytes());
+    let sign = |key: &[u8], text: &str| {
+        hmac::sign(&hmac::Key::new(hmac::HMAC_SHA512, key), text.as_bytes())
+    };
     let client_key = sign(&*SALTED_PASSWORD, "Client Key");
     let stored_key = digest::digest(&digest::SHA512, client_key.as_ref());
     let signature = sign(stored_key.as_ref(), &format!("{first},{challenge},{last}"));
     let pairs = client_key.as_ref().iter().zip(signature.as_ref());
     let proof: Vec<u8> = pairs.map(|(key, signature)| key ^ signature).collect();
-    authenticate(connection, &format!("{last},p={}", BASE64_STANDARD.encode(proof)))?;
+    authenticate(
+        connection,
+        &format!("{last},p={}", BASE64_STANDARD.encode(proof)),
+    )?;
     Ok(())
 }
 
@@ -114,6 +130,9 @@ fn authenticate(connection: &mut Connection, token: &str) -> Result<String> {
     ensure!(code == 0, "the login failed with error {code}");
     cursor.skip(usize::try_from(message_bytes).unwrap_or(0))?;
     let length = usize::try_from(cursor.int()?)?;
-    let token = cursor.0.get(..length).context("the response is too short")?;
+    let token = cursor
+        .0
+        .get(..length)
+        .context("the response is too short")?;
     Ok(String::from_utf8(token.to_vec())?)
 }
