@@ -19,6 +19,7 @@ mod judges;
 mod tidy;
 
 use std::path::PathBuf;
+use std::process::Command;
 
 use anyhow::Result;
 use clap::Parser;
@@ -67,4 +68,17 @@ fn root() -> PathBuf {
     path.pop();
     path.pop();
     path
+}
+
+/// Cargo, without the variables that `cargo run` has set for this program. Ring's build script watches them, so Cargo would rebuild ring and
+/// everything above it.
+fn cargo() -> Command {
+    let mut cargo = Command::new("cargo");
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            cargo.env_remove(&name);
+        }
+    }
+    cargo
 }

@@ -61,7 +61,7 @@ pub fn binary() -> Result<&'static Path> {
     if let Some(built) = BUILT.get() {
         return Ok(built);
     }
-    let mut build = Command::new("cargo");
+    let mut build = crate::cargo();
     build
         .args(["build", "--quiet", "--profile", "dist"])
         .args(["--package", "mainstem", "--no-default-features"])

@@ -18,7 +18,7 @@ const JUDGE: &str = "interop/java-oracle/CodecOracle.java";
 /// Writes claims about every message and checks them.
 pub fn run(root: &Path, libs: &Path) -> Result<()> {
     let claims = cache_dir()?.join("codec-claims.txt");
-    let status = Command::new("cargo")
+    let status = crate::cargo()
         .args([
             "test",
             "-q",

@@ -215,7 +215,7 @@ impl Program {
 pub fn example(name: &str) -> Result<Command> {
     let example = ["--example", name];
     must(
-        Command::new("cargo")
+        crate::cargo()
             .args(["build", "--quiet", "--release"])
             .args(example)
             .current_dir(crate::root()),

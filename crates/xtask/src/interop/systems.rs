@@ -149,7 +149,7 @@ fn build(profile: Profile) -> Result<PathBuf> {
         Profile::Release => ("release", "release"),
         Profile::Dist => ("dist", "dist"),
     };
-    let mut build = Command::new("cargo");
+    let mut build = crate::cargo();
     build
         .args(["build", "--quiet", "--bin", "mainstem"])
         .args(["--profile", name])
