@@ -70,12 +70,7 @@ impl NodeConfig {
     /// Whether clients can be told apart or refused: by SASL, by certificates, or by ACLs. Then every product demands a login.
     pub fn has_logins(&self) -> bool {
         let listeners = self.listeners().unwrap_or_default();
-        self.has_authorizer() || listeners.iter().any(Listener::has_logins)
-    }
-
-    pub(crate) fn has_authorizer(&self) -> bool {
-        let class = self.properties.given("authorizer.class.name");
-        class.is_some_and(|class| !class.trim().is_empty())
+        self.properties.has_authorizer() || listeners.iter().any(Listener::has_logins)
     }
 
     /// A node for tests, on a free port of the loopback address.

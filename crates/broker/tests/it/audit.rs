@@ -45,7 +45,7 @@ fn audited(dir: &Path, options: &[&str]) -> RunningNode {
 }
 
 /// The events in a partition of the audit topic. Waits until there is one.
-fn events(wire: &mut Wire, partition: i32) -> Vec<Value> {
+pub(crate) fn events(wire: &mut Wire, partition: i32) -> Vec<Value> {
     let mut request = fetch_request(0, 10_000);
     request.max_bytes = i32::MAX;
     request.topics[0].topic = Str::from(AUDIT_TOPIC);

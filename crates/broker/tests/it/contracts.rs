@@ -21,7 +21,7 @@ use super::wire::{Wire, batch, code, produce, topic};
 const LETTERS: &str = "dlq.contract.orders";
 
 #[derive(Debug, Default)]
-struct Checker {
+pub(crate) struct Checker {
     has_caught_up: AtomicBool,
 }
 

@@ -40,6 +40,7 @@ mod metrics;
 #[path = "../../../protocol/tests/it/mutate.rs"]
 mod mutate;
 mod mutations;
+mod permissions;
 mod power_failure;
 mod properties;
 mod quotas;

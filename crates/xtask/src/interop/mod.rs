@@ -13,6 +13,7 @@ mod duckdb;
 mod dump;
 pub mod flink;
 mod kills;
+mod permissions;
 mod postgres;
 mod programs;
 mod quotas;
@@ -32,6 +33,7 @@ use clap::ValueEnum;
 
 pub use cli::Mainstem;
 pub use deadline::Deadline;
+pub use permissions::AUTHORIZER;
 use programs::Program;
 pub use programs::{class_path, must, python, python_with, target_dir};
 pub use systems::{Profile, Settings, System, TempDir, Which, binary, free_port};
@@ -84,6 +86,7 @@ fn scenario(program: Program) -> Option<Scenario> {
         Program::Copier => Some(copier::run),
         Program::Duckdb => Some(duckdb::run),
         Program::Flink => Some(flink::run),
+        Program::Permissions => Some(permissions::run),
         Program::Postgres => Some(postgres::run),
         Program::Quotas => Some(quotas::run),
         Program::Streams => Some(streams::run),

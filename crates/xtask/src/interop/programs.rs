@@ -52,6 +52,8 @@ pub enum Program {
     Flink,
     /// The demo on three brokers of Apache Kafka, while one is killed.
     Brokers,
+    /// The permission table of the broker's tests.
+    Permissions,
 }
 
 /// Runs a command. Returns an error if it fails.
@@ -156,6 +158,7 @@ impl Program {
             Self::Postgres => "postgres",
             Self::Flink => "flink",
             Self::Brokers => "brokers",
+            Self::Permissions => "permissions",
         }
     }
 
@@ -192,7 +195,7 @@ impl Program {
             }
             Self::Kafkajs | Self::Platformatic => node(self)?,
             Self::MainstemClient => example("interop")?,
-            Self::Postgres | Self::Flink | Self::Brokers => {
+            Self::Postgres | Self::Flink | Self::Brokers | Self::Permissions => {
                 bail!("{} isn't a Kafka client", self.name())
             }
             Self::Compaction => tool("LogCompactionTester", "--bootstrap-server")?,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-use crate::interop::{Deadline, Profile, Settings, System, TempDir, Which};
+use crate::interop::{AUTHORIZER, Deadline, Profile, Settings, System, TempDir, Which};
 
 /// Settings that the suites of clients expect from a test cluster.
 const PROPERTIES: &[(&str, &str)] = &[
@@ -61,7 +61,7 @@ impl Place {
     /// Starts a node with the settings that the suites of clients expect.
     pub fn node(&self) -> Result<Node> {
         let dir = TempDir::new("judges")?;
-        let properties = PROPERTIES.iter();
+        let properties = PROPERTIES.iter().chain(&AUTHORIZER);
         let settings = Settings {
             properties: properties
                 .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))

@@ -9,6 +9,7 @@ import java.net.Socket;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -16,6 +17,7 @@ import java.util.Properties;
 import java.util.Set;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
+import java.util.stream.Collectors;
 
 import kafka.server.ControllerServer;
 import kafka.server.KafkaBroker;
@@ -23,12 +25,19 @@ import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.GroupProtocol;
 import org.apache.kafka.common.Uuid;
+import org.apache.kafka.common.acl.AccessControlEntry;
+import org.apache.kafka.common.acl.AclBinding;
+import org.apache.kafka.common.acl.AclBindingFilter;
 import org.apache.kafka.common.errors.UnknownTopicOrPartitionException;
 import org.apache.kafka.common.network.ListenerName;
+import org.apache.kafka.common.security.auth.SecurityProtocol;
+import org.apache.kafka.common.security.plain.PlainLoginModule;
 import org.apache.kafka.common.test.ClusterInstance;
+import org.apache.kafka.common.test.JaasUtils;
 import org.apache.kafka.common.test.api.ClusterConfig;
 import org.apache.kafka.common.test.api.Type;
 import org.apache.kafka.common.utils.Utils;
+import org.apache.kafka.metadata.authorizer.StandardAuthorizer;
 import org.apache.kafka.server.fault.FaultHandlerException;
 import org.apache.kafka.test.TestUtils;
 
@@ -90,10 +99,13 @@ public final class OneNode implements ClusterInstance {
         values.replaceAll((name, value) -> name.toString().matches(".*(replication\\.factor|min\\.isr|min\\.insync\\.replicas)") ? "1" : value);
         values.put("process.roles", "broker,controller");
         values.put("node.id", "0");
-        values.put("listeners", "PLAINTEXT://localhost:" + port + ",CONTROLLER://localhost:" + controllerPort);
+        values.put("listeners", protocol() + "://localhost:" + port + ",CONTROLLER://localhost:" + controllerPort);
         values.put("controller.listener.names", "CONTROLLER");
         values.put("controller.quorum.voters", "0@localhost:" + controllerPort);
         values.put("log.dirs", directory.resolve("data").toString());
+        if (config.brokerSecurityProtocol() == SecurityProtocol.SASL_PLAINTEXT) {
+            addLogins(values);
+        }
         try (var writer = Files.newBufferedWriter(properties())) {
             values.store(writer, null);
         }
@@ -105,6 +117,26 @@ public final class OneNode implements ClusterInstance {
         if (status != 0) {
             throw new IllegalStateException("formatting failed: " + log());
         }
+    }
+
+    private String protocol() {
+        return config.brokerSecurityProtocol().name;
+    }
+
+    /** The users and the authorizer that tests with SASL expect. */
+    private void addLogins(Properties values) {
+        String admin = JaasUtils.KAFKA_PLAIN_ADMIN;
+        String password = JaasUtils.KAFKA_PLAIN_ADMIN_PASSWORD;
+        values.put("listener.name.sasl_plaintext.plain.sasl.jaas.config", String.format(
+            "%s required username=\"%s\" password=\"%s\" user_%s=\"%s\" user_%s=\"%s\";", PlainLoginModule.class.getName(),
+            admin, password, admin, password, JaasUtils.KAFKA_PLAIN_USER1, JaasUtils.KAFKA_PLAIN_USER1_PASSWORD));
+        values.put("listener.security.protocol.map", "SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT");
+        values.put("inter.broker.listener.name", protocol());
+        values.put("sasl.enabled.mechanisms", "PLAIN");
+        values.put("sasl.mechanism.inter.broker.protocol", "PLAIN");
+        values.put("authorizer.class.name", StandardAuthorizer.class.getName());
+        // The controller's listener has no login.
+        values.put("super.users", "User:ANONYMOUS;User:" + admin);
     }
 
     private Path properties() {
@@ -217,7 +249,7 @@ public final class OneNode implements ClusterInstance {
 
     @Override
     public ListenerName clientListener() {
-        return new ListenerName("PLAINTEXT");
+        return new ListenerName(protocol());
     }
 
     @Override
@@ -322,6 +354,16 @@ public final class OneNode implements ClusterInstance {
                 return 0;
             }
             throw e;
+        }
+    }
+
+    @Override
+    public void waitAcls(AclBindingFilter filter, Collection<AccessControlEntry> entries) throws InterruptedException {
+        try (Admin admin = admin()) {
+            TestUtils.waitForCondition(() -> {
+                var acls = admin.describeAcls(filter).values().get().stream();
+                return acls.map(AclBinding::entry).collect(Collectors.toSet()).equals(Set.copyOf(entries));
+            }, WAIT_MS, 20, () -> "the ACLs are " + entries);
         }
     }
 

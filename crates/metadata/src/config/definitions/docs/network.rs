@@ -16,7 +16,7 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     honoured("controller.quota.window.num", "Number of samples used to throttle topic changes."),
     honoured("controller.quota.window.size.seconds", "Length of a sample used to throttle topic changes, in seconds."),
     not_yet("delete.records.purgatory.purge.interval.requests", PARKED, "Number of completed DeleteRecords requests that can stay in memory before they are purged."),
-    not_yet("early.start.listeners", "authorization is not supported", "Listeners that accept connections before the authorizer is ready."),
+    not_yet("early.start.listeners", "listeners open only after the ACLs are loaded", "Listeners that accept connections before the authorizer is ready."),
     honoured("fetch.max.bytes", "Maximum size of a Fetch response, in bytes. At least 1024."),
     not_yet("fetch.purgatory.purge.interval.requests", PARKED, "Number of completed Fetch requests that can stay in memory before they are purged."),
     honoured("listener.security.protocol.map", "Security protocol of each listener, as a list of `NAME:PROTOCOL`."),
