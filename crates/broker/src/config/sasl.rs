@@ -15,7 +15,6 @@ const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const DEFAULT_MECHANISMS: &str = "SCRAM-SHA-256,SCRAM-SHA-512";
 const JAAS: &str = "sasl.jaas.config";
 const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
-const HANDLER: &str = "sasl.server.callback.handler.class";
 
 #[derive(Debug)]
 pub(crate) struct SaslSettings {
@@ -48,10 +47,6 @@ pub enum SaslError {
     Jaas(#[from] JaasError),
     #[error("the login module must be {PLAIN_MODULE}")]
     Module,
-    #[error(
-        "Java plug-ins aren't supported; remove it, and create the users with `mainstem user create`"
-    )]
-    Handler,
 }
 
 impl SaslSettings {
@@ -72,12 +67,6 @@ impl SaslSettings {
     fn read(source: &Source<'_>) -> Result<Self, PropertyError> {
         let mut settings = Self::offering(Vec::new());
         for mechanism in source.mechanisms()? {
-            if source
-                .of_mechanism(mechanism, HANDLER)
-                .is_some_and(|class| !class.is_empty())
-            {
-                return Err(invalid(HANDLER, SaslError::Handler));
-            }
             if let Some(module) = source
                 .jaas(mechanism)?
                 .filter(|_| mechanism == Mechanism::Plain)

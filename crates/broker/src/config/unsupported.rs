@@ -26,6 +26,7 @@ const PER_LISTENER: [&str; 4] = [
     "connections.max.reauth.ms",
     "connection.failed.authentication.delay.ms",
 ];
+const LOGIN_HANDLER: &str = "sasl.server.callback.handler.class";
 const PRINCIPAL_BUILDER: &str = "principal.builder.class";
 
 /// Rejects properties that must not be ignored.
@@ -47,6 +48,10 @@ pub(super) fn refuse(properties: &Properties) -> Result<(), PropertyError> {
             .is_some_and(|row| row.name == PRINCIPAL_BUILDER && row.default != Some(value))
         {
             let why = "Java plug-ins aren't supported, so principals would differ; use ssl.principal.mapping.rules";
+            return refuse(name, why.to_owned());
+        }
+        if definition(name).is_some_and(|row| row.name == LOGIN_HANDLER) && !value.is_empty() {
+            let why = "Java plug-ins aren't supported, so other users could log in; use mainstem user create";
             return refuse(name, why.to_owned());
         }
     }

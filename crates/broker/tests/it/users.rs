@@ -3,6 +3,7 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use mainstem_access::{Caller, Operation, Resource};
 use mainstem_broker::disk::RealDisk;
 use mainstem_broker::{NewNode, format};
 use mainstem_protocol::ErrorCode::{self, SaslAuthenticationFailed};
@@ -233,5 +234,79 @@ async fn the_authority_checks_current_passwords() {
     assert!(!authority.is_current(&login));
     assert_eq!(authority.log_in("alice", &old).await, None);
     assert!(authority.log_in("alice", &new).await.is_some());
+    node.stop().unwrap();
+}
+
+#[test]
+fn logins_and_changes_of_users_are_audited_without_secrets() {
+    let dir = tempfile::tempdir().unwrap();
+    let first = sasl_node(dir.path(), &["audit.enable=true"]);
+    set_password(&first, "alice", "s3cret");
+    let open = |user| connect(first.kafka_address, &credentials(PLAIN, user, "s3cret"));
+    assert!(open("eve\nERROR").is_err());
+    let mut wire = open("alice").unwrap();
+    for _ in 0..2 {
+        alter(
+            &mut wire,
+            &[],
+            vec![upsert("bob", ScramHash::Sha256, "s3cret")],
+        );
+    }
+    alter(&mut wire, &[("bob", 1)], vec![]);
+    first.stop().unwrap();
+    let node = node(dir.path());
+    let events = [0, 1, 2]
+        .map(|lane| crate::audit::events(&mut Wire::to(&node), lane))
+        .concat();
+    assert!(!format!("{events:?}").contains("s3cret"));
+    let line = |event: &serde_json::Value| {
+        let fields = [&event["type"], &event["data"]["principal"]];
+        fields.map(|field| field.as_str().unwrap()).join(" ")
+    };
+    let mut lines: Vec<String> = events.iter().map(line).collect();
+    lines.sort();
+    let expected = [
+        "mainstem.login User:alice",
+        "mainstem.login.failed User:eve\nERROR",
+        "mainstem.user.create Mainstem:node",
+        "mainstem.user.create Mainstem:node",
+        "mainstem.user.create User:alice",
+        "mainstem.user.delete User:alice",
+        "mainstem.user.password User:alice",
+    ];
+    assert_eq!(lines, expected);
+    node.stop().unwrap();
+}
+
+#[test]
+fn a_product_that_acts_as_a_caller_has_only_that_callers_permissions() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = [
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users=User:admin",
+    ];
+    let node = sasl_node(dir.path(), &options);
+    let (own, authority) = (node.own_login().unwrap(), node.authority().unwrap());
+    for (act_as, code) in [
+        (None, 0),
+        (Some("User:admin@10.0.0.5"), 0),
+        (Some("User:eve@::1"), 31),
+    ] {
+        let credentials = Credentials {
+            act_as: act_as.map(str::to_owned),
+            ..credentials(PLAIN, &own.user, own.password.reveal())
+        };
+        let mut wire = connect(own.address, &credentials).unwrap();
+        let all = DescribeUserScramCredentialsRequest { users: None };
+        assert_eq!(wire.ask(0, &all).error_code, code);
+        let new = vec![upsert("bob", ScramHash::Sha256, "pw")];
+        assert_eq!(alter(&mut wire, &[], new), format!("bob={code}"));
+        if let Some(caller) = act_as.and_then(Caller::parse) {
+            assert_eq!(
+                authority.allows(&caller, Operation::Alter, Resource::CLUSTER),
+                code == 0
+            );
+        }
+    }
     node.stop().unwrap();
 }

@@ -117,6 +117,25 @@ fn options_of_apache_kafka_are_accepted_or_rejected() {
     );
     check("-f group.version=1", 2, "group.version=1 isn't supported");
     check("-f metadata.version", 2, "is not NAME=LEVEL");
+    check("-S SCRAM-SHA-256=[name=a,password=b]", 0, "formatted");
+    check("-S SCRAM-SHA-256=[name=a,password=b,c]", 2, "part 3");
+}
+
+#[test]
+fn users_come_from_a_windows_file_and_a_dump_hides_their_keys() {
+    let dir = tempfile::tempdir().unwrap();
+    let (users, data) = (dir.path().join("users"), dir.path().join("data"));
+    let lines = "SCRAM-SHA-256=[name=ada,password=pw,salt=cGVwcGVy]\r\n\r\nSCRAM-SHA-512=[name=bob,password=pw]\r\n";
+    std::fs::write(&users, lines).unwrap();
+    let done = storage(&data, &format!("format --add-scram @{}", users.display()));
+    assert_eq!(done.code, Some(0), "{done:?}");
+    let first = data.join("__cluster_metadata-0/00000000000000000000-0000000000.checkpoint");
+    let mut dump = Command::new(BINARY);
+    dump.args(["log", "dump", "--deep"]).arg(first);
+    let shown = run(dump, "").out;
+    assert!(shown.contains("ada") && shown.contains("bob"), "{shown}");
+    assert_eq!(shown.matches("[hidden]").count(), 6, "{shown}");
+    assert!(!shown.contains("pepper"), "{shown}");
 }
 
 #[test]

@@ -13,6 +13,7 @@ mod duckdb;
 mod dump;
 pub mod flink;
 mod kills;
+mod logins;
 mod permissions;
 mod postgres;
 mod programs;
@@ -86,6 +87,7 @@ fn scenario(program: Program) -> Option<Scenario> {
         Program::Copier => Some(copier::run),
         Program::Duckdb => Some(duckdb::run),
         Program::Flink => Some(flink::run),
+        Program::Logins => Some(logins::run),
         Program::Permissions => Some(permissions::run),
         Program::Postgres => Some(postgres::run),
         Program::Quotas => Some(quotas::run),

@@ -44,6 +44,8 @@ pub enum Program {
     Verify,
     /// Mainstem and Apache Kafka take over each other's data directory.
     Swap,
+    /// Logins with SCRAM and PLAIN, by every client.
+    Logins,
     /// Apache Kafka's command line tools.
     Tools,
     /// The sink for PostgreSQL, with a real server.
@@ -154,6 +156,7 @@ impl Program {
             Self::Quotas => "quotas",
             Self::Verify => "verify",
             Self::Swap => "swap",
+            Self::Logins => "logins",
             Self::Tools => "tools",
             Self::Postgres => "postgres",
             Self::Flink => "flink",
@@ -181,19 +184,9 @@ impl Program {
                 command.arg(self.folder().join("interop.py"));
                 command
             }
-            Self::FranzGo => {
-                let built = cache_dir()?.join("interop-franz-go");
-                must(
-                    Command::new("go")
-                        .arg("build")
-                        .arg("-o")
-                        .arg(&built)
-                        .arg(".")
-                        .current_dir(self.folder()),
-                )?;
-                Command::new(built)
-            }
-            Self::Kafkajs | Self::Platformatic => node(self)?,
+            Self::FranzGo => go(self, ".")?,
+            Self::Kafkajs | Self::Platformatic => node(self, "interop.mjs")?,
+            Self::Logins => bail!("logins runs several clients"),
             Self::MainstemClient => example("interop")?,
             Self::Postgres | Self::Flink | Self::Brokers | Self::Permissions => {
                 bail!("{} isn't a Kafka client", self.name())
@@ -228,18 +221,23 @@ pub fn example(name: &str) -> Result<Command> {
     ))
 }
 
-/// Runs a program with Node.js, in a directory where npm installed its packages.
-fn node(program: Program) -> Result<Command> {
+/// Builds and runs a package of a Go module.
+pub fn go(program: Program, package: &str) -> Result<Command> {
+    let name = format!("interop-{}-{package}", program.name());
+    let built = cache_dir()?.join(name.trim_end_matches(['-', '.']));
+    let mut build = Command::new("go");
+    build.args(["build", "-o"]).arg(&built);
+    must(build.current_dir(program.folder().join(package)))?;
+    Ok(Command::new(built))
+}
+
+/// Runs a script with Node.js, in a directory where npm installed the program's packages.
+pub fn node(program: Program, script: &str) -> Result<Command> {
     let place = cache_dir()?.join(format!("interop-{}", program.name()));
     std::fs::create_dir_all(&place)?;
     let mut stale = false;
     // All Node.js programs share the last file.
-    for file in [
-        "package.json",
-        "package-lock.json",
-        "interop.mjs",
-        "../node.mjs",
-    ] {
+    for file in ["package.json", "package-lock.json", script, "../node.mjs"] {
         let from = program.folder().join(file);
         let to = place.join(from.file_name().unwrap_or_default());
         let wanted = std::fs::read(&from)?;
@@ -258,7 +256,7 @@ fn node(program: Program) -> Result<Command> {
         )?;
     }
     let mut command = Command::new("node");
-    command.arg(place.join("interop.mjs"));
+    command.arg(place.join(script));
     Ok(command)
 }
 
