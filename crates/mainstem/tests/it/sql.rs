@@ -162,12 +162,7 @@ fn errors_point_at_their_place() {
         &format!("SELECT 1 FROM orders{tables}"),
         "more than 100 tables",
     );
-    // A view never writes to a topic with other records, and never waits for a topic that doesn't exist.
-    let lost = "CREATE TABLE l (id BIGINT PRIMARY KEY) WITH (topic = 'lost');";
-    check(
-        &format!("{lost} CREATE MATERIALIZED VIEW v AS SELECT id FROM l"),
-        "topic lost",
-    );
+    // A view never writes to a topic with other records.
     let own = "CREATE TABLE o (id BIGINT PRIMARY KEY) WITH (topic = 'orders');";
     check(
         &format!(

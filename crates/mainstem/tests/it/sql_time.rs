@@ -56,6 +56,30 @@ fn waiting_includes_the_windows_that_close_when_partitions_are_idle() {
 }
 
 #[test]
+fn views_wait_for_their_topics() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let done = sql(&node, &["--wait"], VIEWS);
+    let waits = "w waits for topic o, which doesn't exist yet";
+    assert!(
+        done.code == Some(0) && format!("{}{}", done.out, done.err).contains(waits),
+        "{done:?}"
+    );
+    node.must("topic create o --partitions 12");
+    produce(
+        &node,
+        "o",
+        &[(1, "12:00:10"), (2, "12:00:20"), (3, "12:05:00")],
+    );
+    let window = r#"{"window_start":"2020-01-01T12:00:00Z","n":2,"s":20}"#;
+    check(&node, "SELECT * FROM w; SELECT * FROM paid", &[window]);
+    // The producer creates this one.
+    produce(&node, "p", &[(1, "12:00:30")]);
+    let paid = r#"{"order_id":1,"amount":10,"status":"OK"}"#;
+    check(&node, "SELECT * FROM paid", &[paid]);
+}
+
+#[test]
 fn a_cleaning_view_keeps_the_partitions_and_the_watermark() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());

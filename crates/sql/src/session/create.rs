@@ -133,21 +133,10 @@ impl Session {
         self.warn_of_disorder(&name, started).await
     }
 
-    /// Checks the topics of a query, and creates the schemas and the topic of its result.
+    /// Checks the result of a query, and creates its schemas and its topic.
     async fn prepare(&self, cluster: &Cluster, query: Query) -> Result<(), SqlError> {
         let Query { view, body, result } = query;
         let job = view.job(&body);
-        for input in job.tables.iter().chain(&job.streams) {
-            match topics::find(cluster, input).await {
-                Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
-                    let message =
-                        format!("{} reads topic {input}, which doesn't exist yet", view.name);
-                    return Err(SqlError::new(message)
-                        .hint(format!("create it first: mainstem topic create {input}")));
-                }
-                found => found?,
-            };
-        }
         if view.into.is_none() {
             check_own(cluster, &job, &result.topic).await?;
         }
@@ -157,7 +146,10 @@ impl Session {
         create_output(cluster, &result).await?;
         // The job does this too, but a reader that starts before it must wait for all partitions.
         if let Some(same) = same {
-            let partitions = topics::find(cluster, &same.input).await?.partitions.len();
+            let partitions = match topics::find(cluster, &same.input).await {
+                Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => 1,
+                found => found?.partitions.len(),
+            };
             grow_topic(
                 cluster,
                 &topics::find(cluster, &same.output).await?,
@@ -233,6 +225,13 @@ impl Session {
                 self.remove(name).await?;
             }
             return Err(error);
+        }
+        if let Some(topic) = self.missing_input(&name.text).await? {
+            let line = format!(
+                "{} waits for topic {topic}, which doesn't exist yet",
+                name.text
+            );
+            return Ok(Outcome::Done(line));
         }
         let done = if is_new {
             "runs on"

@@ -120,6 +120,9 @@ impl Session {
             if let Some(cause) = self.first_report(name).await?.failure() {
                 return Err(SqlError::new(format!("{name} has failed: {cause}")));
             }
+            if self.missing_input(name).await?.is_some() {
+                continue;
+            }
             let cluster = self.connected().await?.cluster.clone();
             let mut inputs = Vec::new();
             for schema in definition.reads.iter().filter_map(|name| topics.get(name)) {
@@ -153,6 +156,21 @@ impl Session {
             }
         }
         Ok(())
+    }
+
+    /// A topic that keeps a job from starting. Nobody creates it for the job, because its owner chooses its partitions.
+    pub(super) async fn missing_input(&mut self, job: &str) -> Result<Option<String>, SqlError> {
+        let catalog = self.catalog().await?;
+        let (topics, cluster) = (catalog.topics(), self.connected().await?.cluster.clone());
+        let reads = catalog.get(job).map(|job| job.reads.clone());
+        for name in reads.unwrap_or_default() {
+            if let Some(schema) = topics.get(&name)
+                && cluster.find_topic(&schema.topic).await?.is_none()
+            {
+                return Ok(Some(schema.topic.clone()));
+            }
+        }
+        Ok(None)
     }
 
     /// Stores a change of a definition that exists.
