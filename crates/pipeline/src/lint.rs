@@ -7,9 +7,11 @@ mod subject;
 mod words;
 
 use mainstem_schema::event::Attribute;
+use mainstem_sql::Kind;
 
 use crate::diagnostic::{Diagnostic, Diagnostics, Level};
-use crate::model::Pipeline;
+use crate::model::{Pipeline, Topic};
+use crate::testing;
 use subject::Subject;
 
 pub struct Rule {
@@ -23,9 +25,11 @@ pub struct Rule {
     check: fn(&Subject<'_>) -> Option<Diagnostic>,
 }
 
+const TOPIC_NAME: &str = "topic-name";
+
 pub const RULES: &[Rule] = &[
     Rule {
-        name: "topic-name",
+        name: TOPIC_NAME,
         level: Level::Warn,
         summary: "A name is `stage.domain.entity`, in lower case.",
         reason: "A topic can't be renamed. Its name must tell readers what it holds and how far they can trust it.",
@@ -117,25 +121,54 @@ pub const RULES: &[Rule] = &[
     },
 ];
 
-/// Checks the declared topics that the pipeline owns. A topic's switch overrides the pipeline's.
+/// Checks the topics that the pipeline owns, and reads its tests.
 pub fn check(pipeline: &Pipeline) -> Diagnostics {
-    let mut findings = Vec::new();
+    let mut findings = testing::mistakes(pipeline);
     for topic in pipeline.topics.iter().filter(|topic| !topic.external) {
         let subject = Subject::new(pipeline, topic);
-        for rule in RULES {
-            let switch = topic.lint.get(rule.name).or(pipeline.lint.get(rule.name));
-            let level = *switch.unwrap_or(&rule.level);
-            if level != Level::Off
-                && let Some(finding) = (rule.check)(&subject)
-            {
-                findings.push(Diagnostic {
-                    level,
-                    rule: Some(rule.name),
-                    reason: Some(rule.reason),
-                    ..finding
-                });
-            }
-        }
+        findings.extend(
+            RULES
+                .iter()
+                .filter_map(|rule| rule.apply(pipeline, &subject)),
+        );
+    }
+    for topic in named_by_views(pipeline) {
+        let subject = Subject::new(pipeline, &topic);
+        let rules = RULES.iter().filter(|rule| rule.name == TOPIC_NAME);
+        findings.extend(rules.filter_map(|rule| rule.apply(pipeline, &subject)));
     }
     Diagnostics::new(findings, &pipeline.folder)
+}
+
+/// The topics that only a view's option `topic` declares. Their name is all that somebody has chosen.
+fn named_by_views(pipeline: &Pipeline) -> impl Iterator<Item = Topic> {
+    pipeline.script.definitions().iter().filter_map(|view| {
+        let name = view.topic().filter(|name| {
+            view.kind == Kind::View && *name != view.name && pipeline.topic(name).is_none()
+        })?;
+        Some(Topic {
+            name: name.to_owned(),
+            place: pipeline.places.get(&view.name)?.clone(),
+            ..Topic::default()
+        })
+    })
+}
+
+impl Rule {
+    /// A topic's switch overrides the pipeline's.
+    fn apply(&self, pipeline: &Pipeline, subject: &Subject<'_>) -> Option<Diagnostic> {
+        let switch = subject
+            .topic
+            .lint
+            .get(self.name)
+            .or(pipeline.lint.get(self.name));
+        let level = *switch.unwrap_or(&self.level);
+        let finding = (self.check)(subject).filter(|_| level != Level::Off)?;
+        Some(Diagnostic {
+            level,
+            rule: Some(self.name),
+            reason: Some(self.reason),
+            ..finding
+        })
+    }
 }

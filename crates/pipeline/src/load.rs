@@ -18,7 +18,7 @@ mod wiring;
 use crate::diagnostic::{Diagnostics, Place};
 use crate::folder::{Folder, MANIFEST};
 use crate::model::{Pipeline, Vars};
-use crate::secrets::has_url_password;
+use crate::secrets::{has_commented_secret, has_url_password};
 use reader::Reader;
 use statements::Statements;
 use tree::{Node, Value};
@@ -34,12 +34,10 @@ impl Pipeline {
             ..Reader::default()
         };
         let text = folder.get(MANIFEST).unwrap_or_default();
-        // A comment can have a URL too. Values with variables are checked after they are expanded.
-        for (_, line) in text
-            .lines()
-            .zip(1..)
-            .filter(|(text, _)| !text.contains("${") && has_url_password(text))
-        {
+        // A comment can have a secret too. Values with variables are checked after they are expanded.
+        for (_, line) in text.lines().zip(1..).filter(|(text, _)| {
+            has_commented_secret(text) || (!text.contains("${") && has_url_password(text))
+        }) {
             reader.report_secret(&Place::new(MANIFEST, line));
         }
         let root = tree::parse(MANIFEST, text, &mut reader.problems);

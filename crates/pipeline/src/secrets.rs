@@ -51,6 +51,21 @@ pub(crate) fn assigns_secret(text: &str) -> bool {
     })
 }
 
+/// True for a line of YAML with a comment such as `# password: x`. A sentence such as `# Get a token: ask us` has no secret.
+pub(crate) fn has_commented_secret(line: &str) -> bool {
+    let whole = line.trim_start().strip_prefix('#');
+    let Some(comment) = whole.or_else(|| Some(line.split_once(" #")?.1)) else {
+        return false;
+    };
+    let comment = comment.trim_start_matches(['#', '-', ' ', '\t']).trim_end();
+    let is_setting = comment
+        .split(' ')
+        .next()
+        .is_some_and(|first| first.contains([':', '=']));
+    let ends_with_value = assignments(comment).any(|at| !comment[at..].trim_start().contains(' '));
+    assigns_secret(comment) && (is_setting || ends_with_value)
+}
+
 pub(crate) fn has_url_password(text: &str) -> bool {
     let literal = replace_references(text, "");
     hide_passwords(&literal) != literal

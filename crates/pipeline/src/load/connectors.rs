@@ -19,17 +19,19 @@ pub(super) fn read(
         for node in reader.entries(root.get(key)) {
             reader.check_name(node, &node.key);
             let config = reader.properties(Some(node));
-            if direction == Direction::Sink && !config.contains_key(CLASS) {
+            let has_class = config.contains_key(CLASS) || misspelled(node, CLASS).is_some();
+            if direction == Direction::Sink && !has_class {
                 lower_sink(reader, node, &config, statements);
                 continue;
             }
-            reader.require(
+            require(
+                reader,
                 node,
                 CLASS,
                 "io.debezium.connector.postgresql.PostgresConnector",
             );
             if direction == Direction::Sink && !config.contains_key("topics.regex") {
-                reader.require(node, "topics", "raw.commerce.orders");
+                require(reader, node, "topics", "raw.commerce.orders");
             }
             if config.get("name").is_some_and(|name| *name != node.key) {
                 reader.report(
@@ -57,6 +59,23 @@ pub(super) fn read(
     connectors
 }
 
+/// Like [`Reader::require`], for maps whose other keys aren't known here. False if the key is missing.
+fn require(reader: &mut Reader, node: &Node, key: &str, example: &str) -> bool {
+    let Some(entry) = misspelled(node, key) else {
+        return reader.require(node, key, example).is_some();
+    };
+    let message = format!("unknown key {:?}", entry.key);
+    reader.report(&entry.place(), message, format!("did you mean {key:?}?"));
+    false
+}
+
+/// The entry that stands for a missing key.
+fn misspelled<'a>(node: &'a Node, key: &str) -> Option<&'a Node> {
+    let is_near = |entry: &&Node| mainstem_stdx::nearest(&entry.key, [key]).is_some();
+    let near = node.children().iter().find(is_near);
+    near.filter(|_| node.get(key).is_none())
+}
+
 fn lower_sink(
     reader: &mut Reader,
     node: &Node,
@@ -64,6 +83,10 @@ fn lower_sink(
     statements: &mut Statements,
 ) {
     let Some(from) = config.get("from") else {
+        if misspelled(node, "from").is_some() {
+            require(reader, node, "from", "VIEW");
+            return;
+        }
         let remedy = "add from: VIEW and connector: sqlite, postgres or iceberg; or connector.class for a sink of Connect";
         return reader.report(
             &node.place(),
@@ -71,6 +94,20 @@ fn lower_sink(
             remedy,
         );
     };
+    // SQL would report these too, but in its own spelling.
+    let connector = config.get("connector").map(|name| name.to_lowercase());
+    let (key, example) = match connector.as_deref() {
+        Some("sqlite") => ("path", "live.db"),
+        Some("postgres") => (
+            "url",
+            "postgres://user:${env:MAINSTEM_DB_PASSWORD}@host/database",
+        ),
+        Some("iceberg") => ("warehouse", "lake"),
+        _ => ("connector", "sqlite"),
+    };
+    if !require(reader, node, key, example) {
+        return;
+    }
     let mut options = Vec::new();
     let mut lines = vec![node.get("from").unwrap_or(node).line];
     for (name, value) in config.iter().filter(|(name, _)| *name != "from") {

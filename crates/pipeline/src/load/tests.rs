@@ -108,7 +108,7 @@ fn every_lint_rule_finds_something() {
                 "{} {} [{}] {}: {}",
                 found.place.line,
                 found.level.name(),
-                found.rule.unwrap(),
+                found.rule.unwrap_or("mistake"),
                 found.message,
                 found.remedy
             )

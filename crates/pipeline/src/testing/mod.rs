@@ -85,5 +85,13 @@ impl<'a> Suite<'a> {
     }
 }
 
+/// The mistakes in the test files. Having no tests isn't one.
+pub(crate) fn mistakes(pipeline: &Pipeline) -> Vec<Diagnostic> {
+    match pipeline.tests.is_empty() {
+        true => Vec::new(),
+        false => case::read_all(pipeline).err().unwrap_or_default(),
+    }
+}
+
 #[cfg(test)]
 mod tests;

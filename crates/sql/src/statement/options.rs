@@ -123,6 +123,12 @@ impl Options {
     }
 
     fn missing(&self, name: &str, example: &str) -> SqlError {
+        let is_typo = |entry: &&Entry| mainstem_stdx::nearest(&entry.name, [name]).is_some();
+        if let Some(entry) = self.entries.iter().find(is_typo) {
+            return SqlError::new(format!("unknown option \"{}\"", entry.name))
+                .hint(format!("did you mean \"{name}\"?"))
+                .at(entry.place);
+        }
         SqlError::new(format!("option \"{name}\" is missing"))
             .hint(format!("for example: WITH ({name} = '{example}')"))
             .at(self.place)
