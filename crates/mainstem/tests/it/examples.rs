@@ -305,6 +305,16 @@ fn the_pages_about_fanout_and_cdc_work() {
 }
 
 #[test]
+fn the_page_about_orders_and_payments_works() {
+    check("docs/pipelines/orders-payments.md", 0);
+}
+
+#[test]
+fn the_page_about_anomalies_works() {
+    check("docs/pipelines/anomaly-detection.md", 0);
+}
+
+#[test]
 fn the_tutorial_works() {
     check("docs/tutorial.md", 0);
 }
