@@ -24,7 +24,8 @@ sinks:
     from: customer_totals
     connector: sqlite
     path: ${data}/shop.db
-    refill: true                # after the view changes, empty the table and fill it again
+    # After the view changes, the sink needs a new table, or this key, which deletes all rows of the old one.
+    # refill: true
 
 # A row that breaks a rule raises an alert.
 quality:

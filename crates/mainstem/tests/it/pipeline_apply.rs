@@ -116,14 +116,23 @@ fn a_pipeline_is_planned_changed_repaired_and_deleted() {
         "{\"id\":1}\n{\"id\":2}\n{\"id\":3}\nbroken\n",
     );
     await_rows(dir.path(), "1,2,3");
-    check(run("apply shop --var least=1"), 0, "delete topic large");
+    let refill = "sink live would delete all rows of its table";
+    check(run("plan shop --var least=1"), 1, refill);
+    check(run("plan shop --var least=1 --allow-data-loss"), 0, refill);
+    check(run("apply shop --var least=1"), 1, refill);
+    await_rows(dir.path(), "1,2,3");
+    check(
+        run("apply shop --var least=1 --allow-data-loss"),
+        0,
+        "delete topic large",
+    );
     await_rows(dir.path(), "2,3");
     until("the violation", || {
         run("status shop").out.contains("violations: 1")
     });
     node.run_with(&["sql", "-e", "DROP SINK live"], "");
     check(run("status shop"), 1, "drift: apply would create sink live");
-    check(run("apply shop"), 0, "create sink live");
+    check(run("apply shop --allow-data-loss"), 0, "create sink live");
     await_rows(dir.path(), "1,2,3");
     node.run_with(&["produce", "orders"], &"{\"id\":0}\n".repeat(300));
     check(
@@ -152,7 +161,7 @@ fn applies_at_the_same_time_run_one_after_another() {
     };
     std::thread::scope(|scope| {
         for version in 1..=3 {
-            scope.spawn(move || check(run("apply", version), 0, "is applied"));
+            scope.spawn(move || check(run("apply --allow-data-loss", version), 0, "is applied"));
         }
     });
     assert_eq!(
@@ -161,6 +170,34 @@ fn applies_at_the_same_time_run_one_after_another() {
             .count(),
         1
     );
+}
+
+#[test]
+fn a_second_pipeline_cannot_close_a_cycle_or_share_a_table() {
+    let (dir, node) = shop();
+    let apply = |name: &str, other: &str, rest: &str| {
+        let yaml = format!("name: {name}\ntopics: {{{name}: , {other}: {{external: true}}}}");
+        let sql = format!(
+            "CREATE SOURCE {name} (id INT); CREATE SOURCE {name}_in (id INT) WITH (topic = '{other}'); {rest}"
+        );
+        std::fs::write(dir.path().join("pipeline.yaml"), yaml).unwrap();
+        std::fs::write(dir.path().join("a.sql"), sql).unwrap();
+        pipeline(&node, dir.path(), "apply")
+    };
+    let insert = |name| format!("INSERT INTO {name} SELECT id FROM {name}_in;");
+    let sink = |name| {
+        format!(
+            "CREATE SINK {name}_out FROM {name} WITH (connector = 'sqlite', path = 'a.db', table = 't');"
+        )
+    };
+    check(apply("c", "d", &sink("c")), 0, "is applied");
+    check(
+        apply("d", "c", &sink("d")),
+        1,
+        "nothing was changed, because sink c_out of pipeline c writes",
+    );
+    check(apply("d", "c", &insert("d")), 0, "is applied");
+    check(apply("c", "d", &insert("c")), 1, "would go round forever");
 }
 
 #[test]

@@ -84,6 +84,13 @@ pub(super) struct TopicSpec {
     pub configs: Properties,
 }
 
+impl TopicSpec {
+    pub fn has_contract(&self) -> bool {
+        let level = self.configs.get("mainstem.contract");
+        level.is_some_and(|level| level != "none")
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SchemaSpec {
     pub kind: SchemaType,

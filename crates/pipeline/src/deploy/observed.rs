@@ -1,6 +1,7 @@
 //! The state of a cluster, as far as one pipeline's plan depends on it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use mainstem_monitor::alerts::RuleDefinition;
 use mainstem_schema::SchemaType;
@@ -15,6 +16,10 @@ pub(super) struct Observed {
     pub subjects: BTreeMap<String, ObservedSubject>,
     /// All definitions, in the order of their creation.
     pub definitions: Vec<Defined>,
+    /// Where the relative paths of each sink start.
+    pub sink_directories: BTreeMap<String, PathBuf>,
+    /// The same for the sinks that the plan creates.
+    pub directory: PathBuf,
     /// The jobs that have a state topic or committed offsets.
     pub job_states: BTreeSet<String>,
     pub connectors: BTreeMap<String, Properties>,

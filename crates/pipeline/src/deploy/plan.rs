@@ -2,6 +2,8 @@
 //!
 //! Readers are removed before their inputs, and created after them. So the pipeline is consistent after every step, only incomplete.
 
+mod breaks;
+mod cycles;
 mod definitions;
 mod obstacle;
 mod ownership;
@@ -101,6 +103,15 @@ impl Plan {
         self.steps.is_empty() && self.obstacles.is_empty()
     }
 
+    /// Turns the obstacles that the user accepts into notes.
+    pub fn accept(&mut self, consent: Consent) {
+        let accepted = self
+            .obstacles
+            .extract_if(.., |obstacle| consent.covers(obstacle.risk));
+        self.notes
+            .extend(accepted.map(|obstacle| format!("allowed: {}", obstacle.cause)));
+    }
+
     pub(super) fn causes(&self) -> String {
         let causes: Vec<_> = self
             .obstacles
@@ -139,6 +150,7 @@ fn compare(goal: Goal, wanted: &Manifest, cluster: &Observed) -> Plan {
     if planner.plan.obstacles.is_empty() {
         planner.add_steps();
         planner.check_handover();
+        planner.check_cycles();
     }
     let plan = planner.plan;
     Plan {
@@ -167,6 +179,10 @@ impl Planner<'_> {
                 "record of",
                 &self.wanted.name,
                 Operation::Record,
+            )
+            .push(
+                "only what the cluster stores about the files changes; no topic or job does"
+                    .to_owned(),
             );
         }
         if self.cluster.lacks_workers && self.wanted.definitions.iter().any(Defined::is_job) {

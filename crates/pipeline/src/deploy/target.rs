@@ -157,17 +157,12 @@ impl Target {
         .await?;
         let changed = Box::pin(async {
             let pipelines = lease.pipelines()?;
-            let applied = match store::find(&pipelines, &manifest.name) {
-                Err(_) if goal == Goal::Apply => Applied {
-                    directory: std::env::current_dir()
-                        .unwrap_or_default()
-                        .display()
-                        .to_string(),
-                    ..Applied::default()
-                },
+            let mut applied = match store::find(&pipelines, &manifest.name) {
+                Err(_) if goal == Goal::Apply => Applied::default(),
                 found => found?.clone(),
             };
             let observed = lease.during(self.observe(manifest, pipelines)).await?;
+            applied.directory = observed.directory.display().to_string();
             let mut plan = Plan::new(goal, manifest, &observed);
             lease.during(self.review(&mut plan)).await?;
             let plan = accepted(plan, consent)?;
@@ -244,8 +239,7 @@ fn deletion(with_data: bool) -> Goal {
 }
 
 fn accepted(mut plan: Plan, consent: Consent) -> Result<Plan, DeployError> {
-    plan.obstacles
-        .retain(|obstacle| !consent.covers(obstacle.risk));
+    plan.accept(consent);
     match plan.obstacles.is_empty() {
         true => Ok(plan),
         false => Err(DeployError::Refused(Box::new(plan))),

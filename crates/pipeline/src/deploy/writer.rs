@@ -38,6 +38,25 @@ impl Output {
         }
     }
 
+    /// A sink's table in a form that doesn't depend on its pipeline. Its relative paths start in `directory`.
+    pub fn resolved(sink: &Defined, directory: &Path) -> Self {
+        let mut output = Self::of_sink(sink);
+        if let Self::Table { place, name } = &mut output
+            && sink.option("url").is_none()
+        {
+            let path = directory.join(std::mem::take(place));
+            for part in path.components() {
+                if part != Component::ParentDir || !place.pop() {
+                    place.push(part);
+                }
+            }
+            if sink.option("warehouse").is_some() && !name.contains('.') {
+                name.insert_str(0, "default.");
+            }
+        }
+        output
+    }
+
     pub fn of_connector(config: &Properties) -> Self {
         let mut config = config.clone();
         config.retain(|key, _| {

@@ -1,5 +1,8 @@
 //! Definitions as values, for callers that compare a script with a cluster.
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
 use serde::{Deserialize, Serialize};
 
 use super::Session;
@@ -84,6 +87,16 @@ impl Session {
                 writes: stored.writes.clone(),
             });
         Ok(all.collect())
+    }
+
+    /// Where the relative paths of each sink start.
+    pub async fn sink_directories(&mut self) -> Result<BTreeMap<String, PathBuf>, SqlError> {
+        let catalog = self.catalog().await?;
+        let jobs = catalog.jobs().into_iter();
+        let sinks = jobs.filter(|(_, job)| job.kind == Kind::Sink);
+        Ok(sinks
+            .map(|(name, sink)| (name.to_owned(), PathBuf::from(&sink.directory)))
+            .collect())
     }
 
     /// Creates a definition. A source or table gets the planned columns, even if the registry has a newer schema.

@@ -1,6 +1,7 @@
 //! The options of the verbs that need a cluster.
 
 use clap::Args;
+use mainstem_pipeline::deploy::Consent;
 
 use super::FolderOptions;
 use crate::cli::{CONNECTION, RegistryOptions};
@@ -15,6 +16,29 @@ pub(crate) struct TargetOptions {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct ConsentOptions {
+    /// Delete topics with records, shorten retention, turn on compaction, refill tables, and rebuild views from incomplete input.
+    #[arg(long)]
+    allow_data_loss: bool,
+    /// Add partitions to topics with keys, and change keys.
+    #[arg(long)]
+    allow_reordering: bool,
+    /// Restart inserts, rename connectors, and rebuild views that groups or connectors read.
+    #[arg(long)]
+    allow_duplicates: bool,
+}
+
+impl From<&ConsentOptions> for Consent {
+    fn from(options: &ConsentOptions) -> Self {
+        Self {
+            data_loss: options.allow_data_loss,
+            reordering: options.allow_reordering,
+            duplicates: options.allow_duplicates,
+        }
+    }
+}
+
+#[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem pipeline plan
   mainstem pipeline plan shop --check")]
@@ -24,6 +48,8 @@ pub(crate) struct PlanOptions {
     /// Exit with 1 if the cluster differs from the files.
     #[arg(long)]
     pub(crate) check: bool,
+    #[command(flatten)]
+    pub(crate) consent: ConsentOptions,
     #[command(flatten)]
     pub(crate) target: TargetOptions,
 }
@@ -35,15 +61,8 @@ pub(crate) struct PlanOptions {
 pub(crate) struct ApplyOptions {
     #[command(flatten)]
     pub(crate) folder: FolderOptions,
-    /// Delete topics with records, shorten retention, turn on compaction, and rebuild views from incomplete input.
-    #[arg(long)]
-    pub(crate) allow_data_loss: bool,
-    /// Add partitions to topics with keys.
-    #[arg(long)]
-    pub(crate) allow_reordering: bool,
-    /// Restart inserts, rename connectors, and rebuild views that groups or connectors read.
-    #[arg(long)]
-    pub(crate) allow_duplicates: bool,
+    #[command(flatten)]
+    pub(crate) consent: ConsentOptions,
     #[command(flatten)]
     pub(crate) target: TargetOptions,
 }

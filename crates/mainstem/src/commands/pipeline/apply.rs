@@ -11,11 +11,7 @@ use crate::output::{say, warn};
 pub(super) async fn run(global: &Global, options: &ApplyOptions) -> Result<(), Failure> {
     let pipeline = super::load(global, &options.folder)?;
     let target = target::connect(global, &options.target).await?;
-    let consent = Consent {
-        data_loss: options.allow_data_loss,
-        reordering: options.allow_reordering,
-        duplicates: options.allow_duplicates,
-    };
+    let consent = Consent::from(&options.consent);
     let plan = target
         .apply(&pipeline, consent, |progress| {
             target::report(global, progress);

@@ -133,14 +133,14 @@ impl<'a> Planner<'a> {
             .collect()
     }
 
-    fn others(&self) -> impl Iterator<Item = &'a Applied> {
+    pub(super) fn others(&self) -> impl Iterator<Item = &'a Applied> {
         self.cluster
             .pipelines
             .values()
             .filter(|other| other.manifest.name != self.wanted.name)
     }
 
-    fn other_owner(&self, resource: &Resource) -> Option<&'a Applied> {
+    pub(super) fn other_owner(&self, resource: &Resource) -> Option<&'a Applied> {
         self.others().find(|other| other.claims.contains(resource))
     }
 }

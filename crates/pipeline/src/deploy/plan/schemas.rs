@@ -1,17 +1,19 @@
 //! Steps for schemas, and the readers that a new version breaks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use mainstem_schema::Schema;
-use mainstem_sql::{Defined, schema_fields};
+use mainstem_sql::Defined;
 use serde::Serialize;
 
-use super::{Goal, Planner, Risk};
-use crate::deploy::manifest::{ResourceKind, SchemaSpec, label, result_subjects, subject};
+use super::{Goal, Planner, Risk, breaks};
+use crate::deploy::manifest::{
+    ResourceKind, SchemaSpec, TopicSpec, label, result_subjects, subject,
+};
 use crate::deploy::observed::ObservedSubject;
 use crate::deploy::step::{Action, Operation};
 
-/// A change of a schema that can break readers.
+/// A change of a schema that can break readers or producers.
 #[derive(Clone, Debug, Serialize)]
 pub struct SchemaImpact {
     pub subject: String,
@@ -132,34 +134,27 @@ impl Planner<'_> {
     fn add_impacts(&mut self, topic: &str, old: &Schema, new: &Schema) {
         let mut outsiders = self.applications(topic);
         outsiders.extend(self.outside_readers(topic));
-        let (mut changes, after) = (Vec::new(), BTreeMap::from_iter(schema_fields(new)));
-        for (field, before) in schema_fields(old) {
-            let change = match after.get(&field) {
-                None => format!("field {field} is removed"),
-                Some(after) if *after != before => {
-                    format!("field {field} changes from {before} to {after}")
-                }
-                Some(_) => continue,
-            };
-            changes.push((change, self.downstream(topic, &field)));
-        }
-        if changes.is_empty() {
-            let problem = first_problem(old, new);
-            changes.extend(problem.map(|problem| {
-                (
-                    format!("the old version can't read new records: {problem}"),
-                    BTreeSet::new(),
-                )
-            }));
-        }
-        for (change, definitions) in changes {
-            let affects = definitions.union(&outsiders).cloned().collect();
+        // Other formats name their version in each record, so their producers can keep the old one.
+        let checks_producers = matches!(new, Schema::Json(_)) && self.has_contract(topic);
+        for found in breaks::between(old, new) {
+            let mut affects = outsiders.clone();
+            if let Some(field) = found.field.filter(|_| found.hurts_readers) {
+                affects.extend(self.downstream(topic, &field));
+            }
+            if found.hurts_writers && checks_producers {
+                affects.insert(format!("producers of {topic}"));
+            }
             self.plan.schema_changes.push(SchemaImpact {
                 subject: subject(topic),
-                change,
-                affects,
+                change: found.change,
+                affects: affects.into_iter().collect(),
             });
         }
+    }
+
+    fn has_contract(&self, topic: &str) -> bool {
+        let spec = self.wanted.topics.get(topic);
+        !self.cluster.lacks_contracts && spec.is_some_and(TopicSpec::has_contract)
     }
 
     /// The sources and tables that have a column for this field, and everything that is computed from them.

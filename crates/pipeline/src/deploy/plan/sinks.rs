@@ -3,19 +3,25 @@
 use mainstem_sql::{Defined, Kind, TopicSchema};
 
 use super::{Planner, Risk};
-use crate::deploy::manifest::{find, label};
-use crate::deploy::writer::Output;
+use crate::deploy::manifest::{ResourceKind, find, label};
+use crate::deploy::writer::{Output, Writer};
 
 const NEW_TABLE: &str = "give the sink a new \"table\"";
 
 impl Planner<'_> {
     /// A sink stores its position next to its table, under its own name and for one topic.
     pub(super) fn check_sink(&mut self, sink: &Defined) {
+        self.check_table_is_free(sink);
         let table = Output::of_sink(sink);
         let Some(old) = self
             .earlier()
             .find(|old| old.kind == Kind::Sink && Output::of_sink(old) == table)
         else {
+            let comes_back = |old: &Writer| old.name == sink.name && old.output == table;
+            // Its topic may have been replaced since.
+            if refills(sink) && self.removed.iter().any(comes_back) {
+                self.check_refill(sink);
+            }
             return self.check_successor("sink", &sink.name, &table);
         };
         let input = sink
@@ -50,7 +56,9 @@ impl Planner<'_> {
         } else if is_replaced {
             let remedy = match sink.option("connector").as_deref() {
                 Some("iceberg") => NEW_TABLE.to_owned(),
-                _ => format!("{NEW_TABLE}, or \"refill: true\" to replace the rows"),
+                _ => format!(
+                    "{NEW_TABLE}, or replace all rows with \"refill: true\" and --allow-data-loss"
+                ),
             };
             self.plan.object(
                 Risk::Conflict,
@@ -71,14 +79,37 @@ impl Planner<'_> {
         }
     }
 
+    /// Only a worker reaches the database, so a plan can't know who wrote the rows of a table.
     fn check_refill(&mut self, sink: &Defined) {
         let name = label(sink);
-        self.plan
-            .notes
-            .push(format!("{name} empties its table and fills it again"));
-        if let Some(gap) = self.gap_before(sink) {
-            let cause = format!("{name} can't refill its table in full: {gap}");
-            self.plan.object(Risk::DataLoss, cause, NEW_TABLE);
+        let cause = match self.gap_before(sink) {
+            Some(gap) => {
+                format!("{name} would empty its table, and can't refill it in full: {gap}")
+            }
+            None => format!(
+                "{name} would delete all rows of its table, even those that it didn't write"
+            ),
+        };
+        self.plan.object(Risk::DataLoss, cause, NEW_TABLE);
+    }
+
+    /// SQL refuses a second sink for a table, but only in the middle of the apply.
+    fn check_table_is_free(&mut self, sink: &Defined) {
+        let table = Output::resolved(sink, &self.cluster.directory);
+        for other in &self.cluster.definitions {
+            let Some(directory) = self.cluster.sink_directories.get(&other.name) else {
+                continue;
+            };
+            if self.owns(ResourceKind::Definition, &other.name)
+                || Output::resolved(other, directory) != table
+            {
+                continue;
+            }
+            let owner = self.other_owner(&ResourceKind::Definition.named(&other.name));
+            let owner = owner.map(|owner| format!(" of pipeline {}", owner.manifest.name));
+            let (name, other, owner) = (label(sink), label(other), owner.unwrap_or_default());
+            let cause = format!("{other}{owner} writes to the table of {name} already");
+            self.plan.object(Risk::Conflict, cause, NEW_TABLE);
         }
     }
 }

@@ -137,6 +137,33 @@ fn another_team_cannot_replace_a_pipeline() {
 }
 
 #[test]
+fn other_pipelines_limit_jobs_and_sinks() {
+    let reads_back = "spare: {partitions: 1, retention: forever} => back: {external: true}\n\
+        CREATE SOURCE audit (id BIGINT); => CREATE SOURCE audit (id BIGINT); \
+        CREATE SOURCE back (id BIGINT, amount BIGINT); INSERT INTO orders SELECT id, amount FROM back;";
+    let taken = "sink books of pipeline finance writes to the table of sink live already";
+    for (event, change, causes) in [
+        (
+            "finance copies large to back",
+            reads_back,
+            "records would go round forever: insert insert_into_orders writes back to orders, view large writes orders to large, \
+            insert insert_into_f_out of pipeline finance writes large to back",
+        ),
+        ("finance copies other to back", reads_back, ""),
+        ("finance copies large to back", "", ""),
+        ("finance fills live.db from /srv/shop", "", taken),
+        ("finance fills /srv/shop/live.db from /tmp", "", taken),
+        ("finance fills ../shop/live.db from /srv/finance", "", taken),
+        ("finance fills live.db from /srv/finance", "", ""),
+    ] {
+        let mut cluster = Observed::default();
+        cluster.disturb(event);
+        let plan = cluster.plan(Goal::Apply, &edited(change));
+        assert_eq!(plan.causes(), causes, "{event}");
+    }
+}
+
+#[test]
 fn plans_are_as_recorded_and_survive_interruptions() {
     let mut base = Observed::default();
     apply(&mut base, Goal::Apply, &edited(""));

@@ -57,11 +57,7 @@ impl Planner<'_> {
             if self.cluster.lacks_contracts {
                 spec.configs
                     .retain(|property, _| !property.starts_with("mainstem."));
-                if declared
-                    .configs
-                    .get("mainstem.contract")
-                    .is_some_and(|level| level != "none")
-                {
+                if declared.has_contract() {
                     self.plan.notes.push(format!("this cluster has no contracts, so topic {name} accepts any record; only Mainstem checks them"));
                 }
             }
@@ -80,6 +76,7 @@ impl Planner<'_> {
             }
             self.alter_topic(name, &spec, topic);
             self.add_partitions(name, &spec, topic);
+            self.change_key(name, &spec, topic);
         }
     }
 
@@ -144,6 +141,37 @@ impl Planner<'_> {
             name,
             Operation::AlterTopic(changes),
         ) = details;
+    }
+
+    /// Producers choose the key, so only the pipeline's record changes. But the files announce that they will choose another one.
+    fn change_key(&mut self, name: &str, spec: &TopicSpec, topic: &ObservedTopic) {
+        let before = self.applied.last_finished().topics.get(name);
+        let Some(before) = before.filter(|before| before.key != spec.key) else {
+            return;
+        };
+        let [old, new] = [before, spec].map(|spec| match spec.key.is_empty() {
+            true => "none".to_owned(),
+            false => spec.key.join(", "),
+        });
+        let effect = if topic.partitions > 1 {
+            Some("new records could overtake old ones in other partitions")
+        } else {
+            topic
+                .has_policy("compact")
+                .then_some("new records wouldn't replace old ones")
+        };
+        if let Some(effect) = effect.filter(|_| topic.has_records && !before.key.is_empty()) {
+            let cause = format!("topic {name} has records with the key {old}, so {effect}");
+            self.plan.object(
+                Risk::Reordering,
+                cause,
+                "keep the key or move to a new topic",
+            );
+        }
+        *self.step(Action::Change, "key of", name, Operation::Record) = vec![
+            format!("{old} → {new}"),
+            "producers must change too; existing records keep their keys".to_owned(),
+        ];
     }
 
     fn add_partitions(&mut self, name: &str, spec: &TopicSpec, topic: &ObservedTopic) {

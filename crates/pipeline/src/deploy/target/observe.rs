@@ -32,10 +32,16 @@ impl Target {
             .await?
             .map(|store| store.rules());
         let all_topics = self.cluster.topics().await?;
+        let mut session = self.session(PathBuf::new());
         let mut observed = Observed {
+            directory: match pipelines.get(&wanted.name) {
+                Some(applied) => PathBuf::from(&applied.directory),
+                None => std::env::current_dir().unwrap_or_default(),
+            },
             pipelines,
             topics: self.topics(&scope, &all_topics).await?,
-            definitions: self.session(PathBuf::new()).defined().await?,
+            definitions: session.defined().await?,
+            sink_directories: session.sink_directories().await?,
             connectors: self.connectors(&scope).await?,
             alerts: rules
                 .into_iter()
@@ -73,18 +79,25 @@ impl Target {
             && !groups
                 .iter()
                 .any(|found| found.group == WORKERS && found.state != "Empty");
-        for listing in groups
+        let names: Vec<_> = groups.into_iter().map(|found| found.group).collect();
+        self.add_groups(&names, &mut observed).await?;
+        Ok(observed)
+    }
+
+    /// Tells each topic which groups of applications read it.
+    async fn add_groups(&self, all: &[String], observed: &mut Observed) -> Result<(), DeployError> {
+        for group in all
             .iter()
-            .filter(|found| !found.group.starts_with("mainstem."))
+            .filter(|name| !name.starts_with("mainstem."))
             .take(GROUPS)
         {
-            for (name, _) in self.cluster.committed(&listing.group).await?.keys() {
+            for (name, _) in self.cluster.committed(group).await?.keys() {
                 if let Some(topic) = observed.topics.get_mut(name.as_str()) {
-                    topic.groups.insert(listing.group.clone());
+                    topic.groups.insert(group.clone());
                 }
             }
         }
-        Ok(observed)
+        Ok(())
     }
 
     async fn topics(

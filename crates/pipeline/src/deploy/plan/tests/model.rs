@@ -7,6 +7,7 @@ use crate::deploy::manifest::{Applied, Manifest, ResourceKind, find, result_topi
 use crate::deploy::observed::{Observed, ObservedTopic};
 use crate::deploy::plan::{Goal, Plan};
 use crate::deploy::step::{Operation, Step};
+use crate::load::tests::load;
 
 impl Observed {
     pub(super) fn plan(&self, goal: Goal, wanted: &Manifest) -> Plan {
@@ -60,6 +61,21 @@ impl Observed {
                     ..sink
                 });
             }
+            ["finance", "copies", from, "to", to] => self.apply_finance(&format!(
+                "topics: {{{to}: , {from}: {{external: true}}}}\n== f.sql
+                CREATE SOURCE f_in (id BIGINT) WITH (topic = '{from}');
+                CREATE SOURCE f_out (id BIGINT) WITH (topic = '{to}');
+                INSERT INTO f_out SELECT id FROM f_in"
+            )),
+            ["finance", "fills", path, "from", directory] => {
+                self.apply_finance(&format!(
+                    "topics: {{f: }}\nsinks: {{books: {{from: f, connector: sqlite, path: {path}, table: live}}}}
+== f.sql\nCREATE SOURCE f (id BIGINT)"
+                ));
+                self.directory = "/srv/shop".into();
+                self.sink_directories
+                    .insert("books".into(), directory.into());
+            }
             ["finance", verb, name] => {
                 other.external.insert(name.to_owned());
                 let mut other = Applied::default().begin(other).finish();
@@ -72,6 +88,20 @@ impl Observed {
             }
             _ => panic!("unknown event: {event}"),
         }
+    }
+
+    fn apply_finance(&mut self, files: &str) {
+        let manifest = Manifest::of(&load(&format!("name: finance\n{files}")).unwrap());
+        self.definitions.extend(manifest.definitions.clone());
+        let topics = manifest
+            .topics
+            .keys()
+            .map(|name| (name.clone(), ObservedTopic::default()));
+        self.topics.extend(topics);
+        self.pipelines.insert(
+            "finance".into(),
+            Applied::default().begin(manifest).finish(),
+        );
     }
 
     fn begin_step(&mut self, step: &Step) {
