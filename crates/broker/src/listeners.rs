@@ -4,6 +4,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use mainstem_access::Principal;
 use mainstem_metadata::Endpoint;
@@ -68,7 +69,10 @@ impl OpenListener {
             security_protocol: config.protocol as i16,
         };
         let acceptor = || TlsAcceptor::new(tls_settings(&config, properties), config.client_auth);
+        let idle_ms = u64::try_from(properties.number("connections.max.idle.ms"));
+        let idle_max = Duration::from_millis(idle_ms.unwrap_or(u64::MAX));
         let tls = config.protocol.has_tls().then(acceptor).transpose()?;
+        let tls = tls.map(|tls| tls.with_deadline(idle_max));
         let rules = properties.of_listener(&config.name, "ssl.principal.mapping.rules");
         let rules = || MappingRules::parse(rules.unwrap_or("DEFAULT"));
         let mapping = (config.protocol == SecurityProtocol::Ssl)

@@ -21,7 +21,7 @@ const DIFFERENCES: &str = "
 | | Mainstem | Apache Kafka |
 |---|---|---|
 | `acks=all` waits until the records are | on disk (`durability=page-cache` restores Kafka's behaviour) | in the page cache |
-| `listeners` | port 9092, loopback only; other addresses need `--insecure` | port 9092, all interfaces |
+| `listeners` | port 9092, loopback only; other addresses need [TLS and logins](security/tls.md), or `--insecure` | port 9092, all interfaces |
 | `advertised.listeners`, if the node listens on all addresses | the address on which the client reached the node ([more](network.md)) | the host name |
 | replication factor of internal topics | 1 | 3, which needs three brokers |
 | `process.roles` | `broker,controller` | must be set |

@@ -12,8 +12,8 @@ use crate::serving::{fetch_request, fetched};
 use crate::wire::{Wire, batch, code, config, node, produce};
 
 const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
-const SET: i8 = 0;
+pub(crate) const BROKER: i8 = 4;
+pub(crate) const SET: i8 = 0;
 const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
@@ -39,7 +39,7 @@ fn request(resource: (i8, &str), operations: &[Operation<'_>]) -> IncrementalAlt
     }
 }
 
-fn change(
+pub(crate) fn change(
     wire: &mut Wire,
     resource: (i8, &str),
     operations: &[Operation<'_>],

@@ -55,6 +55,7 @@ mod sasl;
 mod serving;
 mod slow_work;
 mod snapshots;
+mod tls;
 mod transactional_offsets;
 mod transactional_power_failure;
 mod transactional_producers;

@@ -97,6 +97,7 @@ impl TlsAcceptor {
     pub fn for_http(&self) -> Self {
         Self {
             handshakes: Arc::default(),
+            deadline: HANDSHAKE_TIME_MAX,
             is_http: true,
             ..self.clone()
         }

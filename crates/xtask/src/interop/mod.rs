@@ -22,6 +22,7 @@ pub mod running;
 mod streams;
 mod swap;
 mod systems;
+mod tls;
 mod transcript;
 mod verify;
 
@@ -92,6 +93,7 @@ fn scenario(program: Program) -> Option<Scenario> {
         Program::Postgres => Some(postgres::run),
         Program::Quotas => Some(quotas::run),
         Program::Streams => Some(streams::run),
+        Program::Tls => Some(tls::run),
         Program::Verify => Some(verify::run),
         _ => None,
     }

@@ -56,6 +56,8 @@ pub enum Program {
     Brokers,
     /// The permission table of the broker's tests.
     Permissions,
+    /// Stores from keytool and OpenSSL, with Java, kcat and OpenSSL as clients.
+    Tls,
 }
 
 /// Runs a command. Returns an error if it fails.
@@ -162,6 +164,7 @@ impl Program {
             Self::Flink => "flink",
             Self::Brokers => "brokers",
             Self::Permissions => "permissions",
+            Self::Tls => "tls",
         }
     }
 
@@ -188,7 +191,7 @@ impl Program {
             Self::Kafkajs | Self::Platformatic => node(self, "interop.mjs")?,
             Self::Logins => bail!("logins runs several clients"),
             Self::MainstemClient => example("interop")?,
-            Self::Postgres | Self::Flink | Self::Brokers | Self::Permissions => {
+            Self::Postgres | Self::Flink | Self::Brokers | Self::Permissions | Self::Tls => {
                 bail!("{} isn't a Kafka client", self.name())
             }
             Self::Compaction => tool("LogCompactionTester", "--bootstrap-server")?,
