@@ -102,7 +102,7 @@ def start():
 
 def s_client(port, *options):
     """Returns OpenSSL's report, or None if a request gets no response."""
-    command = ["openssl", "s_client", "-connect", f"127.0.0.1:{port}", "-CAfile", "ca.crt", "-verify_return_error", "-ign_eof", *options]
+    command = ["openssl", "s_client", "-connect", f"127.0.0.1:{port}", "-CAfile", "ca.crt", "-verify_return_error", "-nocommands", *options]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, bufsize=0) as client:
         client.stdin.write(API_VERSIONS)
         printed = b""
@@ -111,8 +111,8 @@ def s_client(port, *options):
             if not more:
                 return None
             printed += more
-        client.kill()
-        return printed.decode(errors="replace")
+        # Java drops a session whose connection ends without notice.
+        return (printed + client.communicate(timeout=60)[0]).decode(errors="replace")
 
 
 def openssl(tls, ports):

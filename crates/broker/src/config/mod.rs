@@ -29,6 +29,7 @@ pub(crate) use dynamic::{dynamic_configs, effective, note_endpoints};
 pub use java::java_properties;
 pub(crate) use listeners::listener_text;
 pub use listeners::{Listener, ListenerError, SecurityProtocol};
+pub(crate) use properties::definition;
 pub use properties::{Properties, PropertyError};
 pub use sasl::SaslError;
 pub(crate) use sasl::{Offer, SaslSettings};

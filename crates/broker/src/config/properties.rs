@@ -33,10 +33,11 @@ pub struct Properties {
     warnings: Vec<String>,
 }
 
-/// Shows only the names, because values may be secrets.
+/// Shows only the known names, because anything else may be a secret.
 impl fmt::Debug for Properties {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_set().entries(self.given.keys()).finish()
+        let known = self.given.keys().filter(|name| definition(name).is_some());
+        out.debug_set().entries(known).finish()
     }
 }
 
@@ -184,7 +185,7 @@ impl Properties {
             .collect()
     }
 
-    pub(super) fn all_given(&self) -> impl Iterator<Item = (&str, &str)> {
+    pub(crate) fn all_given(&self) -> impl Iterator<Item = (&str, &str)> {
         let given = self.given.iter();
         given.map(|(name, value)| (name.as_str(), value.as_str()))
     }
@@ -268,7 +269,7 @@ impl Properties {
 }
 
 /// The definition of a property, which may have the prefix of a listener and of a mechanism.
-pub(super) fn definition(name: &str) -> Option<&'static BrokerConfig> {
+pub(crate) fn definition(name: &str) -> Option<&'static BrokerConfig> {
     let Some(rest) = name.strip_prefix(LISTENER_PREFIX) else {
         return broker_config(name);
     };

@@ -176,7 +176,7 @@ fn listeners_follow_from_the_properties() {
         ("", "PLAINTEXT://127.0.0.1:9092 PLAINTEXT None lacks login or encryption"),
         ("listeners=ssl://[::1]:1 advertised.listeners=SSL://h:2", "SSL://[::1]:1 SSL Some((\"h\", 2)) lacks login"),
         ("listeners=SSL://:1 ssl.client.auth=requested", "SSL://:1 SSL None lacks login"),
-        ("listeners=SSL://:1 ssl.client.auth=REQUIRED", "SSL://:1 SSL None lacks nothing"),
+        ("listeners=SSL://:1 ssl.client.auth=required", "SSL://:1 SSL None lacks nothing"),
         ("listeners=SSL://:1 ssl.client.auth=required listener.name.ssl.ssl.client.auth=none", "SSL://:1 SSL None lacks login"),
         ("listeners=PLAINTEXT://:1 ssl.client.auth=required", "PLAINTEXT://:1 PLAINTEXT None lacks login or encryption"),
         (

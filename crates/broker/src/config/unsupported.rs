@@ -4,12 +4,10 @@
 use mainstem_metadata::config::{Served, broker_doc};
 
 use super::listeners::words;
-use super::properties::definition;
-use super::{Properties, PropertyError, STANDARD_AUTHORIZER};
+use super::{Properties, PropertyError, STANDARD_AUTHORIZER, definition};
 
 /// In a file for a single Apache Kafka node, the usual values of these properties describe what Mainstem does anyway.
 const AS_IT_IS: &[&str] = &[
-    "controller.listener.names",
     "controller.quorum.bootstrap.servers",
     "controller.quorum.voters",
     "inter.broker.listener.name",
@@ -17,6 +15,7 @@ const AS_IT_IS: &[&str] = &[
     "process.roles",
     "sasl.mechanism.controller.protocol",
     "sasl.mechanism.inter.broker.protocol",
+    "security.inter.broker.protocol",
 ];
 
 /// The beginnings of the properties that a listener can have its own value for.

@@ -17,7 +17,7 @@ use mainstem_protocol::messages::{DescribeConfigsRequest, DescribeConfigsRespons
 use mainstem_protocol::{ErrorCode, Str};
 
 use crate::authorization::denial_message;
-use crate::config::{Properties, dynamic_configs, topic_value};
+use crate::config::{Properties, definition, dynamic_configs, topic_value};
 use crate::context::{RequestContext, Staged};
 
 /// Where a value comes from, with the numbers of the protocol.
@@ -246,7 +246,7 @@ impl<'a> Sources<'a> {
         };
         let mut listed = Vec::new();
         let mut list = |name: &str, value: Option<Str>, source: i8| {
-            let secret = broker_config(name).is_some_and(|row| row.secret);
+            let secret = definition(name).is_some_and(|row| row.secret);
             if let Some(value) = value {
                 listed.push(DescribeConfigsSynonym {
                     name: Str::from(name),
@@ -368,9 +368,36 @@ fn broker(sources: &Sources<'_>, asked: &Asked<'_>, synonyms: bool) -> Described
             broker_result(row, listed, synonyms)
         })
         .collect();
+    results.extend(of_listeners(sources, asked, of_cluster, synonyms));
     let of_broker = sources.broker.filter(|_| !of_cluster);
     results.extend(unknown(asked, [of_broker, sources.cluster], synonyms));
     Ok(results)
+}
+
+/// The properties that were set with the prefix of a listener.
+fn of_listeners(
+    sources: &Sources<'_>,
+    asked: &Asked<'_>,
+    of_cluster: bool,
+    synonyms: bool,
+) -> Vec<DescribeConfigsResourceResult> {
+    let changed = [sources.broker, sources.cluster]
+        .into_iter()
+        .flatten()
+        .flat_map(BTreeMap::keys);
+    let given = sources.properties.all_given().map(|(name, _)| name);
+    let names: BTreeSet<&str> = changed.map(Str::as_str).chain(given).collect();
+    let describe = |name: &str| {
+        let row = definition(name).filter(|row| row.name != name && asked.wants(name))?;
+        let mut listed = sources.synonyms(name);
+        listed.retain(|synonym| !of_cluster || synonym.source == DYNAMIC_CLUSTER);
+        listed.first()?;
+        Some(DescribeConfigsResourceResult {
+            name: Str::from(name),
+            ..broker_result(row, listed, synonyms)
+        })
+    };
+    names.into_iter().filter_map(describe).collect()
 }
 
 /// Changed properties that are unknown. Their values may be secrets, so they aren't returned.
@@ -387,7 +414,7 @@ fn unknown(
         .collect();
     let names = names
         .into_iter()
-        .filter(|name| broker_config(name).is_none() && asked.wants(name));
+        .filter(|name| definition(name).is_none() && asked.wants(name));
     names
         .map(|name| {
             let listed: Vec<_> = [(of_broker, DYNAMIC_BROKER), (of_cluster, DYNAMIC_CLUSTER)]

@@ -48,6 +48,9 @@ fn broker_properties_have_an_effect_if_and_only_if_the_code_reads_them() {
     let mut text = String::new();
     source(&crates.join("broker/src"), &mut text);
     source(&crates.join("mainstem/src"), &mut text);
+    let tls = std::fs::read_to_string(crates.join("security/src/tls/settings.rs")).unwrap();
+    // Only clients read this one.
+    text.push_str(&tls.replace("ssl.endpoint.identification.algorithm", ""));
     // This file reads broker properties, and sets topic properties of the same names.
     let internal_topics = crates.join("broker/src/node/internal_topics.rs");
     let internal_topics = std::fs::read_to_string(internal_topics).unwrap();

@@ -68,7 +68,7 @@ fn done() -> (ErrorCode, String) {
 /// A property's value and source, and its synonyms with their sources.
 type Found = (Option<String>, i8, Vec<(String, Option<String>, i8)>);
 
-fn describe(wire: &mut Wire, resource: (i8, &str), name: &str) -> Found {
+pub(crate) fn describe(wire: &mut Wire, resource: (i8, &str), name: &str) -> Found {
     let request = DescribeConfigsRequest {
         resources: vec![describe_configs_request::DescribeConfigsResource {
             resource_type: resource.0,

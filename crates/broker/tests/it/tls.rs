@@ -20,7 +20,7 @@ use rcgen::{
 use rustls::{ClientConnection, StreamOwned};
 use tempfile::TempDir;
 
-use super::configurations::{BROKER, SET, change};
+use super::configurations::{BROKER, SET, change, describe};
 use super::serving::{fetch_request, fetched};
 use super::wire::{Wire, batch, config, produce_request, request_bytes, topic};
 
@@ -373,4 +373,34 @@ fn alter_configs_replaces_a_keystore_and_the_change_survives_a_restart() {
     let node = start(Secured::config(dir.path(), &[])).unwrap();
     assert!(is_new(&node));
     node.stop().unwrap();
+}
+
+#[test]
+fn the_properties_of_a_listener_are_described_without_their_secrets() {
+    let (kind, password) = (
+        "listener.name.ssl.ssl.keystore.type",
+        "listener.name.ssl.ssl.key.password",
+    );
+    let secured = Secured::start(&[&format!("{kind}=PEM"), &format!("{password}=HIDDEN")]);
+    let mut wire = Wire::to(&secured.node);
+    assert_eq!(
+        change(
+            &mut wire,
+            (BROKER, "1"),
+            &[(password, SET, Some("HIDDEN too"))]
+        )
+        .0,
+        ErrorCode::None
+    );
+    assert_eq!(
+        describe(&mut wire, (BROKER, "1"), kind).0.as_deref(),
+        Some("PEM")
+    );
+    let described = describe(&mut wire, (BROKER, "1"), password);
+    assert_eq!(described.2.len(), 2);
+    assert!(
+        !format!("{described:?}").contains("HIDDEN"),
+        "{described:?}"
+    );
+    secured.node.stop().unwrap();
 }

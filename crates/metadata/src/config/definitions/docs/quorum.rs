@@ -4,11 +4,11 @@
 
 use super::super::super::BrokerDoc;
 use super::reasons::ONE_NODE;
-use super::{honoured, not_yet};
+use super::{honoured, not_yet, partly};
 
 #[rustfmt::skip]
 pub(super) const DOCS: &[BrokerDoc] = &[
-    not_yet("controller.listener.names", ONE_NODE, "Names of the listeners that controllers use. Brokers connect to the first one."),
+    partly("controller.listener.names", "these listeners aren't opened, because a cluster has only one node", "Names of the listeners that controllers use. Brokers connect to the first one."),
     not_yet("controller.quorum.append.linger.ms", ONE_NODE, "How long the active controller collects writes before it flushes them, in milliseconds."),
     not_yet("controller.quorum.auto.join.enable", ONE_NODE, "Whether a new controller joins the quorum automatically."),
     not_yet("controller.quorum.bootstrap.servers", ONE_NODE, "Addresses used to find the controller quorum, as a list of `host:port`."),

@@ -74,7 +74,7 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     partly("ssl.client.auth", "it can be set only at startup", "Whether clients must present a certificate: `required`, `requested` or `none`."),
     partly("ssl.enabled.protocols", "versions before TLS 1.2 are ignored", "Enabled TLS versions."),
     not_yet("ssl.endpoint.identification.algorithm", ONE_NODE, "How to check a server's host name against its certificate. An empty value disables the check."),
-    not_yet("ssl.engine.factory.class", JAVA, "Class that creates TLS engines."),
+    partly("ssl.engine.factory.class", "only Apache Kafka's default is accepted", "Class that creates TLS engines."),
     honoured("ssl.key.password", "Password of the private key."),
     not_yet("ssl.keymanager.algorithm", "TLS doesn't use Java", "Algorithm of the Java key manager."),
     honoured("ssl.keystore.certificate.chain", "Certificate chain in PEM format."),
