@@ -111,7 +111,6 @@ def s_client(port, *options):
             if not more:
                 return None
             printed += more
-        # Java drops a session whose connection ends without notice.
         return (printed + client.communicate(timeout=60)[0]).decode(errors="replace")
 
 
@@ -142,7 +141,10 @@ def kcat(ports):
 
 def removed_authority(ports):
     port, gone = ports["RELOADED"], ["-cert", "gone.pem"]
-    for version in ["-tls1_2", "-tls1_3"]:
+    # Apache Kafka doesn't resume OpenSSL's session here, so that part would prove nothing.
+    versions = ["-tls1_2", "-tls1_3"] if MAINSTEM else []
+    assert s_client(port, *gone)
+    for version in versions:
         assert s_client(port, version, *gone, "-sess_out", f"session{version}")
         # A session of TLS 1.3 can be resumed only once, so this saves the next one.
         resumed = s_client(port, version, "-sess_in", f"session{version}", "-sess_out", f"session{version}")
@@ -150,9 +152,9 @@ def removed_authority(ports):
     Path("both.pem").write_text(Path("ca.crt").read_text())
     # Apache Kafka reloads a store only on request.
     alter = ["--alter", "--broker", "1", "--add-config", "listener.name.reloaded.ssl.truststore.location=both.pem"]
-    run(*JAVA, "kafka.admin.ConfigCommand", "--bootstrap-server", f"localhost:{ports['PLAINTEXT']}", *alter)
+    run(*JAVA, "org.apache.kafka.tools.ConfigCommand", "--bootstrap-server", f"localhost:{ports['PLAINTEXT']}", *alter)
     check("a removed authority's client is rejected", eventually(lambda: not s_client(port, *gone)))
-    for version in ["-tls1_2", "-tls1_3"]:
+    for version in versions:
         check(f"its session isn't resumed with {version}", not s_client(port, version, "-sess_in", f"session{version}"))
     check("other clients are still served", s_client(port, "-cert", "alice.pem"))
 

@@ -10,7 +10,8 @@ use bytes::Bytes;
 use mainstem_broker::{NodeConfig, RunningNode, start};
 use mainstem_protocol::frame::decode_response_header;
 use mainstem_protocol::messages::{
-    ApiVersionsRequest, DescribeClusterRequest, FindCoordinatorRequest, MetadataRequest,
+    ApiVersionsRequest, DescribeClusterRequest, DescribeQuorumRequest, FindCoordinatorRequest,
+    MetadataRequest,
 };
 use mainstem_protocol::{Decoder, ErrorCode, Message, Request, Str};
 use mainstem_security::tls::{TlsConnector, TlsSettings};
@@ -403,4 +404,34 @@ fn the_properties_of_a_listener_are_described_without_their_secrets() {
         "{described:?}"
     );
     secured.node.stop().unwrap();
+}
+
+#[test]
+fn a_certificate_names_the_principal_only_without_sasl() {
+    let cases = [
+        ("SSL", "alice", Some(false)),
+        ("SSL", "bob", Some(true)),
+        ("SSL", "", Some(true)),
+        ("SASL_SSL", "alice", None),
+    ];
+    for (protocol, name, is_denied) in cases {
+        let secured = Secured::start(&[
+            &format!("listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:{protocol}"),
+            "listener.name.ssl.ssl.client.auth=requested",
+            "ssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/U",
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "super.users=User:ALICE",
+        ]);
+        let identity = (!name.is_empty()).then(|| secured.authority.issue(name));
+        let mut client = secured.connect(&identity.unwrap_or_default());
+        assert!(client.is_served());
+        let response = client.ask(0, &DescribeQuorumRequest::default());
+        let denied = ErrorCode::ClusterAuthorizationFailed.code();
+        assert_eq!(
+            response.map(|response| response.error_code == denied),
+            is_denied,
+            "{protocol} {name}"
+        );
+        secured.node.stop().unwrap();
+    }
 }

@@ -118,6 +118,44 @@ fn other_machines_can_connect_only_with_insecure() {
     }
 }
 
+#[test]
+fn every_listener_for_other_machines_needs_encryption_and_logins() {
+    let dir = tempfile::tempdir().unwrap();
+    let cases = [
+        ("PLAINTEXT", "required", "without login or encryption"),
+        ("SASL_PLAINTEXT", "required", "without encryption"),
+        ("SSL", "requested", "without login"),
+        // These pass the check, and then lack a keystore.
+        ("SSL", "required", "set ssl.keystore.location"),
+        ("SASL_SSL", "none", "set ssl.keystore.location"),
+    ];
+    for (protocol, client_auth, expected) in cases {
+        let listeners = "listeners=A://127.0.0.1:0,B://:0";
+        let protocols = format!("listener.security.protocol.map=A:PLAINTEXT,B:{protocol}");
+        let client_auth = format!("ssl.client.auth={client_auth}");
+        let arguments = [
+            "--http",
+            "off",
+            "-o",
+            listeners,
+            "-o",
+            &protocols,
+            "-o",
+            &client_auth,
+        ];
+        let done = run(server(dir.path(), &arguments), "");
+        assert!(
+            done.err.contains(expected) && done.err.contains("--secure"),
+            "{done:?}"
+        );
+        assert_eq!(
+            done.err.contains("--insecure"),
+            expected.starts_with("without"),
+            "{done:?}"
+        );
+    }
+}
+
 /// The messages of a log that must contain only JSON.
 fn messages(log: &str) -> Vec<String> {
     let message = |line: &str| {
