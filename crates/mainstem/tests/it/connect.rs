@@ -57,7 +57,7 @@ pub(crate) fn until(what: &str, mut is_true: impl FnMut() -> bool) {
 }
 
 /// Compares a file of the repository with what it should contain. `UPDATE=1` writes it.
-fn check_file(path: &str, expected: &str) {
+pub(crate) fn check_file(path: &str, expected: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, expected).unwrap();

@@ -21,6 +21,8 @@ mod errors;
 #[cfg(feature = "products")]
 mod examples;
 mod help;
+#[cfg(feature = "products")]
+mod http_rights;
 mod http_sql;
 mod invalid_arguments;
 mod jobs;
