@@ -71,6 +71,8 @@ impl Text {
             // A view writes the topic with its name.
             "topic" | "job" => Resource::topic(value),
             "group" | "consumergroup" => Resource::group(value),
+            // Java's consumers put the name of their group into their client id.
+            "client_id" => Resource::group("*"),
             _ => return true,
         };
         self.reader.allows(Operation::Describe, resource)

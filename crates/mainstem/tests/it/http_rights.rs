@@ -19,7 +19,11 @@ fn start(dir: &std::path::Path) -> Secured {
     std::fs::write(dir.join("files/in.txt"), "1\nnot json\n").unwrap();
     let mut command = Node::server(&dir.join("data"), "127.0.0.1:0");
     command.args(["--secure", "--files", "files", "--connect-env", "SHARED_*"]);
-    command.envs([("MAINSTEM_LOG", "trace"), ("SHARED_WORD", MARKED), ("PRIVATE_WORD", MARKED)]);
+    command.envs([
+        ("MAINSTEM_LOG", "trace"),
+        ("SHARED_WORD", MARKED),
+        ("PRIVATE_WORD", MARKED),
+    ]);
     command.current_dir(dir);
     Secured::spawn(&dir.join("data"), command)
 }
@@ -27,10 +31,24 @@ fn start(dir: &std::path::Path) -> Secured {
 /// Sends `USER SERVICE METHOD PATH [BODY]` over HTTPS. The user `-` doesn't log in. Returns the body and the status.
 fn request(secured: &Secured, line: &str, header: &str) -> String {
     let words: Vec<&str> = line.splitn(5, ' ').collect();
-    let url = secured.node.url(words[1]).unwrap().trim_end_matches("/metrics");
+    let url = secured
+        .node
+        .url(words[1])
+        .unwrap()
+        .trim_end_matches("/metrics");
     assert!(url.starts_with("https://"), "{url}");
     let mut curl = Command::new("curl");
-    curl.args(["-s", "--noproxy", "*", "-w", " %{http_code}", "-H", JSON, "-H", header]);
+    curl.args([
+        "-s",
+        "--noproxy",
+        "*",
+        "-w",
+        " %{http_code}",
+        "-H",
+        JSON,
+        "-H",
+        header,
+    ]);
     curl.arg("--cacert").arg(secured.dir.join("ca.pem"));
     if words[0] != "-" {
         curl.args(["-u", &format!("{}:{PASSWORD}", words[0])]);
@@ -80,7 +98,13 @@ fn every_service_obeys_the_rights_of_its_caller() {
     let audit = || run(secured.admin("consume __mainstem_audit --until-end"), "").out;
     until("the audit log", || audit().contains("connector.delete"));
     let audit = audit();
-    for event in ["schema.register", "subject.config", "connector.create", "connector.pause", "connector.redrive"] {
+    for event in [
+        "schema.register",
+        "subject.config",
+        "connector.create",
+        "connector.pause",
+        "connector.redrive",
+    ] {
         assert!(audit.contains(event), "{event}");
     }
     secured.must("user delete vic --yes");
@@ -96,20 +120,38 @@ fn every_service_obeys_the_rights_of_its_caller() {
 
 fn check_metrics(secured: &Secured) {
     let page = |user| ask(secured, &format!("{user} metrics GET /metrics"));
-    let labels = [r#"topic="secret""#, r#"group="connect-hidden""#, r#"connector="hidden""#];
+    let labels = [
+        r#"topic="secret""#,
+        r#"group="connect-hidden""#,
+        r#"connector="hidden""#,
+    ];
     until("the metrics", || {
         let all = page("root");
         labels.iter().all(|label| all.contains(label))
     });
     let limited = page("eve");
-    assert!(limited.contains(r#"topic="orders""#) && limited.contains(r#"connector="out""#), "{limited}");
+    assert!(
+        limited.contains(r#"topic="orders""#) && limited.contains(r#"connector="out""#),
+        "{limited}"
+    );
     assert!(page("root").contains("client_id=") && !limited.contains("client_id="));
-    assert!(!limited.contains("secret") && !limited.contains("hidden"), "{limited}");
+    assert!(
+        !limited.contains("secret") && !limited.contains("hidden"),
+        "{limited}"
+    );
 }
 
 fn check_forged_requests(secured: &Secured) {
-    for call in ["registry GET /subjects", "connect PUT /connectors/out/resume", "metrics GET /metrics"] {
-        for header in ["Host: evil.example", "Origin: https://evil.example", "Sec-Fetch-Site: same-site"] {
+    for call in [
+        "registry GET /subjects",
+        "connect PUT /connectors/out/resume",
+        "metrics GET /metrics",
+    ] {
+        for header in [
+            "Host: evil.example",
+            "Origin: https://evil.example",
+            "Sec-Fetch-Site: same-site",
+        ] {
             let response = request(secured, &format!("root {call}"), header);
             assert!(response.ends_with(" 403"), "{call} {header}: {response}");
         }
@@ -123,10 +165,21 @@ fn check_foreign_registry(secured: &Secured) {
         r#"{{"connector.class":"file-source","file":"files/in.txt","topic":"orders-2","value.converter":"AvroConverter","value.converter.schema.registry.url":"http://{}"}}"#,
         attacker.local_addr().unwrap()
     );
-    assert!(ask(secured, &format!("eve connect PUT /connectors/bait/config {config}")).ends_with(" 201"));
-    let lines = BufReader::new(attacker.accept().unwrap().0).lines().map(Result::unwrap);
+    assert!(
+        ask(
+            secured,
+            &format!("eve connect PUT /connectors/bait/config {config}")
+        )
+        .ends_with(" 201")
+    );
+    let lines = BufReader::new(attacker.accept().unwrap().0)
+        .lines()
+        .map(Result::unwrap);
     let head: String = lines.take_while(|line| !line.is_empty()).collect();
-    assert!(head.starts_with("POST /subjects/") && !head.to_lowercase().contains("authorization"), "{head}");
+    assert!(
+        head.starts_with("POST /subjects/") && !head.to_lowercase().contains("authorization"),
+        "{head}"
+    );
     assert_eq!(ask(secured, "eve connect DELETE /connectors/bait"), "204");
 }
 
@@ -136,7 +189,9 @@ fn a_node_with_logins_never_shares_its_own_files() {
     std::os::unix::fs::symlink(dir.path(), dir.path().join("link")).unwrap();
     for shared in [".", "link", "data/secret-0"] {
         let mut command = Node::server(&dir.path().join("data"), "127.0.0.1:0");
-        command.args(["--secure", "--files", shared]).current_dir(dir.path());
+        command
+            .args(["--secure", "--files", shared])
+            .current_dir(dir.path());
         fails(command, 2, &["would let connectors and sinks reach"]);
     }
 }
