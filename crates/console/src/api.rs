@@ -8,6 +8,7 @@ mod dead_letters;
 mod groups;
 mod list;
 mod live;
+mod login;
 mod me;
 mod overview;
 mod pipelines;
@@ -23,8 +24,8 @@ use axum::http::{Method, StatusCode, Uri};
 use axum::routing::{any, get};
 use serde_json::Value;
 
+use crate::assets;
 use crate::http::{ApiError, Json, Routes};
-use crate::{Console, assets};
 
 const RESOURCES: &[fn(Routes) -> Routes] = &[
     alerts::routes,
@@ -33,6 +34,7 @@ const RESOURCES: &[fn(Routes) -> Routes] = &[
     counts::routes,
     dead_letters::routes,
     groups::routes,
+    login::routes,
     me::routes,
     overview::routes,
     pipelines::routes,
@@ -56,11 +58,11 @@ pub fn openapi() -> Value {
     resources().merge(live::routes(Router::new())).openapi()
 }
 
-pub(crate) fn router(console: Console) -> Router {
+pub(crate) fn router() -> Router {
     let resources = resources()
         .router()
         .route("/api/{*rest}", any(no_such_call));
-    let live = live::routes(resources.clone().with_state(console.clone()));
+    let live = live::routes(resources.clone());
     resources
         .merge(live.router())
         .route("/api", any(no_such_call))
@@ -68,7 +70,6 @@ pub(crate) fn router(console: Console) -> Router {
         .route("/sql", get(assets::serve).post(sql::objects::run))
         .method_not_allowed_fallback(no_such_method)
         .fallback_service(get(assets::serve).fallback(no_such_call))
-        .with_state(console)
 }
 
 async fn no_such_call(method: Method, uri: Uri) -> ApiError {

@@ -1,23 +1,37 @@
-//! The state that all handlers share.
+//! The state that all handlers share, and each caller's way to it.
+//!
+//! Invariant: the monitor and the process's own login never leave this file unfiltered.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-use mainstem_client::{Cluster, ClusterOptions};
+use axum::extract::FromRequestParts;
+use axum::http::StatusCode;
+use axum::http::request::Parts;
+use mainstem_access::{AuditAction, Operation, Rights};
+use mainstem_client::{Cluster, ClusterOptions, when};
+use mainstem_monitor::alerts::{Alert, Rule, RuleDefinition, RuleOrigin, Silence};
 use mainstem_monitor::connect::ConnectClient;
+use mainstem_monitor::flow::FlowEdge;
+use mainstem_monitor::series::{SeriesQuery, SeriesTable, Span};
 use mainstem_monitor::{Monitor, Snapshot};
 use mainstem_schema::client::Client as Registry;
-use tokio::sync::OnceCell;
+use mainstem_sql::{Session, require_topic};
+use mainstem_web::Endpoint;
 
+use crate::clients::{ClientCache, Clients};
 use crate::http::ApiError;
-use crate::limits::CLUSTER_TIMEOUT;
+use crate::limits::{CLUSTER_TIMEOUT, FIXED_SPAN_MS};
 use crate::tokens::Tokens;
+use crate::visible::Visible;
 
 /// What a console shows.
 #[derive(Clone, Debug)]
 pub struct ConsoleOptions {
     pub cluster: ClusterOptions,
-    pub registry_url: Option<String>,
-    pub connect_url: Option<String>,
+    /// The address of the cluster in the commands that pages show.
+    pub bootstrap: String,
+    pub registry: Option<Endpoint>,
+    pub connect: Option<Endpoint>,
     /// The topic with the configurations of connectors, if it is known.
     pub connect_configs: Option<String>,
 }
@@ -25,9 +39,7 @@ pub struct ConsoleOptions {
 struct Shared {
     options: ConsoleOptions,
     monitor: Monitor,
-    cluster: OnceCell<Cluster>,
-    registry: OnceLock<Result<Registry, ApiError>>,
-    connect: OnceLock<Result<ConnectClient, ApiError>>,
+    clients: ClientCache,
     tokens: Tokens,
 }
 
@@ -43,55 +55,227 @@ impl Console {
         Self(Arc::new(Shared {
             options,
             monitor,
-            cluster: OnceCell::new(),
-            registry: OnceLock::new(),
-            connect: OnceLock::new(),
+            clients: ClientCache::default(),
             tokens: Tokens::default(),
         }))
     }
 
-    pub(crate) fn options(&self) -> &ConsoleOptions {
-        &self.0.options
+    pub(crate) fn with_rights(&self, rights: Rights) -> UserConsole {
+        let shared = self.0.clone();
+        UserConsole { shared, rights }
     }
+}
 
-    pub(crate) fn monitor(&self) -> &Monitor {
-        &self.0.monitor
+/// The console with the rights of one caller. The gateway puts it into the extensions of a request.
+#[derive(Clone)]
+pub(crate) struct UserConsole {
+    shared: Arc<Shared>,
+    rights: Rights,
+}
+
+impl<S: Sync> FromRequestParts<S> for UserConsole {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
+        let refusal = || ApiError::new(StatusCode::UNAUTHORIZED, "This call needs a login.");
+        parts.extensions.get().cloned().ok_or_else(refusal)
+    }
+}
+
+impl UserConsole {
+    pub(crate) fn rights(&self) -> &Rights {
+        &self.rights
     }
 
     pub(crate) fn tokens(&self) -> &Tokens {
-        &self.0.tokens
+        &self.shared.tokens
     }
 
-    pub(crate) async fn snapshot(&self) -> Result<Arc<Snapshot>, ApiError> {
-        self.monitor()
-            .snapshot()
-            .await
-            .map_err(ApiError::unreachable)
+    pub(crate) fn bootstrap(&self) -> &str {
+        &self.shared.options.bootstrap
     }
 
-    pub(crate) fn registry(&self) -> Result<Registry, ApiError> {
-        let client = || match &self.options().registry_url {
-            Some(url) => Registry::secured(url, self.monitor().http_security())
-                .map_err(ApiError::unavailable),
-            None => Err(off("The schema registry", "registry")),
-        };
-        self.0.registry.get_or_init(client).clone()
+    pub(crate) fn registry_url(&self) -> Option<&str> {
+        self.shared.options.registry.as_ref().map(Endpoint::url)
     }
 
-    pub(crate) fn connect(&self) -> Result<ConnectClient, ApiError> {
-        let client = || match &self.options().connect_url {
-            Some(url) => {
-                ConnectClient::secured(url, CLUSTER_TIMEOUT, self.monitor().http_security())
-                    .map_err(ApiError::unavailable)
-            }
-            None => Err(off("Connect", "connect")),
-        };
-        self.0.connect.get_or_init(client).clone()
+    pub(crate) fn connect_url(&self) -> Option<&str> {
+        self.shared.options.connect.as_ref().map(Endpoint::url)
+    }
+
+    pub(crate) fn connect_configs(&self) -> Option<&str> {
+        self.shared.options.connect_configs.as_deref()
+    }
+
+    pub(crate) fn audit(&self, what: &'static str, name: &str, after: Option<String>) {
+        self.rights.audit(AuditAction::Changed {
+            what,
+            name: name.to_owned(),
+            before: None,
+            after,
+        });
+    }
+
+    pub(crate) fn audit_view(&self, topic: &str) {
+        let topic = topic.to_owned();
+        self.rights.audit(AuditAction::Viewed { topic });
+    }
+}
+
+/// Clients that act in the caller's name.
+impl UserConsole {
+    fn clients(&self) -> Arc<Clients> {
+        self.shared.clients.of(self.rights.caller())
     }
 
     pub(crate) async fn cluster(&self) -> Result<Cluster, ApiError> {
-        let connect = || Cluster::connect(self.options().cluster.clone());
-        Ok(self.0.cluster.get_or_try_init(connect).await?.clone())
+        let options = || self.shared.options.cluster.clone();
+        let connect = || Cluster::connect(options().with_rights(&self.rights));
+        let clients = self.clients();
+        Ok(clients.cluster.get_or_try_init(connect).await?.clone())
+    }
+
+    pub(crate) fn registry(&self) -> Result<Registry, ApiError> {
+        let client = || {
+            let endpoint = self.shared.options.registry.as_ref();
+            let endpoint = endpoint.ok_or_else(|| off("The schema registry", "registry"))?;
+            let url = endpoint.url_for(&self.rights);
+            Registry::secured(url.reveal(), self.monitor().http_security())
+                .map_err(ApiError::unavailable)
+        };
+        self.clients().registry.get_or_init(client).clone()
+    }
+
+    pub(crate) fn connect(&self) -> Result<ConnectClient, ApiError> {
+        let client = || {
+            let endpoint = self.shared.options.connect.as_ref();
+            let endpoint = endpoint.ok_or_else(|| off("Connect", "connect"))?;
+            let url = endpoint.url_for(&self.rights);
+            ConnectClient::secured(
+                url.reveal(),
+                CLUSTER_TIMEOUT,
+                self.monitor().http_security(),
+            )
+            .map_err(ApiError::unavailable)
+        };
+        self.clients().connect.get_or_init(client).clone()
+    }
+
+    pub(crate) fn sql_session(&self) -> Session {
+        let directory = std::env::current_dir().unwrap_or_default();
+        let cluster = self.shared.options.cluster.clone();
+        Session::for_user(cluster, directory, self.rights.clone())
+    }
+}
+
+/// What the monitor has found, as far as the caller may see it.
+impl UserConsole {
+    fn monitor(&self) -> &Monitor {
+        &self.shared.monitor
+    }
+
+    fn visible(&self) -> Visible<'_> {
+        Visible(&self.rights)
+    }
+
+    /// It is empty while the cluster is unreachable, which hides more and never less.
+    fn latest(&self) -> Arc<Snapshot> {
+        self.monitor().latest().unwrap_or_default()
+    }
+
+    pub(crate) async fn snapshot(&self) -> Result<Arc<Snapshot>, ApiError> {
+        let all = self.monitor().snapshot().await;
+        let all = all.map_err(ApiError::unreachable)?;
+        if self.rights.caller().is_none() {
+            return Ok(all);
+        }
+        let (mut shown, options) = (self.visible().snapshot(&all), &self.shared.options);
+        // The monitor reaches the node through a listener that nobody else can use.
+        for node in &mut shown.nodes {
+            if node.address == options.cluster.bootstrap {
+                node.address.clone_from(&options.bootstrap);
+            }
+        }
+        Ok(Arc::new(shown))
+    }
+
+    /// Waits for a snapshot that shows the caller's change. The change holds even if that fails.
+    pub(crate) async fn refresh(&self) {
+        let _ = self.monitor().refresh().await;
+    }
+
+    pub(crate) fn edges(&self, snapshot: &Snapshot) -> Vec<FlowEdge> {
+        self.visible().edges(snapshot)
+    }
+
+    /// A hidden series looks like one that was never measured.
+    pub(crate) fn series(&self, mut query: SeriesQuery<'_>) -> SeriesTable {
+        let (visible, all) = (self.visible(), self.latest());
+        let sees_all = query.metrics.iter().all(|metric| {
+            let mut subjects = query.subjects.iter();
+            subjects.all(|subject| visible.metric(*metric, subject, &all))
+        });
+        // A fitted span would tell the age of a hidden series.
+        if matches!(query.span, Span::Fit) && !sees_all {
+            query.span = Span::Last { ms: FIXED_SPAN_MS };
+        }
+        let mut table = self.monitor().series().query(&query, when::now_ms());
+        for column in &mut table.series {
+            if !visible.metric(column.metric, &column.subject, &all) {
+                for values in [&mut column.mean, &mut column.min, &mut column.max] {
+                    values.fill(None);
+                }
+            }
+        }
+        table
+    }
+
+    pub(crate) fn active_alerts(&self) -> Vec<Alert> {
+        let alerts = self.monitor().alerts().active();
+        self.visible().alerts(alerts, &self.latest())
+    }
+
+    pub(crate) fn alert_history(&self) -> Vec<Alert> {
+        let alerts = self.monitor().alerts().history();
+        self.visible().alerts(alerts, &self.latest())
+    }
+
+    pub(crate) fn silences(&self) -> Vec<Silence> {
+        let (mut silences, all) = (self.monitor().alerts().silences(), self.latest());
+        silences.retain(|silence| self.visible().subject(&silence.subject, &all));
+        silences
+    }
+
+    pub(crate) fn receivers(&self) -> Vec<String> {
+        let mut receivers = self.monitor().alerts().receivers();
+        receivers.retain(|_| self.visible().cluster());
+        receivers
+    }
+
+    pub(crate) fn rules(&self) -> Vec<Rule> {
+        let (mut rules, all) = (
+            self.monitor().alerts().rules().all().to_vec(),
+            self.latest(),
+        );
+        rules.retain(|rule| self.visible().rule(rule, &all));
+        rules
+    }
+
+    /// The monitor reads the topic of a rule with its own login, and sends fields of the records to the receivers.
+    pub(crate) fn check_rule(&self, change: &RuleDefinition) -> Result<(), ApiError> {
+        let mut rules = self.monitor().alerts().rules();
+        let is_changed = |rule: &Rule| rule.name == change.name;
+        if rules.all().iter().any(is_changed) && !self.rules().iter().any(is_changed) {
+            return Err(ApiError::forbidden(
+                "The rule watches something that you may not see.",
+            ));
+        }
+        let added = rules.add(change.clone(), RuleOrigin::Stored);
+        added.map_err(|error| ApiError::bad_request("The rule isn't valid.").why(error))?;
+        match &change.topic {
+            Some(topic) => Ok(require_topic(&self.rights, Operation::Read, topic)?),
+            None => Ok(()),
+        }
     }
 }
 

@@ -3,15 +3,18 @@
 //! Invariants:
 //! - Handlers and their streams run only on the console's thread. So a scan never delays `/readyz` or a group coordinator.
 //! - When a client disconnects, its read stops. Its write completes.
+//! - A stream ends with the session of its caller.
 
 use std::cell::LazyCell;
 
 use axum::Router;
 use axum::body::{Body, HttpBody};
 use axum::extract::{Request, State};
-use axum::http::{HeaderValue, StatusCode};
+use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, stream};
+use mainstem_access::{Rights, Surface};
+use mainstem_web::{Door, Visitor, WRITE_HEADER};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
@@ -19,8 +22,13 @@ use crate::http::{ApiError, call};
 use crate::limits::{BODY_BYTES_MAX, REQUESTS_AHEAD};
 use crate::{Console, api};
 
-/// Other sites can't make a browser send this header, because the console doesn't support CORS.
-pub(crate) const WRITE_HEADER: &str = "x-mainstem";
+pub(crate) const LOGIN: &str = "/api/login";
+
+const DOOR: Door = Door {
+    surface: Surface::Console,
+    body_bytes_max: BODY_BYTES_MAX,
+    is_public,
+};
 
 const DEFAULT_HEADERS: [(&str, &str); 5] = [
     (
@@ -60,11 +68,7 @@ async fn enter(State(console): State<mpsc::Sender<Exchange>>, request: Request) 
 }
 
 async fn forward(console: &mpsc::Sender<Exchange>, request: Request) -> Result<Response, ApiError> {
-    let request = mainstem_web::admit(
-        request,
-        mainstem_web::Door::private(mainstem_access::Surface::Console, BODY_BYTES_MAX),
-    )
-    .await?;
+    let request = mainstem_web::admit(request, DOOR).await?;
     if request.uri().path().starts_with("/api/") {
         check_sender(&request)?;
     }
@@ -75,6 +79,14 @@ async fn forward(console: &mpsc::Sender<Exchange>, request: Request) -> Result<R
         .await
         .map_err(|_| stopped())?;
     response.await.map_err(|_| stopped())
+}
+
+/// The pages have no data, and one of them is the login. A public request gets no rights, so it can't reach anything else.
+fn is_public(method: &Method, path: &str) -> bool {
+    match method.is_safe() {
+        true => !path.starts_with("/api"),
+        false => path == LOGIN,
+    }
 }
 
 fn check_sender(request: &Request) -> Result<(), ApiError> {
@@ -96,10 +108,14 @@ fn check_sender(request: &Request) -> Result<(), ApiError> {
 impl Requests {
     /// Responds on this runtime, until the HTTP server ends.
     pub async fn serve(mut self, console: Console) {
-        let router = LazyCell::new(|| api::router(console));
+        let router = LazyCell::new(api::router);
         let mut running = JoinSet::new();
-        while let Some(exchange) = self.0.recv().await {
+        while let Some(mut exchange) = self.0.recv().await {
             while running.try_join_next().is_some() {}
+            let extensions = exchange.0.extensions_mut();
+            if let Some(rights) = extensions.remove::<Rights>() {
+                extensions.insert(console.with_rights(rights));
+            }
             running.spawn(respond(router.clone(), exchange));
         }
     }
@@ -107,6 +123,9 @@ impl Requests {
 
 async fn respond(router: Router, (request, mut reply): Exchange) {
     let is_read = request.method().is_safe() || request.uri().path() == "/sql";
+    let Some(visitor) = request.extensions().get::<Visitor>().cloned() else {
+        return;
+    };
     let response = tokio::select! {
         response = call(router, request) => response,
         () = reply.closed(), if is_read => return,
@@ -127,7 +146,15 @@ async fn respond(router: Router, (request, mut reply): Exchange) {
         }
     };
     tokio::select! {
-        () = relay => {}
-        () = sender.closed() => {}
+        () = relay => return,
+        () = sender.closed() => return,
+        () = visitor.ended() => {}
     }
+    drop(chunks);
+    // A regular end would make a partial result look complete.
+    drop(
+        sender
+            .send(Err(axum::Error::new("the session has ended")))
+            .await,
+    );
 }

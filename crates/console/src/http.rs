@@ -4,11 +4,13 @@
 
 mod error;
 mod extract;
+mod need;
 mod openapi;
 mod respond;
 mod routes;
 
 pub(crate) use error::ApiError;
 pub(crate) use extract::{Json, Path, Query};
-pub(crate) use respond::{Download, Events, Lines, ndjson};
+pub(crate) use need::Need;
+pub(crate) use respond::{Download, Events, Lines, WithCookie, ndjson};
 pub(crate) use routes::{Routes, call};

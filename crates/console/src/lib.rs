@@ -4,9 +4,11 @@
 //! `assets` serves the pages, whose sources are in `web/`.
 //!
 //! Invariant: the console is a client. It reaches the cluster only through the Kafka protocol and public REST APIs.
+//! On a node with logins, it does so in the caller's name, or filters with `visible`. Handlers only get a `UserConsole`, which has no other way.
 
 mod api;
 mod assets;
+mod clients;
 mod console;
 mod gateway;
 mod http;
@@ -14,6 +16,7 @@ pub mod limits;
 mod record;
 mod scan;
 mod tokens;
+mod visible;
 
 pub use api::openapi;
 pub use console::{Console, ConsoleOptions};

@@ -13,6 +13,14 @@ pub const CLUSTER_TIMEOUT: Duration = Duration::from_secs(10);
 /// A quiet stream sends something this often. Otherwise the server would close its connection.
 pub const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
+/// Callers whose connections stay open. A new one evicts the one that was idle longest.
+pub const CALLERS_MAX: usize = 64;
+
+/// How long a bearer token is valid, unless its request chooses.
+pub const BEARER_SECONDS: u32 = 3600;
+/// The time that a chart covers if the caller may not see all its series.
+pub const FIXED_SPAN_MS: i64 = 15 * 60 * 1000;
+
 /// Browser tabs with live updates.
 pub const TABS_MAX: usize = 64;
 /// The URLs that one tab watches.
@@ -72,6 +80,8 @@ pub(crate) const OVERVIEW_ROWS: usize = 6;
 
 /// Consumers that fetch at once, for all searches and tails together.
 pub const READERS_MAX: usize = 4;
+/// Consumers that wait for their caller's next search.
+pub const IDLE_READERS_MAX: usize = 2 * READERS_MAX;
 /// One fetch of a reader. A larger batch still comes whole.
 pub const FETCH_BYTES: i32 = 256 << 10;
 /// One batch after decompression. A few compressed kilobytes can hold gigabytes.

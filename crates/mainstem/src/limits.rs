@@ -30,3 +30,6 @@ pub(crate) const MONITOR_SERIES_MAX: usize = 10_000;
 pub(crate) const PASSWORD_BYTES_MAX: usize = 1_024;
 /// How often `server --secure` checks whether its certificate has to be replaced.
 pub(crate) const RENEWAL_INTERVAL: Duration = Duration::from_secs(10 * 60);
+/// One line of a console's response to `mainstem sql`. It holds at least one row.
+#[cfg(feature = "products")]
+pub(crate) const SQL_LINE_BYTES_MAX: usize = 1 << 30;

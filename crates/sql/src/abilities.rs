@@ -63,6 +63,9 @@ pub(crate) struct Abilities {
     pub(crate) files: Files,
     /// It runs only what no other worker can, because it ends with somebody's SQL session.
     pub(crate) helps_out: bool,
+    /// It runs in a node, so it can check the rights of a job's owner.
+    #[serde(default)]
+    pub(crate) knows_owners: bool,
 }
 
 impl Abilities {
@@ -75,6 +78,7 @@ impl Abilities {
         serde_json::from_str(&worker.abilities).unwrap_or(Self {
             files: Files::Below(Vec::new()),
             helps_out: false,
+            knows_owners: false,
         })
     }
 
@@ -83,10 +87,16 @@ impl Abilities {
     }
 }
 
-/// Whether a job that writes this file suits a worker of the team.
-pub(crate) fn suits(team: &[Abilities], worker: usize, file: Option<&Path>) -> bool {
-    let is_covered = || team.iter().any(|one| !one.helps_out && one.allow(file));
-    let found = team.get(worker).filter(|one| one.allow(file));
+/// Whether a job suits a worker of the team. The job may write a file, and may have an owner.
+pub(crate) fn suits(
+    team: &[Abilities],
+    worker: usize,
+    file: Option<&Path>,
+    is_owned: bool,
+) -> bool {
+    let is_able = |one: &Abilities| one.allow(file) && (one.knows_owners || !is_owned);
+    let is_covered = || team.iter().any(|one| !one.helps_out && is_able(one));
+    let found = team.get(worker).filter(|one| is_able(one));
     found.is_some_and(|one| !one.helps_out || !is_covered())
 }
 
@@ -121,23 +131,37 @@ mod tests {
         let may = |directory: &str, helps_out| Abilities {
             files: Files::Below(vec![directory.into()]),
             helps_out,
+            knows_owners: false,
         };
         let team = [may("/srv", false), may("/home/ada", true)];
         let owners = |file: Option<&str>| {
             let file = file.map(AsRef::as_ref);
-            [0, 1].map(|worker| suits(&team, worker, file))
+            [0, 1].map(|worker| suits(&team, worker, file, false))
         };
         assert_eq!(owners(None), [true, false]);
         assert_eq!(owners(Some("/srv/lake")), [true, false]);
         assert_eq!(owners(Some("/home/ada/live.db")), [false, true]);
         assert_eq!(owners(Some("/etc/x")), [false, false]);
-        assert!(suits(&team[1..], 0, None), "if it's the only one");
+        assert!(suits(&team[1..], 0, None, false), "if it's the only one");
+    }
+
+    #[test]
+    fn only_a_node_runs_a_job_with_an_owner() {
+        let team = [false, true].map(|knows_owners| Abilities {
+            files: Files::Anywhere,
+            helps_out: false,
+            knows_owners,
+        });
+        let able = |is_owned| [0, 1].map(|worker| suits(&team, worker, None, is_owned));
+        assert_eq!(able(false), [true, true]);
+        assert_eq!(able(true), [false, true]);
     }
 
     #[test]
     fn workers_tell_each_other_what_they_can_do() {
         for files in [Files::Below(vec!["/srv".into()]), Files::Anywhere] {
             let abilities = Abilities {
+                knows_owners: true,
                 files,
                 helps_out: true,
             };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use datafusion::sql::sqlparser::ast;
+use mainstem_jobs::Body;
 
 use crate::body::ViewBody;
 use crate::definitions::{Catalog, Definition};
@@ -52,6 +53,7 @@ impl Draft<'_> {
             dead_letters: view.dead_letters.clone(),
             reads: body.reads(),
             is_sorted: result.closed.is_some(),
+            has_late_topic: !body.timing().topics.is_empty(),
             ..self.definition(Kind::View)
         };
         Ok((definition, Query { view, body, result }))
@@ -87,6 +89,7 @@ impl Draft<'_> {
             dead_letters: view.dead_letters.clone(),
             reads,
             is_sorted: rows.closed.is_some(),
+            has_late_topic: !body.timing().topics.is_empty(),
             writes: Some(into.text.clone()),
             ..self.definition(Kind::Insert)
         };
@@ -116,21 +119,11 @@ impl Draft<'_> {
         rows.ok_or_else(|| unknown(name, self.catalog))
     }
 
-    /// A definition without rows and inputs. Its number is set when it is stored.
     fn definition(&self, kind: Kind) -> Definition {
         Definition {
-            number: 0,
-            kind,
             statement: self.statement.to_owned(),
             directory: self.directory.display().to_string(),
-            schema: None,
-            reads: Vec::new(),
-            writes: None,
-            is_sorted: false,
-            file: None,
-            dead_letters: String::new(),
-            is_paused: false,
-            restarts: 0,
+            ..Definition::new(kind)
         }
     }
 }

@@ -10,12 +10,14 @@ use mainstem_client::{Cluster, LogTable, TableError};
 use mainstem_stdx::Backoff;
 use serde::{Deserialize, Serialize};
 
-use crate::error::SqlError;
+use crate::error::{SqlError, Unavailable};
 use crate::schema::TopicSchema;
 use crate::statement::Kind;
 
 /// The topic with all definitions. It is also the transactional id of those who change it.
 pub const DEFINITIONS: &str = "mainstem.definitions";
+
+const ONLY_ADMINS: &str = "only admins may read the definitions; others log in with a password and let the node run their SQL: mainstem sql --console-url URL";
 
 /// The pause after somebody else has changed the definitions.
 const RETRY: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
@@ -46,9 +48,35 @@ pub(crate) struct Definition {
     pub(crate) is_paused: bool,
     /// Counts the restarts that users asked for.
     pub(crate) restarts: u64,
+    /// The user who created it through the node, as `User:alice@10.0.0.5`. `None` if somebody wrote it to the topic directly.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) owner: Option<String>,
+    /// True if the job may write to its topic for late records.
+    #[serde(default)]
+    pub(crate) has_late_topic: bool,
 }
 
 impl Definition {
+    /// A definition without a statement, rows and inputs. Its number is set when it is stored.
+    pub(crate) fn new(kind: Kind) -> Self {
+        Self {
+            number: 0,
+            kind,
+            statement: String::new(),
+            directory: String::new(),
+            schema: None,
+            reads: Vec::new(),
+            writes: None,
+            is_sorted: false,
+            file: None,
+            dead_letters: String::new(),
+            is_paused: false,
+            restarts: 0,
+            owner: None,
+            has_late_topic: false,
+        }
+    }
+
     /// The names that it reads or writes.
     fn uses(&self) -> impl Iterator<Item = &str> {
         let reads = self.reads.iter().chain(&self.writes);
@@ -98,6 +126,19 @@ impl Catalog {
 
     pub(crate) fn get(&self, name: &str) -> Option<&Definition> {
         self.definitions.get(name)
+    }
+
+    /// The topic of a source, table or view.
+    pub(crate) fn topic_of(&self, name: &str) -> Option<&str> {
+        Some(&self.get(name)?.schema.as_ref()?.topic)
+    }
+
+    pub(crate) fn filter_map(&self, map: impl Fn(&Definition) -> Option<Definition>) -> Self {
+        let all = self.definitions.iter();
+        let kept = all.filter_map(|(name, found)| Some((name.clone(), map(found)?)));
+        Self {
+            definitions: kept.collect(),
+        }
     }
 
     /// The definitions in the order of their creation.
@@ -198,6 +239,13 @@ impl Definitions {
 
     /// All definitions that are stored now.
     pub(crate) async fn catalog(&mut self) -> Result<Catalog, SqlError> {
+        self.read().await.map_err(|error| match error.cluster {
+            Some(Unavailable::Denied) => error.hint(ONLY_ADMINS),
+            _ => error,
+        })
+    }
+
+    async fn read(&mut self) -> Result<Catalog, SqlError> {
         if let Some(table) = &self.table {
             table.refresh().await.map_err(failed)?;
         } else if self.cluster.find_topic(DEFINITIONS).await?.is_some() {

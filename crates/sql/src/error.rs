@@ -33,6 +33,8 @@ pub enum Unavailable {
     Unreachable,
     /// The cluster refused the request.
     Refused,
+    /// The caller lacks a permission.
+    Denied,
 }
 
 impl SqlError {
@@ -66,6 +68,7 @@ impl From<ClientError> for SqlError {
             ClientError::Connect { .. }
             | ClientError::Lost { .. }
             | ClientError::Timeout { .. } => Unavailable::Unreachable,
+            _ if is_denial(error.code()) => Unavailable::Denied,
             _ => Unavailable::Refused,
         };
         let is_missing = error.code() == Some(ErrorCode::UnknownTopicOrPartition);
@@ -75,4 +78,16 @@ impl From<ClientError> for SqlError {
             ..Self::new(error.to_string())
         }
     }
+}
+
+fn is_denial(code: Option<ErrorCode>) -> bool {
+    matches!(
+        code,
+        Some(
+            ErrorCode::TopicAuthorizationFailed
+                | ErrorCode::GroupAuthorizationFailed
+                | ErrorCode::ClusterAuthorizationFailed
+                | ErrorCode::TransactionalIdAuthorizationFailed
+        )
+    )
 }

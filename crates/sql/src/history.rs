@@ -24,7 +24,10 @@ use crate::schema::TopicSchema;
 /// Reads a topic for one statement.
 #[derive(Debug)]
 pub(crate) struct History {
+    /// Acts as the caller, so the cluster checks every fetch.
     pub(crate) cluster: ClusterOptions,
+    /// Reads the schemas that the records name.
+    pub(crate) registry: ClusterOptions,
     pub(crate) schema: TopicSchema,
     /// The columns that the query can use: all, or only the declared ones.
     pub(crate) visible: SchemaRef,
@@ -46,7 +49,7 @@ impl PartitionStream for History {
             visible: self.visible.clone(),
             broken: self.broken.clone(),
             scanned: self.scanned.clone(),
-            registry: Registry::new(self.cluster.clone()),
+            registry: Registry::new(self.registry.clone()),
             batches: stream.tx(),
         };
         let cluster = self.cluster.clone();

@@ -50,3 +50,6 @@ pub const TIMER_BYTES: usize = 2048;
 pub const DEDUPE_WITHIN: i64 = crate::span::DAY;
 /// Windows that HOP copies a row into.
 pub const HOPS_MAX: usize = 360;
+/// Definitions that a user who isn't an admin may own, and the bytes of their statements. Every worker holds all definitions in memory.
+pub const OWNED_MAX: usize = 200;
+pub const OWNED_BYTES_MAX: usize = 1 << 20;

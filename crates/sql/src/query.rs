@@ -20,6 +20,7 @@ use datafusion::prelude::{DataFrame, SessionConfig, SessionContext};
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 use futures::StreamExt;
+use mainstem_access::Rights;
 use mainstem_client::ClusterOptions;
 use mainstem_jobs::background;
 use mainstem_sinks::LakeTable;
@@ -53,7 +54,7 @@ pub(crate) async fn start(
     mut query: Box<ast::Query>,
     topics: &BTreeMap<String, TopicSchema>,
     lakes: Vec<(String, LakeTable)>,
-    cluster: &ClusterOptions,
+    (cluster, rights): (&ClusterOptions, &Rights),
 ) -> Result<Rows> {
     if let Some(emit) = Emit::of(&query) {
         let error = SqlError::new(format!(
@@ -76,7 +77,8 @@ pub(crate) async fn start(
             false => Arc::new(Schema::new(declared.collect::<Vec<_>>())),
         };
         let history = History {
-            cluster: cluster.clone(),
+            cluster: cluster.with_rights(rights),
+            registry: cluster.clone(),
             schema: schema.clone(),
             visible: visible.clone(),
             broken: broken.clone(),

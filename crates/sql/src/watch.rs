@@ -73,7 +73,7 @@ impl JobWatch {
                 .iter()
                 .any(|worker| worker.client_id == report.worker_id)
         };
-        let topic = |name: &str| Some(catalog.get(name)?.schema.as_ref()?.topic.clone());
+        let topic = |name: &str| catalog.topic_of(name).map(str::to_owned);
         let watched = |(name, definition): (&str, &Definition)| {
             let last = reports
                 .remove(name)

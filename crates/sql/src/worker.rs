@@ -19,6 +19,7 @@ use crate::abilities::{self, Abilities, Files};
 use crate::definitions::{Catalog, DEFINITIONS, Definition};
 use crate::error::SqlError;
 use crate::memory;
+use crate::owners::Owners;
 use crate::report::{JobState, Report, Reporter};
 use crate::sink::SinkJob;
 use crate::statement::{self, Statement};
@@ -40,6 +41,7 @@ pub type Reports = Arc<Mutex<BTreeMap<String, Report>>>;
 pub struct WorkerOptions {
     pub cluster: ClusterOptions,
     pub files: Files,
+    pub owners: Owners,
     /// Bytes of memory for the states of all jobs. `None`: a share of the machine's memory.
     pub state_memory: Option<u64>,
     /// Whether it runs only what no other worker can.
@@ -69,6 +71,7 @@ impl WorkerOptions {
         Self {
             cluster,
             files,
+            owners: Owners::Unknown,
             state_memory: None,
             helps_out: false,
             keeps_seat: false,
@@ -98,6 +101,7 @@ impl Worker {
                 worker: (options.id.clone(), options.name.clone()),
                 cluster: options.cluster.clone(),
                 files: options.files.clone(),
+                owners: options.owners.clone(),
                 running: BTreeMap::new(),
                 stopping: Vec::new(),
             };
@@ -175,6 +179,7 @@ async fn work(
     let abilities = Abilities {
         files: options.files.clone(),
         helps_out: options.helps_out,
+        knows_owners: options.owners.are_known(),
     };
     let me = Member {
         id: options.id.clone(),
@@ -192,6 +197,7 @@ async fn work(
     let state_memory = options.state_memory.unwrap_or_else(memory::for_states);
     loop {
         let catalog = Catalog::read(&definitions);
+        jobs.check_owners(&catalog);
         if let Some(team) = &team {
             jobs.adapt(&catalog, team);
         }
@@ -218,6 +224,7 @@ struct Jobs {
     worker: (String, String),
     cluster: ClusterOptions,
     files: Files,
+    owners: Owners,
     running: BTreeMap<String, Running>,
     /// Jobs that may still be in their last step.
     stopping: Vec<(String, JoinHandle<()>)>,
@@ -227,6 +234,8 @@ struct Running {
     definition: Definition,
     /// An error if it couldn't start.
     job: Result<RunningJob, String>,
+    /// Why its owner's rights kept it from starting.
+    objection: Option<String>,
     /// True once another worker has claimed the job.
     is_taken: Arc<AtomicBool>,
     /// When this worker noticed that.
@@ -243,14 +252,24 @@ impl Running {
 }
 
 impl Jobs {
+    /// Ends the jobs whose owners have lost a right, or have got it back. [`Self::adapt`] then starts them, or reports why not.
+    fn check_owners(&mut self, catalog: &Catalog) {
+        let changed = self.running.extract_if(.., |name, running| {
+            self.owners.objection((name, &running.definition), catalog) != running.objection
+        });
+        self.stopping.extend(changed.map(stop));
+    }
+
     /// Starts, stops, pauses and resumes jobs, so that this worker runs what belongs to it.
     fn adapt(&mut self, catalog: &Catalog, team: &Team) {
         let jobs = catalog.jobs();
         let names: Vec<&str> = jobs.iter().map(|(name, _)| *name).collect();
         let all: Vec<Abilities> = team.workers.iter().map(Abilities::of).collect();
         let mine = team.mine(&names, |worker, job| {
-            let file = catalog.get(job).and_then(|job| job.file.as_deref());
-            abilities::suits(&all, worker, file)
+            let job = catalog.get(job);
+            let file = job.and_then(|job| job.file.as_deref());
+            let is_owned = job.is_some_and(|job| job.owner.is_some());
+            abilities::suits(&all, worker, file, is_owned)
         });
         let wanted: BTreeMap<&str, &Definition> = jobs
             .into_iter()
@@ -265,22 +284,19 @@ impl Jobs {
             let definition = wanted.get(name.as_str());
             definition.is_none_or(|definition| !running.is_current(definition))
         });
-        for (name, running) in ended {
-            // Its last step may take a while. If the job starts again meanwhile, that fences it.
-            let stopping = std::thread::spawn(move || drop(running));
-            self.stopping.push((name, stopping));
-        }
+        self.stopping.extend(ended.map(stop));
         for (name, definition) in wanted {
             let running = self.running.entry(name.to_owned()).or_insert_with(|| {
                 let is_taken = Arc::new(AtomicBool::new(false));
+                let objection = self.owners.objection((name, definition), catalog);
+                let worker = (&self.cluster, &self.files);
                 Running {
                     definition: definition.clone(),
-                    job: start(
-                        (name, definition),
-                        catalog,
-                        (&self.cluster, &self.files),
-                        is_taken.clone(),
-                    ),
+                    job: match objection.clone() {
+                        Some(objection) => Err(objection),
+                        None => start((name, definition), catalog, worker, is_taken.clone()),
+                    },
+                    objection,
                     is_taken,
                     taken_at: None,
                 }
@@ -350,6 +366,11 @@ impl Drop for Jobs {
             }
         }
     }
+}
+
+/// A job's last step may take a while. If the job starts again meanwhile, that fences it.
+fn stop((name, running): (String, Running)) -> (String, JoinHandle<()>) {
+    (name, std::thread::spawn(move || drop(running)))
 }
 
 /// Starts a job from its statement.

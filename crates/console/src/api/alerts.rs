@@ -1,45 +1,51 @@
 //! Alerts, their rules and silences.
 
-use axum::extract::State;
 use mainstem_monitor::alerts::{
-    Alert, Rule, RuleDefinition, RuleOrigin, RuleStore, Silence, StoreError, threshold_examples,
+    Alert, RULES_TOPIC, Rule, RuleDefinition, RuleOrigin, RuleStore, Silence, StoreError,
+    threshold_examples,
 };
 use mainstem_monitor::{Metric, SubjectKind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::Console;
-use crate::http::{ApiError, Json, Path, Routes};
+use crate::console::UserConsole;
+use crate::http::{ApiError, Json, Need, Path, Routes};
 
 pub(super) fn routes(routes: Routes) -> Routes {
     routes
         .get(
             "/api/alerts",
+            Need::Login,
             "List the firing and pending alerts, worst first.",
             active,
         )
         .get(
             "/api/alerts/history",
+            Need::Login,
             "List the resolved alerts, newest first.",
             history,
         )
         .get(
             "/api/alerts/rules",
+            Need::Login,
             "List the rules, and the metrics that they can watch.",
             rules,
         )
         .post(
             "/api/alerts/rules",
+            Need::Write(RULES_TOPIC),
             "Create a rule, or change the given keys of one.",
             put_rule,
         )
         .delete(
             "/api/alerts/rules/{rule}",
+            Need::Write(RULES_TOPIC),
             "Delete a stored rule, or the stored changes to another.",
             delete_rule,
         )
         .post(
             "/api/alerts/silences",
+            Need::Write(RULES_TOPIC),
             "Start, change or end a silence.",
             silence,
         )
@@ -87,24 +93,23 @@ struct NewSilence {
     comment: String,
 }
 
-async fn active(State(console): State<Console>) -> Result<Json<ActiveAlerts>, ApiError> {
+async fn active(console: UserConsole) -> Result<Json<ActiveAlerts>, ApiError> {
     // This keeps the alerts fresh. An unreachable cluster is one of them, not an error.
     let _ = console.snapshot().await;
-    let alerts = console.monitor().alerts();
     Ok(Json(ActiveAlerts {
-        alerts: alerts.active(),
-        silences: alerts.silences(),
-        receivers: alerts.receivers(),
+        alerts: console.active_alerts(),
+        silences: console.silences(),
+        receivers: console.receivers(),
     }))
 }
 
-async fn history(State(console): State<Console>) -> Result<Json<AlertHistory>, ApiError> {
+async fn history(console: UserConsole) -> Result<Json<AlertHistory>, ApiError> {
     Ok(Json(AlertHistory {
-        alerts: console.monitor().alerts().history(),
+        alerts: console.alert_history(),
     }))
 }
 
-async fn rules(State(console): State<Console>) -> Result<Json<AlertRules>, ApiError> {
+async fn rules(console: UserConsole) -> Result<Json<AlertRules>, ApiError> {
     let metrics = Metric::ALL.iter().map(|&metric| AlertMetric {
         metric,
         kind: metric.kind(),
@@ -112,21 +117,17 @@ async fn rules(State(console): State<Console>) -> Result<Json<AlertRules>, ApiEr
         examples: threshold_examples(metric.unit()),
     });
     Ok(Json(AlertRules {
-        rules: console.monitor().alerts().rules().all().to_vec(),
+        rules: console.rules(),
         metrics: metrics.collect(),
     }))
 }
 
 async fn put_rule(
-    State(console): State<Console>,
+    console: UserConsole,
     Json(change): Json<RuleDefinition>,
 ) -> Result<Json<AlertRules>, ApiError> {
-    let checked = console
-        .monitor()
-        .alerts()
-        .rules()
-        .add(change.clone(), RuleOrigin::Stored);
-    checked.map_err(|error| ApiError::bad_request("The rule isn't valid.").why(error))?;
+    console.check_rule(&change)?;
+    let (name, after) = (change.name.clone(), serde_json::to_string(&change).ok());
     write(&console, async |store| {
         let stored = store
             .rules()
@@ -137,15 +138,16 @@ async fn put_rule(
             .await
     })
     .await?;
-    rules(State(console)).await
+    console.audit("alert.rule.put", &name, after);
+    rules(console).await
 }
 
 async fn delete_rule(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(name): Path<String>,
 ) -> Result<Json<AlertRules>, ApiError> {
-    let known = console.monitor().alerts().rules();
-    let rule = known.all().iter().find(|rule| rule.name == name);
+    let known = console.rules();
+    let rule = known.iter().find(|rule| rule.name == name);
     let rule = rule.ok_or_else(|| ApiError::not_found(format!("There is no rule {name}.")))?;
     if !rule.origins.contains(&RuleOrigin::Stored) {
         return Err(ApiError::conflict(format!(
@@ -153,12 +155,13 @@ async fn delete_rule(
         ))
         .remedy("Disable it instead."));
     }
-    write(&console, async move |store| store.delete_rule(&name).await).await?;
-    rules(State(console)).await
+    write(&console, async |store| store.delete_rule(&name).await).await?;
+    console.audit("alert.rule.delete", &name, None);
+    rules(console).await
 }
 
 async fn silence(
-    State(console): State<Console>,
+    console: UserConsole,
     Json(new): Json<NewSilence>,
 ) -> Result<Json<Silence>, ApiError> {
     let now_ms = mainstem_client::when::now_ms();
@@ -174,11 +177,19 @@ async fn silence(
         store.put_silence(&stored, now_ms).await
     })
     .await?;
+    console.audit(
+        "alert.silence",
+        &silence.rule,
+        serde_json::to_string(&silence).ok(),
+    );
     Ok(Json(silence))
 }
 
 /// Changes the store, and evaluates the rules so that the next read shows the effect.
-async fn write<F>(console: &Console, change: impl FnOnce(RuleStore) -> F) -> Result<(), ApiError>
+async fn write<F>(
+    console: &UserConsole,
+    change: impl FnOnce(RuleStore) -> F,
+) -> Result<(), ApiError>
 where
     F: Future<Output = Result<(), StoreError>>,
 {
@@ -187,8 +198,7 @@ where
         .await
         .map_err(|error| refused(error.into()))?;
     change(store).await.map_err(refused)?;
-    // The change is stored even if this fails. Then it applies with the next sample.
-    let _ = console.monitor().refresh().await;
+    console.refresh().await;
     Ok(())
 }
 

@@ -5,19 +5,19 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use axum::extract::State;
 use mainstem_monitor::Snapshot;
 use mainstem_monitor::model::{Node, NodeHealth, Part, Partition, Throughput};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::Console;
-use crate::http::{ApiError, Json, Routes};
+use crate::console::UserConsole;
+use crate::http::{ApiError, Json, Need, Routes};
 use crate::limits::CLUSTER_ROWS_MAX;
 
 pub(super) fn routes(routes: Routes) -> Routes {
     routes.get(
         "/api/cluster",
+        Need::Login,
         "Show the nodes, their health and the partitions at risk.",
         cluster,
     )
@@ -74,7 +74,7 @@ struct NodeDuties {
     sole_copies: usize,
 }
 
-async fn cluster(State(console): State<Console>) -> Result<Json<ClusterReport>, ApiError> {
+async fn cluster(console: UserConsole) -> Result<Json<ClusterReport>, ApiError> {
     Ok(Json(report(&*console.snapshot().await?)))
 }
 

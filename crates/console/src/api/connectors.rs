@@ -6,57 +6,80 @@ mod form;
 
 use std::sync::Arc;
 
-use axum::extract::State;
 use axum::http::Method;
+use mainstem_access::Operation::Describe;
 use mainstem_monitor::model::{Connector, Part, Snapshot};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::Console;
-use crate::http::{ApiError, Json, Path, Query, Routes};
+use crate::console::UserConsole;
+use crate::http::{ApiError, Json, Need, Path, Query, Routes};
 
 pub(super) fn routes(routes: Routes) -> Routes {
     routes
-        .get("/api/connectors", "List the connectors.", list)
-        .post("/api/connectors", "Create a connector.", config::create)
+        .get(
+            "/api/connectors",
+            Need::Cluster(Describe),
+            "List the connectors.",
+            list,
+        )
+        .post(
+            "/api/connectors",
+            Need::Delegated,
+            "Create a connector.",
+            config::create,
+        )
         .get(
             "/api/connectors/{name}",
+            Need::Cluster(Describe),
             "Show a connector and its tasks.",
             show,
         )
         .delete(
             "/api/connectors/{name}",
+            Need::Delegated,
             "Delete a connector. Its offsets and its data stay.",
             delete,
         )
         .get(
             "/api/connectors/{name}/config",
+            Need::Delegated,
             "Show a configuration without its secrets.",
             config::show,
         )
         .put(
             "/api/connectors/{name}/config",
+            Need::Delegated,
             "Replace a configuration. Unchanged secrets stay.",
             config::replace,
         )
         .post(
             "/api/connectors/{name}/restart",
+            Need::Delegated,
             "Restart a connector and its tasks.",
             restart,
         )
-        .post("/api/connectors/{name}/pause", "Pause the tasks.", pause)
+        .post(
+            "/api/connectors/{name}/pause",
+            Need::Delegated,
+            "Pause the tasks.",
+            pause,
+        )
         .post(
             "/api/connectors/{name}/resume",
+            Need::Delegated,
             "Continue after a pause or a stop.",
             resume,
         )
         .get(
             "/api/connector-plugins",
+            Need::Cluster(Describe),
             "List the classes of connectors.",
             form::plugins,
         )
         .post(
             "/api/connector-plugins/validate",
+            Need::Delegated,
             "List the options of a configuration with their problems. Stores nothing.",
             form::validate,
         )
@@ -82,15 +105,12 @@ struct ConnectorRestart {
     failed: bool,
 }
 
-async fn list(State(console): State<Console>) -> Result<Json<ConnectorList>, ApiError> {
+async fn list(console: UserConsole) -> Result<Json<ConnectorList>, ApiError> {
     let connectors = snapshot(&console).await?.connectors.clone();
     Ok(Json(ConnectorList { connectors }))
 }
 
-async fn show(
-    State(console): State<Console>,
-    Path(name): Path<String>,
-) -> Result<Json<Connector>, ApiError> {
+async fn show(console: UserConsole, Path(name): Path<String>) -> Result<Json<Connector>, ApiError> {
     let snapshot = snapshot(&console).await?;
     if let Some(found) = snapshot
         .connectors
@@ -108,7 +128,7 @@ async fn show(
 }
 
 /// Fails if Connect is off or didn't respond. An empty list would look healthy.
-async fn snapshot(console: &Console) -> Result<Arc<Snapshot>, ApiError> {
+async fn snapshot(console: &UserConsole) -> Result<Arc<Snapshot>, ApiError> {
     console.connect()?;
     let snapshot = console.snapshot().await?;
     match snapshot.failure(Part::Connectors) {
@@ -118,7 +138,7 @@ async fn snapshot(console: &Console) -> Result<Arc<Snapshot>, ApiError> {
 }
 
 async fn restart(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(name): Path<String>,
     Query(restart): Query<ConnectorRestart>,
 ) -> Changed {
@@ -139,17 +159,17 @@ async fn restart(
     changed(&console, name).await
 }
 
-async fn pause(State(console): State<Console>, Path(name): Path<String>) -> Changed {
+async fn pause(console: UserConsole, Path(name): Path<String>) -> Changed {
     console.connect()?.ask(Method::PUT, &name, "pause").await?;
     changed(&console, name).await
 }
 
-async fn resume(State(console): State<Console>, Path(name): Path<String>) -> Changed {
+async fn resume(console: UserConsole, Path(name): Path<String>) -> Changed {
     console.connect()?.ask(Method::PUT, &name, "resume").await?;
     changed(&console, name).await
 }
 
-async fn delete(State(console): State<Console>, Path(name): Path<String>) -> Changed {
+async fn delete(console: UserConsole, Path(name): Path<String>) -> Changed {
     console
         .connect()?
         .call(Method::DELETE, &["connectors", &name], "", None)
@@ -157,8 +177,7 @@ async fn delete(State(console): State<Console>, Path(name): Path<String>) -> Cha
     changed(&console, name).await
 }
 
-async fn changed(console: &Console, name: String) -> Changed {
-    // The change holds even if the cluster can't be sampled now.
-    let _ = console.monitor().refresh().await;
+async fn changed(console: &UserConsole, name: String) -> Changed {
+    console.refresh().await;
     Ok(Json(ChangedConnector { name }))
 }

@@ -1,15 +1,19 @@
 //! The numbers beside the entries of the navigation.
 
-use axum::extract::State;
 use mainstem_monitor::model::Part;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::Console;
-use crate::http::{ApiError, Json, Routes};
+use crate::console::UserConsole;
+use crate::http::{ApiError, Json, Need, Routes};
 
 pub(super) fn routes(routes: Routes) -> Routes {
-    routes.get("/api/counts", "Count what the cluster has.", counts)
+    routes.get(
+        "/api/counts",
+        Need::Login,
+        "Count what the cluster has.",
+        counts,
+    )
 }
 
 /// A count is null if its part of the cluster can't be read.
@@ -23,10 +27,10 @@ struct Counts {
     nodes: usize,
 }
 
-async fn counts(State(console): State<Console>) -> Result<Json<Counts>, ApiError> {
+async fn counts(console: UserConsole) -> Result<Json<Counts>, ApiError> {
     let snapshot = console.snapshot().await?;
     let known = |part, count| snapshot.failure(part).is_none().then_some(count);
-    let has_connect = console.options().connect_url.is_some();
+    let has_connect = console.connect_url().is_some();
     Ok(Json(Counts {
         topics: snapshot.topics.iter().filter(|it| !it.is_internal).count(),
         groups: known(Part::Groups, snapshot.groups.len()),

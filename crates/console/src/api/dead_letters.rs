@@ -6,25 +6,29 @@ mod redrive;
 
 use std::sync::Arc;
 
+use mainstem_access::Operation;
 use mainstem_client::Record;
 use mainstem_jobs::redrive::{Mailbox, Owner, Reading};
+use mainstem_sql::require_topic;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::sync::Semaphore;
 
-use crate::Console;
-use crate::http::{ApiError, Routes};
+use crate::console::UserConsole;
+use crate::http::{ApiError, Need, Routes};
 use crate::limits::{LETTER_SCAN_TIME, LETTER_SCANS_MAX};
 
 pub(super) fn routes(routes: Routes) -> Routes {
     routes
         .get(
             "/api/dead-letters/{kind}/{name}",
+            Need::Login,
             "The newest dead letters by cause, with examples.",
             causes::list,
         )
         .post(
             "/api/dead-letters/{kind}/{name}/redrive",
+            Need::Write(progress::REDRIVES),
             "Previews a redrive, or applies a preview.",
             redrive::run,
         )
@@ -66,7 +70,7 @@ impl OwnerPath {
     }
 
     /// The topic of the owner's dead letters, if it exists.
-    async fn open(&self, console: &Console) -> Result<Option<(String, Mailbox)>, ApiError> {
+    async fn open(&self, console: &UserConsole) -> Result<Option<(String, Mailbox)>, ApiError> {
         let (snapshot, cluster, name) = (
             console.snapshot().await?,
             console.cluster().await?,
@@ -83,6 +87,8 @@ impl OwnerPath {
                 connector.ok_or_else(unknown)?.dead_letter_topic.clone()
             }
             OwnerKind::Topic => {
+                // Its dead letters are records that were meant for the topic.
+                require_topic(console.rights(), Operation::Read, name)?;
                 snapshot.topic(name).ok_or_else(unknown)?;
                 snapshot.diverted(name).map(|letters| letters.name.clone())
             }
@@ -90,6 +96,7 @@ impl OwnerPath {
         let Some(topic) = topic else {
             return Ok(None);
         };
+        require_topic(console.rights(), Operation::Read, &topic)?;
         Ok(Mailbox::open(&cluster, &topic)
             .await?
             .map(|mailbox| (topic, mailbox)))

@@ -5,7 +5,7 @@ mod row;
 
 use std::collections::BTreeMap;
 
-use axum::extract::State;
+use mainstem_access::Operation::{Delete, Describe};
 use mainstem_monitor::alerts::Severity;
 use mainstem_monitor::model::{Group, GroupTopic, Part, TopicSettings};
 use mainstem_monitor::{Snapshot, SubjectKind};
@@ -14,25 +14,34 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::list::{cut, problems, select};
-use crate::Console;
-use crate::http::{ApiError, Json, Path, Query, Routes};
+use crate::console::UserConsole;
+use crate::http::{ApiError, Json, Need, Path, Query, Routes};
 use row::{GroupRow, urgency};
 
 pub(super) fn routes(routes: Routes) -> Routes {
     routes
-        .get("/api/groups", "Lists groups with their lag.", list)
+        .get(
+            "/api/groups",
+            Need::Login,
+            "Lists groups with their lag.",
+            list,
+        )
         .get(
             "/api/groups/{group}",
+            Need::Group(Describe),
             "Describes a group's lag, partitions and members.",
             describe,
         )
         .post(
             "/api/groups/{group}/reset/preview",
+            Need::Group(Describe),
             "Plans a reset of offsets. It changes nothing.",
             reset::preview,
         )
+        // Kafka lets every consumer of a group commit. The console asks for more, so that a viewer changes nothing.
         .post(
             "/api/groups/{group}/reset",
+            Need::Group(Delete),
             "Applies a planned reset, or undoes one.",
             reset::apply,
         )
@@ -88,14 +97,14 @@ struct GroupOwner {
 }
 
 async fn list(
-    State(console): State<Console>,
+    console: UserConsole,
     Query(query): Query<GroupListQuery>,
 ) -> Result<Json<GroupList>, ApiError> {
     let snapshot = console.snapshot().await?;
     if snapshot.groups.is_empty() {
         check_complete(&snapshot)?;
     }
-    let alerts = console.monitor().alerts().active();
+    let alerts = console.active_alerts();
     let troubled = problems(&alerts, SubjectKind::Group);
     let rows = snapshot
         .groups
@@ -115,12 +124,12 @@ async fn list(
 }
 
 async fn describe(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(name): Path<String>,
 ) -> Result<Json<GroupView>, ApiError> {
     let snapshot = console.snapshot().await?;
     let group = find(&snapshot, &name)?;
-    let alerts = console.monitor().alerts().active();
+    let alerts = console.active_alerts();
     let settings = |read: &GroupTopic| {
         Some((
             read.topic.clone(),

@@ -21,7 +21,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::http::{ApiError, Events, Json, Path, Routes, call};
+use crate::console::UserConsole;
+use crate::http::{ApiError, Events, Json, Need, Path, Routes, call};
 use crate::limits::{
     TABS_MAX, TICK, TICK_BYTES_MAX, TICK_PATIENCE, WATCH_URL_BYTES_MAX, WATCHES_MAX,
 };
@@ -30,11 +31,13 @@ pub(super) fn routes(resources: Router) -> Routes {
     Routes::default()
         .get(
             "/api/live",
+            Need::Login,
             "Receive `hello`, and then a `tick` every second.",
             open,
         )
         .post(
             "/api/live/{id}",
+            Need::Login,
             "Choose what a live stream watches.",
             choose,
         )
@@ -86,7 +89,10 @@ struct LiveWatch {
     watch: Urls,
 }
 
-async fn open(Extension(live): Extension<Arc<Live>>) -> Result<Events<LiveEvent>, ApiError> {
+async fn open(
+    console: UserConsole,
+    Extension(live): Extension<Arc<Live>>,
+) -> Result<Events<LiveEvent>, ApiError> {
     let mut tabs = live.open_tabs();
     if tabs.len() >= TABS_MAX {
         return Err(ApiError::busy(format!("{TABS_MAX} tabs are live already."))
@@ -99,6 +105,7 @@ async fn open(Extension(live): Extension<Arc<Live>>) -> Result<Events<LiveEvent>
     tabs.insert(id.clone(), sender);
     let tab = Tab {
         resources: live.resources.clone(),
+        console,
         wanted,
         sent: HashMap::new(),
         in_flight: Urls::new(),
@@ -134,6 +141,8 @@ async fn choose(
 
 struct Tab {
     resources: Router,
+    /// Every request of the tab has the rights of the user who opened it.
+    console: UserConsole,
     wanted: watch::Receiver<Urls>,
     /// A hash of the last response that the tab got for each URL.
     sent: HashMap<String, u64>,
@@ -183,8 +192,11 @@ impl Tab {
         for url in wanted.iter().filter(|url| is_due(url)) {
             if self.in_flight.len() < WATCHES_MAX && self.in_flight.insert(url.clone()) {
                 let (resources, url) = (self.resources.clone(), url.clone());
+                let console = self.console.clone();
                 self.answers.spawn(async move {
-                    let answer = get(resources, &url).await.unwrap_or_else(unwatchable);
+                    let answer = get(resources, console, &url)
+                        .await
+                        .unwrap_or_else(unwatchable);
                     (url, answer)
                 });
             }
@@ -201,8 +213,9 @@ impl Tab {
     }
 }
 
-async fn get(resources: Router, url: &str) -> Option<LiveAnswer> {
-    let (head, body) = call(resources, Request::get(url).body(Body::empty()).ok()?)
+async fn get(resources: Router, console: UserConsole, url: &str) -> Option<LiveAnswer> {
+    let request = Request::get(url).extension(console);
+    let (head, body) = call(resources, request.body(Body::empty()).ok()?)
         .await
         .into_parts();
     if head.headers.get(CONTENT_TYPE)? != "application/json" || body.size_hint().exact().is_none() {

@@ -3,20 +3,20 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use axum::extract::State;
 use mainstem_monitor::alerts::{Alert, Severity};
 use mainstem_monitor::model::{Node, Topic};
 use mainstem_monitor::{Snapshot, SubjectKind};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::Console;
-use crate::http::{ApiError, Json, Routes};
+use crate::console::UserConsole;
+use crate::http::{ApiError, Json, Need, Routes};
 use crate::limits::OVERVIEW_ROWS;
 
 pub(super) fn routes(routes: Routes) -> Routes {
     routes.get(
         "/api/overview",
+        Need::Login,
         "Show the worst problems, the busiest topics and the nodes.",
         overview,
     )
@@ -67,9 +67,9 @@ struct OverviewNode {
     severity: Option<Severity>,
 }
 
-async fn overview(State(console): State<Console>) -> Result<Json<Overview>, ApiError> {
+async fn overview(console: UserConsole) -> Result<Json<Overview>, ApiError> {
     let snapshot = console.snapshot().await;
-    let mut alerts = console.monitor().alerts().active();
+    let mut alerts = console.active_alerts();
     // A danger that is still pending matters more than a warning that fires.
     alerts.sort_by_key(|alert| Reverse(alert.severity));
     let (cluster, errors) = match snapshot {

@@ -5,23 +5,28 @@ mod summary;
 
 use std::cmp::Reverse;
 
-use axum::extract::State;
 use mainstem_monitor::Snapshot;
 use mainstem_monitor::flow::{self, FlowEdge, FlowKind, Pipeline};
 use mainstem_monitor::model::Part;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::Console;
-use crate::http::{ApiError, Json, Path, Query, Routes};
+use crate::console::UserConsole;
+use crate::http::{ApiError, Json, Need, Path, Query, Routes};
 use stage::{Stage, stages};
 use summary::PipelineSummary;
 
 pub(super) fn routes(routes: Routes) -> Routes {
     routes
-        .get("/api/pipelines", "All pipelines, the worst first.", list)
+        .get(
+            "/api/pipelines",
+            Need::Login,
+            "All pipelines, the worst first.",
+            list,
+        )
         .get(
             "/api/pipelines/{pipeline}",
+            Need::Login,
             "The flow of a pipeline, with its jobs and connectors.",
             describe,
         )
@@ -60,14 +65,11 @@ struct PipelineList {
 }
 
 async fn list(
-    State(console): State<Console>,
+    console: UserConsole,
     Query(filter): Query<PipelineFilter>,
 ) -> Result<Json<PipelineList>, ApiError> {
-    let (snapshot, alerts) = (
-        console.snapshot().await?,
-        console.monitor().alerts().active(),
-    );
-    let all = flow::pipelines(&flow::edges(&snapshot));
+    let (snapshot, alerts) = (console.snapshot().await?, console.active_alerts());
+    let all = flow::pipelines(&console.edges(&snapshot));
     let summarize =
         |pipeline| PipelineSummary::new(pipeline, &stages(pipeline, &snapshot, &alerts));
     let mut pipelines: Vec<_> = all
@@ -97,11 +99,11 @@ struct PipelineFlow {
 }
 
 async fn describe(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(PipelinePath { pipeline: name }): Path<PipelinePath>,
 ) -> Result<Json<PipelineFlow>, ApiError> {
     let snapshot = console.snapshot().await?;
-    let (all, gaps) = (flow::pipelines(&flow::edges(&snapshot)), gaps(&snapshot));
+    let (all, gaps) = (flow::pipelines(&console.edges(&snapshot)), gaps(&snapshot));
     // A new job can rename a pipeline. Its old name still belongs to one of its stages.
     let renamed = || {
         all.iter()
@@ -114,7 +116,7 @@ async fn describe(
     else {
         return Err(unknown(&name, &all, &gaps));
     };
-    let stages = stages(pipeline, &snapshot, &console.monitor().alerts().active());
+    let stages = stages(pipeline, &snapshot, &console.active_alerts());
     let edges = pipeline
         .edges
         .iter()

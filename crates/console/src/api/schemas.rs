@@ -5,37 +5,50 @@ mod proposal;
 
 use std::collections::BTreeSet;
 
-use axum::extract::State;
 use mainstem_schema::client::{Client, ClientError, Registered};
 use mainstem_schema::{Reference, SchemaType};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::Console;
-use crate::http::{ApiError, Json, Path, Query, Routes};
+use crate::console::UserConsole;
+use crate::http::{ApiError, Json, Need, Path, Query, Routes};
 use crate::limits::{REFERRERS_MAX, SUBJECTS_PER_PAGE};
 
 pub(super) fn routes(routes: Routes) -> Routes {
     routes
-        .get("/api/schemas", "List a page of subjects.", list)
+        .get(
+            "/api/schemas",
+            Need::Delegated,
+            "List a page of subjects.",
+            list,
+        )
         .get(
             "/api/schemas/{subject}",
+            Need::Delegated,
             "Show a version of a subject, and what uses it.",
             show,
         )
-        .get("/api/schemas/{subject}/diff", "Compare two versions.", diff)
+        .get(
+            "/api/schemas/{subject}/diff",
+            Need::Delegated,
+            "Compare two versions.",
+            diff,
+        )
         .put(
             "/api/schemas/{subject}/compatibility",
+            Need::Delegated,
             "Set the compatibility level of a subject.",
             set_level,
         )
         .post(
             "/api/schemas/{subject}/check",
+            Need::Delegated,
             "Tell whether a subject accepts a schema. Stores nothing.",
             proposal::check,
         )
         .post(
             "/api/schemas/{subject}/versions",
+            Need::Delegated,
             "Register a schema.",
             proposal::register,
         )
@@ -120,7 +133,7 @@ struct SubjectLevel {
 }
 
 async fn list(
-    State(console): State<Console>,
+    console: UserConsole,
     Query(filter): Query<SubjectFilter>,
 ) -> Result<Json<SubjectList>, ApiError> {
     let registry = console.registry()?;
@@ -145,7 +158,7 @@ async fn list(
 }
 
 async fn show(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(subject): Path<String>,
     Query(choice): Query<VersionChoice>,
 ) -> Result<Json<SubjectDetails>, ApiError> {
@@ -178,7 +191,7 @@ async fn show(
     }))
 }
 
-async fn describe(console: &Console, found: &Registered) -> Result<SubjectVersion, ApiError> {
+async fn describe(console: &UserConsole, found: &Registered) -> Result<SubjectVersion, ApiError> {
     let snapshot = console.snapshot().await?;
     let topic = ["-value", "-key"]
         .iter()
@@ -205,7 +218,7 @@ async fn referrers(registry: &Client, found: &Registered) -> Result<BTreeSet<Str
 }
 
 async fn diff(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(subject): Path<String>,
     Query(pair): Query<VersionPair>,
 ) -> Result<Json<SchemaDiff>, ApiError> {
@@ -218,7 +231,7 @@ async fn diff(
 }
 
 async fn set_level(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(subject): Path<String>,
     Json(level): Json<SubjectLevel>,
 ) -> Result<Json<SubjectLevel>, ApiError> {

@@ -1,18 +1,18 @@
 //! Finds anything by a part of its name.
 
-use axum::extract::State;
 use mainstem_monitor::Snapshot;
 use mainstem_stdx::nearest;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::Console;
-use crate::http::{ApiError, Json, Query, Routes};
+use crate::console::UserConsole;
+use crate::http::{ApiError, Json, Need, Query, Routes};
 use crate::limits::{SEARCH_HITS_MAX, SEARCH_REGISTRY_TIMEOUT};
 
 pub(super) fn routes(routes: Routes) -> Routes {
     routes.get(
         "/api/search",
+        Need::Login,
         "Find topics, groups, jobs, connectors and subjects by name.",
         search,
     )
@@ -48,7 +48,7 @@ enum SearchKind {
 }
 
 async fn search(
-    State(console): State<Console>,
+    console: UserConsole,
     Query(parameters): Query<SearchParameters>,
 ) -> Result<Json<SearchResult>, ApiError> {
     let (snapshot, subjects) = tokio::join!(console.snapshot(), subjects(&console));
@@ -68,7 +68,7 @@ async fn search(
 }
 
 /// `None` if the registry is off, down or slow. The other names are still worth finding.
-async fn subjects(console: &Console) -> Option<Vec<String>> {
+async fn subjects(console: &UserConsole) -> Option<Vec<String>> {
     let registry = console.registry().ok()?;
     tokio::time::timeout(SEARCH_REGISTRY_TIMEOUT, registry.subjects())
         .await

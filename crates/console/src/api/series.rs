@@ -1,17 +1,21 @@
 //! The time series for the charts. They stay readable while the cluster is down.
 
-use axum::extract::State;
 use mainstem_client::when;
 use mainstem_monitor::Metric;
 use mainstem_monitor::series::{POINTS_MAX, QUERY_SERIES_MAX, SeriesQuery, SeriesTable, Span};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::Console;
-use crate::http::{ApiError, Json, Query, Routes};
+use crate::console::UserConsole;
+use crate::http::{ApiError, Json, Need, Query, Routes};
 
 pub(super) fn routes(routes: Routes) -> Routes {
-    routes.get("/api/series", "Read the history of metrics.", series)
+    routes.get(
+        "/api/series",
+        Need::Login,
+        "Read the history of metrics.",
+        series,
+    )
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -33,7 +37,7 @@ struct SeriesParameters {
 }
 
 async fn series(
-    State(console): State<Console>,
+    console: UserConsole,
     Query(parameters): Query<SeriesParameters>,
 ) -> Result<Json<SeriesTable>, ApiError> {
     let metrics: Vec<_> = parameters
@@ -57,9 +61,7 @@ async fn series(
         span,
         points: parameters.points.unwrap_or(POINTS_MAX),
     };
-    Ok(Json(
-        console.monitor().series().query(&query, when::now_ms()),
-    ))
+    Ok(Json(console.series(query)))
 }
 
 impl SeriesParameters {

@@ -3,7 +3,6 @@
 pub(super) mod objects;
 mod run;
 
-use axum::extract::State;
 use mainstem_sql::arrow::array::RecordBatch;
 use mainstem_sql::arrow::error::ArrowError;
 use mainstem_sql::{Cells, Place};
@@ -11,12 +10,17 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::Console;
-use crate::http::{ApiError, Json, Lines, Routes};
+use crate::console::UserConsole;
+use crate::http::{ApiError, Json, Lines, Need, Routes};
 use run::{SqlRequest, Step};
 
 pub(super) fn routes(routes: Routes) -> Routes {
-    routes.post("/api/sql", "Run statements. Disconnect to cancel.", run)
+    routes.post(
+        "/api/sql",
+        Need::Delegated,
+        "Run statements. Disconnect to cancel.",
+        run,
+    )
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -64,7 +68,7 @@ struct SqlPlace {
 }
 
 async fn run(
-    State(console): State<Console>,
+    console: UserConsole,
     Json(request): Json<SqlRequest>,
 ) -> Result<Lines<SqlLine>, ApiError> {
     Ok(Lines::new(run::start(&console, request, lines)?))

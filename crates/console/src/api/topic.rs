@@ -11,11 +11,12 @@ mod volume;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
+use mainstem_access::Operation::{Describe, DescribeConfigs, Read, Write};
 use mainstem_client::{Isolation, when};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::Console;
-use crate::http::{ApiError, Routes};
+use crate::console::UserConsole;
+use crate::http::{ApiError, Need, Routes};
 use crate::limits::{SCANS_MAX, TAILS_MAX};
 use crate::record::Decoder;
 use crate::scan::{Filter, Readers, Search, Source, Spans};
@@ -24,46 +25,55 @@ pub(super) fn routes(routes: Routes) -> Routes {
     routes
         .get(
             "/api/topics/{topic}",
+            Need::Topic(Describe),
             "A topic with its partitions, readers and writers.",
             state::get,
         )
         .get(
             "/api/topics/{topic}/config",
+            Need::Topic(DescribeConfigs),
             "The config of a topic, changed values first.",
             config::get,
         )
         .get(
             "/api/topics/{topic}/schemas",
+            Need::Topic(Describe),
             "The latest schemas of a topic's keys and values.",
             produce::schemas,
         )
         .get(
             "/api/topics/{topic}/messages",
+            Need::Topic(Read),
             "Searches records. Disconnect to cancel.",
             search::get,
         )
         .post(
             "/api/topics/{topic}/messages",
+            Need::Topic(Write),
             "Produces a record.",
             produce::post,
         )
         .get(
             "/api/topics/{topic}/messages/{partition}/{offset}",
+            Need::Topic(Read),
             "One record.",
             record::get,
         )
         .get(
             "/api/topics/{topic}/messages/{partition}/{offset}/{part}",
+            Need::Topic(Read),
             "Downloads a whole key, value or record.",
             record::download,
         )
         .get(
             "/api/topics/{topic}/tail",
+            Need::Topic(Read),
             "Follows new records. A busy topic is sampled.",
             tail::get,
         )
         .get(
             "/api/topics/{topic}/volume",
+            Need::Topic(Describe),
             "Counts offsets by time.",
             volume::get,
         )
@@ -102,14 +112,17 @@ impl Budget {
     /// One partition of a topic, or all.
     async fn source(
         &self,
-        console: &Console,
+        console: &UserConsole,
         topic: &str,
         partition: Option<i32>,
         uncommitted: bool,
     ) -> Result<Source, ApiError> {
-        refuse_secrets(topic, console.options().connect_configs.as_deref())?;
+        if console.rights().caller().is_none() {
+            refuse_secrets(topic, console.connect_configs())?;
+        }
         Ok(Source {
             readers: self.readers.clone(),
+            caller: console.rights().caller().cloned(),
             cluster: console.cluster().await?,
             topic: topic.into(),
             partitions: partitions(console, topic, partition).await?,
@@ -124,7 +137,7 @@ impl Budget {
 
 /// One partition of a topic, or all. Fails at once for an unknown topic or partition. The client would retry until its timeout.
 async fn partitions(
-    console: &Console,
+    console: &UserConsole,
     name: &str,
     partition: Option<i32>,
 ) -> Result<Vec<i32>, ApiError> {
@@ -147,6 +160,7 @@ async fn partitions(
     }
 }
 
+/// Without logins, nothing else protects the topics with passwords.
 /// A Connect in another process doesn't tell where it stores configurations, so the usual names count, too.
 fn refuse_secrets(topic: &str, connect_configs: Option<&str>) -> Result<(), ApiError> {
     let words: Vec<_> = topic.split(['-', '_', '.']).collect();
@@ -178,12 +192,12 @@ pub(super) fn no_such_topic(name: &str) -> ApiError {
         .remedy("List the topics: mainstem topic list")
 }
 
-fn decoder(console: &Console) -> Decoder {
+fn decoder(console: &UserConsole) -> Decoder {
     Decoder::new(console.registry().ok())
 }
 
 fn new_search(
-    console: &Console,
+    console: &UserConsole,
     source: Source,
     key: Option<String>,
     filter: &str,
@@ -193,6 +207,7 @@ fn new_search(
             "Write words, 'quoted text', or conditions such as: status = PAID and amount > 10",
         )
     })?;
+    console.audit_view(&source.topic);
     Ok(Search {
         source,
         decoder: decoder(console),

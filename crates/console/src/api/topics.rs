@@ -6,14 +6,13 @@ mod row;
 #[cfg(test)]
 mod tests;
 
-use axum::extract::State;
 use mainstem_monitor::model::Part;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::list::{cut, select};
-use crate::Console;
-use crate::http::{ApiError, Json, Query, Routes};
+use crate::console::UserConsole;
+use crate::http::{ApiError, Json, Need, Query, Routes};
 use facets::{TopicFacet, facets};
 use row::TopicRow;
 
@@ -21,10 +20,16 @@ pub(super) fn routes(routes: Routes) -> Routes {
     routes
         .get(
             "/api/topics",
+            Need::Login,
             "Lists topics with their sizes, rates and readers.",
             list,
         )
-        .post("/api/topics", "Creates a topic.", create::create)
+        .post(
+            "/api/topics",
+            Need::Delegated,
+            "Creates a topic.",
+            create::create,
+        )
 }
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -61,11 +66,11 @@ struct TopicList {
 }
 
 async fn list(
-    State(console): State<Console>,
+    console: UserConsole,
     Query(query): Query<TopicListQuery>,
 ) -> Result<Json<TopicList>, ApiError> {
     let snapshot = console.snapshot().await?;
-    let rows = row::rows(&snapshot, &console.monitor().alerts().active());
+    let rows = row::rows(&snapshot, &console.active_alerts());
     let parts = [Part::Offsets, Part::Disks, Part::Configs, Part::Groups];
     Ok(Json(TopicList {
         failure: parts

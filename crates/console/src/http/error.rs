@@ -4,9 +4,10 @@ use std::fmt::Display;
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use mainstem_access::Denied;
 use mainstem_client::ClientError;
 use mainstem_protocol::ErrorCode;
-use mainstem_sql::{SqlError, Unavailable};
+use mainstem_sql::{Refusal, SqlError, Unavailable};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -40,6 +41,14 @@ impl ApiError {
 
     pub(crate) fn bad_request(what: impl Display) -> Self {
         Self::new(StatusCode::BAD_REQUEST, what)
+    }
+
+    pub(crate) fn forbidden(why: impl Display) -> Self {
+        Self::new(
+            StatusCode::FORBIDDEN,
+            "You don't have the permission for this.",
+        )
+        .why(why)
     }
 
     pub(crate) fn not_found(what: impl Display) -> Self {
@@ -96,7 +105,8 @@ impl From<ClientError> for ApiError {
             ErrorCode::TopicAlreadyExists | ErrorCode::NonEmptyGroup => StatusCode::CONFLICT,
             ErrorCode::TopicAuthorizationFailed
             | ErrorCode::GroupAuthorizationFailed
-            | ErrorCode::ClusterAuthorizationFailed => StatusCode::FORBIDDEN,
+            | ErrorCode::ClusterAuthorizationFailed
+            | ErrorCode::TransactionalIdAuthorizationFailed => StatusCode::FORBIDDEN,
             _ if code.is_retriable() => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::BAD_REQUEST,
         };
@@ -111,11 +121,27 @@ impl From<SqlError> for ApiError {
     fn from(error: SqlError) -> Self {
         match error.cluster {
             Some(Unavailable::Unreachable) => Self::unreachable(error),
+            Some(Unavailable::Denied) => Self {
+                remedy: error.hint,
+                ..Self::forbidden(error.message)
+            },
             _ => Self {
                 remedy: error.hint,
                 ..Self::bad_request(error.message)
             },
         }
+    }
+}
+
+impl From<Refusal> for ApiError {
+    fn from(refusal: Refusal) -> Self {
+        Self::forbidden(&refusal).remedy(refusal.remedy())
+    }
+}
+
+impl From<Denied> for ApiError {
+    fn from(denied: Denied) -> Self {
+        Refusal::from(denied).into()
     }
 }
 

@@ -1,14 +1,14 @@
 //! Derives the OpenAPI 3.1 document from the signatures of the handlers.
 
 use axum::Extension;
-use axum::extract::State;
+use mainstem_web::WRITE_HEADER;
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Value, json};
 
 use super::error::ErrorResponse;
-use super::{ApiError, Download, Events, Json, Lines, Path, Query};
-use crate::gateway::WRITE_HEADER;
+use super::{ApiError, Download, Events, Json, Lines, Path, Query, WithCookie};
+use crate::console::UserConsole;
 
 pub(super) struct Endpoint {
     pub(super) method: &'static str,
@@ -115,7 +115,7 @@ trait Input {
     fn describe(_: &mut Operation<'_>) {}
 }
 
-impl<T> Input for State<T> {}
+impl Input for UserConsole {}
 impl<T> Input for Extension<T> {}
 
 impl<T: JsonSchema> Input for Path<T> {
@@ -152,6 +152,12 @@ impl<T: JsonSchema> Input for Json<T> {
     }
 }
 
+impl<T: Input> Input for Result<T, ApiError> {
+    fn describe(operation: &mut Operation<'_>) {
+        T::describe(operation);
+    }
+}
+
 trait Output {
     fn describe(operation: &mut Operation<'_>);
 }
@@ -159,6 +165,12 @@ trait Output {
 impl<T: JsonSchema> Output for Json<T> {
     fn describe(operation: &mut Operation<'_>) {
         operation.responds::<T>("200", "application/json", "Success.");
+    }
+}
+
+impl<T: JsonSchema> Output for WithCookie<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        <Json<T> as Output>::describe(operation);
     }
 }
 

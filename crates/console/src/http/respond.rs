@@ -3,7 +3,8 @@
 use std::convert::Infallible;
 
 use axum::body::{Body, Bytes};
-use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use axum::http::HeaderValue;
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, SET_COOKIE};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::stream::{self, BoxStream, Stream, StreamExt};
@@ -21,6 +22,9 @@ pub(crate) struct Events<T>(BoxStream<'static, (&'static str, T)>);
 /// Bytes that a browser saves and never renders.
 pub(crate) struct Download(pub(crate) Bytes);
 
+/// JSON, and the value for `Set-Cookie`.
+pub(crate) struct WithCookie<T>(pub(crate) HeaderValue, pub(crate) T);
+
 impl<T> Lines<T> {
     pub(crate) fn new(lines: impl Stream<Item = T> + Send + 'static) -> Self {
         Self(lines.boxed())
@@ -36,6 +40,12 @@ impl<T> Events<T> {
 impl<T: Serialize> IntoResponse for Json<T> {
     fn into_response(self) -> Response {
         axum::Json(self.0).into_response()
+    }
+}
+
+impl<T: Serialize> IntoResponse for WithCookie<T> {
+    fn into_response(self) -> Response {
+        ([(SET_COOKIE, self.0)], Json(self.1)).into_response()
     }
 }
 

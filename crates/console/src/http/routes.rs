@@ -2,29 +2,31 @@
 
 use axum::extract::Request;
 use axum::handler::Handler;
+use axum::middleware::from_fn_with_state;
 use axum::response::Response;
 use axum::{Extension, Router};
 use serde_json::Value;
 use tower_service::Service;
 
+use super::need::{self, Need};
 use super::openapi::{self, Described, Endpoint};
-use crate::Console;
 
 #[derive(Default)]
 pub(crate) struct Routes {
-    router: Router<Console>,
+    router: Router,
     endpoints: Vec<Endpoint>,
 }
 
 macro_rules! methods {
     ($($method:ident)*) => {$(
-        pub(crate) fn $method<H, T, Inputs>(mut self, path: &'static str, summary: &'static str, handler: H) -> Self
+        pub(crate) fn $method<H, T, Inputs>(mut self, path: &'static str, need: Need, summary: &'static str, handler: H) -> Self
         where
-            H: Handler<T, Console> + Described<Inputs>,
+            H: Handler<T, ()> + Described<Inputs>,
             T: 'static,
         {
             self.endpoints.push(Endpoint { method: stringify!($method), path, summary, describe: H::describe });
-            self.router = self.router.route(path, axum::routing::$method(handler));
+            let checked = axum::routing::$method(handler).route_layer(from_fn_with_state(need, need::check));
+            self.router = self.router.route(path, checked);
             self
         }
     )*};
@@ -49,7 +51,7 @@ impl Routes {
         openapi::document(&self.endpoints)
     }
 
-    pub(crate) fn router(self) -> Router<Console> {
+    pub(crate) fn router(self) -> Router {
         self.router
     }
 }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use mainstem_access::Caller;
 use mainstem_client::{
     ClientError, Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, ReadError, Record,
     Start,
@@ -16,11 +17,21 @@ use tokio::time::Instant;
 
 use super::Spans;
 use crate::http::ApiError;
-use crate::limits::{CLUSTER_TIMEOUT, FETCH_BYTES, READERS_MAX, UNPACK_BYTES_MAX};
+use crate::limits::{
+    CLUSTER_TIMEOUT, FETCH_BYTES, IDLE_READERS_MAX, READERS_MAX, UNPACK_BYTES_MAX,
+};
 
 pub(crate) struct Readers {
     turns: Semaphore,
-    idle: Mutex<Vec<(Isolation, Consumer)>>,
+    /// The oldest is first.
+    idle: Mutex<Vec<Idle>>,
+}
+
+/// A consumer's connections act as one caller, so nobody else may use it.
+struct Idle {
+    caller: Option<Caller>,
+    isolation: Isolation,
+    consumer: Consumer,
 }
 
 impl Readers {
@@ -31,7 +42,7 @@ impl Readers {
         }
     }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<(Isolation, Consumer)>> {
+    fn idle(&self) -> MutexGuard<'_, Vec<Idle>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -39,6 +50,8 @@ impl Readers {
 /// Partitions of one topic.
 pub(crate) struct Source {
     pub(crate) readers: Arc<Readers>,
+    /// The one whom `cluster` acts as.
+    pub(crate) caller: Option<Caller>,
     pub(crate) cluster: Cluster,
     pub(crate) topic: Str,
     pub(crate) partitions: Vec<i32>,
@@ -104,13 +117,26 @@ impl Source {
         })
     }
 
+    fn give_back(&self, mut consumer: Consumer) {
+        consumer.clear();
+        let mut idle = self.readers.idle();
+        if idle.len() == IDLE_READERS_MAX {
+            idle.remove(0);
+        }
+        idle.push(Idle {
+            caller: self.caller.clone(),
+            isolation: self.isolation,
+            consumer,
+        });
+    }
+
     fn consumer(&self) -> Consumer {
         let mut idle = self.readers.idle();
         if let Some(index) = idle
             .iter()
-            .position(|(isolation, _)| *isolation == self.isolation)
+            .position(|it| it.caller == self.caller && it.isolation == self.isolation)
         {
-            return idle.swap_remove(index).1;
+            return idle.remove(index).consumer;
         }
         let options = ConsumerOptions {
             // A fetch that waits at the log end would delay the reader's next user.
@@ -155,11 +181,7 @@ impl Reading<'_> {
             // The last offset may hold a transaction marker or nothing, so only the position shows the end.
             match position(&consumer) {
                 next if next >= self.offsets.end => {
-                    consumer.clear();
-                    self.source
-                        .readers
-                        .idle()
-                        .push((self.source.isolation, consumer));
+                    self.source.give_back(consumer);
                 }
                 // An unreadable batch gives an empty result first, and then its error.
                 next if next > before || Instant::now() < deadline => {

@@ -33,7 +33,7 @@ async fn search_ranks_names_and_forgives_typos() {
     for topic in ["dlq.orders", "orders.enriched", "orders", "payments"] {
         site.create_topic(topic, 1).await;
     }
-    let registry = site.options.registry_url.as_ref().unwrap();
+    let registry = site.options.registry.as_ref().unwrap().url();
     let register = site
         .http
         .post(format!("{registry}/subjects/payments-value/versions"));

@@ -108,7 +108,7 @@ async fn secrets_stay_in_connect() {
 
     let direct = format!(
         "{}/connectors/db/config",
-        site.options.connect_url.as_ref().unwrap()
+        site.options.connect.as_ref().unwrap().url()
     );
     let stored: Value = site
         .http

@@ -161,7 +161,7 @@ async fn a_connector_redrives_each_letter_once() {
     });
     let url = format!(
         "{}/connectors/copy/config",
-        site.options.connect_url.as_ref().unwrap()
+        site.options.connect.as_ref().unwrap().url()
     );
     site.http
         .put(url)

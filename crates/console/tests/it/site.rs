@@ -2,17 +2,21 @@
 
 use std::time::{Duration, Instant};
 
+use mainstem_access::{Principal, Role};
 use mainstem_broker::{NodeConfig, Pages, RunningNode};
 use mainstem_client::{Cluster, ClusterOptions, NewTopic};
 use mainstem_connect::{Connect, ConnectOptions};
 use mainstem_console::{Console, ConsoleOptions};
 use mainstem_monitor::{Monitor, MonitorOptions};
 use mainstem_registry::Registry;
-use mainstem_sql::{DEFINITIONS, Files, Worker, WorkerOptions};
+use mainstem_sql::{DEFINITIONS, Files, Owners, Worker, WorkerOptions};
+use mainstem_web::Endpoint;
 use reqwest::{Method, RequestBuilder, Response};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
+
+use crate::user::ADMIN;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -29,6 +33,20 @@ pub(crate) struct Site {
 
 impl Site {
     pub(crate) async fn start() -> Self {
+        Self::with(&[]).await
+    }
+
+    /// A node with ACLs. The site's own requests come from an admin.
+    pub(crate) async fn with_logins() -> Self {
+        let authorizer =
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+        let site = Self::with(&[authorizer]).await;
+        site.user(ADMIN, &Role::Admin.acls(&Principal::user(ADMIN)))
+            .await;
+        site
+    }
+
+    async fn with(properties: &[&str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let (router, requests) = mainstem_console::gateway();
         let mut config = NodeConfig {
@@ -43,7 +61,10 @@ impl Site {
             "group.initial.rebalance.delay.ms=0",
             "offsets.topic.num.partitions=1",
             "transaction.state.log.num.partitions=1",
-        ] {
+        ]
+        .iter()
+        .chain(properties)
+        {
             config.properties.set(property).unwrap();
         }
         let node = std::thread::spawn(|| mainstem_broker::start(config))
@@ -51,15 +72,20 @@ impl Site {
             .unwrap()
             .unwrap();
         let url = format!("http://{}", node.http_address.unwrap());
-        let cluster = ClusterOptions {
-            bootstrap: node.kafka_address.to_string(),
-            ..ClusterOptions::default()
+        let cluster = match node.own_login() {
+            Some(own) => ClusterOptions::own_login(own.address, &own.user, own.password),
+            None => ClusterOptions {
+                bootstrap: node.kafka_address.to_string(),
+                ..ClusterOptions::default()
+            },
         };
+        let as_node = |api: &Endpoint| api.url_for_node().reveal().to_owned();
+        let http = Endpoint::own(&node.gate, node.http_address.unwrap());
         let options = start_services(&node, cluster.clone()).await;
         let monitor = Monitor::new(MonitorOptions {
             cluster: cluster.clone(),
-            connect_url: options.connect_url.clone(),
-            metrics_url: Some(format!("{url}/metrics")),
+            connect_url: options.connect.as_ref().map(as_node),
+            metrics_url: Some(format!("{}/metrics", as_node(&http))),
             ..MonitorOptions::default()
         });
         let watching = monitor.clone();
@@ -68,6 +94,7 @@ impl Site {
         let exists = node.topic_check();
         let worker = WorkerOptions {
             may_have_work: Box::new(move || exists(DEFINITIONS)),
+            owners: Owners::OfNode(node.authority()),
             ..WorkerOptions::of_process(cluster.clone(), Files::Anywhere)
         };
         Self {
@@ -106,9 +133,10 @@ impl Site {
     }
 
     pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
-        self.http
-            .request(method, format!("{}{path}", self.url))
-            .header("x-mainstem", "1")
+        match self.node().gate.has_logins() {
+            true => self.admin().request(method, path),
+            false => self.stranger().request(method, path),
+        }
     }
 
     /// Returns the status and the body. A null `body` sends none.
@@ -199,14 +227,8 @@ pub(crate) async fn listen() -> (String, TcpListener) {
 
 async fn start_services(node: &RunningNode, cluster: ClusterOptions) -> ConsoleOptions {
     let (address, listener) = listen().await;
-    let (registry, registry_url) = (
-        Registry::new(cluster.clone()),
-        Some(format!("http://{address}")),
-    );
-    let (gate, endpoint) = (
-        node.gate.clone(),
-        mainstem_web::Endpoint::own(&node.gate, listener.local_addr().unwrap()),
-    );
+    let (registry, gate) = (Registry::new(cluster.clone()), node.gate.clone());
+    let endpoint = Endpoint::own(&gate, address.parse().unwrap());
     tokio::spawn(async move { registry.serve(Some(listener), gate).await });
     let (address, listener) = listen().await;
     let connect = Connect::new(ConnectOptions {
@@ -220,15 +242,16 @@ async fn start_services(node: &RunningNode, cluster: ClusterOptions) -> ConsoleO
         variables: mainstem_connect::Variables::All,
         gate: node.gate.clone(),
         is_on_node: true,
-        registry: Some(endpoint),
+        registry: Some(endpoint.clone()),
         may_exist: Box::new(node.topic_check()),
         set_log_filter: |_| (),
     });
     tokio::spawn(async move { connect.serve(listener, std::future::pending()).await });
     ConsoleOptions {
         cluster,
-        registry_url,
-        connect_url: Some(format!("http://{address}")),
+        bootstrap: node.kafka_address.to_string(),
+        registry: Some(endpoint),
+        connect: Some(Endpoint::own(&node.gate, address.parse().unwrap())),
         connect_configs: Some("shop-configs".to_owned()),
     }
 }

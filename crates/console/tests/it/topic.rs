@@ -144,7 +144,7 @@ async fn open_and_aborted_transactions_show_only_on_request() {
 async fn schemas_encode_and_decode_exactly() {
     let site = site_with_topic().await;
     let schema = r#"{"type":"record","name":"Order","fields":[{"name":"event_id","type":"long"}]}"#;
-    let registry = Client::new(site.options.registry_url.as_ref().unwrap()).unwrap();
+    let registry = Client::new(site.options.registry.as_ref().unwrap().url()).unwrap();
     registry
         .register("orders-value", SchemaType::Avro, schema, &[])
         .await

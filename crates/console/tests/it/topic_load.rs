@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
+use axum::http::Extensions;
 use futures::StreamExt;
 use mainstem_client::{NewRecord, Producer, ProducerOptions};
 use mainstem_console::limits::{
@@ -12,6 +13,7 @@ use mainstem_console::limits::{
 };
 use mainstem_console::{Console, ConsoleOptions};
 use mainstem_protocol::compress::Codec;
+use mainstem_web::{Endpoint, LimitedListener};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::timeout;
@@ -26,11 +28,26 @@ const PATIENCE: Duration = Duration::from_secs(30);
 fn second_console(site: &Site, registry_url: Option<String>) -> Router {
     let (router, requests) = mainstem_console::gateway();
     let options = ConsoleOptions {
-        registry_url,
+        registry: registry_url.map(Endpoint::foreign),
         ..site.options.clone()
     };
     tokio::spawn(requests.serve(Console::new(options, site.monitor.clone())));
     router
+}
+
+/// What a listener adds to a request. The console refuses requests without it.
+async fn connection(site: &Site) -> Extensions {
+    let ((address, listener), (sender, mut receiver)) =
+        (listen().await, tokio::sync::mpsc::channel(1));
+    let keep =
+        async move |request: Request| sender.send(request.extensions().clone()).await.unwrap();
+    tokio::spawn(LimitedListener::new(listener, 1, PATIENCE).serve(Router::new().fallback(keep)));
+    site.http
+        .get(format!("http://{address}"))
+        .send()
+        .await
+        .unwrap();
+    receiver.recv().await.unwrap()
 }
 
 async fn until_admitted(site: &Site, url: &str) {
@@ -62,14 +79,13 @@ async fn every_tail_gets_a_record_and_one_too_many_is_refused() {
 #[tokio::test]
 async fn a_tail_that_nobody_reads_builds_no_backlog_and_delays_nobody() {
     let (site, mut tails) = (site_with_topic().await, Vec::new());
-    let mut console = second_console(&site, None);
+    let (mut console, connection) = (second_console(&site, None), connection(&site).await);
     fill(&site, 300, |_| Vec::new()).await;
     for _ in 0..2 * READERS_MAX {
         let request = Request::get(format!("{TAIL}?cursor=0:0-0")).header("host", "localhost");
-        let response = console
-            .call(request.body(Body::empty()).unwrap())
-            .await
-            .unwrap();
+        let mut request = request.body(Body::empty()).unwrap();
+        request.extensions_mut().extend(connection.clone());
+        let response = console.call(request).await.unwrap();
         tails.push(response.into_body().into_data_stream());
     }
     // Returns the number of updates that it takes to show or skip these records.
@@ -123,7 +139,7 @@ async fn searches_stop_when_their_clients_disconnect() {
     fill(&site, 2, |n| vec![n as u8, 0, 0, 0, 1]).await;
     let ((registry, _silent), (address, listener)) = (listen().await, listen().await);
     let console = second_console(&site, Some(format!("http://{registry}")));
-    tokio::spawn(axum::serve(listener, console).into_future());
+    tokio::spawn(LimitedListener::new(listener, 2 * SCANS_MAX, PATIENCE).serve(console));
     let [stuck, plain] = [0, 1].map(|part| format!("http://{address}{MESSAGES}?part={part}"));
     let mut searches = Vec::new();
     for _ in 1..SCANS_MAX {

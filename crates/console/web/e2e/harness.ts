@@ -3,5 +3,5 @@
 export { audit } from "./harness/audit";
 export { DESKTOP, PHONE, clipboard, settle, tabTo, visit } from "./harness/browser";
 export { HOSTILE } from "./harness/hostile";
-export { Site, useDemo, useNode } from "./harness/site";
+export { Site, useDemo, useNode, useSecureNode } from "./harness/site";
 export { until } from "./harness/until";

@@ -24,6 +24,9 @@ pub(crate) struct SqlOptions {
     /// Wait until views and sinks have processed everything that exists now: before each query that reads them, and at the end.
     #[arg(long)]
     pub(crate) wait: bool,
+    /// Let the node with this console run the statements. Users who aren't admins need it, unless --command-config names the console.
+    #[arg(long, value_name = "URL", help_heading = super::CONNECTION)]
+    pub(crate) console_url: Option<String>,
 }
 
 #[derive(Debug, Args)]

@@ -4,7 +4,7 @@ use axum::routing::get;
 use mainstem_broker::MetricsText;
 use mainstem_broker::limits::{HTTP_CONNECTIONS_MAX, HTTP_TIMEOUT};
 use mainstem_monitor::{Monitor, MonitorOptions};
-use mainstem_web::LimitedListener;
+use mainstem_web::{Endpoint, LimitedListener};
 
 use super::monitoring::{self, Monitoring};
 use crate::cli::{ConsoleOptions, Global, LogFormat};
@@ -51,8 +51,9 @@ pub(crate) async fn run(global: &Global, options: ConsoleOptions) -> Result<(), 
     let (router, requests) = mainstem_console::gateway();
     let shown = mainstem_console::ConsoleOptions {
         cluster: watched.cluster.clone(),
-        registry_url,
-        connect_url: watched.connect_url.clone(),
+        bootstrap: global.bootstrap.clone(),
+        registry: registry_url.map(Endpoint::foreign),
+        connect: watched.connect_url.clone().map(Endpoint::foreign),
         connect_configs: None,
     };
     let monitoring = Monitoring::start(watched, shown, Some(requests))?;

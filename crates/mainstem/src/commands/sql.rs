@@ -1,6 +1,7 @@
 //! `mainstem sql`: runs statements from files, arguments, standard input or a shell.
 
 mod print;
+mod remote;
 mod shell;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use crate::cli::{Global, SqlOptions};
 use crate::failure::Failure;
 use crate::output::{self, Column, counted, say, warn};
 use print::Printer;
+use remote::Remote;
 
 /// How long a statement may take before the user learns what it waits for.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -25,23 +27,19 @@ pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Fai
     let cluster = global.cluster_options()?;
     let mut session = Session::new(cluster, std::env::current_dir()?);
     session.waits = options.wait;
-    let mut scripts = Vec::new();
-    for file in &options.files {
-        let text = std::fs::read_to_string(file);
-        let text = text.map_err(|cause| Failure::No {
-            message: format!("{}: {cause}", file.display()),
-            hint: Some("to run a statement: mainstem sql -e \"SELECT ...\"".to_owned()),
-        })?;
-        scripts.push(text);
-    }
-    scripts.extend(options.execute.iter().cloned());
-    if scripts.is_empty() {
-        if std::io::stdin().is_terminal() {
-            return shell::run(global, &mut session).await;
+    let scripts = scripts(options)?;
+    if options.console_url.is_some() || is_kept_out(global, &mut session).await {
+        let remote = Remote::new(global, options.console_url.as_deref(), options.wait)?;
+        if scripts.is_empty() {
+            return shell::run(global, async |text| remote.execute(global, text).await).await;
         }
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text)?;
-        scripts.push(text);
+        for script in scripts {
+            remote.execute(global, &script).await?;
+        }
+        return Ok(());
+    }
+    if scripts.is_empty() {
+        return converse(global, &mut session).await;
     }
     for script in scripts {
         execute(global, &mut session, &script).await?;
@@ -63,6 +61,47 @@ pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Fai
         }
     }
     Ok(())
+}
+
+/// The texts to run. Empty if the user wants a shell.
+fn scripts(options: &SqlOptions) -> Result<Vec<String>, Failure> {
+    let mut scripts = Vec::new();
+    for file in &options.files {
+        let text = std::fs::read_to_string(file);
+        let text = text.map_err(|cause| Failure::No {
+            message: format!("{}: {cause}", file.display()),
+            hint: Some("to run a statement: mainstem sql -e \"SELECT ...\"".to_owned()),
+        })?;
+        scripts.push(text);
+    }
+    scripts.extend(options.execute.iter().cloned());
+    if scripts.is_empty() && !std::io::stdin().is_terminal() {
+        let mut text = String::new();
+        std::io::stdin().read_to_string(&mut text)?;
+        scripts.push(text);
+    }
+    Ok(scripts)
+}
+
+/// True if the user has a password, and may not read the definitions. The first statement reports any other error.
+async fn is_kept_out(global: &Global, session: &mut Session) -> bool {
+    let is_denied = |error: SqlError| error.cluster == Some(Unavailable::Denied);
+    global.profile.security.user_and_password().is_some()
+        && session.defined().await.is_err_and(is_denied)
+}
+
+/// Runs the shell, and reports the problems of its jobs after each input.
+async fn converse(global: &Global, session: &mut Session) -> Result<(), Failure> {
+    let mut problems = Problems::default();
+    let run = async |text: &str| {
+        execute(global, session, text).await?;
+        if session.waits {
+            let settled = patiently(global, session.catch_up_views()).await;
+            settled.map_err(|error| failure(&error, ""))?;
+        }
+        problems.report(session).await
+    };
+    shell::run(global, run).await
 }
 
 /// The problems of jobs that were already reported.

@@ -45,6 +45,8 @@ mod schema_records;
 mod schemas;
 mod secure_clients;
 mod secure_server;
+#[cfg(feature = "products")]
+mod secure_sql;
 mod secured;
 mod serving;
 #[cfg(feature = "products")]

@@ -75,6 +75,12 @@ impl Group {
         self.topics.iter().find(|topic| topic.topic == name)
     }
 
+    /// Drops the other topics, and their share of the lag.
+    pub fn retain_topics(&mut self, keeps: impl Fn(&str) -> bool) {
+        self.topics.retain(|read| keeps(&read.topic));
+        self.lag = crate::lag::total(&self.topics);
+    }
+
     pub(super) fn samples(&self) -> impl Iterator<Item = Sample<'_>> {
         known(
             &self.name,

@@ -11,10 +11,11 @@ use mainstem_registry::Registry;
 
 use super::{GLANCE, Outcome, Session, places};
 use crate::abilities::is_lacking;
-use crate::define::{Draft, Query, check_dead_letters, kind_of};
+use crate::define::{Draft, Query, check_dead_letters, free_insert_name, kind_of};
 use crate::definitions::{Catalog, Change, Definition, Definitions};
 use crate::disorder::Disorder;
 use crate::error::SqlError;
+use crate::permission::{Refusal, check_new, check_rows, is_admin, require_admin, visible};
 use crate::registry::derive;
 use crate::report::{JobState, Report};
 use crate::schema::TopicSchema;
@@ -40,9 +41,8 @@ impl Session {
         let kind = kind_of(&schema);
         let same = |old: &Definition| old.kind == kind && old.schema.as_ref() == Some(&schema);
         let cluster = self.connected().await?.cluster.clone();
-        let new =
-            async |catalog: &Catalog| Ok(self.draft(&statement, catalog).topic(schema.clone()));
-        let created = create(Definitions::new(cluster.clone()), name, same, new).await?;
+        let new = |draft: Draft<'_>| Ok((draft.topic(schema.clone()), None));
+        let created = self.create(name, &statement, same, new).await?;
         let topic = &schema.topic;
         let note = match cluster.find_topic(topic).await? {
             Some(_) => "",
@@ -63,6 +63,7 @@ impl Session {
         watermark: Option<WatermarkClause>,
         statement: String,
     ) -> Result<Outcome, SqlError> {
+        check_rows(&self.rights, &schema.topic)?;
         let catalog = self.catalog().await?;
         let old = catalog
             .get(&name.text)
@@ -92,17 +93,12 @@ impl Session {
         (query, options): (Box<ast::Query>, Options),
         statement: String,
     ) -> Result<Outcome, SqlError> {
-        let cluster = self.connected().await?.cluster.clone();
         let same = |old: &Definition| same_text(&old.statement, &statement);
-        let new = async |catalog: &Catalog| {
-            let (definition, query) =
-                self.draft(&statement, catalog)
-                    .view(name, query.clone(), options.clone())?;
-            self.prepare(&cluster, query).await?;
-            Ok(definition)
+        let new = |draft: Draft<'_>| {
+            let (definition, query) = draft.view(name, query.clone(), options.clone())?;
+            Ok((definition, Some(query)))
         };
-        let definitions = Definitions::new(cluster.clone());
-        let created = create(definitions, name, same, new).await?;
+        let created = self.create(name, &statement, same, new).await?;
         self.started(name, created).await
     }
 
@@ -113,37 +109,78 @@ impl Session {
         (query, options): (Box<ast::Query>, Options),
         statement: String,
     ) -> Result<Outcome, SqlError> {
-        let cluster = self.connected().await?.cluster.clone();
-        let catalog = self.catalog().await?;
+        let all = self.connected().await?.definitions.catalog().await?;
+        let shown = visible(&self.rights, all.clone());
         let same = |old: &Definition| same_text(&old.statement, &statement);
-        let name = self.draft(&statement, &catalog).name_of_insert(into);
-        let new = async |catalog: &Catalog| {
-            let (definition, query) = self.draft(&statement, catalog).insert(
-                &name.text,
-                into,
-                query.clone(),
-                options.clone(),
-            )?;
-            self.prepare(&cluster, query).await?;
-            Ok(definition)
+        let mut name = self.draft(&statement, &shown).name_of_insert(into);
+        if shown.get(&name.text).is_none() {
+            name.text = free_insert_name(&into.text, |name| all.get(name).is_some());
+        }
+        let new = |draft: Draft<'_>| {
+            let (definition, query) =
+                draft.insert(&name.text, into, query.clone(), options.clone())?;
+            Ok((definition, Some(query)))
         };
-        let definitions = Definitions::new(cluster.clone());
-        let created = create(definitions, &name, same, new).await?;
+        let created = self.create(&name, &statement, same, new).await?;
         let started = self.started(&name, created).await?;
         self.warn_of_disorder(&name, started).await
+    }
+
+    /// Stores a definition unless the same one exists. Returns false if it does.
+    async fn create(
+        &mut self,
+        name: &Name,
+        statement: &str,
+        same: impl Fn(&Definition) -> bool,
+        new: impl Fn(Draft<'_>) -> Result<(Definition, Option<Query>), SqlError>,
+    ) -> Result<bool, SqlError> {
+        let cluster = self.connected().await?.cluster.clone();
+        let mut definitions = Definitions::new(cluster.clone());
+        let all = definitions.catalog().await?;
+        let shown = visible(&self.rights, all.clone());
+        if exists(name, &same, (&all, &shown))? {
+            return Ok(false);
+        }
+        // Errors of the planner name tables and columns, so it first sees only what the user may.
+        if self.rights.caller().is_some() {
+            let (definition, _) = new(self.draft(statement, &shown))?;
+            check_new(&self.rights, (&name.text, &definition), &all)?;
+        }
+        let decide = async |all: &Catalog| -> Result<Vec<Change>, SqlError> {
+            if exists(name, &same, (all, &visible(&self.rights, all.clone())))? {
+                return Ok(Vec::new());
+            }
+            let (mut definition, query) = new(self.draft(statement, all))?;
+            definition.number = all.next_number();
+            definition.owner = self.rights.caller().map(ToString::to_string);
+            check_new(&self.rights, (&name.text, &definition), all)?;
+            check_dead_letters(&definition, all).map_err(|error| error.at(name.place))?;
+            if let Some(query) = query {
+                self.prepare(&cluster, query).await?;
+            }
+            Ok(vec![(name.text.clone(), Some(definition))])
+        };
+        definitions.change(decide).await?;
+        self.audit("sql.create", &name.text, None, Some(statement));
+        Ok(true)
     }
 
     /// Checks the result of a query, and creates its schemas and its topic.
     async fn prepare(&self, cluster: &Cluster, query: Query) -> Result<(), SqlError> {
         let Query { view, body, result } = query;
         let job = view.job(&body);
+        // The new job would go on with the rows in that state, whoever may read them.
+        if !is_admin(&self.rights) && cluster.find_topic(&job.state_topic()).await?.is_some() {
+            return Err(Refusal::Taken { name: view.name }.into());
+        }
         if view.into.is_none() {
             check_own(cluster, &job, &result.topic).await?;
         }
         let same = body.same_partitions();
         view.register(body, Registry::new(self.options.clone()))
             .await?;
-        create_output(cluster, &result).await?;
+        let user = Cluster::connect(self.options.with_rights(&self.rights)).await?;
+        create_output(&user, &result).await?;
         // The job does this too, but a reader that starts before it must wait for all partitions.
         if let Some(same) = same {
             let partitions = match topics::find(cluster, &same.input).await {
@@ -191,17 +228,12 @@ impl Session {
         (from, options): (Name, Options),
         statement: String,
     ) -> Result<Outcome, SqlError> {
+        require_admin(&self.rights, Refusal::Sink)?;
         let directory = self.directory.display().to_string();
         let same =
             |old: &Definition| same_text(&old.statement, &statement) && old.directory == directory;
-        let new = async |catalog: &Catalog| {
-            Ok(self
-                .draft(&statement, catalog)
-                .sink(name, &from, options.clone())?
-                .0)
-        };
-        let definitions = Definitions::new(Cluster::connect(self.options.clone()).await?);
-        let created = create(definitions, name, same, new).await?;
+        let new = |draft: Draft<'_>| Ok((draft.sink(name, &from, options.clone())?.0, None));
+        let created = self.create(name, &statement, same, new).await?;
         let started = self.started(name, created).await?;
         Ok(match started {
             Outcome::Done(line) if hide_passwords(&statement) != statement => {
@@ -301,40 +333,27 @@ impl Session {
     }
 }
 
-/// Stores a definition unless the same one exists. Returns false if it does.
-async fn create(
-    mut definitions: Definitions,
+/// Whether the same definition exists. Fails if another one has its name.
+fn exists(
     name: &Name,
     same: impl Fn(&Definition) -> bool,
-    new: impl AsyncFn(&Catalog) -> Result<Definition, SqlError>,
+    (all, shown): (&Catalog, &Catalog),
 ) -> Result<bool, SqlError> {
-    if definitions
-        .catalog()
-        .await?
-        .get(&name.text)
-        .is_some_and(&same)
-    {
-        return Ok(false);
-    }
-    let decide = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
-        match catalog.get(&name.text) {
-            Some(old) if same(old) => return Ok(Vec::new()),
-            Some(old) => {
-                let message = format!("\"{}\" exists with another definition", name.text);
-                let hint = format!("DROP {} {} first", old.kind, name.text);
-                return Err(SqlError::new(message).hint(hint).at(name.place));
-            }
-            None => {}
+    match shown.get(&name.text) {
+        Some(old) if same(old) => Ok(true),
+        Some(old) => {
+            let message = format!("\"{}\" exists with another definition", name.text);
+            let hint = format!("DROP {} {} first", old.kind, name.text);
+            Err(SqlError::new(message).hint(hint).at(name.place))
         }
-        let definition = Definition {
-            number: catalog.next_number(),
-            ..new(catalog).await?
-        };
-        check_dead_letters(&definition, catalog).map_err(|error| error.at(name.place))?;
-        Ok(vec![(name.text.clone(), Some(definition))])
-    };
-    definitions.change(decide).await?;
-    Ok(true)
+        None if all.get(&name.text).is_some() => {
+            let taken = Refusal::Taken {
+                name: name.text.clone(),
+            };
+            Err(SqlError::from(taken).at(name.place))
+        }
+        None => Ok(false),
+    }
 }
 
 /// Creates the topic for a result, because a reader may start before the first row. A table's rows must never expire.

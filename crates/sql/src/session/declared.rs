@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Session;
 use crate::error::SqlError;
+use crate::permission::{Refusal, require_admin};
 use crate::schema::TopicSchema;
 use crate::script::Planned;
 use crate::statement::{Kind, Name, Statement, parse, same_text};
@@ -117,7 +118,13 @@ impl Session {
     pub async fn undefine(&mut self, name: &str) -> Result<(), SqlError> {
         match self.catalog().await?.get(name) {
             Some(_) => self.remove(&unplaced(name)).await,
-            None => self.remove_state(&unplaced(name)).await,
+            None => {
+                let refusal = Refusal::NotOwner {
+                    name: name.to_owned(),
+                };
+                require_admin(&self.rights, refusal)?;
+                self.remove_state(&unplaced(name)).await
+            }
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use mainstem_access::Rights;
 use mainstem_client::{ClientError, Cluster, OffsetSpec};
 use mainstem_jobs::Job;
 use mainstem_protocol::{ErrorCode, Str};
@@ -11,6 +12,7 @@ use super::{GLANCE, JobListing, Outcome, Session, missing, places};
 use crate::abilities::Files;
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
+use crate::permission::{check_control, check_drop, visible};
 use crate::report::{JobState, Report, Reporter, read_reports};
 use crate::statement::{Control, Kind, Name};
 use crate::worker::{Worker, WorkerOptions};
@@ -32,6 +34,21 @@ async fn wait_until_visible(cluster: &Cluster, topic: &str) -> Result<(), Client
         }
         tokio::time::sleep(GLANCE).await;
     }
+}
+
+/// Fails if another definition reads or writes this one.
+fn check_unused(name: &Name, catalog: &Catalog, rights: &Rights) -> Result<(), SqlError> {
+    if catalog.readers(&name.text).is_empty() {
+        return Ok(());
+    }
+    let shown = visible(rights, catalog.clone());
+    let Some(reader) = shown.readers(&name.text).first().copied() else {
+        let message = format!("a job that you may not see uses {}", name.text);
+        return Err(SqlError::new(message).hint("ask an admin"));
+    };
+    let kind = shown.get(reader).map_or(Kind::View, |reader| reader.kind);
+    Err(SqlError::new(format!("{reader} uses {}", name.text))
+        .hint(format!("first: DROP {kind} {reader}")))
 }
 
 impl Session {
@@ -173,39 +190,48 @@ impl Session {
         Ok(None)
     }
 
-    /// Stores a change of a definition that exists.
-    pub(super) async fn change(
+    /// Stores a change of a job that exists.
+    async fn change(
         &mut self,
         name: &str,
-        change: impl Fn(Definition) -> Option<Definition>,
+        change: impl Fn(Definition) -> Definition,
     ) -> Result<(), SqlError> {
-        let definitions = &mut self.connected().await?.definitions;
+        let rights = self.rights.clone();
         let decide = async |catalog: &Catalog| {
-            let found = catalog.get(name).cloned();
-            let changes = found.map(|found| (name.to_owned(), change(found)));
-            Ok(changes.into_iter().collect())
+            let Some(found) = catalog.get(name) else {
+                return Ok(Vec::new());
+            };
+            check_control(&rights, (name, found), catalog)?;
+            Ok(vec![(name.to_owned(), Some(change(found.clone())))])
         };
+        let definitions = &mut self.connected().await?.definitions;
+        // A change fences other writers, so a refusal comes first.
+        decide(&definitions.catalog().await?).await?;
         definitions.change(decide).await
     }
 
     /// Removes a definition that nothing else uses. Deletes the state of a job once its worker has stopped it.
     pub(super) async fn remove(&mut self, name: &Name) -> Result<(), SqlError> {
-        let found = self.catalog().await?.get(&name.text).cloned();
+        let rights = self.rights.clone();
         let decide = async |catalog: &Catalog| {
-            let Some(reader) = catalog.readers(&name.text).first().copied() else {
-                return Ok(vec![(name.text.clone(), None)]);
-            };
-            let kind = catalog.get(reader).map_or(Kind::View, |reader| reader.kind);
-            Err(SqlError::new(format!("{reader} uses {}", name.text))
-                .hint(format!("first: DROP {kind} {reader}"))
-                .at(name.place))
+            if let Some(found) = catalog.get(&name.text) {
+                check_drop(&rights, &name.text, found)?;
+            }
+            check_unused(name, catalog, &rights).map_err(|error| error.at(name.place))?;
+            Ok(vec![(name.text.clone(), None)])
         };
-        let connected = self.connected().await?;
-        connected.definitions.change(decide).await?;
-        if !found.is_some_and(|found| found.is_job()) {
+        let definitions = &mut self.connected().await?.definitions;
+        let catalog = definitions.catalog().await?;
+        decide(&catalog).await?;
+        definitions.change(decide).await?;
+        let Some(found) = catalog.get(&name.text) else {
             return Ok(());
+        };
+        self.audit("sql.drop", &name.text, Some(&found.statement), None);
+        match found.is_job() {
+            true => self.remove_state(name).await,
+            false => Ok(()),
         }
-        self.remove_state(name).await
     }
 
     /// Deletes what a removed job has left: its report, its offsets and its state.
@@ -248,29 +274,28 @@ impl Session {
             }
             None => return Err(missing(name, &catalog)),
         }
-        self.change(&name.text, |found| {
-            Some(match control {
-                Control::Pause => Definition {
-                    is_paused: true,
-                    ..found
-                },
-                Control::Resume => Definition {
-                    is_paused: false,
-                    ..found
-                },
-                Control::Restart => Definition {
-                    is_paused: false,
-                    restarts: found.restarts + 1,
-                    ..found
-                },
-            })
+        self.change(&name.text, |found| match control {
+            Control::Pause => Definition {
+                is_paused: true,
+                ..found
+            },
+            Control::Resume => Definition {
+                is_paused: false,
+                ..found
+            },
+            Control::Restart => Definition {
+                is_paused: false,
+                restarts: found.restarts + 1,
+                ..found
+            },
         })
         .await?;
-        let (done, state) = match control {
-            Control::Pause => ("paused", JobState::Paused),
-            Control::Resume => ("resumed", JobState::Running),
-            Control::Restart => ("restarted", JobState::Running),
+        let (what, done, state) = match control {
+            Control::Pause => ("sql.pause", "paused", JobState::Paused),
+            Control::Resume => ("sql.resume", "resumed", JobState::Running),
+            Control::Restart => ("sql.restart", "restarted", JobState::Running),
         };
+        self.audit(what, &name.text, None, None);
         let began = Instant::now();
         let run = self.catalog().await?.get(&name.text).map(Definition::run);
         while began.elapsed() < STOP {

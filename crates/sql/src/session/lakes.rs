@@ -1,11 +1,13 @@
 //! Sinks in a query: the history that a sink keeps in a lake can be read like a table.
 
 use datafusion::sql::sqlparser::ast;
+use mainstem_access::Rights;
 use mainstem_sinks::LakeTable;
 
 use super::names_table;
 use crate::definitions::Catalog;
 use crate::error::SqlError;
+use crate::permission::{Refusal, require_admin};
 use crate::sink::SinkJob;
 use crate::statement::{Kind, normal};
 
@@ -13,12 +15,14 @@ use crate::statement::{Kind, normal};
 pub(super) async fn open(
     catalog: &Catalog,
     query: &ast::Query,
+    rights: &Rights,
 ) -> Result<Vec<(String, LakeTable)>, SqlError> {
     let mut lakes = Vec::new();
     for (name, definition) in catalog.jobs() {
         if definition.kind != Kind::Sink || !names_table(query, name) || defines(query, name) {
             continue;
         }
+        require_admin(rights, Refusal::Sink)?;
         let sink = SinkJob::stored(definition, catalog)?;
         let Some(options) = sink.lake() else {
             let from = definition.reads.join(", ");

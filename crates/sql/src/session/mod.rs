@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use datafusion::error::DataFusionError;
 use datafusion::sql::sqlparser::ast;
+use mainstem_access::{AuditAction, Operation, Rights};
 use mainstem_client::{ClientError, Cluster, ClusterOptions, LogTable};
 use mainstem_protocol::Str;
 use serde_json::Value;
@@ -22,9 +23,11 @@ use serde_json::Value;
 use crate::define::unknown;
 use crate::definitions::{Catalog, Definition, Definitions};
 use crate::error::SqlError;
+use crate::permission::{self, allows_topic, require_topic};
 use crate::planner_error::explain;
 use crate::query::{self, Rows};
 use crate::report::{JobState, Report};
+use crate::secret::hide_passwords;
 use crate::statement::{Kind, Name, Parsed, Statement, normal};
 use crate::worker::Worker;
 pub use declared::Defined;
@@ -64,7 +67,10 @@ struct Connected {
 
 /// A connection to the definitions of a cluster.
 pub struct Session {
+    /// The process's own login. It reads and writes the definitions.
     options: ClusterOptions,
+    /// Limits what the session's user sees and does.
+    rights: Rights,
     /// Paths in statements are relative to it.
     directory: PathBuf,
     connected: Option<Connected>,
@@ -84,6 +90,7 @@ impl Session {
     pub fn new(options: ClusterOptions, directory: PathBuf) -> Self {
         Self {
             options,
+            rights: Rights::UNRESTRICTED,
             directory,
             connected: None,
             jobs: BTreeSet::new(),
@@ -91,6 +98,15 @@ impl Session {
             may_work: true,
             waits: false,
             awaits_start: true,
+        }
+    }
+
+    /// A session for a user of a node. It starts no worker, because its jobs would end with the session.
+    pub fn for_user(options: ClusterOptions, directory: PathBuf, rights: Rights) -> Self {
+        Self {
+            rights,
+            may_work: false,
+            ..Self::new(options, directory)
         }
     }
 
@@ -160,8 +176,20 @@ impl Session {
         }
     }
 
+    /// The definitions that the user may see. Everything that reaches the user comes from here.
     async fn catalog(&mut self) -> Result<Catalog, SqlError> {
-        self.connected().await?.definitions.catalog().await
+        let all = self.connected().await?.definitions.catalog().await?;
+        Ok(permission::visible(&self.rights, all))
+    }
+
+    /// Records a change in the audit log.
+    fn audit(&self, what: &'static str, name: &str, before: Option<&str>, after: Option<&str>) {
+        self.rights.audit(AuditAction::Changed {
+            what,
+            name: name.to_owned(),
+            before: before.map(hide_passwords),
+            after: after.map(hide_passwords),
+        });
     }
 
     /// Converts an error that occurred while a query's rows were read.
@@ -171,16 +199,23 @@ impl Session {
 
     async fn query(&mut self, query: Box<ast::Query>) -> Result<Rows, SqlError> {
         let catalog = self.catalog().await?;
-        let topics = catalog.topics();
+        let mut topics = catalog.topics();
         let all = catalog.in_order().into_iter().map(|(name, _)| name);
-        let read = all.filter(|name| names_table(&query, name));
-        let jobs = catalog.origins(read.map(str::to_owned));
+        let read: Vec<&str> = all.filter(|name| names_table(&query, name)).collect();
+        for topic in read.iter().filter_map(|name| catalog.topic_of(name)) {
+            require_topic(&self.rights, Operation::Read, topic)?;
+            let topic = topic.to_owned();
+            self.rights.audit(AuditAction::Viewed { topic });
+        }
+        let jobs = catalog.origins(read.into_iter().map(str::to_owned));
         if self.waits {
             self.wait_for(&jobs).await?;
         }
+        // However the query spells a name, the planner finds only what the user may read.
+        topics.retain(|_, rows| allows_topic(&self.rights, Operation::Read, &rows.topic));
         let warnings = self.stale(&catalog, &jobs).await?;
-        let lakes = lakes::open(&catalog, &query).await?;
-        let rows = query::start(query, &topics, lakes, &self.options).await;
+        let lakes = lakes::open(&catalog, &query, &self.rights).await?;
+        let rows = query::start(query, &topics, lakes, (&self.options, &self.rights)).await;
         let names: Vec<&str> = topics.keys().map(String::as_str).collect();
         let rows = rows.map_err(|error| explain(&error, &names))?;
         Ok(Rows { warnings, ..rows })

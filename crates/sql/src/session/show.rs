@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::{JobListing, Outcome, Session, missing, unknown};
 use crate::definitions::Definition;
 use crate::error::SqlError;
+use crate::permission::Refusal;
 use crate::report::{JobState, TimeReport};
 use crate::schema::{ColumnType, SYSTEM_COLUMNS};
 use crate::secret::hide_passwords;
@@ -106,6 +107,10 @@ impl Session {
         let catalog = self.catalog().await?;
         let found = catalog.get(&name.text);
         let found = found.ok_or_else(|| missing(name, &catalog))?;
+        if found.statement.is_empty() {
+            let name = name.text.clone();
+            return Err(Refusal::Inputs { name }.into());
+        }
         let statement = hide_passwords(&found.statement);
         let rows = vec![texts([&statement])];
         Ok(Outcome::Listing(&["statement"], rows))

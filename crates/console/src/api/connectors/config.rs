@@ -1,6 +1,5 @@
 //! Reads and writes configurations. Secrets travel only from the browser to Connect.
 
-use axum::extract::State;
 use axum::http::Method;
 use mainstem_monitor::connect::secrets::{Properties, SecretConfig};
 use mainstem_monitor::connect::{ConnectError, text};
@@ -10,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::error::without_secrets;
 use super::{Changed, changed};
-use crate::Console;
+use crate::console::UserConsole;
 use crate::http::{ApiError, Json, Path};
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -20,17 +19,14 @@ pub(super) struct ConnectorConfig {
 }
 
 pub(super) async fn show(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(name): Path<String>,
 ) -> Result<Json<ConnectorConfig>, ApiError> {
     let config = stored(&console, &name).await?.shown().clone();
     Ok(Json(ConnectorConfig { config }))
 }
 
-pub(super) async fn create(
-    State(console): State<Console>,
-    Json(new): Json<ConnectorConfig>,
-) -> Changed {
+pub(super) async fn create(console: UserConsole, Json(new): Json<ConnectorConfig>) -> Changed {
     // A copy of another connector's configuration lacks its secrets.
     let config = json!(
         SecretConfig::default()
@@ -52,7 +48,7 @@ pub(super) async fn create(
 }
 
 pub(super) async fn replace(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(name): Path<String>,
     Json(edited): Json<ConnectorConfig>,
 ) -> Changed {
@@ -72,13 +68,13 @@ pub(super) async fn replace(
     changed(&console, name).await
 }
 
-pub(super) async fn stored(console: &Console, name: &str) -> Result<SecretConfig, ApiError> {
+pub(super) async fn stored(console: &UserConsole, name: &str) -> Result<SecretConfig, ApiError> {
     let config = console.connect()?.ask(Method::GET, name, "config").await?;
     secrets_of(console, &config).await
 }
 
 pub(super) async fn secrets_of(
-    console: &Console,
+    console: &UserConsole,
     config: &Value,
 ) -> Result<SecretConfig, ApiError> {
     let passwords = console

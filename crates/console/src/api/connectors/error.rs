@@ -33,6 +33,11 @@ fn refused(status: StatusCode) -> ApiError {
 impl From<ConnectError> for ApiError {
     fn from(error: ConnectError) -> Self {
         match error {
+            ConnectError::Refused { status, .. } if status == StatusCode::FORBIDDEN => {
+                Self::forbidden(
+                    "Only an admin may change a connector. Pausing one needs ALTER on its topics.",
+                )
+            }
             ConnectError::Refused { status, .. } => refused(status)
                 .why(format!("It responded with {status}."))
                 .remedy("Try again, or look at Connect's log."),

@@ -1,6 +1,5 @@
 //! What a form needs: the classes, and their options with problems. Connect echoes the values; a form never does.
 
-use axum::extract::State;
 use axum::http::Method;
 use mainstem_monitor::connect::secrets::{KeepError, Properties, SecretConfig};
 use mainstem_monitor::connect::{items, text};
@@ -11,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::config::{secrets_of, stored};
 use super::error::without_secrets;
-use crate::Console;
+use crate::console::UserConsole;
 use crate::http::{ApiError, Json};
 
 #[derive(Serialize, JsonSchema)]
@@ -55,9 +54,7 @@ struct ConnectorOption {
     errors: Vec<String>,
 }
 
-pub(super) async fn plugins(
-    State(console): State<Console>,
-) -> Result<Json<ConnectorPlugins>, ApiError> {
+pub(super) async fn plugins(console: UserConsole) -> Result<Json<ConnectorPlugins>, ApiError> {
     let listed = console
         .connect()?
         .call(Method::GET, &["connector-plugins"], "", None)
@@ -73,7 +70,7 @@ pub(super) async fn plugins(
 }
 
 pub(super) async fn validate(
-    State(console): State<Console>,
+    console: UserConsole,
     Json(draft): Json<ConnectorDraft>,
 ) -> Result<Json<ConnectorForm>, ApiError> {
     let old = match &draft.existing {

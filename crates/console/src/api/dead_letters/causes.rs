@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
 use axum::Extension;
-use axum::extract::State;
 use mainstem_client::Record;
 use mainstem_jobs::limits::{CAUSE_CHARS, CAUSES_MAX};
 use mainstem_jobs::redrive::{Envelope, Marks};
@@ -12,7 +11,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{OwnerPath, Scans, scan};
-use crate::Console;
+use crate::console::UserConsole;
 use crate::http::{ApiError, Json, Path};
 use crate::limits::{
     LETTER_EXAMPLE_BYTES, LETTER_EXAMPLES, LETTER_HISTORY_STEPS, LETTERS_GROUPED_MAX,
@@ -57,7 +56,7 @@ struct LetterExample {
 }
 
 pub(super) async fn list(
-    State(console): State<Console>,
+    console: UserConsole,
     Extension(scans): Extension<Scans>,
     Path(path): Path<OwnerPath>,
 ) -> Result<Json<DeadLetters>, ApiError> {
@@ -65,6 +64,7 @@ pub(super) async fn list(
     let Some((topic, mailbox)) = path.open(&console).await? else {
         return Ok(Json(DeadLetters::default()));
     };
+    console.audit_view(&topic);
     let share = i64::try_from(LETTERS_GROUPED_MAX / mailbox.ends.len().max(1)).unwrap_or(0);
     let from: Marks = mailbox
         .ends

@@ -12,7 +12,7 @@ use crate::http::ApiError;
 use crate::limits::CLUSTER_TIMEOUT;
 
 /// A key is the owner, the id of its topic of dead letters and a partition. Its value is the next offset.
-const REDRIVES: &str = "__mainstem_redrives";
+pub(super) const REDRIVES: &str = "__mainstem_redrives";
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RedriveError {

@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 
 use axum::Extension;
-use axum::extract::State;
 use axum::http::Method;
+use mainstem_access::Operation;
 use mainstem_jobs::redrive::{Envelope, Mailbox, Marks, Progress, redrive};
-use mainstem_monitor::flow::{self, FlowKind, FlowNode};
+use mainstem_monitor::flow::{FlowKind, FlowNode};
+use mainstem_sql::require_topic;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::progress::StoredProgress;
 use super::{OwnerKind, OwnerPath, Scans, scan};
-use crate::Console;
+use crate::console::UserConsole;
 use crate::http::{ApiError, Json, Path};
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -55,7 +56,7 @@ struct Plan {
 }
 
 pub(super) async fn run(
-    State(console): State<Console>,
+    console: UserConsole,
     Extension(scans): Extension<Scans>,
     Path(path): Path<OwnerPath>,
     Json(request): Json<RedriveRequest>,
@@ -75,7 +76,7 @@ pub(super) async fn run(
     }
 }
 
-async fn preview(console: &Console, path: OwnerPath) -> Result<RedriveReport, ApiError> {
+async fn preview(console: &UserConsole, path: OwnerPath) -> Result<RedriveReport, ApiError> {
     let Some((_, mailbox)) = path.open(console).await? else {
         return Ok(RedriveReport::default());
     };
@@ -91,7 +92,10 @@ async fn preview(console: &Console, path: OwnerPath) -> Result<RedriveReport, Ap
         }
     })
     .await?;
-    let edges = flow::edges(&*console.snapshot().await?);
+    for topic in by_topic.keys() {
+        require_topic(console.rights(), Operation::Write, topic)?;
+    }
+    let edges = console.edges(&*console.snapshot().await?);
     let targets = by_topic.iter().map(|(topic, records)| {
         let topic = FlowKind::Topic.node(topic);
         let reads = edges
@@ -128,7 +132,7 @@ fn is_owner(path: &OwnerPath, node: &FlowNode) -> bool {
 }
 
 async fn progress(
-    console: &Console,
+    console: &UserConsole,
     path: &OwnerPath,
     mailbox: &Mailbox,
 ) -> Result<Marks, ApiError> {
@@ -157,7 +161,11 @@ async fn progress(
         })
 }
 
-async fn apply(console: &Console, path: &OwnerPath, plan: Plan) -> Result<RedriveReport, ApiError> {
+async fn apply(
+    console: &UserConsole,
+    path: &OwnerPath,
+    plan: Plan,
+) -> Result<RedriveReport, ApiError> {
     let opened = path.open(console).await?;
     let Some((_, mut mailbox)) =
         opened.filter(|(_, mailbox)| plan.owner == *path && plan.topic_id == mailbox.topic_id)
@@ -186,6 +194,7 @@ async fn apply(console: &Console, path: &OwnerPath, plan: Plan) -> Result<Redriv
         let done = redrive(&mailbox, path.owner(), &progress).await?;
         [done.records, done.skipped]
     };
+    console.audit("redrive", &path.name, Some(format!("{records} records")));
     Ok(RedriveReport {
         records,
         skipped,

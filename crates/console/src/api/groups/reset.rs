@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use axum::extract::State;
 use mainstem_client::{Cluster, OffsetMove, ResetTo, when};
 use mainstem_monitor::{Int64, Snapshot, SubjectKind};
 use mainstem_protocol::Str;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::Console;
 use crate::api::topic::no_such_topic;
+use crate::console::UserConsole;
 use crate::http::{ApiError, Json, Path};
 
 #[derive(Deserialize, JsonSchema)]
@@ -60,7 +59,7 @@ struct Plan {
 }
 
 pub(super) async fn preview(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(group): Path<String>,
     Json(request): Json<ResetRequest>,
 ) -> Result<Json<ResetPreview>, ApiError> {
@@ -99,7 +98,7 @@ pub(super) async fn preview(
 }
 
 pub(super) async fn apply(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(name): Path<String>,
     Json(confirmation): Json<ResetConfirmation>,
 ) -> Result<Json<ResetResult>, ApiError> {
@@ -125,8 +124,12 @@ pub(super) async fn apply(
         ));
     }
     cluster.set_committed(&group, &to).await?;
-    // The reset has succeeded, even if the next sample fails.
-    let _ = console.monitor().refresh().await;
+    console.audit(
+        "group.reset",
+        &group,
+        Some(format!("{} partitions", to.len())),
+    );
+    console.refresh().await;
     let partitions = to.len();
     let undo = (from.len() == partitions).then(|| {
         console.tokens().issue(Plan {

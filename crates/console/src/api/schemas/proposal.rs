@@ -1,6 +1,5 @@
 //! A new schema: the verdict on it, and its registration.
 
-use axum::extract::State;
 use mainstem_schema::client::{ClientError, Reason, Source};
 use mainstem_schema::{Reference, SchemaType};
 use schemars::JsonSchema;
@@ -8,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{SchemaReference, SubjectVersion, describe};
-use crate::Console;
+use crate::console::UserConsole;
 use crate::http::{ApiError, Json, Path};
 
 #[derive(Deserialize, JsonSchema)]
@@ -65,7 +64,7 @@ impl From<SchemaProposal> for Source {
 }
 
 pub(super) async fn check(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(subject): Path<String>,
     Json(proposal): Json<SchemaProposal>,
 ) -> Result<Json<SchemaVerdict>, ApiError> {
@@ -114,7 +113,7 @@ pub(super) async fn check(
 }
 
 pub(super) async fn register(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(subject): Path<String>,
     Json(proposal): Json<SchemaProposal>,
 ) -> Result<Json<SubjectVersion>, ApiError> {

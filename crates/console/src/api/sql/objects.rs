@@ -1,24 +1,23 @@
 //! SQL for programs: `POST /sql` sends each row as a JSON object on a line of its own.
 
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, stream};
-use mainstem_sql::Cells;
 use mainstem_sql::arrow::error::ArrowError;
+use mainstem_sql::{Cells, Unavailable};
 use serde_json::{Value, json};
 
 use super::run::{self, SqlRequest, Step};
-use crate::Console;
+use crate::console::UserConsole;
 use crate::http::{ApiError, Json, ndjson};
 use crate::limits::KEEP_ALIVE;
 
-/// Lines of the result, or the line of an error.
-type Part = Result<String, String>;
+/// Lines of the result, or the status and the line of an error.
+type Part = Result<String, (StatusCode, String)>;
 
 pub(crate) async fn run(
-    State(console): State<Console>,
+    console: UserConsole,
     request: Result<Json<SqlRequest>, ApiError>,
 ) -> Response {
     let mut parts = match request.and_then(|Json(request)| run::start(&console, request, parts)) {
@@ -27,13 +26,13 @@ pub(crate) async fn run(
     };
     // An error before the first row has a status code of its own.
     let first = match tokio::time::timeout(KEEP_ALIVE, parts.next()).await {
-        Ok(Some(Err(error))) => return refuse(StatusCode::BAD_REQUEST, error),
+        Ok(Some(Err((status, error)))) => return refuse(status, error),
         first => first.ok().flatten(),
     };
     ndjson(
         stream::iter(first)
             .chain(parts)
-            .map(|(Ok(text) | Err(text))| text)
+            .map(|(Ok(text) | Err((_, text)))| text)
             .boxed(),
     )
 }
@@ -67,6 +66,12 @@ fn parts(step: Step) -> Result<Vec<Part>, ArrowError> {
         }
         Step::Warning(warning) => Ok(line(&json!({ "warning": warning }))),
         Step::Done(Some(done)) => Ok(line(&json!({ "done": done }))),
-        Step::Failed(error) => Err(error_line(&error.message, error.hint)),
+        Step::Failed(error) => {
+            let status = match error.cluster {
+                Some(Unavailable::Denied) => StatusCode::FORBIDDEN,
+                _ => StatusCode::BAD_REQUEST,
+            };
+            Err((status, error_line(&error.message, error.hint)))
+        }
     }])
 }

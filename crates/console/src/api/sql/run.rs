@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::sync::{Semaphore, mpsc};
 
-use crate::Console;
+use crate::console::UserConsole;
 use crate::http::ApiError;
 use crate::limits::{PARTS_AHEAD, QUERY_PROGRESS, ROWS_PART_BYTES, STATEMENTS_MAX};
 
@@ -45,7 +45,7 @@ type Format<Part> = fn(Step) -> Result<Vec<Part>, ArrowError>;
 
 /// Dropping the stream cancels the statements.
 pub(super) fn start<Part: Send + 'static>(
-    console: &Console,
+    console: &UserConsole,
     request: SqlRequest,
     format: Format<Part>,
 ) -> Result<impl Stream<Item = Part> + use<Part>, ApiError> {
@@ -55,12 +55,10 @@ pub(super) fn start<Part: Send + 'static>(
         ))
         .remedy("Try again when one has ended.")
     })?;
-    let cluster = console.options().cluster.clone();
+    let mut session = console.sql_session();
     let (parts, mut receiver) = mpsc::channel(PARTS_AHEAD);
     let run = move || {
-        let mut session = Session::new(cluster, std::env::current_dir().unwrap_or_default());
         session.waits = request.wait;
-        session.may_work = false; // its jobs would end with the request
         let run = Run {
             session,
             format,

@@ -1,11 +1,10 @@
 //! The config of a topic.
 
-use axum::extract::State;
 use mainstem_client::ConfigTarget;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::Console;
+use crate::console::UserConsole;
 use crate::http::{ApiError, Json, Path};
 
 #[derive(Serialize, JsonSchema)]
@@ -21,7 +20,7 @@ pub(super) struct TopicSetting {
 }
 
 pub(super) async fn get(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(topic): Path<String>,
 ) -> Result<Json<Vec<TopicSetting>>, ApiError> {
     let mut entries = console

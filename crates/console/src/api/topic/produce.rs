@@ -1,7 +1,6 @@
 //! Produces one record, and finds the schemas that can encode it.
 
 use axum::Extension;
-use axum::extract::State;
 use axum::http::StatusCode;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use mainstem_client::{ClientError, ConfigTarget, NewRecord, Producer, ProducerOptions, SendError};
@@ -12,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Budget, partitions, record};
-use crate::Console;
+use crate::console::UserConsole;
 use crate::http::{ApiError, Json, Path};
 use crate::limits::CLUSTER_TIMEOUT;
 
@@ -76,7 +75,7 @@ struct TopicSchema {
 }
 
 pub(super) async fn post(
-    State(console): State<Console>,
+    console: UserConsole,
     Extension(budget): Extension<Budget>,
     Path(topic): Path<String>,
     Json(draft): Json<RecordDraft>,
@@ -118,7 +117,7 @@ pub(super) async fn post(
 }
 
 /// Never fails, because the record is already stored. After an error, the user would send it again.
-async fn diverts(console: &Console, topic: &str) -> bool {
+async fn diverts(console: &UserConsole, topic: &str) -> bool {
     let Ok(cluster) = console.cluster().await else {
         return false;
     };
@@ -134,7 +133,7 @@ async fn diverts(console: &Console, topic: &str) -> bool {
 }
 
 pub(super) async fn schemas(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(topic): Path<String>,
 ) -> Result<Json<TopicSchemas>, ApiError> {
     Ok(Json(TopicSchemas {
@@ -143,7 +142,7 @@ pub(super) async fn schemas(
     }))
 }
 
-async fn latest(console: &Console, subject: String) -> Result<Option<TopicSchema>, ApiError> {
+async fn latest(console: &UserConsole, subject: String) -> Result<Option<TopicSchema>, ApiError> {
     let Ok(registry) = console.registry() else {
         return Ok(None);
     };
@@ -159,7 +158,7 @@ async fn latest(console: &Console, subject: String) -> Result<Option<TopicSchema
 }
 
 async fn encode(
-    console: &Console,
+    console: &UserConsole,
     topic: &Str,
     part: &str,
     draft: Option<PayloadDraft>,

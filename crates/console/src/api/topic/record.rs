@@ -1,7 +1,6 @@
 //! One record, to show or to download.
 
 use axum::Extension;
-use axum::extract::State;
 use bytes::Bytes;
 use mainstem_client::Record;
 use mainstem_monitor::Int64;
@@ -10,7 +9,7 @@ use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Budget, decoder};
-use crate::Console;
+use crate::console::UserConsole;
 use crate::http::{ApiError, Download, Json, Path};
 use crate::limits::DETAIL_VIEW;
 use crate::record::{RecordView, ViewLimits};
@@ -37,24 +36,26 @@ impl AsRef<[u8]> for Sending {
 }
 
 pub(super) async fn get(
-    State(console): State<Console>,
+    console: UserConsole,
     Extension(budget): Extension<Budget>,
     Path(place): Path<(String, i32, Int64)>,
 ) -> Result<Json<RecordView>, ApiError> {
     let _slot = budget.admit_scan()?;
     let record = read(&console, &budget, place).await?;
+    console.audit_view(&record.topic);
     Ok(Json(
         decoder(&console).decode(&record).await.view(DETAIL_VIEW),
     ))
 }
 
 pub(super) async fn download(
-    State(console): State<Console>,
+    console: UserConsole,
     Extension(budget): Extension<Budget>,
     Path((topic, partition, offset, part)): Path<(String, i32, Int64, RecordPart)>,
 ) -> Result<Download, ApiError> {
     let slot = budget.admit_scan()?;
     let record = read(&console, &budget, (topic, partition, offset)).await?;
+    console.audit_view(&record.topic);
     let bytes = match part {
         RecordPart::Key => record.key.map(Vec::from),
         RecordPart::Value => record.value.map(Vec::from),
@@ -72,7 +73,7 @@ pub(super) async fn download(
 }
 
 pub(super) async fn read(
-    console: &Console,
+    console: &UserConsole,
     budget: &Budget,
     (topic, partition, Int64(offset)): (String, i32, Int64),
 ) -> Result<Record, ApiError> {

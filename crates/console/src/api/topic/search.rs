@@ -1,7 +1,6 @@
 //! Streams one page of a search, with its progress.
 
 use axum::Extension;
-use axum::extract::State;
 use futures::stream;
 use mainstem_monitor::Int64;
 use schemars::JsonSchema;
@@ -10,7 +9,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::{Budget, new_search, parse_cursor, parse_time};
-use crate::Console;
+use crate::console::UserConsole;
 use crate::http::{ApiError, Lines, Path, Query};
 use crate::limits::{PAGE_RECORDS, PAGE_RECORDS_MAX, SCAN_PROGRESS};
 use crate::record::RecordView;
@@ -69,7 +68,7 @@ struct Running {
 }
 
 pub(super) async fn get(
-    State(console): State<Console>,
+    console: UserConsole,
     Extension(budget): Extension<Budget>,
     Path(topic): Path<String>,
     Query(query): Query<RecordQuery>,

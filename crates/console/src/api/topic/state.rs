@@ -1,13 +1,14 @@
 //! A topic as the monitor last saw it, with its readers and writers.
 
-use axum::extract::State;
+use mainstem_access::Operation;
 use mainstem_monitor::Snapshot;
 use mainstem_monitor::model::{ClientTraffic, ConnectorKind, JobOutput, Lag, Part, Topic};
+use mainstem_sql::allows_topic;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::no_such_topic;
-use crate::Console;
+use crate::console::UserConsole;
 use crate::http::{ApiError, Json, Path};
 
 #[derive(Serialize, JsonSchema)]
@@ -20,6 +21,8 @@ pub(super) struct TopicState {
     clients: Option<Vec<ClientTraffic>>,
     /// Why groups, jobs or connectors may be missing.
     failures: Vec<String>,
+    /// Whether the caller may produce to it.
+    may_write: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -46,7 +49,7 @@ enum TopicUserKind {
 }
 
 pub(super) async fn get(
-    State(console): State<Console>,
+    console: UserConsole,
     Path(name): Path<String>,
 ) -> Result<Json<TopicState>, ApiError> {
     let snapshot = console.snapshot().await?;
@@ -64,6 +67,7 @@ pub(super) async fn get(
     let parts = [Part::Groups, Part::Jobs, Part::Connectors].into_iter();
     Ok(Json(TopicState {
         topic: topic.clone(),
+        may_write: allows_topic(console.rights(), Operation::Write, &name),
         groups: groups.collect(),
         users: users(&snapshot, &name),
         clients: snapshot

@@ -3,15 +3,16 @@
 //! Invariant: a tail has no backlog. It skips and counts what exceeds its share, so a slow client gets a sample.
 
 use axum::Extension;
-use axum::extract::State;
 use futures::stream;
+use mainstem_access::Operation;
+use mainstem_sql::require_topic;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::{Budget, new_search, parse_cursor, partitions};
-use crate::Console;
+use crate::console::UserConsole;
 use crate::http::{ApiError, Lines, Path, Query};
 use crate::limits::{TAIL_BYTES, TAIL_CHECKS, TAIL_RECORDS, TICK};
 use crate::record::RecordView;
@@ -46,7 +47,7 @@ pub(super) struct TailUpdate {
 }
 
 struct Tail {
-    console: Console,
+    console: UserConsole,
     partition: Option<i32>,
     search: Search,
     seen: Spans,
@@ -55,7 +56,7 @@ struct Tail {
 }
 
 pub(super) async fn get(
-    State(console): State<Console>,
+    console: UserConsole,
     Extension(budget): Extension<Budget>,
     Path(topic): Path<String>,
     Query(query): Query<TailQuery>,
@@ -98,6 +99,8 @@ impl Tail {
         self.due = Instant::now() + TICK;
         // The topic may have grown, or be deleted.
         let source = &mut self.search.source;
+        // A quiet topic isn't fetched, so the node wouldn't notice a revoked right.
+        require_topic(self.console.rights(), Operation::Read, &source.topic)?;
         source.partitions = partitions(&self.console, &source.topic, self.partition).await?;
         let all = source.spans().await?;
         let mut new = all.clone();

@@ -1,13 +1,12 @@
 //! A topic's volume over time. It comes from the brokers' time indexes, so it covers the whole history without a scan.
 
 use axum::Extension;
-use axum::extract::State;
 use mainstem_client::{ClientError, OffsetSpec, when};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Budget, parse_time};
-use crate::Console;
+use crate::console::UserConsole;
 use crate::http::{ApiError, Json, Path, Query};
 use crate::limits::{VOLUME_BUCKETS_MAX, VOLUME_LOOKUPS_MAX};
 use crate::scan::{Source, Spans};
@@ -33,7 +32,7 @@ pub(super) struct TopicVolume {
 }
 
 pub(super) async fn get(
-    State(console): State<Console>,
+    console: UserConsole,
     Extension(budget): Extension<Budget>,
     Path(topic): Path<String>,
     Query(query): Query<VolumeQuery>,

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use axum::extract::State;
 use mainstem_client::NewTopic;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::Console;
+use crate::console::UserConsole;
 use crate::http::{ApiError, Json};
 
 #[derive(Deserialize, JsonSchema)]
@@ -29,7 +28,7 @@ pub(super) struct TopicCreated {
 }
 
 pub(super) async fn create(
-    State(console): State<Console>,
+    console: UserConsole,
     Json(request): Json<TopicRequest>,
 ) -> Result<Json<TopicCreated>, ApiError> {
     let topic = NewTopic {
@@ -39,7 +38,6 @@ pub(super) async fn create(
         configs: request.config.into_iter().collect(),
     };
     console.cluster().await?.create_topic(&topic, false).await?;
-    // The topic exists, even if the next sample fails.
-    let _ = console.monitor().refresh().await;
+    console.refresh().await;
     Ok(Json(TopicCreated { name: topic.name }))
 }

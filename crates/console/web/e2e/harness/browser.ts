@@ -19,6 +19,8 @@ interface Options {
   /** Console errors that the test provokes. Chromium logs each failed request: `/status of 404/`. */
   allow?: RegExp;
   viewport?: typeof DESKTOP;
+  /** The test visits another site on purpose. */
+  foreign?: boolean;
 }
 
 /** Runs `use` in a new tab. Fails on a dialog, a console error, a CSP violation or a foreign request. */
@@ -26,12 +28,14 @@ export async function visit(
   site: Site,
   path: string,
   use: (page: Page) => Promise<unknown>,
-  { allow, viewport = DESKTOP }: Options = {},
+  { allow, viewport = DESKTOP, foreign = false }: Options = {},
 ): Promise<void> {
   browser ??= chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium", args: ["--disable-gpu"] });
   const launched = await browser;
   const page = await launched.newPage({
     baseURL: site.url,
+    // A secured node makes its own certificate authority.
+    ignoreHTTPSErrors: true,
     viewport,
     locale: "en-US",
     timezoneId: "UTC",
@@ -39,7 +43,7 @@ export async function visit(
     permissions: ["clipboard-read", "clipboard-write"],
   });
   page.setDefaultTimeout(WAIT_MS);
-  const problems = await watch(page, site.url, allow);
+  const problems = await watch(page, foreign ? null : site.url, allow);
   try {
     await page.goto(path);
     await settle(page);
@@ -54,7 +58,7 @@ export async function visit(
   }
 }
 
-async function watch(page: Page, origin: string, allow: RegExp | undefined): Promise<string[]> {
+async function watch(page: Page, origin: string | null, allow: RegExp | undefined): Promise<string[]> {
   const problems: string[] = [];
   page.on("pageerror", (error) => problems.push(`exception: ${error.stack}`));
   page.on("dialog", (dialog) => {
@@ -67,7 +71,7 @@ async function watch(page: Page, origin: string, allow: RegExp | undefined): Pro
   });
   page.context().on("request", (request) => {
     const url = new URL(request.url());
-    if (url.origin !== origin && url.protocol !== "data:") problems.push(`foreign request: ${url}`);
+    if (origin && url.origin !== origin && url.protocol !== "data:") problems.push(`foreign request: ${url}`);
   });
   await page.addInitScript(() =>
     addEventListener("securitypolicyviolation", (event) =>

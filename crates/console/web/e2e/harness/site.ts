@@ -25,7 +25,11 @@ export class Site {
   private http: string | undefined;
   private child: ChildProcess | undefined;
 
-  constructor(private readonly command: (http: string | undefined) => string[]) {
+  /** `config` is the file with which commands log in to a secured node. */
+  constructor(
+    private readonly command: (http: string | undefined) => string[],
+    private readonly config?: string,
+  ) {
     before(() => this.start());
     after(async () => {
       await this.stop();
@@ -45,10 +49,12 @@ export class Site {
     for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (output += text));
     const http = await until("the console's address", () => {
       assert.equal(child.exitCode, null, `mainstem has ended:\n${output}`);
-      return /console +http:\/\/([\d.:]+)\D/.exec(output)?.[1];
+      return /console +https?:\/\/([\d.:]+)\D/.exec(output)?.[1];
     });
     this.http = http;
-    this.url ||= process.env.ASSETS ? await serveAssets(process.env.ASSETS, `http://${http}`) : `http://${http}`;
+    const own = `${this.config ? "https" : "http"}://${http}`;
+    this.url ||= process.env.ASSETS ? await serveAssets(process.env.ASSETS, `http://${http}`) : own;
+    if (this.config) return void (await until("the admin's login", () => output.includes(this.config!)));
     const me = await until("/api/me", () => this.api("/api/me").catch(() => null));
     this.bootstrap = me.bootstrap;
     this.registryUrl = me.registry_url;
@@ -62,12 +68,12 @@ export class Site {
 
   /** Runs a `mainstem` command against the cluster, and returns its output. */
   async run(words: string[], input: string | Uint8Array = ""): Promise<string> {
-    const env = {
-      ...process.env,
+    const addresses = {
       MAINSTEM_BOOTSTRAP: this.bootstrap,
       MAINSTEM_REGISTRY_URL: this.registryUrl,
       MAINSTEM_CONNECT_URL: this.connectUrl,
     };
+    const env = { ...process.env, ...(this.config ? { MAINSTEM_COMMAND_CONFIG: this.config } : addresses) };
     const running = promisify(execFile)(MAINSTEM, words, { cwd: this.dir, env, maxBuffer: 1 << 26 });
     // A command may end without reading its input.
     running.child.stdin?.on("error", () => {}).end(input);
@@ -93,10 +99,17 @@ export class Site {
   }
 }
 
+const PORTS = ["--listen", "--registry", "--connect"].flatMap((option) => [option, ANY_PORT]);
+
 /** An empty node with a registry and Connect. Call it in a `describe`. */
 export function useNode(...options: string[]): Site {
-  const ports = ["--listen", "--registry", "--connect"].flatMap((option) => [option, ANY_PORT]);
-  return new Site((http = ANY_PORT) => ["server", "--http", http, ...ports, ...options]);
+  return new Site((http = ANY_PORT) => ["server", "--http", http, ...PORTS, ...options]);
+}
+
+/** The same with `--secure`. Commands run as its admin. */
+export function useSecureNode(): Site {
+  const options = ["--secure", "--data-dir", "node", ...PORTS];
+  return new Site((http = ANY_PORT) => ["server", "--http", http, ...options], "node/admin.properties");
 }
 
 /** The demo, with its pipeline running. Call it in a `describe`. */

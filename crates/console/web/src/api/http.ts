@@ -1,5 +1,9 @@
 // Requests, and the one form that all their errors take.
+import { signal } from "@preact/signals";
 import type { Api } from "./types";
+
+/** True once the server has asked for a login. */
+export const needsLogin = signal(false);
 
 export class Failure extends Error {
   readonly code: string;
@@ -32,6 +36,7 @@ export async function request(method: string, url: string, body?: unknown, signa
     signal?.throwIfAborted();
     throw new Failure(0, { what: "The console's server doesn't respond.", remedy: "Check that it is running." });
   });
+  if (response.status === 401) needsLogin.value = true;
   if (!response.ok) throw refusal(response.status, await response.json().catch(() => null));
   return response;
 }

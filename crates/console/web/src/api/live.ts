@@ -1,6 +1,6 @@
 // One signal per watched URL. The tab's one event stream fills them all.
 import { batch, computed, signal, type Signal } from "@preact/signals";
-import { asFailure, get, refusal, send, type Failure } from "./http";
+import { asFailure, get, needsLogin, refusal, send, type Failure } from "./http";
 import { events } from "./streams";
 import type { Api } from "./types";
 
@@ -92,6 +92,7 @@ function apply(tick: Extract<Api["LiveEvent"], { at_ms: number }>) {
 
 /** Without a stream, a page still gets its first data or an error. */
 function loadMissing() {
+  if (needsLogin.peek()) return;
   for (const [url, { resource, users }] of watches) {
     const isMissing = () => resource.peek().data === undefined;
     const settle = (result: Resource<unknown>) => {
@@ -125,6 +126,7 @@ async function connect() {
 }
 
 function beat() {
+  if (needsLogin.peek()) return;
   const time = Date.now();
   for (const [url, { users, releasedAt }] of watches) {
     if (users === 0 && time - releasedAt > LINGER_MS && !stream?.announcing) watches.delete(url);

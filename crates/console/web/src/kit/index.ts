@@ -25,6 +25,7 @@ export * from "./near-matches";
 export * from "./page";
 export * from "./parts";
 export { absoluteRange, rangeQuery } from "./range";
+export * from "./roles";
 export * from "./severity";
 export * from "./size";
 export * from "./sparkline";

@@ -1,5 +1,6 @@
 // The frame around every page.
 import { useLayoutEffect, useRef } from "preact/hooks";
+import { needsLogin } from "../api/http";
 import { staleSeconds } from "../api/live";
 import * as format from "../core/format";
 import { safe } from "../core/text";
@@ -12,6 +13,7 @@ import { isNarrow } from "../kit/size";
 import { toastText } from "../kit/toast";
 import { closeOverlay, overlay, switchTheme } from "./actions";
 import { Help, StatusLine } from "./help";
+import { Login } from "./login";
 import { Navigation } from "./navigation";
 import { Outlet } from "./outlet";
 import { Palette } from "./palette";
@@ -19,6 +21,7 @@ import { RangePicker } from "./range-picker";
 import { route } from "./routes";
 
 export function App() {
+  if (needsLogin.value) return <Login />;
   return (
     <>
       <a class="skip" href="#main">

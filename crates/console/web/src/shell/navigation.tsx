@@ -1,13 +1,18 @@
 // The list of sections. On a phone it is a menu.
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { useLive } from "../api/hooks";
+import { asFailure } from "../api/http";
 import { me } from "../api/live";
 import type { Got } from "../api/types";
 import * as format from "../core/format";
+import { safe } from "../core/text";
+import { Button } from "../kit/button";
 import { Icon } from "../kit/icon";
 import { Status, classes } from "../kit/parts";
 import { SEVERITIES } from "../kit/severity";
+import { toast } from "../kit/toast";
 import { closeOverlay, isChording, overlay } from "./actions";
+import { logOut } from "./login";
 import { SECTIONS, route, type Section } from "./routes";
 
 function Count({ id }: Pick<Section, "id">) {
@@ -25,6 +30,22 @@ function ProblemCount() {
     <span class="count">
       <Status level={SEVERITIES[worst.severity].level}>{format.count(data.problem_count)}</Status>
     </span>
+  );
+}
+
+function Account() {
+  const { user, role } = me.value ?? {};
+  if (!user) return null;
+  return (
+    <div class="nav-end account">
+      <div class="clip">
+        <b class="clip">{safe(user)}</b>
+        {role ?? "no role"}
+      </div>
+      <Button small onClick={() => logOut().catch((error) => toast(asFailure(error).what))}>
+        Log out
+      </Button>
+    </div>
   );
 }
 
@@ -60,6 +81,7 @@ export function Navigation() {
           </li>
         ))}
       </ul>
+      <Account />
       {me.value && (
         <div class="nav-end">
           <b class="clip">{me.value.bootstrap}</b>mainstem {me.value.version}

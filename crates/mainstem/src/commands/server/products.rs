@@ -10,7 +10,7 @@ use mainstem_console::{ConsoleOptions, Requests};
 use mainstem_monitor::alerts::AlertOptions;
 use mainstem_monitor::{Monitor, MonitorOptions};
 use mainstem_sql::{
-    DEFINITIONS, Files, JobState, Report, Reports, TimeReport, Worker, WorkerOptions,
+    DEFINITIONS, Files, JobState, Owners, Report, Reports, TimeReport, Worker, WorkerOptions,
 };
 
 use super::banner::Apis;
@@ -100,6 +100,7 @@ impl Products {
         let worker = WorkerOptions {
             cluster,
             files: self.files,
+            owners: Owners::OfNode(node.authority()),
             state_memory: options.state_memory,
             helps_out: false,
             keeps_seat: true,
@@ -140,14 +141,9 @@ impl Products {
         };
         let shown = ConsoleOptions {
             cluster: worker.cluster.clone(),
-            registry_url: services
-                .registry_api
-                .as_ref()
-                .map(|api| api.url().to_owned()),
-            connect_url: services
-                .connect_api
-                .as_ref()
-                .map(|api| api.url().to_owned()),
+            bootstrap: bootstrap(node),
+            registry: services.registry_api.clone(),
+            connect: services.connect_api.clone(),
             connect_configs: Some(services.connect_configs.clone()),
         };
         let monitoring = Monitoring::start(watched, shown, requests)?;
@@ -161,6 +157,16 @@ impl Products {
             },
             apis,
         ))
+    }
+}
+
+/// The address that people give their clients.
+fn bootstrap(node: &RunningNode) -> String {
+    let first = node.listeners().next();
+    match first.and_then(|(listener, _)| listener.advertised.as_ref()) {
+        Some((host, port)) if host.contains(':') => format!("[{host}]:{port}"),
+        Some((host, port)) if !host.is_empty() => format!("{host}:{port}"),
+        _ => reachable(node.kafka_address).to_string(),
     }
 }
 

@@ -6,6 +6,7 @@ use mainstem_sql::Cells;
 use mainstem_sql::arrow::array::RecordBatch;
 use mainstem_sql::arrow::datatypes::Schema;
 use mainstem_sql::arrow::error::ArrowError;
+use serde_json::Value;
 
 use crate::cli::Global;
 use crate::failure::Failure;
@@ -33,20 +34,26 @@ pub(super) struct Printer {
 
 impl Printer {
     pub(super) fn new(global: &Global, schema: &Schema) -> Self {
+        let fields = schema.fields().iter();
+        let numbers = fields.clone().map(|field| field.data_type().is_numeric());
+        Self::of(
+            global,
+            fields.map(|field| field.name().clone()).collect(),
+            numbers.collect(),
+        )
+    }
+
+    pub(super) fn of(global: &Global, names: Vec<String>, numbers: Vec<bool>) -> Self {
         let form = match (global.json, io::stdout().is_terminal()) {
             (true, _) => Form::Json,
             (false, true) => Form::Table,
             (false, false) => Form::Tabs,
         };
-        let fields = schema.fields();
         Self {
             form,
-            names: fields.iter().map(|field| field.name().clone()).collect(),
+            names,
             rows: Vec::new(),
-            numbers: fields
-                .iter()
-                .map(|field| field.data_type().is_numeric())
-                .collect(),
+            numbers,
         }
     }
 
@@ -57,22 +64,40 @@ impl Printer {
         for row in 0..batch.num_rows() {
             match self.form {
                 Form::Json => writeln!(out, "{}", cells.json(row).map_err(failed)?)?,
-                Form::Tabs => {
-                    let cells: Vec<String> = cells
-                        .row(row)
-                        .map_err(failed)?
-                        .iter()
-                        .map(|cell| one_line(cell))
-                        .collect();
-                    writeln!(out, "{}", cells.join("\t"))?;
-                }
-                Form::Table => {
-                    self.rows.push(cells.row(row).map_err(failed)?);
-                    if self.rows.len() >= TABLE_ROWS_MAX {
-                        writeln!(out, "{}", self.table())?;
-                    }
-                }
+                _ => self.row(&mut out, cells.row(row).map_err(failed)?)?,
             }
+        }
+        Ok(())
+    }
+
+    /// Prints a row from the console, whose cells are text or null.
+    pub(super) fn texts(&mut self, row: &[Value]) -> io::Result<()> {
+        let mut out = io::stdout().lock();
+        if self.form != Form::Json {
+            let text = |cell: &Value| cell.as_str().unwrap_or_default().to_owned();
+            let cells = row.iter().take(self.names.len()).map(text);
+            return self.row(&mut out, cells.collect());
+        }
+        let columns = self.names.iter().zip(&self.numbers);
+        let fields = columns.zip(row).map(|((name, is_number), cell)| {
+            // Written as it came, a number keeps every digit.
+            let digits = cell
+                .as_str()
+                .filter(|text| *is_number && text.parse::<serde_json::Number>().is_ok());
+            let value = digits.map_or_else(|| cell.to_string(), str::to_owned);
+            format!("{}:{value}", Value::from(name.as_str()))
+        });
+        writeln!(out, "{{{}}}", fields.collect::<Vec<_>>().join(","))
+    }
+
+    fn row(&mut self, out: &mut impl Write, cells: Vec<String>) -> io::Result<()> {
+        if self.form == Form::Tabs {
+            let cells: Vec<String> = cells.iter().map(|cell| one_line(cell)).collect();
+            return writeln!(out, "{}", cells.join("\t"));
+        }
+        self.rows.push(cells);
+        if self.rows.len() >= TABLE_ROWS_MAX {
+            writeln!(out, "{}", self.table())?;
         }
         Ok(())
     }

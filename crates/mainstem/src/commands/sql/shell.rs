@@ -2,11 +2,10 @@
 
 use std::path::PathBuf;
 
-use mainstem_sql::{Session, hide_passwords};
+use mainstem_sql::hide_passwords;
 use rustyline::error::ReadlineError;
 use rustyline::{DefaultEditor, Result as LineResult};
 
-use super::{Problems, execute, failure, patiently};
 use crate::cli::Global;
 use crate::failure::Failure;
 use crate::output::say;
@@ -27,7 +26,10 @@ fn shell_error(error: ReadlineError) -> Failure {
     Failure::no(error.to_string())
 }
 
-pub(super) async fn run(global: &Global, session: &mut Session) -> Result<(), Failure> {
+pub(super) async fn run(
+    global: &Global,
+    mut execute: impl AsyncFnMut(&str) -> Result<(), Failure>,
+) -> Result<(), Failure> {
     let mut editor = DefaultEditor::new().map_err(shell_error)?;
     let history = history();
     if let Some(file) = &history {
@@ -36,7 +38,6 @@ pub(super) async fn run(global: &Global, session: &mut Session) -> Result<(), Fa
     }
     say(global, HELP);
     let mut text = String::new();
-    let mut problems = Problems::default();
     loop {
         let prompt = if text.is_empty() { "sql> " } else { "  -> " };
         // Reading a line blocks the thread.
@@ -66,16 +67,8 @@ pub(super) async fn run(global: &Global, session: &mut Session) -> Result<(), Fa
         // If this fails, only the history lacks the line.
         let _ = editor.add_history_entry(hide_passwords(text.trim()));
         let statement = std::mem::take(&mut text);
-        let run = async {
-            execute(global, session, &statement).await?;
-            if session.waits {
-                let settled = patiently(global, session.catch_up_views()).await;
-                settled.map_err(|error| failure(&error, ""))?;
-            }
-            problems.report(session).await
-        };
         tokio::select! {
-            result = run => {
+            result = execute(&statement) => {
                 if let Err(failure) = result {
                     failure.report();
                 }

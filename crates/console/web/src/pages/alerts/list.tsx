@@ -12,6 +12,7 @@ import {
   WithDetails,
   format,
   hrefWith,
+  lacksRole,
   now,
   param,
   safe,
@@ -61,7 +62,7 @@ function AlertDetails({ alert }: { alert: Alert }) {
     ["Silenced until", alert.silenced_until_ms],
   ] as const;
   const silence = alert.state !== "resolved" && (
-    <Button small shortcut="m" onClick={() => setParams({ action: "silence" })}>
+    <Button blocked={lacksRole("operator")} small shortcut="m" onClick={() => setParams({ action: "silence" })}>
       Silence
     </Button>
   );

@@ -1,6 +1,6 @@
 // What fires, since when, and who was notified.
 
-import { Button, Empty, Loaded, Page, curl, format, param, setParams, useLive, type Api } from "../../kit";
+import { Button, Empty, Loaded, Page, curl, format, lacksRole, param, setParams, useLive, type Api } from "../../kit";
 import { AlertList } from "./list";
 import { Rules } from "./rules";
 import { Silences } from "./silences";
@@ -29,7 +29,7 @@ export default function Alerts() {
       tabs={tabs}
       command={view.command}
       actions={
-        <Button shortcut="n" onClick={create}>
+        <Button blocked={lacksRole("operator")} shortcut="n" onClick={create}>
           New rule
         </Button>
       }

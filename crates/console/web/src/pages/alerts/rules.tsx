@@ -12,6 +12,7 @@ import {
   WithDetails,
   curl,
   hrefWith,
+  lacksRole,
   param,
   path,
   send,
@@ -95,13 +96,13 @@ function RuleDetails({ rule }: { rule: Rule }) {
         ]}
       />
       <div class="rule-row rule-actions">
-        <Button shortcut="e" onClick={() => setParams({ action: "edit" })}>
+        <Button disabled={Boolean(lacksRole("operator"))} shortcut="e" onClick={() => setParams({ action: "edit" })}>
           Edit
         </Button>
-        <Button disabled={toggle.busy} onClick={() => toggle.run()}>
+        <Button disabled={toggle.busy || Boolean(lacksRole("operator"))} onClick={() => toggle.run()}>
           {rule.enabled ? "Disable" : "Enable"}
         </Button>
-        <Button blocked={blocked} onClick={() => setParams({ action: "delete" })}>
+        <Button blocked={lacksRole("operator") || blocked} onClick={() => setParams({ action: "delete" })}>
           {removal(rule).verb}
         </Button>
       </div>

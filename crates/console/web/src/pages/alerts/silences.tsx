@@ -11,6 +11,7 @@ import {
   Table,
   TextField,
   curl,
+  lacksRole,
   safe,
   send,
   toast,
@@ -89,7 +90,7 @@ export function Silences({ silences }: { silences: Api["Silence"][] }) {
             title: "Action",
             width: 90,
             cell: (silence) => (
-              <Button small disabled={end.busy} onClick={() => end.run(silence)}>
+              <Button blocked={lacksRole("operator")} small disabled={end.busy} onClick={() => end.run(silence)}>
                 End
               </Button>
             ),

@@ -6,6 +6,7 @@ import {
   Note,
   asFailure,
   hrefWith,
+  lacksRole,
   mainstem,
   navigate,
   path,
@@ -30,19 +31,24 @@ export function Actions({ connector: { name, state } }: { connector: Api["Connec
   const hasFailed = state === "failed";
   return (
     <>
-      <Button primary={hasFailed} onClick={() => act.run(`restart?failed=${hasFailed}`, "The tasks restart.")}>
+      <Button
+        disabled={Boolean(lacksRole("operator"))}
+        primary={hasFailed}
+        onClick={() => act.run(`restart?failed=${hasFailed}`, "The tasks restart.")}
+      >
         {hasFailed ? "Restart failed tasks" : "Restart"}
       </Button>
       <Button
+        blocked={lacksRole("operator")}
         primary={isResting}
         onClick={() => (isResting ? act.run("resume", "The tasks resume.") : act.run("pause", "The tasks pause."))}
       >
         {isResting ? "Resume" : "Pause"}
       </Button>
-      <Button shortcut="e" href={hrefWith({ edit: "1" })}>
+      <Button disabled={Boolean(lacksRole("admin"))} shortcut="e" href={hrefWith({ edit: "1" })}>
         Edit
       </Button>
-      <Button harmful href={hrefWith({ delete: "1" })}>
+      <Button blocked={lacksRole("admin")} harmful href={hrefWith({ delete: "1" })}>
         Delete
       </Button>
     </>

@@ -9,6 +9,7 @@ import {
   Table,
   format,
   hrefWith,
+  lacksRole,
   mainstem,
   param,
   subjectHref,
@@ -83,7 +84,7 @@ export default function Connectors() {
       command={["mainstem", "connector", "list"]}
       actions={
         !list.error && (
-          <Button primary shortcut="n" href={hrefWith({ new: "1" })}>
+          <Button blocked={lacksRole("admin")} primary shortcut="n" href={hrefWith({ new: "1" })}>
             New connector
           </Button>
         )

@@ -7,6 +7,7 @@ import {
   Page,
   Severity,
   format,
+  lacksRole,
   mainstem,
   navigate,
   param,
@@ -51,7 +52,7 @@ export default function Group({ name, tab }: PageProps) {
       actions={
         <Button
           shortcut="r"
-          blocked={view?.owner && `The ${view.owner.kind} manages its offsets.`}
+          blocked={lacksRole("operator") || (view?.owner && `The ${view.owner.kind} manages its offsets.`)}
           href={href("/reset")}
         >
           Reset offsets

@@ -9,6 +9,7 @@ import {
   IconButton,
   Note,
   format,
+  lacksRole,
   param,
   safe,
   setParams,
@@ -86,6 +87,7 @@ function Head({ stage }: { stage: Stage }) {
   useKey("Escape", "close", close);
   const control = useAction(async (verb: string) => toast(await runOnJob(verb, stage.name)));
   const subject = subjectOf(stage);
+  const lacking = lacksRole(job?.kind === "sink" ? "admin" : "operator");
   const toggle = job?.state === "paused" ? "Resume" : "Pause";
   return (
     <>
@@ -108,7 +110,12 @@ function Head({ stage }: { stage: Stage }) {
           )}
           {job &&
             [toggle, "Restart"].map((verb) => (
-              <Button small onClick={() => control.run(verb)}>
+              <Button
+                small
+                disabled={Boolean(lacking)}
+                blocked={verb === "Restart" && lacking}
+                onClick={() => control.run(verb)}
+              >
                 {verb}
               </Button>
             ))}

@@ -9,6 +9,7 @@ import {
   Table,
   format,
   hrefWith,
+  lacksRole,
   now,
   param,
   path,
@@ -105,7 +106,7 @@ function Causes({
         <Examples key={chosen.cause} cause={chosen} topic={topic} />
       </div>
       <div class="act">
-        <Button primary shortcut="e" onClick={() => setParams({ redrive: "1" })}>
+        <Button blocked={lacksRole("operator")} primary shortcut="e" onClick={() => setParams({ redrive: "1" })}>
           Redrive
         </Button>
         <span class="soft">Puts the records back into their topics, each one once. A preview comes first.</span>

@@ -10,6 +10,7 @@ import {
   Select,
   format,
   hrefWith,
+  lacksRole,
   mainstem,
   param,
   path,
@@ -48,8 +49,10 @@ export default function Schema({ name }: PageProps) {
       actions={
         subject && (
           <>
-            <Button href={hrefWith({ level: subject.compatibility })}>Change compatibility</Button>
-            <Button primary shortcut="n" href={hrefWith({ new: "1" })}>
+            <Button disabled={Boolean(lacksRole("operator"))} href={hrefWith({ level: subject.compatibility })}>
+              Change compatibility
+            </Button>
+            <Button blocked={lacksRole("operator")} primary shortcut="n" href={hrefWith({ new: "1" })}>
               New version
             </Button>
           </>

@@ -10,6 +10,7 @@ import {
   Table,
   format,
   hrefWith,
+  lacksRole,
   param,
   setParams,
   subjectHref,
@@ -38,7 +39,7 @@ export default function Schemas() {
         list.error ? (
           <Button onClick={list.reload}>Try again</Button>
         ) : (
-          <Button primary shortcut="n" href={hrefWith({ new: "1" })}>
+          <Button blocked={lacksRole("operator")} primary shortcut="n" href={hrefWith({ new: "1" })}>
             New subject
           </Button>
         )

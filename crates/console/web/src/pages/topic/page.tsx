@@ -61,7 +61,11 @@ export default function Topic({ name, tab }: PageProps) {
       }
       actions={
         topic && (
-          <Button shortcut="p" onClick={() => setParams({ produce: "1" })}>
+          <Button
+            blocked={!state.data?.may_write && "Needs the permission to write."}
+            shortcut="p"
+            onClick={() => setParams({ produce: "1" })}
+          >
             Produce
           </Button>
         )

@@ -8,6 +8,7 @@ import {
   Page,
   curl,
   format,
+  lacksRole,
   param,
   path,
   safe,
@@ -44,7 +45,7 @@ export default function Topics() {
       }
       sentence={list.data && <Answer {...list.data} />}
       actions={
-        <Button shortcut="n" onClick={() => setParams({ new: true })}>
+        <Button blocked={lacksRole("operator")} shortcut="n" onClick={() => setParams({ new: true })}>
           New topic
         </Button>
       }

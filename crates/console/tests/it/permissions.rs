@@ -1,0 +1,315 @@
+//! On a node with logins, whoever may not read a topic finds it nowhere.
+
+use std::collections::BTreeMap;
+
+use mainstem_access::Operation::{All, Read};
+use mainstem_access::ResourceType::{Group, Topic};
+use mainstem_access::{Acl, Pattern, Principal, Role};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::site::{Feed, Site};
+use crate::user::User;
+
+/// Every hidden name has this in it.
+const SECRET: &str = "zebra";
+/// A record of the hidden topic, and its schema and columns, have this in them.
+const CONTENT: &str = "salary";
+
+fn on_topic(user: &str, operation: mainstem_access::Operation, topic: &str) -> Acl {
+    Acl::allow(
+        &Principal::user(user),
+        operation,
+        Pattern::literal(Topic, topic),
+    )
+}
+
+async fn produce(site: &Site, topic: &str, value: &str) {
+    let path = format!("/api/topics/{topic}/messages");
+    site.post(&path, json!({ "value": { "text": value } }))
+        .await;
+}
+
+/// Topic `zebra` has one of everything around it. `orders` shares a group with it.
+async fn zoo() -> Site {
+    let site = Site::with_logins().await;
+    for topic in ["orders", SECRET] {
+        site.create_topic(topic, 1).await;
+    }
+    produce(&site, "orders", r#"{"n":1}"#).await;
+    produce(&site, SECRET, r#"{"salary":1}"#).await;
+    produce(&site, SECRET, r#"{"salary":"broken salary"}"#).await;
+    let schema = json!({ "format": "JSON", "text": r#"{"properties":{"salary":{}}}"# });
+    site.post("/api/schemas/zebra-value/versions", schema).await;
+    site.sql(
+        "CREATE SOURCE orders (n BIGINT); CREATE SOURCE zebra (salary BIGINT);
+         CREATE MATERIALIZED VIEW masked AS SELECT salary % 2 AS n FROM zebra; SELECT * FROM masked",
+    )
+    .await;
+    let start = BTreeMap::from([(("orders".into(), 0), 0), ((SECRET.into(), 0), 0)]);
+    for group in ["billing", "zebra-readers"] {
+        site.cluster.set_committed(group, &start).await.unwrap();
+    }
+    let config = json!({"name": "zebra-copy", "connector.class": "file-sink", "topics": SECRET, "file": site.dir.path().join("out")});
+    site.post("/api/connectors", json!({ "config": config }))
+        .await;
+    let rule = json!({"name": "big", "metric": "topic_bytes", "subject": SECRET, "above": "1"});
+    site.post("/api/alerts/rules", rule).await;
+    let silence = json!({"rule": "big", "subject": SECRET, "seconds": 600});
+    site.post("/api/alerts/silences", silence).await;
+    site.until("/api/alerts", |alerts| {
+        alerts["alerts"].to_string().contains(SECRET)
+    })
+    .await;
+    site.until("/api/connectors", |list| {
+        list["connectors"][0]["topics"][0] == SECRET
+    })
+    .await;
+    site
+}
+
+/// The URLs of a route, with a name for its parameters.
+fn urls(path: &str, name: &str) -> Vec<String> {
+    let fill = |kind: &str| {
+        let parts = path.split('/').map(|part| match part {
+            "{partition}" | "{offset}" => "0".to_owned(),
+            "{part}" => "value".to_owned(),
+            "{kind}" => kind.to_owned(),
+            "{subject}" => format!("{name}-value"),
+            _ if part.starts_with('{') => name.to_owned(),
+            _ => part.to_owned(),
+        });
+        let query = match path {
+            "/api/search" => "?q=zebr",
+            "/api/topics" => "?internal=true",
+            "/api/series" => "?m=topic_bytes&subject=orders",
+            _ if path.ends_with("/diff") => "?from=1&to=1",
+            _ => "",
+        };
+        parts.collect::<Vec<_>>().join("/") + query
+    };
+    let mut urls = ["job", "connector", "topic"].map(fill).to_vec();
+    urls.dedup();
+    urls
+}
+
+/// Calls every route with every name. A stream counts with its first part.
+async fn walk(site: &Site, user: &User<'_>, names: &[&str]) -> Vec<(String, u16, String)> {
+    let (api, mut responses) = (site.get("/api/openapi.json").await, Vec::new());
+    for (path, methods) in api["paths"].as_object().unwrap() {
+        for method in methods.as_object().unwrap().keys() {
+            let method: Method = method.to_uppercase().parse().unwrap();
+            let mut urls: Vec<_> = names.iter().flat_map(|name| urls(path, name)).collect();
+            urls.dedup();
+            for url in urls {
+                let request = user.request(method.clone(), &url);
+                let request = match method.is_safe() {
+                    true => request,
+                    false => request.json(&body_for(path)),
+                };
+                let mut response = request.send().await.unwrap();
+                let status = response.status().as_u16();
+                let bytes = match path.ends_with("/tail") || path == "/api/live" {
+                    true => response.chunk().await.unwrap().unwrap_or_default(),
+                    false => response.bytes().await.unwrap(),
+                };
+                let text = String::from_utf8_lossy(&bytes).into_owned();
+                responses.push((format!("{method} {url}"), status, text));
+            }
+        }
+    }
+    responses
+}
+
+/// A body that gets past the parser, and changes nothing.
+fn body_for(path: &str) -> Value {
+    match path.rsplit('/').next().unwrap() {
+        "sql" => json!({ "sql": "SHOW TABLES; SHOW JOBS; DESCRIBE zebr" }),
+        "preview" => json!({ "to": "earliest" }),
+        "redrive" => json!({ "dry_run": true }),
+        "check" => json!({ "format": "JSON", "text": r#"{"type":"string"}"# }),
+        "validate" => json!({ "config": { "connector.class": "file-sink" } }),
+        _ => json!({}),
+    }
+}
+
+#[tokio::test]
+async fn no_route_shows_a_hidden_topic_or_group() {
+    let site = zoo().await;
+    let mut viewer = Role::Viewer.acls(&Principal::user("viewer"));
+    for (kind, prefix) in [(Topic, SECRET), (Group, SECRET), (Group, "connect-zebra")] {
+        viewer.push(Acl::deny(
+            &Principal::user("viewer"),
+            All,
+            Pattern::prefixed(kind, prefix),
+        ));
+    }
+    let narrow = [
+        on_topic("ann", Read, "orders"),
+        on_topic("ann", Read, "masked"),
+    ];
+    let users = [("nobody", &[][..]), ("ann", &narrow), ("viewer", &viewer)];
+    let mut leaks = Vec::new();
+    for (name, acls) in users {
+        let user = site.user(name, acls).await;
+        for (call, status, text) in walk(&site, &user, &["orders", "billing", "masked"]).await {
+            if status >= 500 || text.contains(SECRET) || text.contains(CONTENT) {
+                leaks.push(format!("{name}: {call}: {status} {text}"));
+            }
+        }
+        // A refusal may repeat the name that the caller has sent.
+        for (call, status, text) in
+            walk(&site, &user, &[SECRET, "zebra-readers", "zebra-copy"]).await
+        {
+            if (status == 200 && call.contains(SECRET)) || text.contains(CONTENT) {
+                leaks.push(format!("{name}: {call}: {status} {text}"));
+            }
+        }
+    }
+    assert!(leaks.is_empty(), "{}", leaks.join("\n"));
+    // The same walk finds both for an admin, so it can fail.
+    let seen = walk(&site, &site.admin(), &["orders", "billing", "masked"]).await;
+    for word in [SECRET, CONTENT] {
+        assert!(
+            seen.iter().any(|(_, _, text)| text.contains(word)),
+            "{word}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn only_the_pages_and_the_login_are_public() {
+    let site = Site::with_logins().await;
+    let stranger = site.stranger();
+    for (call, status, text) in walk(&site, &stranger, &["orders"]).await {
+        let expected = if call == "POST /api/login" { 400 } else { 401 };
+        assert_eq!(status, expected, "{call}: {text}");
+    }
+    let query = stranger
+        .request(Method::POST, "/sql")
+        .json(&json!({ "sql": "SELECT 1" }));
+    assert_eq!(query.send().await.unwrap().status(), 401);
+    let page = stranger
+        .request(Method::GET, "/topics")
+        .send()
+        .await
+        .unwrap();
+    assert_eq!(page.status(), 200);
+}
+
+#[tokio::test]
+async fn a_job_stops_and_continues_with_the_rights_of_its_owner() {
+    let site = Site::with_logins().await;
+    site.create_topic("orders", 1).await;
+    produce(&site, "orders", r#"{"n":1}"#).await;
+    let read = [on_topic("ann", Read, "orders")];
+    let writes = [
+        on_topic("ann", All, "copy"),
+        on_topic("ann", All, "dlq.copy"),
+    ];
+    let ann = site.user("ann", &read).await;
+    let bob = site
+        .user("bob", &Role::Operator.acls(&Principal::user("bob")))
+        .await;
+    let create = "CREATE MATERIALIZED VIEW copy AS SELECT n FROM orders";
+    assert_eq!(ann.sql("CREATE SOURCE orders (n BIGINT)").await.0, 200);
+    let (status, refusal) = ann.sql(create).await;
+    assert!(
+        status == 403 && refusal.contains("WRITE on topic copy"),
+        "{refusal}"
+    );
+    site.cluster.create_acls(&writes).await.unwrap();
+    assert_eq!(ann.sql(create).await.0, 200);
+    let count = "SELECT count(*) AS n FROM copy";
+    assert_eq!(ann.sql(count).await, (200, "{\"n\":1}".to_owned()));
+
+    site.cluster.delete_acls(&read).await.unwrap();
+    let has_state = |state: &'static str| {
+        move |flow: &Value| {
+            flow["stages"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .any(|stage| stage["job"]["state"] == state)
+        }
+    };
+    site.until("/api/pipelines/copy", has_state("failed")).await;
+    let jobs = ann.sql("SHOW JOBS").await.1;
+    assert!(
+        jobs.contains("lacks the permission READ on topic orders"),
+        "{jobs}"
+    );
+    assert_eq!(ann.sql("SELECT * FROM orders").await.0, 403);
+    produce(&site, "orders", r#"{"n":2}"#).await;
+    site.cluster.create_acls(&read).await.unwrap();
+    site.until("/api/pipelines/copy", has_state("running"))
+        .await;
+    assert_eq!(ann.sql(count).await, (200, "{\"n\":2}".to_owned()));
+
+    assert_eq!(bob.sql("PAUSE copy").await.0, 200);
+    assert_eq!(bob.sql("DROP MATERIALIZED VIEW copy").await.0, 403);
+    assert_eq!(ann.sql("DROP MATERIALIZED VIEW copy").await.0, 200);
+    // Nobody inherits the state that an interrupted DROP has left.
+    site.create_topic("mainstem.heir.state", 1).await;
+    let heir = bob
+        .sql("CREATE MATERIALIZED VIEW heir AS SELECT n FROM orders")
+        .await;
+    assert_eq!(heir.0, 403, "{}", heir.1);
+}
+
+#[tokio::test]
+async fn a_tail_ends_with_its_right_and_with_its_session() {
+    let site = Site::with_logins().await;
+    site.create_topic("orders", 1).await;
+    let read = [on_topic("ann", Read, "orders")];
+    let describe = on_topic("ann", mainstem_access::Operation::Describe, "orders");
+    let ann = site.user("ann", &[read[0].clone(), describe]).await;
+    let tail = || ann.request(Method::GET, "/api/topics/orders/tail");
+    let feed = Feed::open(tail()).await;
+    site.cluster.delete_acls(&read).await.unwrap();
+    assert_eq!(
+        feed.rest().await.last().unwrap()["error"]["code"],
+        "FORBIDDEN"
+    );
+
+    site.cluster.create_acls(&read).await.unwrap();
+    let ann = ann.log_in().await;
+    let tail = || ann.request(Method::GET, "/api/topics/orders/tail").send();
+    let response = tail().await.unwrap();
+    assert_eq!(response.status(), 200);
+    ann.request(Method::POST, "/api/logout")
+        .send()
+        .await
+        .unwrap();
+    assert!(!response.bytes().await.unwrap_err().is_timeout());
+    assert_eq!(tail().await.unwrap().status(), 401);
+}
+
+#[tokio::test]
+async fn a_token_has_the_rights_of_its_user() {
+    let site = Site::with_logins().await;
+    let ann = site
+        .user("ann", &Role::Viewer.acls(&Principal::user("ann")))
+        .await;
+    let issued = ann
+        .request(Method::POST, "/api/tokens")
+        .json(&json!({}))
+        .send()
+        .await
+        .unwrap();
+    let issued: Value = issued.json().await.unwrap();
+    let with_token = |method, path| {
+        let request = site.stranger().request(method, path);
+        request.bearer_auth(issued["token"].as_str().unwrap())
+    };
+    let me: Value = with_token(Method::GET, "/api/me")
+        .send()
+        .await
+        .unwrap()
+        .json()
+        .await
+        .unwrap();
+    assert_eq!([&me["user"], &me["role"]], ["ann", "viewer"]);
+    let create = with_token(Method::POST, "/api/topics").json(&json!({ "name": "orders" }));
+    assert_eq!(create.send().await.unwrap().status(), 403);
+}

@@ -1,0 +1,152 @@
+//! Runs statements on a node, which applies the user's permissions. Only admins may read the definitions themselves.
+
+use mainstem_schema::client::root_cause;
+use mainstem_sql::{Place, SqlError};
+use reqwest::Url;
+use serde_json::{Value, json};
+
+use super::failure;
+use super::print::Printer;
+use crate::cli::Global;
+use crate::failure::Failure;
+use crate::limits::SQL_LINE_BYTES_MAX;
+use crate::output::{say, warn};
+use crate::profile::http::{Service, advice};
+
+const NAME_THE_CONSOLE: &str = "the node runs SQL for you if you name its console: --console-url https://HOST:8080, or mainstem.console.url in --command-config";
+
+/// The SQL API of a node's console.
+pub(super) struct Remote {
+    http: reqwest::Client,
+    url: Url,
+    waits: bool,
+}
+
+impl Remote {
+    pub(super) fn new(global: &Global, option: Option<&str>, waits: bool) -> Result<Self, Failure> {
+        let mut http = global.profile.http();
+        let url = http.chosen(Service::Console, option).ok_or_else(|| {
+            Failure::with_hint(
+                "you may not read the cluster's SQL definitions",
+                NAME_THE_CONSOLE,
+            )
+        })?;
+        let mut url = Url::parse(&url).map_err(|error| {
+            Failure::usage(
+                format!("the console's URL is invalid: {error}"),
+                NAME_THE_CONSOLE,
+            )
+        })?;
+        url.set_path("/api/sql");
+        let client = http.security.client(std::slice::from_ref(&url));
+        let client = client.connect_timeout(global.timeout).build();
+        let http = client.map_err(|error| unreachable(&error))?;
+        Ok(Self { http, url, waits })
+    }
+
+    pub(super) async fn execute(&self, global: &Global, text: &str) -> Result<(), Failure> {
+        let request = self
+            .http
+            .post(self.url.clone())
+            .header(mainstem_web::WRITE_HEADER, "1");
+        let sent = request
+            .json(&json!({ "sql": text, "wait": self.waits }))
+            .send()
+            .await;
+        let mut response = sent.map_err(|error| unreachable(&error))?;
+        if !response.status().is_success() {
+            let hint = advice(response.status().as_u16()).unwrap_or(NAME_THE_CONSOLE);
+            let body: Value = response.json().await.unwrap_or_default();
+            let what = body["error"]["what"]
+                .as_str()
+                .unwrap_or("the console refused the request");
+            return Err(Failure::with_hint(what, hint));
+        }
+        let (mut buffer, mut printer) = (Vec::new(), None);
+        while let Some(chunk) = response
+            .chunk()
+            .await
+            .map_err(|error| unreachable(&error))?
+        {
+            for part in chunk.split_inclusive(|byte| *byte == b'\n') {
+                buffer.extend_from_slice(part);
+                if buffer.len() > SQL_LINE_BYTES_MAX {
+                    return Err(Failure::no(format!(
+                        "a row has more than {SQL_LINE_BYTES_MAX} bytes"
+                    )));
+                }
+                if part.ends_with(b"\n") {
+                    // Empty lines only keep the connection open.
+                    let line = serde_json::from_slice(&std::mem::take(&mut buffer));
+                    show(global, &line.unwrap_or_default(), &mut printer, text)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn unreachable(error: &reqwest::Error) -> Failure {
+    Failure::Unreachable {
+        message: format!("cannot run SQL on the console: {}", root_cause(error)),
+        hint: NAME_THE_CONSOLE.to_owned(),
+    }
+}
+
+/// Prints one line of the response. `/api/openapi.json` describes them as `SqlLine`.
+fn show(
+    global: &Global,
+    line: &Value,
+    printer: &mut Option<Printer>,
+    text: &str,
+) -> Result<(), Failure> {
+    let items = |key: &str| line[key].as_array().into_iter().flatten();
+    match line["type"].as_str().unwrap_or_default() {
+        "columns" => {
+            let name = |column: &Value| column["name"].as_str().unwrap_or_default().to_owned();
+            let numbers = items("columns").map(|column| column["numeric"] == true);
+            *printer = Some(Printer::of(
+                global,
+                items("columns").map(name).collect(),
+                numbers.collect(),
+            ));
+        }
+        "rows" => {
+            if let Some(printer) = printer {
+                items("rows")
+                    .filter_map(Value::as_array)
+                    .try_for_each(|row| printer.texts(row))?;
+            }
+        }
+        "warning" => warn(line["message"].as_str().unwrap_or_default()),
+        "done" => {
+            printer.take().map_or(Ok(()), Printer::finish)?;
+            line["message"]
+                .as_str()
+                .inspect(|message| say(global, message));
+        }
+        "error" => return Err(failure(&error_of(line), text)),
+        _ => {}
+    }
+    Ok(())
+}
+
+fn error_of(line: &Value) -> SqlError {
+    let text = |key: &str| line["error"][key].as_str();
+    let number = |key: &str| {
+        usize::try_from(line["place"][key].as_u64()?)
+            .ok()
+            .filter(|it| *it > 0)
+    };
+    let place = || {
+        Some(Place {
+            line: number("line")?,
+            column: number("column")?,
+            width: number("width")?,
+        })
+    };
+    SqlError {
+        hint: text("remedy").map(str::to_owned),
+        ..SqlError::new(text("why").or(text("what")).unwrap_or_default()).at(place())
+    }
+}

@@ -1,0 +1,249 @@
+//! What a caller may see, create and change. See `docs/adr/0023-rights-in-sql-and-the-console.md`.
+//!
+//! Invariant: a job runs with its worker's login, so [`check_job`] must cover every topic that a statement can choose.
+
+use mainstem_access::{Caller, Denied, Operation, Resource, Rights};
+use mainstem_jobs::Job;
+
+use crate::define::kind_of;
+use crate::definitions::{Catalog, DEFINITIONS, Definition};
+use crate::error::{SqlError, Unavailable};
+use crate::limits::{OWNED_BYTES_MAX, OWNED_MAX};
+use crate::schema::TopicSchema;
+use crate::statement::Kind;
+
+/// Why a caller may not do something.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    #[error(transparent)]
+    Denied(#[from] Denied),
+    #[error("only an admin may use topic {topic}, because it belongs to Mainstem")]
+    Reserved { topic: String },
+    #[error("no job may write to topic {topic}, because it belongs to the node")]
+    Internal { topic: String },
+    #[error("only an admin may use a SINK, because it reaches files, secrets and other systems")]
+    Sink,
+    #[error("only its owner or an admin may drop {name}")]
+    NotOwner { name: String },
+    #[error("{name} is computed from topics that you may not read")]
+    Inputs { name: String },
+    #[error("the name {name} is taken")]
+    Taken { name: String },
+    #[error("a user may own {OWNED_MAX} definitions, with {OWNED_BYTES_MAX} bytes of SQL together")]
+    TooMany,
+}
+
+impl Refusal {
+    pub fn remedy(&self) -> &'static str {
+        match self {
+            Self::Denied(_) => "an admin can grant it: mainstem acl allow",
+            Self::Reserved { .. } | Self::Internal { .. } => "choose another topic",
+            Self::Sink | Self::NotOwner { .. } | Self::Inputs { .. } => "ask an admin",
+            Self::Taken { .. } => "choose another name",
+            Self::TooMany => "DROP those that you don't need",
+        }
+    }
+}
+
+impl From<Refusal> for SqlError {
+    fn from(refusal: Refusal) -> Self {
+        Self {
+            cluster: Some(Unavailable::Denied),
+            ..Self::new(refusal.to_string()).hint(refusal.remedy())
+        }
+    }
+}
+
+/// An admin can change the ACLs, so nothing is kept from them.
+pub fn is_admin(rights: &Rights) -> bool {
+    rights.allows(Operation::Alter, Resource::CLUSTER)
+}
+
+/// Definitions, reports and the states of jobs. They hold passwords, and rows of any other topic.
+fn is_reserved(topic: &str) -> bool {
+    topic.starts_with("mainstem.")
+}
+
+/// For filtering lists. A wildcard in an ACL doesn't open Mainstem's own topics.
+pub fn allows_topic(rights: &Rights, operation: Operation, topic: &str) -> bool {
+    rights.allows(operation, Resource::topic(topic)) && (!is_reserved(topic) || is_admin(rights))
+}
+
+/// The same for a topic that the caller has named. A refusal is audited.
+pub fn require_topic(rights: &Rights, operation: Operation, topic: &str) -> Result<(), Refusal> {
+    rights.require(operation, Resource::topic(topic))?;
+    match is_reserved(topic) {
+        true => require_admin(rights, reserved(topic)),
+        false => Ok(()),
+    }
+}
+
+fn reserved(topic: &str) -> Refusal {
+    let topic = topic.to_owned();
+    Refusal::Reserved { topic }
+}
+
+pub(crate) fn require_admin(rights: &Rights, refusal: Refusal) -> Result<(), Refusal> {
+    let required = rights.require(Operation::Alter, Resource::CLUSTER);
+    required.map_err(|_| refusal)
+}
+
+/// A source or table is only a name for a topic. Writers need one, too, for `INSERT INTO`.
+pub(crate) fn check_rows(rights: &Rights, topic: &str) -> Result<(), Refusal> {
+    match allows_topic(rights, Operation::Write, topic) {
+        true => Ok(()),
+        false => require_topic(rights, Operation::Read, topic),
+    }
+}
+
+/// Checks that the caller could do what a job does. Only a refusal is audited.
+pub(crate) fn check_job(
+    rights: &Rights,
+    (name, job): (&str, &Definition),
+    catalog: &Catalog,
+) -> Result<(), Refusal> {
+    if rights.caller().is_none() {
+        return Ok(());
+    }
+    if job.kind == Kind::Sink {
+        require_admin(rights, Refusal::Sink)?;
+    }
+    let unknown = || Refusal::Inputs {
+        name: name.to_owned(),
+    };
+    for input in &job.reads {
+        let topic = catalog.topic_of(input).ok_or_else(unknown)?;
+        require_topic(rights, Operation::Read, topic)?;
+    }
+    if let Some(target) = &job.writes {
+        check_output(rights, catalog.topic_of(target).ok_or_else(unknown)?)?;
+    }
+    if let Some(schema) = &job.schema {
+        check_output(rights, &schema.topic)?;
+    }
+    if job.has_late_topic {
+        check_output(rights, &Job::new(name, &[]).late_topic())?;
+    }
+    check_output(rights, &job.dead_letters)
+}
+
+/// A job creates its topics when it needs them, and adds partitions.
+fn check_output(rights: &Rights, topic: &str) -> Result<(), Refusal> {
+    // No ACL lets a client write to the audit log, but the worker could.
+    if topic.starts_with("__") {
+        let topic = topic.to_owned();
+        return Err(Refusal::Internal { topic });
+    }
+    require_topic(rights, Operation::Write, topic)?;
+    if topic == "_schemas" {
+        require_admin(rights, reserved(topic))?;
+    }
+    match rights.allows(Operation::Create, Resource::CLUSTER) {
+        true => Ok(()),
+        false => require_topic(rights, Operation::Create, topic),
+    }
+}
+
+/// Checks a definition that is about to join the whole catalog.
+pub(crate) fn check_new(
+    rights: &Rights,
+    (name, new): (&str, &Definition),
+    catalog: &Catalog,
+) -> Result<(), Refusal> {
+    match &new.schema {
+        Some(rows) if !new.is_job() => check_rows(rights, &rows.topic)?,
+        _ => check_job(rights, (name, new), catalog)?,
+    }
+    if is_admin(rights) {
+        return Ok(());
+    }
+    // Such a job would fence everybody who changes a definition.
+    if new.is_job() && Job::new(name, &[]).id() == *DEFINITIONS {
+        let name = name.to_owned();
+        return Err(Refusal::Taken { name });
+    }
+    let mut owned = catalog.in_order();
+    owned.retain(|(_, old)| owns(rights, old));
+    let bytes: usize = owned.iter().map(|(_, old)| old.statement.len()).sum();
+    match owned.len() < OWNED_MAX && bytes + new.statement.len() <= OWNED_BYTES_MAX {
+        true => Ok(()),
+        false => Err(Refusal::TooMany),
+    }
+}
+
+/// Whoever could create a job may pause, resume and restart it.
+pub(crate) fn check_control(
+    rights: &Rights,
+    (name, job): (&str, &Definition),
+    catalog: &Catalog,
+) -> Result<(), Refusal> {
+    if is_admin(rights) || owns(rights, job) {
+        return Ok(());
+    }
+    // The other refusals would name the inputs.
+    if !reads_inputs(rights, job, catalog) {
+        let name = name.to_owned();
+        return require_admin(rights, Refusal::Inputs { name });
+    }
+    check_job(rights, (name, job), catalog)
+}
+
+pub(crate) fn check_drop(rights: &Rights, name: &str, found: &Definition) -> Result<(), Refusal> {
+    let name = name.to_owned();
+    match owns(rights, found) {
+        true => Ok(()),
+        false => require_admin(rights, Refusal::NotOwner { name }),
+    }
+}
+
+fn owns(rights: &Rights, definition: &Definition) -> bool {
+    let owner = definition.owner.as_deref().and_then(Caller::parse);
+    let both = owner.as_ref().zip(rights.caller());
+    both.is_some_and(|(owner, caller)| owner.principal == caller.principal)
+}
+
+fn reads_inputs(rights: &Rights, job: &Definition, catalog: &Catalog) -> bool {
+    let is_readable = |topic| allows_topic(rights, Operation::Read, topic);
+    let mut inputs = job.reads.iter();
+    inputs.all(|input| catalog.topic_of(input).is_some_and(is_readable))
+}
+
+/// The definitions that the caller may see. To the caller, the others don't exist.
+pub(crate) fn visible(rights: &Rights, catalog: Catalog) -> Catalog {
+    if is_admin(rights) {
+        return catalog;
+    }
+    let may_use = |topic: &str| {
+        let mut operations = [Operation::Read, Operation::Write].into_iter();
+        operations.any(|operation| allows_topic(rights, operation, topic))
+    };
+    catalog.filter_map(|found| {
+        if owns(rights, found) {
+            return Some(found.clone());
+        }
+        let target = found.writes.as_deref();
+        let own = found.schema.as_ref().map(|rows| rows.topic.as_str());
+        let topic = own.or(target.and_then(|name| catalog.topic_of(name)));
+        if !topic.is_none_or(may_use) {
+            return None;
+        }
+        match reads_inputs(rights, found, &catalog) {
+            true => Some(found.clone()),
+            false => Some(result_of(found.number, found.schema.clone()?)),
+        }
+    })
+}
+
+/// A view as a plain source or table: its statement, inputs and job are hidden.
+fn result_of(number: u64, mut rows: TopicSchema) -> Definition {
+    rows.follows = None;
+    let kind = kind_of(&rows);
+    Definition {
+        number,
+        schema: Some(rows),
+        ..Definition::new(kind)
+    }
+}
+
+#[cfg(test)]
+mod tests;
