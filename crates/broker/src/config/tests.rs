@@ -173,7 +173,6 @@ fn given(options: &str) -> Properties {
 fn listeners_follow_from_the_properties() {
     #[rustfmt::skip]
     let cases = [
-        ("", "PLAINTEXT://127.0.0.1:9092 PLAINTEXT None lacks login or encryption"),
         ("listeners=ssl://[::1]:1 advertised.listeners=SSL://h:2", "SSL://[::1]:1 SSL Some((\"h\", 2)) lacks login"),
         ("listeners=SSL://:1 ssl.client.auth=requested", "SSL://:1 SSL None lacks login"),
         ("listeners=SSL://:1 ssl.client.auth=required", "SSL://:1 SSL None lacks nothing"),

@@ -27,7 +27,7 @@ const WITHOUT_EFFECT: &str = "
 Mainstem checks and stores these properties, but they don't change what it does. `mainstem config docs NAME` describes each of them.
 
 If you set one, the node warns you when it starts. It refuses to start if ignoring the property would be unsafe, for example when you ask for
-an authorizer or a TLS listener.
+an authorizer of your own, or several data directories.
 
 | why | properties |
 |---|---|
