@@ -100,7 +100,9 @@ fn viewer(principal: &Principal) -> Vec<Acl> {
     let allowed = allowed.map(|(operation, pattern)| Acl::allow(principal, operation, pattern));
     let topics = ADMIN_TOPICS.map(|name| Acl::deny(principal, All, Pattern::literal(Topic, name)));
     let groups = own_groups().map(|pattern| Acl::deny(principal, Read, pattern));
-    [&allowed[..], &topics, &groups].concat()
+    // A job's state and its reports contain rows of its inputs, whatever DENYs those have.
+    let states = [Acl::deny(principal, Read, Pattern::prefixed(Topic, JOBS))];
+    [&allowed[..], &topics, &groups, &states].concat()
 }
 
 fn operator(principal: &Principal) -> Vec<Acl> {

@@ -256,6 +256,7 @@ fn each_role_has_its_rights_and_only_an_admin_can_gain_more() {
         (Read, topic("connect-configs"), Role::Admin),
         (Read, topic("__mainstem_audit"), Role::Admin),
         (Write, topic("mainstem.definitions"), Role::Admin),
+        (Read, topic("mainstem.totals.state"), Role::Admin),
         (Write, topic("mainstem.totals.state"), Role::Admin),
         (Write, topic("_schemas"), Role::Admin),
         (Delete, topic("_schemas"), Role::Admin),

@@ -36,7 +36,7 @@ pub enum Refusal {
 impl Refusal {
     pub fn remedy(&self) -> &'static str {
         match self {
-            Self::Denied(_) => "an admin can grant it: mainstem acl allow",
+            Self::Denied(_) => "ask an admin to grant it",
             Self::Reserved { .. } | Self::Internal { .. } => "choose another topic",
             Self::Sink | Self::NotOwner { .. } | Self::Inputs { .. } => "ask an admin",
             Self::Taken { .. } => "choose another name",

@@ -46,6 +46,6 @@ fn the_node_runs_the_statements_of_a_user() {
     fails(
         sql(&file, view),
         1,
-        &["WRITE on topic copy", "mainstem acl allow"],
+        &["WRITE on topic copy", "ask an admin"],
     );
 }
