@@ -184,7 +184,9 @@ fn no_client_can_change_the_topic() {
         alter(&mut wire, (TOPIC, AUDIT_TOPIC), ("retention.ms", "1")),
         grow(&mut wire, AUDIT_TOPIC, 9),
     ];
-    assert_eq!(codes, [ErrorCode::InvalidTopicException.code(); 6]);
+    let (internal, policy) = (ErrorCode::InvalidTopicException, ErrorCode::PolicyViolation);
+    let expected = [internal, internal, policy, internal, policy, policy];
+    assert_eq!(codes.map(ErrorCode::from_code), expected);
     node.stop().unwrap();
 }
 

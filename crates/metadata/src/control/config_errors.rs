@@ -155,7 +155,8 @@ impl AlterConfigsError {
             | Self::Operation { .. }
             | Self::Broker(_) => ErrorCode::InvalidRequest,
             Self::UnknownTopic { .. } => ErrorCode::UnknownTopicOrPartition,
-            Self::TopicName(_) | Self::AuditTopic => ErrorCode::InvalidTopicException,
+            Self::AuditTopic => ErrorCode::PolicyViolation,
+            Self::TopicName(_) => ErrorCode::InvalidTopicException,
             Self::UnknownLogger { .. }
             | Self::NotAList { .. }
             | Self::TooLong { .. }

@@ -159,7 +159,7 @@ pub(super) enum CreatePartitionsError {
 impl CreatePartitionsError {
     pub(super) fn code(&self) -> ErrorCode {
         match self {
-            Self::AuditTopic => ErrorCode::InvalidTopicException,
+            Self::AuditTopic => ErrorCode::PolicyViolation,
             Self::Throttled => ErrorCode::ThrottlingQuotaExceeded,
             Self::TooMany => ErrorCode::PolicyViolation,
             Self::Repeated => ErrorCode::InvalidRequest,
@@ -202,7 +202,7 @@ impl DeleteTopicError {
             | Self::RepeatedId
             | Self::NameOfRequestedId => ErrorCode::InvalidRequest,
             Self::UnknownName => ErrorCode::UnknownTopicOrPartition,
-            Self::AuditTopic => ErrorCode::InvalidTopicException,
+            Self::AuditTopic => ErrorCode::PolicyViolation,
             Self::Throttled => ErrorCode::ThrottlingQuotaExceeded,
             Self::UnknownId => ErrorCode::UnknownTopicId,
         }

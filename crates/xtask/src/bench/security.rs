@@ -45,6 +45,10 @@ const PROPERTIES: &[(&str, &str)] = &[
         "authorizer.class.name",
         "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     ),
+    (
+        "listener.security.protocol.map",
+        "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL",
+    ),
     ("super.users", "User:ANONYMOUS"),
     ("sasl.enabled.mechanisms", accounts::MECHANISM),
     (
