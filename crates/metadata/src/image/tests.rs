@@ -50,9 +50,9 @@ fn unused_records_are_kept_until_replaced_or_removed() {
     apply(&mut image, controller(1));
     apply(&mut image, controller(1));
     let expected: Vec<MetadataRecord> = vec![
-        controller(1).into(),
         rule(1).into(),
         rule(2).into(),
+        controller(1).into(),
         token("a").into(),
         token("b").into(),
     ];
