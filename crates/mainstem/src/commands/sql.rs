@@ -25,6 +25,10 @@ const GLANCE: Duration = Duration::from_millis(200);
 
 pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Failure> {
     let cluster = global.cluster_options()?;
+    if !cluster.security.is_plaintext() {
+        // Fail at once if the login is wrong.
+        super::connect(global).await?;
+    }
     let mut session = Session::new(cluster, std::env::current_dir()?);
     session.waits = options.wait;
     let scripts = scripts(options)?;
