@@ -23,6 +23,14 @@ pub(crate) const CA_VARIABLE: &str = "MAINSTEM_CA";
 pub(crate) const PASSWORD_VARIABLE: &str = "MAINSTEM_PASSWORD";
 
 const PROTOCOL: &str = "security.protocol";
+/// Only librdkafka has these properties, and a backslash means nothing in its files.
+const WITHOUT_ESCAPES: [&str; 5] = [
+    "sasl.username",
+    "sasl.password",
+    "ssl.ca.location",
+    "ssl.certificate.location",
+    "ssl.key.location",
+];
 
 /// The settings of a client. Any of them may be a password.
 #[derive(Clone, Debug, Default)]
@@ -45,9 +53,8 @@ impl Profile {
         for (name, value) in mainstem_broker::java_properties(text) {
             profile.set(&name, &value);
         }
-        // Only librdkafka has these, and its files have no escapes.
         for (name, value) in text.lines().filter_map(|line| line.split_once('=')) {
-            if matches!(name.trim(), "sasl.username" | "sasl.password") {
+            if WITHOUT_ESCAPES.contains(&name.trim()) {
                 profile.set(name.trim(), value.trim());
             }
         }

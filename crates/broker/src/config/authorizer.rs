@@ -10,6 +10,8 @@ pub const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.Stan
 const CLASS: &str = "authorizer.class.name";
 const SUPER_USERS: &str = "super.users";
 const ALLOWS_IF_NO_ACL: &str = "allow.everyone.if.no.acl.found";
+/// The properties that decide together with the ACLs.
+pub(crate) const POLICY_PROPERTIES: [&str; 2] = [ALLOWS_IF_NO_ACL, SUPER_USERS];
 
 /// Checks a value. `None` if the property doesn't belong to the authorizer.
 pub(super) fn check(name: &str, value: &str) -> Option<Result<(), ConfigError>> {

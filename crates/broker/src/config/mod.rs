@@ -23,6 +23,7 @@ use mainstem_storage::{CompressionPolicy, LogConfig};
 
 use crate::pages::Pages;
 
+pub(crate) use authorizer::POLICY_PROPERTIES;
 pub use authorizer::STANDARD_AUTHORIZER;
 pub(crate) use changing::check_change;
 pub(crate) use dynamic::{dynamic_configs, effective, note_endpoints};

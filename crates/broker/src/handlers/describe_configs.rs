@@ -17,7 +17,7 @@ use mainstem_protocol::messages::{DescribeConfigsRequest, DescribeConfigsRespons
 use mainstem_protocol::{ErrorCode, Str};
 
 use crate::authorization::denial_message;
-use crate::config::{Properties, definition, dynamic_configs, topic_value};
+use crate::config::{POLICY_PROPERTIES, Properties, definition, dynamic_configs, topic_value};
 use crate::context::{RequestContext, Staged};
 
 /// Where a value comes from, with the numbers of the protocol.
@@ -369,9 +369,30 @@ fn broker(sources: &Sources<'_>, asked: &Asked<'_>, synonyms: bool) -> Described
         })
         .collect();
     results.extend(of_listeners(sources, asked, of_cluster, synonyms));
+    if !of_cluster {
+        results.extend(of_authorizer(sources, asked));
+    }
     let of_broker = sources.broker.filter(|_| !of_cluster);
     results.extend(unknown(asked, [of_broker, sources.cluster], synonyms));
     Ok(results)
+}
+
+/// Apache Kafka hides these values, because it doesn't know the properties. `mainstem acl check` needs them.
+fn of_authorizer(sources: &Sources<'_>, asked: &Asked<'_>) -> Vec<DescribeConfigsResourceResult> {
+    let describe = |name| {
+        Some(DescribeConfigsResourceResult {
+            name: Str::from_static(name),
+            value: Some(Str::from(sources.properties.given(name)?)),
+            read_only: true,
+            config_source: STATIC_BROKER,
+            documentation: None,
+            ..DescribeConfigsResourceResult::default()
+        })
+    };
+    let wanted = POLICY_PROPERTIES
+        .into_iter()
+        .filter(|name| asked.wants(name));
+    wanted.filter_map(describe).collect()
 }
 
 /// The properties that were set with the prefix of a listener.

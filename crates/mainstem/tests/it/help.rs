@@ -60,6 +60,7 @@ fn help_lists_only_the_options_that_a_command_uses() {
         "--registry",
         "--connect",
         "--connect-topics",
+        "--connect-env",
         "--alerts",
         "--webhook",
         "--files",

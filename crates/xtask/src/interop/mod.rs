@@ -19,6 +19,7 @@ mod postgres;
 mod programs;
 mod quotas;
 pub mod running;
+mod secure;
 mod streams;
 mod swap;
 mod systems;
@@ -92,6 +93,7 @@ fn scenario(program: Program) -> Option<Scenario> {
         Program::Permissions => Some(permissions::run),
         Program::Postgres => Some(postgres::run),
         Program::Quotas => Some(quotas::run),
+        Program::Secure => Some(secure::run),
         Program::Streams => Some(streams::run),
         Program::Tls => Some(tls::run),
         Program::Verify => Some(verify::run),

@@ -56,6 +56,8 @@ pub enum Program {
     Brokers,
     /// The permission table of the broker's tests.
     Permissions,
+    /// What `server --secure` prints, and the commands for users, ACLs and quotas.
+    Secure,
     /// Stores from keytool and OpenSSL, with Java, kcat and OpenSSL as clients.
     Tls,
 }
@@ -164,6 +166,7 @@ impl Program {
             Self::Flink => "flink",
             Self::Brokers => "brokers",
             Self::Permissions => "permissions",
+            Self::Secure => "secure",
             Self::Tls => "tls",
         }
     }
@@ -191,7 +194,12 @@ impl Program {
             Self::Kafkajs | Self::Platformatic => node(self, "interop.mjs")?,
             Self::Logins => bail!("logins runs several clients"),
             Self::MainstemClient => example("interop")?,
-            Self::Postgres | Self::Flink | Self::Brokers | Self::Permissions | Self::Tls => {
+            Self::Postgres
+            | Self::Flink
+            | Self::Brokers
+            | Self::Permissions
+            | Self::Secure
+            | Self::Tls => {
                 bail!("{} isn't a Kafka client", self.name())
             }
             Self::Compaction => tool("LogCompactionTester", "--bootstrap-server")?,
