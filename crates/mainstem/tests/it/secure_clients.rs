@@ -140,9 +140,12 @@ fn one_login_serves_every_product() {
     let read = alice("consume orders --from-beginning --until-end", "");
     assert_eq!(read.out, "{\"id\":7}\n");
     assert_eq!(
-        succeeded(run(secured.admin("sql"), "SELECT id FROM orders;"))
-            .lines()
-            .last(),
+        succeeded(run(
+            secured.admin("sql"),
+            "CREATE SOURCE orders WITH (format = 'avro'); SELECT id FROM orders;"
+        ))
+        .lines()
+        .last(),
         Some(&"7")
     );
     alice("connector list", "");
