@@ -25,7 +25,6 @@ use tokio::net::TcpListener;
 
 pub use error::{RegistryError, StoreError};
 pub use lookup::Latest;
-pub use model::subject::topic as topic_of_subject;
 use store::Store;
 
 /// A schema registry. Clones are cheap, and share its state.

@@ -23,7 +23,7 @@ pub(crate) fn context(subject: &str) -> &str {
 /// The topic whose ACLs apply to a subject: its name up to the last hyphen, in any context.
 ///
 /// That fits `orders-value`, `orders-key` and `orders-com.acme.Order`. A name without a hyphen, such as `com.acme.Order`, stands for itself.
-pub fn topic(subject: &str) -> &str {
+pub(crate) fn topic(subject: &str) -> &str {
     let name = split(subject).1;
     name.rsplit_once('-').map_or(name, |(topic, _)| topic)
 }

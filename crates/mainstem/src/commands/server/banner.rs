@@ -80,8 +80,12 @@ fn text(
             )?;
         }
     }
-    if let Some(http) = node.http_address {
+    if let Some(mut http) = node.http_address {
         let scheme = node.gate.scheme();
+        // No certificate names 0.0.0.0.
+        if scheme == "https" && http.ip().is_unspecified() {
+            http.set_ip([127, 0, 0, 1].into());
+        }
         writeln!(out, "  health     {scheme}://{http}/readyz")?;
         writeln!(out, "  metrics    {scheme}://{http}/metrics")?;
     }
