@@ -154,6 +154,9 @@ fn log_in_with_all(system: &System, dir: &Path) -> Result<()> {
     let ascii = [USUAL, ODD, WRONG, shared].concat();
     // The Python clients hide why they can't connect, and kafka-python 2.0.2 doesn't escape names.
     let usual = [USUAL, shared].concat();
+    // Apache Kafka 4 refuses the SCRAM nonce of librdkafka before 2.6.1, which Debian's kcat uses.
+    let mut of_kcat = all.clone();
+    of_kcat.retain(|login| system.which() == Which::Mainstem || login[0] == PLAIN);
     let clients = [
         (
             "Java",
@@ -166,7 +169,7 @@ fn log_in_with_all(system: &System, dir: &Path) -> Result<()> {
             script(python()?, "renewing"),
             &USUAL[..1],
         ),
-        ("kcat", script(python()?, "kcat"), &all),
+        ("kcat", script(python()?, "kcat"), &of_kcat),
         ("kafka-python", script(python()?, "kafka_python"), &usual),
         (
             "kafka-python 2.0.2",
