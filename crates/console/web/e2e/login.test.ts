@@ -76,7 +76,7 @@ describe("a secured node", () => {
         await site.run(["user", "password", "eve", "--password-stdin"], `new ${PASSWORD}`);
         await page.getByText("Your session has ended.").waitFor();
         await logIn(page, "eve", `new ${PASSWORD}`);
-        await page.getByRole("heading", { name: "Groups" }).waitFor();
+        await page.getByRole("heading", { name: "Groups", level: 1 }).waitFor();
       },
       REFUSED,
     ));
