@@ -125,6 +125,12 @@ fn check_agrees_with_the_node() {
             .out
             .contains("on the cluster")
     );
+}
+
+#[test]
+fn acls_that_would_do_nothing_are_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
     for (line, words) in [
         ("acl allow alice write group:g", "no meaning for a group"),
         ("acl deny alice read eu.*", "--prefix"),
@@ -135,7 +141,8 @@ fn check_agrees_with_the_node() {
         ("acl deny alice read", "<RESOURCE>"),
         ("acl allow alice read", "--role"),
     ] {
-        fails(secured.admin(line), 2, &[words]);
+        let arguments: Vec<&str> = line.split_whitespace().collect();
+        fails(node.command(&arguments), 2, &[words]);
     }
 }
 
