@@ -169,3 +169,17 @@ fn the_number_of_partitions_in_all_sessions_is_limited() {
     // The first session was removed, so its partitions no longer count.
     session(sessions.open(&Principal::anonymous(), 12, &request(0, 0, &many), 4));
 }
+
+#[test]
+fn another_principal_can_neither_use_nor_end_a_session() {
+    let sessions = FetchSessions::new(10);
+    let (alice, bob) = (Principal::user("alice"), Principal::user("bob"));
+    let (begun, _) = session(sessions.open(&alice, 12, &request(0, 0, &[(0, 0)]), 5));
+    let id = begun.lock().unwrap().id();
+    let used = sessions.open(&bob, 12, &request(id, 1, &[]), 6);
+    let not_found = SessionError(ErrorCode::FetchSessionIdNotFound);
+    assert_eq!(used.err(), Some(not_found));
+    assert!(sessions.open(&bob, 12, &request(id, -1, &[]), 7).is_ok());
+    let (same, _) = session(sessions.open(&alice, 12, &request(id, 1, &[]), 8));
+    assert!(Arc::ptr_eq(&begun, &same));
+}
