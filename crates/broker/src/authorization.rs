@@ -2,6 +2,7 @@
 //!
 //! Invariants:
 //! - Every check uses the current ACLs, so a revoked right is gone even for a parked request.
+//! - A handler checks inside its future, not before it: a client can park a request behind a fetch for weeks.
 //! - Without an authorizer, and for super users, a check only tests an `Option`.
 
 mod decisions;
@@ -23,6 +24,8 @@ use decisions::Decisions;
 
 /// The value of the operation bits if the client didn't request them (KIP-430).
 pub(crate) const NOT_REQUESTED: i32 = i32::MIN;
+/// All topic properties of a contract start with this.
+const CONTRACT_PREFIX: &str = "mainstem.contract";
 
 /// Decides with the ACLs in the metadata.
 #[derive(Debug)]
@@ -114,6 +117,21 @@ impl Access {
         Check {
             restricted,
             operation,
+        }
+    }
+
+    /// Checks what properties need besides the right to configure their resource. A contract can divert every record to a topic that the caller may
+    /// read, so only readers may set one.
+    pub(crate) fn may_set<'a>(
+        &self,
+        resource_type: i8,
+        name: &str,
+        mut properties: impl Iterator<Item = &'a Str>,
+    ) -> Result<(), ErrorCode> {
+        let is_contract = |property: &Str| property.starts_with(CONTRACT_PREFIX);
+        match resource_type == ConfigResource::TOPIC && properties.any(is_contract) {
+            true => self.to(Operation::Read).topic(name),
+            false => Ok(()),
         }
     }
 

@@ -18,6 +18,7 @@ use crate::limits::{
     CONNECTIONS_MIN, DESCRIPTORS_KEPT, HTTP_CONNECTIONS_MAX, HTTP_CONNECTIONS_MIN, OPEN_FILES_MAX,
     OPEN_FILES_MIN,
 };
+use crate::strangers::Strangers;
 use crate::warnings::Warnings;
 
 /// Connection limits. They can change while the node runs.
@@ -35,6 +36,7 @@ pub(crate) struct Connections {
     possible: usize,
     open: Mutex<Open>,
     ended: Notify,
+    pub(crate) strangers: Arc<Strangers>,
     /// Limits how often closed and rejected connections are logged.
     pub(crate) warnings: Warnings,
 }
@@ -64,6 +66,7 @@ impl Connections {
             possible,
             open: Mutex::default(),
             ended: Notify::new(),
+            strangers: Arc::default(),
             warnings: Warnings::default(),
         }
     }
@@ -84,13 +87,17 @@ impl Connections {
         self.open().count
     }
 
+    pub(crate) fn is_full(&self) -> bool {
+        self.count() >= self.limits.load().max
+    }
+
     /// Waits until one more connection is allowed.
     pub(crate) async fn room(&self) {
         loop {
             let ended = self.ended.notified();
             tokio::pin!(ended);
             ended.as_mut().enable();
-            if self.count() < self.limits.load().max {
+            if !self.is_full() {
                 return;
             }
             ended.await;

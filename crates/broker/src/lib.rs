@@ -39,6 +39,7 @@ mod producer_ids;
 mod quota;
 mod response_budget;
 mod space;
+mod strangers;
 mod sync;
 mod threads;
 mod wakeups;

@@ -123,6 +123,10 @@ pub const LETTER_BATCH_BYTES: usize = 512 * 1024;
 pub const BLOCKING_STACK_BYTES: usize = 32 * 1024 * 1024;
 /// Bad records that one Produce response lists.
 pub const RECORD_ERRORS_MAX: usize = 10_000;
+/// Connections that haven't finished their TLS handshake or their login. Fewer than TLS has slots, so no handshake waits for one or loses it.
+pub const STRANGERS_MAX: usize = mainstem_security::tls::limits::HANDSHAKES_MAX / 2;
+/// How long such a connection keeps its place against an address that has about as many.
+pub const STRANGER_GRACE: Duration = Duration::from_secs(2);
 /// How long a client may take for its first login, unless `connections.max.idle.ms` is shorter.
 pub const LOGIN_DEADLINE: Duration = Duration::from_secs(30);
 /// Size of a frame before the login, unless `sasl.server.max.receive.size` is smaller. It fits in an idle buffer, so strangers can't use up the
@@ -173,7 +177,7 @@ pub const QUOTA_HELD_CONNECTIONS_MAX: usize = 1_000;
 pub const AUDIT_BACKLOG_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// The time over which equal logins and refusals are summed.
 pub const AUDIT_MINUTE: Duration = Duration::from_secs(60);
-/// Different logins, and different refusals, within that time. Others are only counted.
+/// Different logins, different failed logins, and different denials, within that time. Others are only counted.
 pub const AUDIT_KINDS_MAX: usize = 1_000;
 /// The same for one address, so that it can't hide the events of others.
 pub const AUDIT_KINDS_PER_ADDRESS_MAX: usize = 200;

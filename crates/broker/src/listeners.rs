@@ -13,7 +13,7 @@ use mainstem_metadata::control::BrokerConfigError;
 use mainstem_protocol::Str;
 use mainstem_security::tls::{MappingError, MappingRules, TlsAcceptor, TlsError, TlsSettings};
 
-use crate::config::{Listener, Properties, SecurityProtocol};
+use crate::config::{Listener, Properties, SaslSettings, SecurityProtocol};
 use crate::logins::Sasl;
 
 #[derive(Debug)]
@@ -43,6 +43,11 @@ impl OpenListener {
     /// Whether this is the listener for the node's own products.
     pub(crate) fn is_own(&self) -> bool {
         self.sasl.as_ref().is_some_and(|sasl| sasl.own.is_some())
+    }
+
+    /// Whether a new connection is a stranger, because it must first finish a handshake or a login.
+    pub(crate) fn has_strangers(&self) -> bool {
+        self.tls.is_some() || self.sasl.is_some()
     }
 
     /// Reads the listener's stores, if it has TLS. `address` is where it is bound.
@@ -162,6 +167,14 @@ impl Listeners {
         current: &Properties,
         new: &Properties,
     ) -> Result<(), BrokerConfigError> {
+        let invalid = |listener: &Listener, cause: String| BrokerConfigError::Listener {
+            listener: listener.name.clone(),
+            cause,
+        };
+        // Only the next start reads these. If it failed, nobody could take the change back.
+        for OpenListener { config, .. } in self.iter() {
+            SaslSettings::of(config, new).map_err(|error| invalid(config, error.to_string()))?;
+        }
         for (listener, tls) in self.with_tls() {
             // The start decides by this whether the listener may face the network.
             let name = "ssl.client.auth";
@@ -172,11 +185,8 @@ impl Listeners {
             }
             let settings = tls_settings(listener, new);
             if settings != tls_settings(listener, current) {
-                let invalid = |error: TlsError| BrokerConfigError::Tls {
-                    listener: listener.name.clone(),
-                    cause: error.to_string(),
-                };
-                tls.validate(&settings).map_err(invalid)?;
+                let validated = tls.validate(&settings);
+                validated.map_err(|error| invalid(listener, error.to_string()))?;
             }
         }
         Ok(())

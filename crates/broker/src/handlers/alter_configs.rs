@@ -16,48 +16,20 @@ pub(crate) async fn handle(
     cx: RequestContext,
     mut request: AlterConfigsRequest,
 ) -> Staged<AlterConfigsResponse> {
-    let denied = cx
-        .access
-        .to(AlterConfigs)
-        .take_denied(&mut request.resources, |may, resource| {
-            may.configuration(resource.resource_type, &resource.resource_name)
-        });
-    let denials = denied.len();
-    let allowed = async move {
-        let entries = request.resources.len() + denials;
-        if !cx.budget.take_each(entries, ENTRY_BYTES).await {
-            return AlterConfigsResponse::default();
-        }
-        let asked = request
-            .resources
-            .iter()
-            .map(|resource| (resource.resource_type, resource.resource_name.detached()));
-        let asked: Vec<_> = asked.collect();
-        let node = cx.node.clone();
-        let decide = move |image: &MetadataImage| {
-            alter_configs(image, &request, &|image, resource, after| {
-                node.check_change(image, resource, after)
-            })
-        };
-        cx.budget.pause();
-        let decided = cx.change(decide).await;
-        decided.unwrap_or_else(|code| {
-            let responses = asked.into_iter().map(|(resource_type, resource_name)| {
-                AlterConfigsResourceResponse {
-                    error_code: code.code(),
-                    error_message: None,
-                    resource_type,
-                    resource_name,
-                }
-            });
-            AlterConfigsResponse {
-                responses: responses.collect(),
-                ..AlterConfigsResponse::default()
-            }
-        })
-    };
     Staged::pending(async move {
-        let mut response = allowed.await;
+        let denied =
+            cx.access
+                .to(AlterConfigs)
+                .take_denied(&mut request.resources, |may, resource| {
+                    let (kind, name) = (resource.resource_type, &resource.resource_name);
+                    may.configuration(kind, name)?;
+                    cx.access.may_set(
+                        kind,
+                        name,
+                        resource.configs.iter().map(|config| &config.name),
+                    )
+                });
+        let mut response = change(&cx, request, denied.len()).await;
         response
             .responses
             .extend(
@@ -71,5 +43,45 @@ pub(crate) async fn handle(
                     }),
             );
         response
+    })
+}
+
+/// Carries out the allowed entries. The `denials` need memory in the response, too.
+async fn change(
+    cx: &RequestContext,
+    request: AlterConfigsRequest,
+    denials: usize,
+) -> AlterConfigsResponse {
+    let entries = request.resources.len() + denials;
+    if !cx.budget.take_each(entries, ENTRY_BYTES).await {
+        return AlterConfigsResponse::default();
+    }
+    let asked = request
+        .resources
+        .iter()
+        .map(|resource| (resource.resource_type, resource.resource_name.detached()));
+    let asked: Vec<_> = asked.collect();
+    let node = cx.node.clone();
+    let decide = move |image: &MetadataImage| {
+        alter_configs(image, &request, &|image, resource, after| {
+            node.check_change(image, resource, after)
+        })
+    };
+    cx.budget.pause();
+    let decided = cx.change(decide).await;
+    decided.unwrap_or_else(|code| {
+        let responses =
+            asked.into_iter().map(
+                |(resource_type, resource_name)| AlterConfigsResourceResponse {
+                    error_code: code.code(),
+                    error_message: None,
+                    resource_type,
+                    resource_name,
+                },
+            );
+        AlterConfigsResponse {
+            responses: responses.collect(),
+            ..AlterConfigsResponse::default()
+        }
     })
 }

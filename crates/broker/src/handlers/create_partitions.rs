@@ -15,40 +15,12 @@ pub(crate) async fn handle(
     cx: RequestContext,
     mut request: CreatePartitionsRequest,
 ) -> Staged<CreatePartitionsResponse> {
-    let denied = cx
-        .access
-        .to(Alter)
-        .take_denied(&mut request.topics, |may, topic| may.topic(&topic.name));
-    let denials = denied.len();
-    let allowed = async move {
-        let entries = request.topics.len() + denials;
-        if !cx.budget.take_each(entries, ENTRY_BYTES).await {
-            return CreatePartitionsResponse::default();
-        }
-        let names: Vec<_> = request
-            .topics
-            .iter()
-            .map(|topic| topic.name.detached())
-            .collect();
-        cx.budget.pause();
-        let quota = cx.mutation_quota(cx.version >= 3);
-        let decided = cx
-            .change(move |image| create_partitions(image, &request, &quota))
-            .await;
-        decided.unwrap_or_else(|code| {
-            let results = names.into_iter().map(|name| CreatePartitionsTopicResult {
-                name,
-                error_code: code.code(),
-                error_message: None,
-            });
-            CreatePartitionsResponse {
-                results: results.collect(),
-                ..CreatePartitionsResponse::default()
-            }
-        })
-    };
     Staged::pending(async move {
-        let mut response = allowed.await;
+        let denied = cx
+            .access
+            .to(Alter)
+            .take_denied(&mut request.topics, |may, topic| may.topic(&topic.name));
+        let mut response = change(&cx, request, denied.len()).await;
         response
             .results
             .extend(
@@ -61,5 +33,38 @@ pub(crate) async fn handle(
                     }),
             );
         response
+    })
+}
+
+/// Carries out the allowed entries. The `denials` need memory in the response, too.
+async fn change(
+    cx: &RequestContext,
+    request: CreatePartitionsRequest,
+    denials: usize,
+) -> CreatePartitionsResponse {
+    let entries = request.topics.len() + denials;
+    if !cx.budget.take_each(entries, ENTRY_BYTES).await {
+        return CreatePartitionsResponse::default();
+    }
+    let names: Vec<_> = request
+        .topics
+        .iter()
+        .map(|topic| topic.name.detached())
+        .collect();
+    cx.budget.pause();
+    let quota = cx.mutation_quota(cx.version >= 3);
+    let decided = cx
+        .change(move |image| create_partitions(image, &request, &quota))
+        .await;
+    decided.unwrap_or_else(|code| {
+        let results = names.into_iter().map(|name| CreatePartitionsTopicResult {
+            name,
+            error_code: code.code(),
+            error_message: None,
+        });
+        CreatePartitionsResponse {
+            results: results.collect(),
+            ..CreatePartitionsResponse::default()
+        }
     })
 }

@@ -2,6 +2,7 @@
 
 use mainstem_access::Operation::{Create, DescribeConfigs};
 use mainstem_access::Resource;
+use mainstem_metadata::ConfigResource;
 use mainstem_metadata::control::create_topics;
 use mainstem_metadata::limits::PARTITIONS_PER_REQUEST_MAX;
 use mainstem_protocol::messages::create_topics_response::CreatableTopicResult;
@@ -21,44 +22,18 @@ pub(crate) async fn handle(
     cx: RequestContext,
     mut request: CreateTopicsRequest,
 ) -> Staged<CreateTopicsResponse> {
-    let may_create = cx.access.to(Create).or_cluster(Create);
-    let denied = may_create.take_denied(&mut request.topics, |may, topic| may.topic(&topic.name));
-    let denials = denied.len();
-    let allowed = async move {
-        let entries = request.topics.len() + denials;
-        // Each created topic has at least one partition, and the number of partitions per request is limited.
-        let made = entries.min(PARTITIONS_PER_REQUEST_MAX.unsigned_abs() as usize);
-        let bytes = entries * ENTRY_BYTES + made * CONFIGS_BYTES;
-        if !cx.budget.take(bytes).await {
-            return CreateTopicsResponse::default();
-        }
-        let defaults = cx.node.topic_defaults();
-        let names: Vec<_> = request
-            .topics
-            .iter()
-            .map(|topic| topic.name.detached())
-            .collect();
-        cx.budget.pause();
-        let quota = cx.mutation_quota(cx.version >= 6);
-        let decided = cx
-            .change(move |image| create_topics(image, &request, defaults, &mut random_uuid, &quota))
-            .await;
-        let created = decided.map(|response| without_forbidden(&cx, with_defaults(&cx, response)));
-        created.unwrap_or_else(|code| {
-            let topics = names.into_iter().map(|name| CreatableTopicResult {
-                name,
-                error_code: code.code(),
-                configs: None,
-                ..CreatableTopicResult::default()
-            });
-            CreateTopicsResponse {
-                topics: topics.collect(),
-                ..CreateTopicsResponse::default()
-            }
-        })
-    };
     Staged::pending(async move {
-        let mut response = allowed.await;
+        let may_create = cx.access.to(Create).or_cluster(Create);
+        let denied = cx
+            .access
+            .to(Create)
+            .take_denied(&mut request.topics, |_, topic| {
+                may_create.topic(&topic.name)?;
+                let properties = topic.configs.iter().map(|config| &config.name);
+                cx.access
+                    .may_set(ConfigResource::TOPIC, &topic.name, properties)
+            });
+        let mut response = change(&cx, request, denied.len()).await;
         response.topics.extend(
             denied
                 .into_iter()
@@ -70,6 +45,45 @@ pub(crate) async fn handle(
                 }),
         );
         response
+    })
+}
+
+/// Carries out the allowed entries. The `denials` need memory in the response, too.
+async fn change(
+    cx: &RequestContext,
+    request: CreateTopicsRequest,
+    denials: usize,
+) -> CreateTopicsResponse {
+    let entries = request.topics.len() + denials;
+    // Each created topic has at least one partition, and the number of partitions per request is limited.
+    let made = entries.min(PARTITIONS_PER_REQUEST_MAX.unsigned_abs() as usize);
+    let bytes = entries * ENTRY_BYTES + made * CONFIGS_BYTES;
+    if !cx.budget.take(bytes).await {
+        return CreateTopicsResponse::default();
+    }
+    let defaults = cx.node.topic_defaults();
+    let names: Vec<_> = request
+        .topics
+        .iter()
+        .map(|topic| topic.name.detached())
+        .collect();
+    cx.budget.pause();
+    let quota = cx.mutation_quota(cx.version >= 6);
+    let decided = cx
+        .change(move |image| create_topics(image, &request, defaults, &mut random_uuid, &quota))
+        .await;
+    let created = decided.map(|response| without_forbidden(cx, with_defaults(cx, response)));
+    created.unwrap_or_else(|code| {
+        let topics = names.into_iter().map(|name| CreatableTopicResult {
+            name,
+            error_code: code.code(),
+            configs: None,
+            ..CreatableTopicResult::default()
+        });
+        CreateTopicsResponse {
+            topics: topics.collect(),
+            ..CreateTopicsResponse::default()
+        }
     })
 }
 

@@ -18,53 +18,58 @@ pub(crate) async fn handle(
     cx: RequestContext,
     mut request: DeleteTopicsRequest,
 ) -> Staged<DeleteTopicsResponse> {
-    let denied = take_denied(&cx, &mut request);
-    let denials = denied.len();
-    let allowed = async move {
-        let entries = request.topic_names.len() + request.topics.len() + denials;
-        if !cx.budget.take_each(entries, ENTRY_BYTES).await {
-            return DeleteTopicsResponse::default();
-        }
-        let named = request
-            .topic_names
-            .iter()
-            .map(|name| (Some(name.detached()), Default::default()));
-        let either = request.topics.iter().map(|topic| {
-            (
-                topic.name.as_ref().map(|name| name.detached()),
-                topic.topic_id,
-            )
-        });
-        let asked: Vec<_> = named.chain(either).collect();
-        let refuse_all = move |code: ErrorCode| {
-            let responses = asked
-                .into_iter()
-                .map(|(name, topic_id)| DeletableTopicResult {
-                    name,
-                    topic_id,
-                    error_code: code.code(),
-                    error_message: None,
-                });
-            DeleteTopicsResponse {
-                responses: responses.collect(),
-                ..DeleteTopicsResponse::default()
-            }
-        };
-        if !cx.node.config.properties.flag("delete.topic.enable") {
-            return refuse_all(ErrorCode::TopicDeletionDisabled);
-        }
-        cx.budget.pause();
-        let quota = cx.mutation_quota(cx.version >= 5);
-        let decided = cx
-            .change(move |image| delete_topics(image, &request, &quota))
-            .await;
-        decided.unwrap_or_else(refuse_all)
-    };
     Staged::pending(async move {
-        let mut response = allowed.await;
+        let denied = take_denied(&cx, &mut request);
+        let mut response = change(&cx, request, denied.len()).await;
         response.responses.extend(denied);
         response
     })
+}
+
+/// Carries out the allowed entries. The `denials` need memory in the response, too.
+async fn change(
+    cx: &RequestContext,
+    request: DeleteTopicsRequest,
+    denials: usize,
+) -> DeleteTopicsResponse {
+    let entries = request.topic_names.len() + request.topics.len() + denials;
+    if !cx.budget.take_each(entries, ENTRY_BYTES).await {
+        return DeleteTopicsResponse::default();
+    }
+    let named = request
+        .topic_names
+        .iter()
+        .map(|name| (Some(name.detached()), Default::default()));
+    let either = request.topics.iter().map(|topic| {
+        (
+            topic.name.as_ref().map(|name| name.detached()),
+            topic.topic_id,
+        )
+    });
+    let asked: Vec<_> = named.chain(either).collect();
+    let refuse_all = move |code: ErrorCode| {
+        let responses = asked
+            .into_iter()
+            .map(|(name, topic_id)| DeletableTopicResult {
+                name,
+                topic_id,
+                error_code: code.code(),
+                error_message: None,
+            });
+        DeleteTopicsResponse {
+            responses: responses.collect(),
+            ..DeleteTopicsResponse::default()
+        }
+    };
+    if !cx.node.config.properties.flag("delete.topic.enable") {
+        return refuse_all(ErrorCode::TopicDeletionDisabled);
+    }
+    cx.budget.pause();
+    let quota = cx.mutation_quota(cx.version >= 5);
+    let decided = cx
+        .change(move |image| delete_topics(image, &request, &quota))
+        .await;
+    decided.unwrap_or_else(refuse_all)
 }
 
 /// Removes the topics that the caller may not delete from the request, and returns their results.

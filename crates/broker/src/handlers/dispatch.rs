@@ -36,6 +36,8 @@ pub(crate) enum RequestError {
         "the response to {api} version {version} would be larger than {RESPONSE_MEMORY_MAX} bytes"
     )]
     Budget { api: ApiKey, version: i16 },
+    #[error("the client lost its permission while its {api} request waited")]
+    Revoked { api: ApiKey },
     /// This is a bug in the node.
     #[error("the handler of {api} version {version} checked no permission")]
     Unchecked { api: ApiKey, version: i16 },
@@ -240,6 +242,21 @@ pub(crate) async fn dispatch(
     route(cx, api, header.correlation_id, decoder, charge).await
 }
 
+fn decode<Q: Request>(
+    mut decoder: Decoder,
+    version: i16,
+    charge: &mut Charge,
+) -> Result<Q, RequestError> {
+    let budget_bytes = decoder.budget_bytes();
+    let request = Q::decode(&mut decoder, version).map_err(|cause| RequestError::Decode {
+        api: Q::KEY,
+        version,
+        cause,
+    })?;
+    charge.add(budget_bytes - decoder.budget_bytes());
+    Ok(request)
+}
+
 fn encode<M: mainstem_protocol::Message>(
     api: ApiKey,
     version: i16,
@@ -259,7 +276,7 @@ fn encode<M: mainstem_protocol::Message>(
 async fn run<Q, F>(
     cx: RequestContext,
     correlation_id: i32,
-    mut decoder: Decoder,
+    decoder: Decoder,
     charge: &mut Charge,
     permission: Permission<Q>,
     handler: impl FnOnce(RequestContext, Q) -> F,
@@ -272,13 +289,7 @@ where
     let began = Instant::now();
     let (api, version) = (Q::KEY, cx.version);
     let (node, counted, account) = (cx.node.clone(), cx.node.clone(), cx.account());
-    let budget_bytes = decoder.budget_bytes();
-    let request = Q::decode(&mut decoder, version).map_err(|cause| RequestError::Decode {
-        api,
-        version,
-        cause,
-    })?;
-    charge.add(budget_bytes - decoder.budget_bytes());
+    let request: Q = decode(decoder, version, charge)?;
     let must_check = matches!(permission, Permission::Each).then(|| cx.access.clone());
     let (budget, usage, throttled) = (cx.budget.clone(), cx.usage.clone(), cx.usage.clone());
     if let Some(usage) = &usage {
@@ -302,6 +313,10 @@ where
         counters.handled(api, began.elapsed());
         encoded
     };
+    let on_cluster = match permission {
+        Permission::Cluster(operation, _) => Some((cx.access.clone(), operation)),
+        Permission::Open | Permission::Each => None,
+    };
     let staged = match permission {
         Permission::Cluster(operation, denied) if cx.access.to(operation).cluster().is_err() => {
             Staged::Ready(denied(request, version))
@@ -313,6 +328,11 @@ where
     Ok(match staged {
         Staged::Ready(response) => Staged::Ready(finish(response)),
         Staged::Pending(mut future) => Staged::pending(async move {
+            // The request may have waited behind others.
+            if on_cluster.is_some_and(|(access, operation)| access.to(operation).cluster().is_err())
+            {
+                return Err(RequestError::Revoked { api });
+            }
             finish(measure(usage.as_deref(), Pin::new(&mut future)).await)
         }),
         Staged::Silent => {

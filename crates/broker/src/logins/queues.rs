@@ -1,10 +1,11 @@
 //! Lets each address have one password checked at a time. A flood from one address then delays another by a single check.
 
 use std::collections::HashMap;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::limits::{PASSWORD_ADDRESSES_MAX, PASSWORDS_PER_ADDRESS_MAX};
+use crate::strangers::network_of;
 
 type Turn = Arc<tokio::sync::Mutex<()>>;
 
@@ -25,11 +26,7 @@ pub(super) struct Place<'a> {
 
 impl AddressQueues {
     pub(super) fn join(&self, address: IpAddr) -> Result<Place<'_>, Busy> {
-        let network = match address.to_canonical() {
-            // One machine can use all addresses of a /64.
-            IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
-            address => address,
-        };
+        let network = network_of(address);
         let mut queues = self.lock();
         if queues.len() >= PASSWORD_ADDRESSES_MAX && !queues.contains_key(&network) {
             return Err(Busy);

@@ -3,6 +3,7 @@
 //! Apache Kafka keeps a connection open after its user is deleted. Here a stolen password stops working when it's changed.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
 use mainstem_metadata::Users;
@@ -12,6 +13,8 @@ use mainstem_security::sasl::ScramCredential;
 pub(crate) struct UsedCredential {
     user: String,
     credential: ArcSwap<ScramCredential>,
+    /// Set from when the connection has deleted its own user until it gets the response.
+    is_response_due: AtomicBool,
 }
 
 impl UsedCredential {
@@ -19,6 +22,7 @@ impl UsedCredential {
         Self {
             user: user.to_owned(),
             credential: ArcSwap::new(credential),
+            is_response_due: AtomicBool::new(false),
         }
     }
 
@@ -28,14 +32,20 @@ impl UsedCredential {
         users.credential(&self.user, used.hash) == Some(&*used)
     }
 
+    /// Whether a request that has waited may get its response.
+    pub(crate) fn may_respond(&self, users: &Users) -> bool {
+        self.is_current(users) || self.is_response_due.swap(false, Ordering::Relaxed)
+    }
+
     /// Call this after the connection itself has changed a credential of `user`. It stays open if that is its own user, and the user still exists.
     /// A new password takes one request for each mechanism, and the client couldn't log in between them.
     pub(crate) fn follow_change(&self, user: &str, users: &Users) {
-        if user == self.user
-            && !self.is_current(users)
-            && let Some(current) = users.credentials(user).next()
-        {
-            self.credential.store(current.clone());
+        if user != self.user || self.is_current(users) {
+            return;
+        }
+        match users.credentials(user).next() {
+            Some(current) => self.credential.store(current.clone()),
+            None => self.is_response_due.store(true, Ordering::Relaxed),
         }
     }
 }

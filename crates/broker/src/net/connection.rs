@@ -35,6 +35,7 @@ use crate::metrics::Account;
 use crate::node::Node;
 use crate::quota::{Throttle, measure};
 use crate::response_budget::ResponseBudget;
+use crate::strangers::{Eviction, Stranger};
 
 struct Connection {
     node: Arc<Node>,
@@ -46,6 +47,8 @@ struct Connection {
     caller: Caller,
     /// `None` on a listener without SASL.
     login: Option<Box<Login>>,
+    /// `None` once the client has logged in.
+    stranger: Option<Stranger>,
     client_host: Str,
     told_host: Str,
     access: ConnectionAccess,
@@ -62,6 +65,8 @@ enum End {
     /// The peer closed it or was idle for too long, or the node is stopping.
     #[error("closed")]
     Quiet,
+    #[error("the client hadn't logged in yet, and another needed its place")]
+    Crowded,
     #[error(transparent)]
     Socket(#[from] std::io::Error),
     #[error(transparent)]
@@ -91,27 +96,18 @@ impl From<WriteError> for End {
 pub(super) async fn serve(
     (node, core, listener): (Arc<Node>, usize, Arc<OpenListener>),
     stream: std::net::TcpStream,
-    _open: OpenConnection,
+    (_open, stranger): (OpenConnection, Option<(Stranger, Eviction)>),
     peer: SocketAddr,
-    mut closing: watch::Receiver<bool>,
+    closing: watch::Receiver<bool>,
 ) {
     let Ok(stream) = TcpStream::from_std(stream) else {
         return;
     };
-    let established = tokio::select! {
+    let (stranger, eviction) = stranger.unzip();
+    let end = tokio::select! {
         biased;
-        established = establish(&listener, stream, peer, &node.audit) => established,
-        _ = closing.wait_for(|is_closing| *is_closing) => return,
-    };
-    let end = match established {
-        Ok(established) => {
-            let mut connection =
-                Connection::new((node.clone(), core, listener), established, peer, closing);
-            let end = connection.run().await;
-            connection.stream.close().await;
-            end
-        }
-        Err(error) => error.into(),
+        Some(()) = async { eviction?.await.ok() } => End::Crowded,
+        end = converse((node.clone(), core, listener), stream, stranger, peer, closing) => end,
     };
     let what = match end {
         End::Quiet => return,
@@ -127,6 +123,28 @@ pub(super) async fn serve(
         Some(more) => tracing::warn!(%peer, what, more, "connection closed, and others before it"),
         None => {}
     }
+}
+
+async fn converse(
+    (node, core, listener): (Arc<Node>, usize, Arc<OpenListener>),
+    stream: TcpStream,
+    stranger: Option<Stranger>,
+    peer: SocketAddr,
+    mut closing: watch::Receiver<bool>,
+) -> End {
+    let established = tokio::select! {
+        biased;
+        established = establish(&listener, stream, peer, &node.audit) => established,
+        _ = closing.wait_for(|is_closing| *is_closing) => return End::Quiet,
+    };
+    let mut connection = match established {
+        Ok(established) => Connection::new((node, core, listener), established, peer, closing),
+        Err(error) => return error.into(),
+    };
+    connection.stranger = stranger.filter(|_| connection.login.is_some());
+    let end = connection.run().await;
+    connection.stream.close().await;
+    end
 }
 
 impl Connection {
@@ -150,6 +168,7 @@ impl Connection {
             told_host: established.told_host,
             idle_max,
             login: sasl.map(|sasl| Box::new(Login::new(sasl, peer.ip(), idle_max))),
+            stranger: None,
             frames: FrameReader::new(frame_bytes_max, node.memory.clone(), node.arriving.clone()),
             responses: ResponseQueue::default(),
             throttle: Throttle::new(&node.quotas),
@@ -264,6 +283,7 @@ impl Connection {
             Ok(Admission::Respond(response)) => {
                 if let Some(caller) = login.caller() {
                     self.caller = caller.clone();
+                    self.stranger = None;
                     self.frames.limit_to(request_bytes_max(&self.node));
                 }
                 Ok(Some(response))
@@ -329,10 +349,22 @@ impl Connection {
         Ok(())
     }
 
+    /// A fetch can wait for weeks, and the requests behind it run only then. A thief could use that to outlast a new password or truststore.
+    fn check_after_wait(&mut self) -> Result<(), End> {
+        self.stream.check_certificate()?;
+        if let Some(login) = &self.login {
+            login.check_after_wait(&self.node)?;
+        }
+        Ok(())
+    }
+
     /// Writes the ready responses at the front. Returns false if there are none.
     async fn write_ready(&mut self) -> Result<bool, End> {
         let mut has_written = false;
         loop {
+            if self.responses.has_waited() {
+                self.check_after_wait()?;
+            }
             let ready = self.responses.take_ready().await;
             if ready.charges.is_empty() {
                 return Ok(has_written);

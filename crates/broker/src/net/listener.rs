@@ -1,9 +1,10 @@
 //! A listener. It assigns new connections to the cores in turn.
 
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Instant;
 
+use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -11,6 +12,7 @@ use super::connection::serve;
 use crate::config::Listener;
 use crate::listeners::OpenListener;
 use crate::node::Node;
+use crate::strangers::Source;
 
 /// Binds a socket that doesn't accept connections yet. With `shares_port`, an IPv6 socket leaves IPv4 to another listener.
 pub(crate) fn bind(
@@ -59,12 +61,7 @@ pub(crate) async fn accept(
     let mut next = 0;
     loop {
         let accepted = tokio::select! {
-            accepted = async {
-                let accepted = socket.accept().await;
-                // At `max.connections`, the next connection waits here and the others wait in the backlog, as in Apache Kafka.
-                node.connections.room().await;
-                accepted
-            } => accepted,
+            accepted = next_with_room(&node, &listener, &socket) => accepted,
             _ = closing.changed() => return,
         };
         match accepted {
@@ -94,7 +91,10 @@ pub(crate) async fn accept(
                 };
                 next = next.wrapping_add(1);
                 let place = (node.clone(), at, listener.clone());
-                core.spawn(serve(place, stream, open, peer, closing.clone()));
+                let source = Source::new(listener.address, peer.ip());
+                let enter = || node.connections.strangers.enter(source, Instant::now());
+                let counted = (open, listener.has_strangers().then(enter));
+                core.spawn(serve(place, stream, counted, peer, closing.clone()));
             }
             Err(error) => {
                 // No descriptor is free. Wait for some to be closed instead of spinning.
@@ -103,6 +103,28 @@ pub(crate) async fn accept(
                 }
                 tokio::time::sleep(std::time::Duration::from_millis(50)).await;
             }
+        }
+    }
+}
+
+/// The next connection for which there is room.
+async fn next_with_room(
+    node: &Node,
+    listener: &OpenListener,
+    socket: &tokio::net::TcpListener,
+) -> std::io::Result<(TcpStream, SocketAddr)> {
+    let (connections, strangers) = (&node.connections, &node.connections.strangers);
+    loop {
+        let (stream, peer) = socket.accept().await?;
+        let is_crowded = connections.is_full() || (listener.has_strangers() && strangers.is_full());
+        let source = Source::new(listener.address, peer.ip());
+        if !is_crowded || strangers.make_room(source, Instant::now()) {
+            // At `max.connections`, the next connection waits here and the others wait in the backlog, as in Apache Kafka.
+            connections.room().await;
+            return Ok((stream, peer));
+        }
+        if let Some(more) = connections.warnings.permit(Instant::now()) {
+            tracing::warn!(%peer, more, "rejected a connection: too many haven't logged in yet");
         }
     }
 }

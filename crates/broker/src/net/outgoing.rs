@@ -42,7 +42,11 @@ pub(super) enum Response {
 
 /// The responses of one connection that aren't written yet, in the order of their requests.
 #[derive(Default)]
-pub(super) struct ResponseQueue(VecDeque<Response>);
+pub(super) struct ResponseQueue {
+    responses: VecDeque<Response>,
+    /// Whether a response was pending since the queue was last empty.
+    has_waited: bool,
+}
 
 /// Responses that are written together, with the memory charged for them and their requests.
 #[derive(Default)]
@@ -64,20 +68,26 @@ pub(super) enum WriteError {
 
 impl ResponseQueue {
     pub(super) fn push(&mut self, response: Response) {
-        self.0.push_back(response);
+        self.has_waited = self.has_waited() || matches!(response, Response::Pending(..));
+        self.responses.push_back(response);
+    }
+
+    /// Whether some request may run or finish long after it has arrived.
+    pub(super) fn has_waited(&self) -> bool {
+        self.has_waited && !self.is_empty()
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.responses.is_empty()
     }
 
     /// Whether another request may be handled before more responses are written.
     pub(super) fn has_room(&self) -> bool {
-        let unwritten = self.0.iter().map(|response| match response {
+        let unwritten = self.responses.iter().map(|response| match response {
             Response::Ready(chunks, _) => chunks.len(),
             Response::Pending(..) => 0,
         });
-        self.0.len() < REQUESTS_IN_FLIGHT && unwritten.sum::<usize>() < RESPONSE_BYTES_MAX
+        self.responses.len() < REQUESTS_IN_FLIGHT && unwritten.sum::<usize>() < RESPONSE_BYTES_MAX
     }
 
     /// Evicts the peer if its request continued without room and has kept others from doing the same for too long. Returns true while such a request
@@ -86,11 +96,11 @@ impl ResponseQueue {
     /// The time in which the node builds a response doesn't count. Otherwise a busy node would close connections because it is slow itself.
     pub(super) fn check_permits(&mut self) -> Result<bool, Evicted> {
         // Only the first response is built. The others wait for it.
-        let first = self.0.front();
+        let first = self.responses.front();
         let is_building =
             matches!(first, Some(Response::Pending(_, _, budget)) if budget.is_building());
         let mut has_permit = false;
-        for response in &mut self.0 {
+        for response in &mut self.responses {
             let Response::Pending(_, charge, _) = response else {
                 continue;
             };
@@ -111,7 +121,7 @@ impl ResponseQueue {
         let mut ready = ReadyResponses::default();
         while ready.chunks.len() < FRAME_SMALL_BYTES
             && let Some(Response::Ready(chunks, charge)) = self
-                .0
+                .responses
                 .pop_front_if(|response| matches!(response, Response::Ready(..)))
         {
             ready.chunks.append(chunks);
@@ -134,7 +144,7 @@ impl ResponseQueue {
     }
 
     fn poll_front(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), RequestError>> {
-        let chunks = match self.0.front_mut() {
+        let chunks = match self.responses.front_mut() {
             Some(Response::Pending(future, ..)) => match future.as_mut().poll(cx) {
                 Poll::Ready(chunks) => chunks?,
                 Poll::Pending => return Poll::Pending,
@@ -142,9 +152,9 @@ impl ResponseQueue {
             Some(Response::Ready(..)) => return Poll::Ready(Ok(())),
             None => return Poll::Pending,
         };
-        if let Some(Response::Pending(_, mut charge, _)) = self.0.pop_front() {
+        if let Some(Response::Pending(_, mut charge, _)) = self.responses.pop_front() {
             charge.add(chunks.memory_bytes());
-            self.0.push_front(Response::Ready(chunks, charge));
+            self.responses.push_front(Response::Ready(chunks, charge));
         }
         Poll::Ready(Ok(()))
     }
@@ -306,7 +316,8 @@ mod tests {
 
     /// The length of each write until a response isn't ready, and how many requests were rejected.
     async fn lengths(responses: Vec<Response>) -> (Vec<usize>, usize) {
-        let mut queue = ResponseQueue(responses.into());
+        let mut queue = ResponseQueue::default();
+        responses.into_iter().for_each(|it| queue.push(it));
         let (mut lengths, mut rejected) = (Vec::new(), 0);
         loop {
             let ready = queue.take_ready().await;
@@ -351,7 +362,7 @@ mod tests {
         queue.push(Response::Pending(future, charge, budget.clone()));
         let mut counts_since = || {
             assert!(queue.check_permits().expect("it isn't evicted yet"));
-            match queue.0.front_mut() {
+            match queue.responses.front_mut() {
                 Some(Response::Pending(_, charge, _)) => charge.blocks_others_since(),
                 _ => None,
             }

@@ -10,6 +10,7 @@ use mainstem_protocol::messages::{
 };
 use mainstem_security::sasl::{ClientLogin, Credentials, Mechanism};
 
+use crate::configurations::{BROKER, SET, change};
 use crate::sasl::{PLAIN, SCRAM_256, SCRAM_512, connect, credentials, sasl_node, set_password};
 use crate::wire::{Wire, request_bytes};
 
@@ -335,4 +336,48 @@ fn properties_that_cannot_work_are_refused_without_their_secrets() {
         );
         assert!(!properties.warnings().concat().contains("s3cret"));
     }
+}
+
+#[test]
+fn strangers_from_one_address_keep_nobody_else_out() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = sasl_node(dir.path(), &["max.connections=8"]);
+    set_password(&node, "alice", "pw");
+    let alice = credentials(PLAIN, "alice", "pw");
+    let from_flooding_address = || Wire::from_address("127.0.0.2", node.kafka_address);
+    let mut neighbour = from_flooding_address();
+    neighbour.log_in(&alice).unwrap();
+    let _flood: Vec<_> = (0..50).map(|_| from_flooding_address()).collect();
+    let mut others = [(); 3].map(|()| connect(node.kafka_address, &alice).unwrap());
+    assert!(others.iter_mut().all(Wire::is_served) && neighbour.is_served());
+    let own = node.own_login().unwrap();
+    let of_node = credentials(PLAIN, &own.user, own.password.reveal());
+    assert!(connect(own.address, &of_node).unwrap().is_served());
+    node.stop().unwrap();
+}
+
+#[test]
+fn a_change_that_would_stop_the_next_start_is_rejected() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = sasl_node(dir.path(), &[]);
+    set_password(&node, "alice", "pw");
+    let mut wire = connect(node.kafka_address, &credentials(PLAIN, "alice", "pw")).unwrap();
+    let (jaas, valid) = JAAS.split_once('=').unwrap();
+    for (name, value, expected) in [
+        (jaas, "s3cret", ErrorCode::InvalidRequest),
+        (
+            "sasl.enabled.mechanisms",
+            "GSSAPI",
+            ErrorCode::InvalidRequest,
+        ),
+        (jaas, valid, ErrorCode::None),
+    ] {
+        let (code, message) = change(&mut wire, (BROKER, "1"), &[(name, SET, Some(value))]);
+        assert!(
+            code == expected && !message.contains("s3cret"),
+            "{name}: {message}"
+        );
+    }
+    node.stop().unwrap();
+    sasl_node(dir.path(), &[]).stop().unwrap();
 }

@@ -34,6 +34,13 @@ pub(crate) fn fetch_request(offset: i64, max_wait_ms: i32) -> FetchRequest {
     }
 }
 
+/// Three requests for one write: Metadata, a fetch that waits for a record, and `last`. The first response proves that the node has read them all.
+pub(crate) fn behind_a_parked_fetch(last: &[u8]) -> Vec<u8> {
+    let first = request_bytes(9, &MetadataRequest::default());
+    let fetch = request_bytes(12, &fetch_request(0, i32::MAX));
+    [&first, &fetch, last].concat()
+}
+
 pub(crate) fn fetched(response: &FetchResponse) -> (ErrorCode, i64, Vec<u8>) {
     let data = &response.responses[0].partitions[0];
     let records = data.records.clone().and_then(RecordBatches::into_memory);

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use mainstem_broker::{NodeConfig, RunningNode, start};
 use mainstem_protocol::frame::decode_response_header;
 use mainstem_protocol::messages::{
-    ApiVersionsRequest, DescribeClusterRequest, DescribeQuorumRequest, FindCoordinatorRequest,
-    MetadataRequest,
+    ApiVersionsRequest, DescribeClusterRequest, DescribeQuorumRequest, FetchRequest,
+    FindCoordinatorRequest, MetadataRequest,
 };
 use mainstem_protocol::{Decoder, ErrorCode, Message, Request, Str};
 use mainstem_security::tls::{TlsConnector, TlsSettings};
@@ -22,8 +22,9 @@ use rustls::{ClientConnection, StreamOwned};
 use tempfile::TempDir;
 
 use super::configurations::{BROKER, SET, change, describe};
-use super::serving::{fetch_request, fetched};
-use super::wire::{Wire, batch, config, produce_request, request_bytes, topic};
+use super::housekeeping::wait_until;
+use super::serving::{behind_a_parked_fetch, fetch_request, fetched};
+use super::wire::{Wire, batch, config, produce, produce_request, request_bytes, topic};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -248,7 +249,7 @@ fn stored_batches_arrive_whole_through_tls() {
         .write_all(&request_bytes(12, &fetch_request(0, 0)).repeat(16))
         .unwrap();
     for _ in 0..16 {
-        let response = client.response::<mainstem_protocol::messages::FetchRequest>(12);
+        let response = client.response::<FetchRequest>(12);
         assert!(fetched(&response.unwrap()) == expected);
     }
     secured.node.stop().unwrap();
@@ -313,6 +314,25 @@ fn a_replaced_truststore_file_closes_the_connections_of_the_old_authority() {
     }
     assert!(!secured.connect(&alice).is_served());
     assert!(secured.connect(&next.issue("alice")).is_served());
+    secured.node.stop().unwrap();
+}
+
+#[test]
+fn a_parked_fetch_ends_with_the_authority_of_its_client() {
+    let secured = Secured::start(&["ssl.client.auth=required"]);
+    let alice = secured.authority.issue("alice");
+    let mut local = Wire::to(&secured.node);
+    topic(&mut local, "orders");
+    let (mut parked, mut probe) = (secured.connect(&alice), secured.connect(&alice));
+    let requests = behind_a_parked_fetch(&[]);
+    parked.0.write_all(&requests).unwrap();
+    assert!(parked.response::<MetadataRequest>(9).is_some());
+    let next = Authority::new("next").0.pem();
+    std::fs::write(secured.dir.path().join("truststore"), next).unwrap();
+    wait_until("the file is reloaded", || !probe.is_served());
+    produce(&mut local, "orders", batch(b"secret"));
+    let response = parked.response::<mainstem_protocol::messages::FetchRequest>(12);
+    assert_eq!(response, None);
     secured.node.stop().unwrap();
 }
 

@@ -17,7 +17,8 @@ use mainstem_security::sasl::{Credentials, Mechanism, SaltedPassword, ScramHash,
 use mainstem_stdx::Secret;
 
 use crate::sasl::{PLAIN, SCRAM_256, SCRAM_512, connect, credentials, sasl_node, set_password};
-use crate::wire::{Wire, node};
+use crate::serving::behind_a_parked_fetch;
+use crate::wire::{Wire, batch, node, produce, request_bytes, topic};
 
 pub(crate) fn upsert(name: &str, hash: ScramHash, password: &str) -> ScramCredentialUpsertion {
     let salted = SaltedPassword::new(hash, &Secret::new(password), 4_096);
@@ -132,7 +133,7 @@ fn a_formatted_user_survives_restarts_in_a_private_directory() {
     for _ in 0..2 {
         let node = sasl_node(&dir, &[]);
         let mut wire = connect(node.kafka_address, &credentials(SCRAM_512, "admin", "pw")).unwrap();
-        crate::wire::topic(&mut wire, "orders");
+        topic(&mut wire, "orders");
         assert!(node.has_user("admin") && !node.has_user("alice"));
         node.stop().unwrap();
     }
@@ -172,6 +173,27 @@ fn a_connection_ends_with_its_credential_unless_it_made_the_change() {
         open(PLAIN, "bob", "pw").err(),
         Some(SaslAuthenticationFailed)
     );
+    node.stop().unwrap();
+}
+
+#[test]
+fn parked_requests_end_with_their_credential() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = sasl_node(dir.path(), &[]);
+    let open = |password| connect(node.kafka_address, &credentials(PLAIN, "admin", password));
+    set_password(&node, "admin", "stolen");
+    let mut thief = open("stolen").unwrap();
+    topic(&mut thief, "orders");
+    let backdoor = AlterUserScramCredentialsRequest {
+        deletions: Vec::new(),
+        upsertions: vec![upsert("backdoor", ScramHash::Sha256, "pw")],
+    };
+    thief.send(&behind_a_parked_fetch(&request_bytes(0, &backdoor)));
+    assert!(thief.frame().is_some());
+    set_password(&node, "admin", "new");
+    produce(&mut open("new").unwrap(), "orders", batch(b"secret"));
+    assert!(thief.is_closed());
+    assert!(!node.has_user("backdoor"));
     node.stop().unwrap();
 }
 

@@ -52,7 +52,7 @@ pub enum BrokerConfigError {
     )]
     NoControllerListener,
     #[error("Validation of dynamic config update of listener {listener} failed: {cause}")]
-    Tls { listener: String, cause: String },
+    Listener { listener: String, cause: String },
     #[error(
         "Invalid value org.apache.kafka.common.config.ConfigException: {} for configuration Invalid dynamic configuration",
         limit.kafka_message(name, *count)

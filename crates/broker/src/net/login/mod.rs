@@ -112,6 +112,14 @@ impl Login {
         self.session.as_ref()?.identity.credential.clone()
     }
 
+    /// Fails if the credential was revoked while a request waited. A session that has only expired meanwhile still gets its responses.
+    pub(super) fn check_after_wait(&self, node: &Node) -> Result<(), Failure> {
+        match self.credential() {
+            Some(used) if !used.may_respond(node.metadata.load().users()) => Err(Failure::Revoked),
+            _ => Ok(()),
+        }
+    }
+
     /// `None` once the client has logged in.
     pub(super) fn time_left(&self) -> Option<Duration> {
         let left = || self.deadline.saturating_duration_since(Instant::now());

@@ -1,6 +1,7 @@
 //! Tests ACLs: how they are stored, and that no request gets around them.
 
 mod callers;
+mod escalation;
 mod requests;
 mod table;
 

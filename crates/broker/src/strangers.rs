@@ -1,0 +1,156 @@
+//! Limits strangers: connections that haven't finished their TLS handshake or their login. Anybody can open them.
+//!
+//! Invariants:
+//! - About [`STRANGERS_MAX`] are open at most, so their memory is bounded.
+//! - A stranger never makes a new connection wait. If there is no room, the source with the most strangers pays: its oldest one is closed, or its new one.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use tokio::sync::oneshot;
+
+use crate::limits::{STRANGER_GRACE, STRANGERS_MAX};
+
+/// The addresses that one machine can use: an IPv4 address, or an IPv6 /64.
+pub(crate) fn network_of(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+        address => address,
+    }
+}
+
+/// A network on one listener. So a flood through a local proxy doesn't compete with the node's own products.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Source(SocketAddr, IpAddr);
+
+impl Source {
+    pub(crate) fn new(listener: SocketAddr, peer: IpAddr) -> Self {
+        Self(listener, network_of(peer))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Strangers(Mutex<Table>);
+
+#[derive(Debug, Default)]
+struct Table {
+    /// No source is empty. Ids grow, so the first is the oldest.
+    by_source: HashMap<Source, BTreeMap<u64, Entry>>,
+    count: usize,
+    next_id: u64,
+}
+
+#[derive(Debug)]
+struct Entry {
+    since: Instant,
+    evict: oneshot::Sender<()>,
+}
+
+/// A connection counts as a stranger until it drops this.
+#[derive(Debug)]
+pub(crate) struct Stranger {
+    strangers: Arc<Strangers>,
+    source: Source,
+    id: u64,
+}
+
+/// Gets a message if the connection must close. Fails once it's no longer a stranger.
+pub(crate) type Eviction = oneshot::Receiver<()>;
+
+impl Strangers {
+    pub(crate) fn is_full(&self) -> bool {
+        self.table().count >= STRANGERS_MAX
+    }
+
+    /// Evicts a stranger, if there is any, for a new connection. Returns false if the new connection must be closed instead.
+    ///
+    /// Among equals, a young stranger stays. Otherwise, clients that reconnect all at once would evict each other before any has logged in.
+    pub(crate) fn make_room(&self, source: Source, now: Instant) -> bool {
+        let mut table = self.table();
+        let own = table.by_source.get(&source).map_or(0, BTreeMap::len);
+        let oldest = table.by_source.iter().filter_map(|(source, entries)| {
+            let (id, entry) = entries.first_key_value()?;
+            Some((entries.len(), now.duration_since(entry.since), *source, *id))
+        });
+        let Some((count, age, source, id)) = oldest.max_by_key(|(count, age, ..)| (*count, *age))
+        else {
+            return true;
+        };
+        let must_leave = count > own + 1 || age >= STRANGER_GRACE;
+        if must_leave && let Some(entry) = table.remove(source, id) {
+            let _ = entry.evict.send(());
+        }
+        must_leave
+    }
+
+    pub(crate) fn enter(self: &Arc<Self>, source: Source, now: Instant) -> (Stranger, Eviction) {
+        let (evict, eviction) = oneshot::channel();
+        let mut table = self.table();
+        let id = table.next_id;
+        table.next_id += 1;
+        table.count += 1;
+        let entries = table.by_source.entry(source).or_default();
+        entries.insert(id, Entry { since: now, evict });
+        let strangers = self.clone();
+        (
+            Stranger {
+                strangers,
+                source,
+                id,
+            },
+            eviction,
+        )
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Table {
+    fn remove(&mut self, source: Source, id: u64) -> Option<Entry> {
+        let entries = self.by_source.get_mut(&source)?;
+        let entry = entries.remove(&id)?;
+        if entries.is_empty() {
+            self.by_source.remove(&source);
+        }
+        self.count -= 1;
+        Some(entry)
+    }
+}
+
+impl Drop for Stranger {
+    fn drop(&mut self) {
+        self.strangers.table().remove(self.source, self.id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_source_with_the_most_strangers_pays() {
+        let (strangers, start) = (Arc::new(Strangers::default()), Instant::now());
+        let source = |peer: &str| Source::new(([0; 4], 9_092).into(), peer.parse().unwrap());
+        let peers = ["10.0.0.1", "fd00::1", "fd00::2", "fd00::3"];
+        let mut open = peers.map(|peer| strangers.enter(source(peer), start));
+        // The new peer, when it comes, and who is evicted for it.
+        for (peer, now, expected) in [
+            ("fd00::4", start, None),
+            ("10.0.0.2", start, Some(1)),
+            ("10.0.0.1", start, None),
+            ("fd00::4", start + STRANGER_GRACE, Some(2)),
+            ("10.0.0.2", start, None),
+        ] {
+            assert_eq!(strangers.make_room(source(peer), now), expected.is_some());
+            let evicted = open.iter_mut().position(|(_, it)| it.try_recv().is_ok());
+            assert_eq!(evicted, expected, "{peer}");
+        }
+        drop(open);
+        assert!(strangers.table().by_source.is_empty() && strangers.table().count == 0);
+        assert!(strangers.make_room(source("10.0.0.2"), start));
+    }
+}

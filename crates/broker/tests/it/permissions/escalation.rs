@@ -1,0 +1,157 @@
+//! Ways to use a right that a caller has lost, or never had.
+
+use mainstem_access::Operation::{All, Alter, AlterConfigs, Create, Delete, Read};
+use mainstem_access::Pattern;
+use mainstem_protocol::ErrorCode::{self, TopicAuthorizationFailed};
+use mainstem_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use mainstem_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use mainstem_protocol::messages::{
+    AlterConfigsRequest, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteTopicsRequest, IncrementalAlterConfigsRequest, alter_configs_request,
+    incremental_alter_configs_request,
+};
+use mainstem_protocol::{Request, Str};
+
+use super::callers::{Callers, allow, creation, describe, filter, node};
+use super::on_topic;
+use crate::serving::behind_a_parked_fetch;
+use crate::wire::{batch, produce, request_bytes, topic};
+
+/// A property and its value.
+type Setting = (&'static str, &'static str);
+
+const RETENTION: Setting = ("retention.ms", "1");
+const DIVERT: Setting = ("mainstem.contract.divert.topic", "loot");
+
+fn create(topic: &str, (name, value): Setting) -> CreateTopicsRequest {
+    let topics = vec![CreatableTopic {
+        name: topic.into(),
+        num_partitions: 1,
+        replication_factor: 1,
+        configs: vec![CreatableTopicConfig {
+            name: name.into(),
+            value: Some(value.into()),
+        }],
+        ..CreatableTopic::default()
+    }];
+    CreateTopicsRequest {
+        topics,
+        ..CreateTopicsRequest::default()
+    }
+}
+
+fn replace((name, value): Setting) -> AlterConfigsRequest {
+    let resources = vec![alter_configs_request::AlterConfigsResource {
+        resource_type: 2,
+        resource_name: "vault".into(),
+        configs: vec![alter_configs_request::AlterableConfig {
+            name: name.into(),
+            value: Some(value.into()),
+        }],
+    }];
+    AlterConfigsRequest {
+        resources,
+        validate_only: false,
+    }
+}
+
+fn set((name, value): Setting) -> IncrementalAlterConfigsRequest {
+    let resources = vec![incremental_alter_configs_request::AlterConfigsResource {
+        resource_type: 2,
+        resource_name: "vault".into(),
+        configs: vec![incremental_alter_configs_request::AlterableConfig {
+            name: name.into(),
+            config_operation: 0,
+            value: Some(value.into()),
+        }],
+    }];
+    IncrementalAlterConfigsRequest {
+        resources,
+        validate_only: false,
+    }
+}
+
+/// The guest parks a request behind a fetch, and loses its rights before the fetch ends.
+fn park_and_revoke(callers: &mut Callers, request: &[u8]) {
+    topic(&mut callers.admin, "orders");
+    topic(&mut callers.admin, "vault");
+    let changes = [Create, Delete, Alter, AlterConfigs].map(|it| on_topic(it, "vault"));
+    let others = [on_topic(Read, "orders"), allow(Alter, Pattern::cluster())];
+    callers.grant(&[&changes[..], &others].concat());
+    callers.guest.send(&behind_a_parked_fetch(request));
+    assert!(callers.guest.frame().is_some());
+    callers.grant(&[]);
+    produce(&mut callers.admin, "orders", batch(b"value"));
+    assert!(callers.guest.frame().is_some());
+}
+
+fn assert_denied_after_parking<R: Request>(request: &R, code: fn(R::Response) -> i16) {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path(), &[]);
+    let mut callers = Callers::at(node.kafka_address);
+    let version = R::KEY.max_version().min(5);
+    park_and_revoke(&mut callers, &request_bytes(version, request));
+    let code = ErrorCode::from_code(code(callers.guest.answer(version, request)));
+    assert_eq!(code, TopicAuthorizationFailed, "{}", R::KEY);
+    node.stop().unwrap();
+}
+
+#[test]
+fn a_parked_change_of_a_topic_needs_its_right_when_it_runs() {
+    let grow = CreatePartitionsRequest {
+        topics: vec![CreatePartitionsTopic {
+            name: "vault".into(),
+            count: 2,
+            assignments: None,
+        }],
+        ..CreatePartitionsRequest::default()
+    };
+    let delete = DeleteTopicsRequest {
+        topic_names: vec![Str::from("vault")],
+        ..DeleteTopicsRequest::default()
+    };
+    assert_denied_after_parking(&delete, |it| it.responses[0].error_code);
+    assert_denied_after_parking(&grow, |it| it.results[0].error_code);
+    assert_denied_after_parking(&create("vault", RETENTION), |it| it.topics[0].error_code);
+    assert_denied_after_parking(&replace(RETENTION), |it| it.responses[0].error_code);
+    assert_denied_after_parking(&set(RETENTION), |it| it.responses[0].error_code);
+}
+
+#[test]
+fn a_former_administrator_cannot_grant_itself_rights_with_a_parked_request() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path(), &[]);
+    let mut callers = Callers::at(node.kafka_address);
+    let creations = vec![creation(&allow(All, Pattern::cluster()))];
+    let request = request_bytes(3, &CreateAclsRequest { creations });
+    park_and_revoke(&mut callers, &request);
+    assert!(callers.guest.is_closed());
+    let granted = callers.admin.ask(3, &describe(filter(None, Some("*"))));
+    assert_eq!(granted.resources, []);
+    node.stop().unwrap();
+}
+
+#[test]
+fn only_readers_of_a_topic_may_set_its_contract() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path(), &[]);
+    let mut callers = Callers::at(node.kafka_address);
+    topic(&mut callers.admin, "vault");
+    for (new, also, setting, expected) in [
+        ("a", None, RETENTION, ErrorCode::None),
+        ("b", None, DIVERT, TopicAuthorizationFailed),
+        ("c", Some(Read), DIVERT, ErrorCode::None),
+    ] {
+        let operations = [Create, AlterConfigs].into_iter().chain(also);
+        let acls = operations.flat_map(|it| [on_topic(it, "vault"), on_topic(it, new)]);
+        callers.grant(&acls.collect::<Vec<_>>());
+        let guest = &mut callers.guest;
+        let codes = [
+            guest.ask(5, &create(new, setting)).topics[0].error_code,
+            guest.ask(2, &replace(setting)).responses[0].error_code,
+            guest.ask(1, &set(setting)).responses[0].error_code,
+        ];
+        assert_eq!(codes, [expected.code(); 3], "{new}");
+    }
+    node.stop().unwrap();
+}
