@@ -4,6 +4,7 @@
 //!
 //! Invariants:
 //! - Each [`Lane`] has its own limits and its own partition. So failed logins, which anybody can cause, push out neither changes nor logins.
+//!   They share a lane with denials, but not its limits.
 //! - Texts are cut, and the kinds of a minute are limited. So invented names fill neither memory nor the disk.
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use crate::limits::{
     AUDIT_BACKLOG_BYTES_MAX, AUDIT_KINDS_MAX, AUDIT_KINDS_PER_ADDRESS_MAX, AUDIT_NAME_BYTES_MAX,
     AUDIT_VALUE_BYTES_MAX,
 };
+use crate::strangers::network_of;
 
 /// Memory of an entry, besides its texts.
 const ENTRY_BYTES: usize = 256;
@@ -60,8 +62,33 @@ struct Queue {
     bytes: usize,
     /// The kinds of this minute, with the number of repeats and the time of the last.
     repeats: BTreeMap<AuditEvent, (u64, i64)>,
-    kinds_by_address: BTreeMap<IpAddr, usize>,
+    /// Counted apart from `other_kinds`, because they need no credential.
+    failed_logins: Kinds,
+    other_kinds: Kinds,
     lost: u64,
+}
+
+/// Counts the kinds of a minute.
+#[derive(Debug, Default)]
+struct Kinds {
+    count: usize,
+    by_network: BTreeMap<IpAddr, usize>,
+}
+
+impl Kinds {
+    /// Returns false if there are too many.
+    fn add(&mut self, address: IpAddr) -> bool {
+        if self.count >= AUDIT_KINDS_MAX {
+            return false;
+        }
+        let of_network = self.by_network.entry(network_of(address)).or_default();
+        if *of_network >= AUDIT_KINDS_PER_ADDRESS_MAX {
+            return false;
+        }
+        *of_network += 1;
+        self.count += 1;
+        true
+    }
 }
 
 impl Backlog {
@@ -79,7 +106,7 @@ impl Backlog {
     /// Turns the repeats and the losses of the minute into entries.
     pub(super) fn end_minute(&mut self, now_ms: i64) {
         for queue in &mut self.0 {
-            queue.kinds_by_address.clear();
+            (queue.failed_logins, queue.other_kinds) = Default::default();
             for (event, (count, at_ms)) in std::mem::take(&mut queue.repeats) {
                 if count > 0 {
                     queue.push(event, count, at_ms);
@@ -130,13 +157,14 @@ impl Queue {
             (*count, *at_ms) = (*count + 1, now_ms);
             return false;
         }
-        let address = event.caller.address;
-        let of_address = self.kinds_by_address.get(&address).copied().unwrap_or(0);
-        if self.repeats.len() >= AUDIT_KINDS_MAX || of_address >= AUDIT_KINDS_PER_ADDRESS_MAX {
+        let kinds = match event.action {
+            AuditAction::LoginFailed { .. } => &mut self.failed_logins,
+            _ => &mut self.other_kinds,
+        };
+        if !kinds.add(event.caller.address) {
             self.lost += 1;
             return false;
         }
-        self.kinds_by_address.insert(address, of_address + 1);
         self.repeats.insert(event.clone(), (0, now_ms));
         self.push(event, 1, now_ms)
     }

@@ -15,6 +15,14 @@ use crate::limits::{
 const FAILED: AuditAction = AuditAction::LoginFailed { mechanism: "PLAIN" };
 const LOGGED_IN: AuditAction = AuditAction::LoggedIn { mechanism: "PLAIN" };
 
+fn denied() -> AuditAction {
+    AuditAction::Denied {
+        operation: Operation::Read,
+        kind: ResourceType::Topic,
+        name: "orders".to_owned(),
+    }
+}
+
 fn event(user: &str, host: u8, action: AuditAction) -> AuditEvent {
     AuditEvent {
         caller: Caller::new(Principal::user(user), [10, 0, 0, host].into()),
@@ -59,6 +67,7 @@ fn invented_names_are_counted_and_hide_nothing_else() {
     let others: usize = (1..20).map(|host| flood(&mut backlog, host)).sum();
     assert_eq!(others + AUDIT_KINDS_PER_ADDRESS_MAX, AUDIT_KINDS_MAX);
     assert!(backlog.add(event("ada", 0, LOGGED_IN), 0));
+    assert!(backlog.add(event("ada", 0, denied()), 0));
     assert!(backlog.add(event("ada", 0, changed("topic.delete", "t", None, None)), 0));
     for entry in backlog.take(Lane::Refusals) {
         assert!(
@@ -69,6 +78,20 @@ fn invented_names_are_counted_and_hide_nothing_else() {
     backlog.end_minute(9);
     let lost = (20 * 300 - AUDIT_KINDS_MAX) as u64;
     assert_eq!(take(&mut backlog, Lane::Refusals), [(false, lost, 9)]);
+}
+
+#[test]
+fn the_addresses_of_one_ipv6_network_count_as_one() {
+    let mut backlog = Backlog::default();
+    let is_kept = |host: &u16| {
+        let mut event = event("eve", 0, FAILED);
+        event.caller.address = [0xfd00, 0, 0, 0, 0, 0, 0, *host].into();
+        backlog.add(event, 0)
+    };
+    assert_eq!(
+        (0..300).filter(is_kept).count(),
+        AUDIT_KINDS_PER_ADDRESS_MAX
+    );
 }
 
 #[test]
@@ -122,13 +145,8 @@ fn an_abandoned_attempt_is_recorded_and_a_failed_one_is_not() {
 
 #[test]
 fn an_entry_is_a_cloud_event() {
-    let denied = AuditAction::Denied {
-        operation: Operation::Read,
-        kind: ResourceType::Topic,
-        name: "orders".to_owned(),
-    };
     let entry = Entry {
-        event: Some(event("eve", 5, denied)),
+        event: Some(event("eve", 5, denied())),
         count: 3,
         at_ms: 1_500,
     };
