@@ -45,6 +45,7 @@ async fn create(
     role: Option<Role>,
     password: &PasswordOptions,
 ) -> Result<(), Failure> {
+    check_name(name)?;
     if cluster.find_user(name).await?.is_some() {
         return Err(Failure::with_hint(
             format!("user \"{name}\" exists already"),
@@ -74,6 +75,19 @@ async fn create(
         (None, None) => warn("the cluster has no authorizer, so every user may do everything"),
     }
     Ok(())
+}
+
+/// Some names stand for others in ACLs. The rights of such a user would be theirs, too.
+fn check_name(name: &str) -> Result<(), Failure> {
+    let others = match name {
+        "*" => "every user",
+        "ANONYMOUS" => "every client without a login",
+        _ => return Ok(()),
+    };
+    Err(Failure::with_hint(
+        format!("in ACLs, \"{name}\" stands for {others}"),
+        "choose another name".to_owned(),
+    ))
 }
 
 /// Prints the password if it is a random one. Nobody can look it up later.

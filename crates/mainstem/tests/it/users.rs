@@ -43,6 +43,10 @@ fn a_user_is_created_changed_and_deleted() {
     secured.must(&format!("user delete {name} --yes"));
     assert_eq!(secured.must("acl list").out, "");
     fails(with(&second, "cluster"), 3, &["failed"]);
+    for name in ["*", "ANONYMOUS"] {
+        let create = secured.admin(&format!("user create {name} --role admin"));
+        fails(create, 1, &["stands for every"]);
+    }
     fails(
         secured.admin("user password admn"),
         1,
