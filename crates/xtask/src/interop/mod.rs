@@ -4,6 +4,7 @@
 //! prints `RESTART`, the node is killed with SIGKILL and restarted. At the end, DumpLogSegments reads every file that the node
 //! wrote.
 
+mod attacks;
 mod brokers;
 mod cli;
 mod compaction;
@@ -84,6 +85,7 @@ type Scenario = fn(Which, Profile) -> Result<()>;
 /// The tests that judge each system by itself. They only run when they are named.
 fn scenario(program: Program) -> Option<Scenario> {
     match program {
+        Program::Attacks => Some(attacks::run),
         Program::Brokers => Some(brokers::run),
         Program::Compaction => Some(compaction::run),
         Program::Copier => Some(copier::run),

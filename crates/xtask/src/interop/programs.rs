@@ -54,6 +54,8 @@ pub enum Program {
     Flink,
     /// The demo on three brokers of Apache Kafka, while one is killed.
     Brokers,
+    /// Floods and tricks against the Kafka port of a secured node.
+    Attacks,
     /// The permission table of the broker's tests.
     Permissions,
     /// What `server --secure` prints, and the commands for users, ACLs and quotas.
@@ -165,6 +167,7 @@ impl Program {
             Self::Postgres => "postgres",
             Self::Flink => "flink",
             Self::Brokers => "brokers",
+            Self::Attacks => "attacks",
             Self::Permissions => "permissions",
             Self::Secure => "secure",
             Self::Tls => "tls",
@@ -197,6 +200,7 @@ impl Program {
             Self::Postgres
             | Self::Flink
             | Self::Brokers
+            | Self::Attacks
             | Self::Permissions
             | Self::Secure
             | Self::Tls => {
