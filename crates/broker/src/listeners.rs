@@ -155,7 +155,7 @@ impl Listeners {
                 Ok(false) => {}
                 Ok(true) => tracing::info!(listener = name, "reloaded the certificates"),
                 Err(error) => {
-                    tracing::error!(listener = name, %error, "can't reload the certificates; the old ones stay in use")
+                    tracing::error!(listener = name, %error, "can't reload the certificates; the old ones stay in use");
                 }
             }
         }

@@ -72,9 +72,12 @@ pub(crate) struct AuditWriter {
 impl AuditWriter {
     /// Writes events as they come.
     pub(crate) async fn run(self) {
+        if !self.audit.is_enabled {
+            return;
+        }
         let mut minutes = tokio::time::interval(AUDIT_MINUTE);
         minutes.reset();
-        while self.audit.is_enabled {
+        loop {
             tokio::select! {
                 () = self.audit.has_events.notified() => self.write(),
                 _ = minutes.tick() => self.flush(),

@@ -112,7 +112,7 @@ async fn watch_certificates(node: Arc<Node>) {
         let node = node.clone();
         let reload = move || {
             node.listeners
-                .reload(|| node.effective(&node.metadata.load()))
+                .reload(|| node.effective(&node.metadata.load()));
         };
         let _ = tokio::task::spawn_blocking(reload).await;
     }

@@ -210,19 +210,31 @@ fn start_on(
     let disk_threads =
         DiskThreads::start(&node, commands, chores, metadata_log).map_err(thread_error)?;
     start_coordinators(&node, &control);
+    let report = |node: &Node| report(node, repairs, began);
+    serve(node, bound, &wakes, (control, disk_threads), report)
+}
+
+/// Opens a node with all its parts to clients.
+fn serve(
+    node: Arc<Node>,
+    bound: listening::Bound,
+    wakes: &Arc<Wakeups>,
+    (control, disk_threads): (Core, DiskThreads),
+    report: impl FnOnce(&Node) -> StartReport,
+) -> Result<RunningNode, StartError> {
     let (closing, closed) = watch::channel(false);
     let (kafka_address, own_login) = (bound.first_address, bound.own_login());
     let is_ready = Arc::new(AtomicBool::new(false));
     let gate = Gate::new(logins::authority(&node), node.listeners.https());
     let http_address = serve_http(&node, gate.clone(), &is_ready, &control)?;
-    let cores = start_cores(&wakes).map_err(thread_error)?;
+    let cores = start_cores(wakes).map_err(|cause| StartError::Thread { cause })?;
     bound.serve(&node, &cores, &control, &closed);
     is_ready.store(true, Ordering::Relaxed);
     Ok(RunningNode {
         kafka_address,
         http_address,
         gate,
-        report: report(&node, repairs, began),
+        report: report(&node),
         own_login,
         node,
         is_ready,

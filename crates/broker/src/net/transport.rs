@@ -71,7 +71,7 @@ pub(super) async fn establish(
             caller: caller.clone(),
             surface: Surface::Kafka,
             action,
-        })
+        });
     };
     let failed = AuditAction::LoginFailed {
         mechanism: MECHANISM,
