@@ -14,6 +14,7 @@ use arc_swap::ArcSwap;
 use mainstem_access::{
     AuditAction, AuditEvent, Caller, Operation, Policy, Resource, ResourceType, Surface,
 };
+use mainstem_metadata::config::DIVERT_TOPIC;
 use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::{ErrorCode, Str};
 
@@ -120,19 +121,29 @@ impl Access {
         }
     }
 
-    /// Checks what properties need besides the right to configure their resource. A contract can divert every record to a topic that the caller may
-    /// read, so only readers may set one.
+    /// Checks what properties need besides the right to configure their resource.
+    ///
+    /// A contract can divert every record to another topic, and jobs and connectors produce as the node. So setting one needs the rights to move the
+    /// records by hand.
     pub(crate) fn may_set<'a>(
         &self,
         resource_type: i8,
         name: &str,
-        mut properties: impl Iterator<Item = &'a Str>,
+        properties: impl Iterator<Item = (&'a Str, Option<&'a str>)>,
     ) -> Result<(), ErrorCode> {
-        let is_contract = |property: &Str| property.starts_with(CONTRACT_PREFIX);
-        match resource_type == ConfigResource::TOPIC && properties.any(is_contract) {
-            true => self.to(Operation::Read).topic(name),
-            false => Ok(()),
+        for (property, value) in properties {
+            if resource_type != ConfigResource::TOPIC || !property.starts_with(CONTRACT_PREFIX) {
+                continue;
+            }
+            self.to(Operation::Read).topic(name)?;
+            let target = value.unwrap_or_default().trim();
+            if property.as_str() == DIVERT_TOPIC && !target.is_empty() {
+                self.to(Operation::Write).topic(target)?;
+                let may_create = self.to(Operation::Create).or_cluster(Operation::Create);
+                may_create.topic(target)?;
+            }
         }
+        Ok(())
     }
 
     /// True if ACLs apply to the caller, and nothing has called [`Self::to`].

@@ -26,7 +26,10 @@ pub(crate) async fn handle(
                     cx.access.may_set(
                         kind,
                         name,
-                        resource.configs.iter().map(|config| &config.name),
+                        resource
+                            .configs
+                            .iter()
+                            .map(|it| (&it.name, it.value.as_deref())),
                     )
                 });
         let mut response = change(&cx, request, denied.len()).await;

@@ -29,7 +29,10 @@ pub(crate) async fn handle(
             .to(Create)
             .take_denied(&mut request.topics, |_, topic| {
                 may_create.topic(&topic.name)?;
-                let properties = topic.configs.iter().map(|config| &config.name);
+                let properties = topic
+                    .configs
+                    .iter()
+                    .map(|it| (&it.name, it.value.as_deref()));
                 cx.access
                     .may_set(ConfigResource::TOPIC, &topic.name, properties)
             });

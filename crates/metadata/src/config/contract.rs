@@ -7,7 +7,8 @@ use mainstem_protocol::Str;
 use super::{ConfigError, Served, TopicConfig, ValueType};
 
 const VALUE: &str = "mainstem.contract";
-const DIVERT_TOPIC: &str = "mainstem.contract.divert.topic";
+/// The property that names the dead-letter topic.
+pub const DIVERT_TOPIC: &str = "mainstem.contract.divert.topic";
 const EVENT: &str = "mainstem.contract.event";
 const KEY: &str = "mainstem.contract.key";
 const VIOLATION: &str = "mainstem.contract.violation";

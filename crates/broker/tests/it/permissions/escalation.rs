@@ -1,6 +1,6 @@
 //! Ways to use a right that a caller has lost, or never had.
 
-use mainstem_access::Operation::{All, Alter, AlterConfigs, Create, Delete, Read};
+use mainstem_access::Operation::{All, Alter, AlterConfigs, Create, Delete, Read, Write};
 use mainstem_access::Pattern;
 use mainstem_protocol::ErrorCode::{self, TopicAuthorizationFailed};
 use mainstem_protocol::messages::create_partitions_request::CreatePartitionsTopic;
@@ -21,7 +21,7 @@ use crate::wire::{batch, produce, request_bytes, topic};
 type Setting = (&'static str, &'static str);
 
 const RETENTION: Setting = ("retention.ms", "1");
-const DIVERT: Setting = ("mainstem.contract.divert.topic", "loot");
+const DIVERT: Setting = ("mainstem.contract.divert.topic", " loot");
 
 fn create(topic: &str, (name, value): Setting) -> CreateTopicsRequest {
     let topics = vec![CreatableTopic {
@@ -132,18 +132,27 @@ fn a_former_administrator_cannot_grant_itself_rights_with_a_parked_request() {
 }
 
 #[test]
-fn only_readers_of_a_topic_may_set_its_contract() {
+fn a_contract_needs_the_rights_to_move_its_records() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(dir.path(), &[]);
     let mut callers = Callers::at(node.kafka_address);
     topic(&mut callers.admin, "vault");
-    for (new, also, setting, expected) in [
-        ("a", None, RETENTION, ErrorCode::None),
-        ("b", None, DIVERT, TopicAuthorizationFailed),
-        ("c", Some(Read), DIVERT, ErrorCode::None),
+    for (new, also, on_loot, setting, expected) in [
+        ("a", None, &[][..], RETENTION, ErrorCode::None),
+        (
+            "b",
+            None,
+            &[Write, Create],
+            DIVERT,
+            TopicAuthorizationFailed,
+        ),
+        ("c", Some(Read), &[Write], DIVERT, TopicAuthorizationFailed),
+        ("d", Some(Read), &[Create], DIVERT, TopicAuthorizationFailed),
+        ("e", Some(Read), &[Write, Create], DIVERT, ErrorCode::None),
     ] {
         let operations = [Create, AlterConfigs].into_iter().chain(also);
         let acls = operations.flat_map(|it| [on_topic(it, "vault"), on_topic(it, new)]);
+        let acls = acls.chain(on_loot.iter().map(|it| on_topic(*it, "loot")));
         callers.grant(&acls.collect::<Vec<_>>());
         let guest = &mut callers.guest;
         let codes = [
