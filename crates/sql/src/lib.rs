@@ -13,6 +13,7 @@ mod disorder;
 mod encode;
 mod error;
 mod exact;
+mod growth;
 mod history;
 mod json;
 mod lake;

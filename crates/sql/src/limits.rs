@@ -26,6 +26,8 @@ pub const SINK_ROWS_MAX: usize = 100_000;
 pub const BATCH_BYTES: usize = 64 * 1024 * 1024;
 /// Operators in a statement. The planner recurses over a chain of them.
 pub const OPERATORS_MAX: usize = 500;
+/// Parentheses that are open at once.
+pub const PARENTHESES_MAX: usize = 100;
 /// Tables and subqueries in all FROM clauses of a query.
 pub const TABLES_MAX: usize = 100;
 /// Schemas that the decoder of a topic keeps between batches.
@@ -53,3 +55,5 @@ pub const HOPS_MAX: usize = 360;
 /// Definitions that a user who isn't an admin may own, and the bytes of their statements. Every worker holds all definitions in memory.
 pub const OWNED_MAX: usize = 200;
 pub const OWNED_BYTES_MAX: usize = 1 << 20;
+/// Bytes that `repeat`, `lpad`, `rpad` or `replace` may add to the texts of one batch. DataFusion's memory pool doesn't count them.
+pub const TEXT_GROWTH_BYTES_MAX: usize = 64 * 1024 * 1024;

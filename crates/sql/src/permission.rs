@@ -12,6 +12,9 @@ use crate::limits::{OWNED_BYTES_MAX, OWNED_MAX};
 use crate::schema::TopicSchema;
 use crate::statement::Kind;
 
+/// A job with one of these transactional ids would fence everybody who changes a definition or applies a pipeline.
+const OWN_WRITERS: [&str; 2] = [DEFINITIONS, "mainstem.pipelines"];
+
 /// Why a caller may not do something.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
@@ -21,6 +24,8 @@ pub enum Refusal {
     Reserved { topic: String },
     #[error("no job may write to topic {topic}, because it belongs to the node")]
     Internal { topic: String },
+    #[error("{topic:?} isn't a name of a topic")]
+    NoTopic { topic: String },
     #[error("only an admin may use a SINK, because it reaches files, secrets and other systems")]
     Sink,
     #[error("only its owner or an admin may drop {name}")]
@@ -38,6 +43,7 @@ impl Refusal {
         match self {
             Self::Denied(_) => "ask an admin to grant it",
             Self::Reserved { .. } | Self::Internal { .. } => "choose another topic",
+            Self::NoTopic { .. } => "use only letters, digits, '.', '_' and '-'",
             Self::Sink | Self::NotOwner { .. } | Self::Inputs { .. } => "ask an admin",
             Self::Taken { .. } => "choose another name",
             Self::TooMany => "DROP those that you don't need",
@@ -90,10 +96,21 @@ pub(crate) fn require_admin(rights: &Rights, refusal: Refusal) -> Result<(), Ref
 
 /// A source or table is only a name for a topic. Writers need one, too, for `INSERT INTO`.
 pub(crate) fn check_rows(rights: &Rights, topic: &str) -> Result<(), Refusal> {
+    check_spelling(rights, topic)?;
     match allows_topic(rights, Operation::Write, topic) {
         true => Ok(()),
         false => require_topic(rights, Operation::Read, topic),
     }
+}
+
+/// SQL derives subjects from a topic's name, and uses them with the node's rights. `:.:orders` escapes a DENY on `orders`, but has its subjects.
+fn check_spelling(rights: &Rights, topic: &str) -> Result<(), Refusal> {
+    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    if rights.caller().is_none() || topic.bytes().all(is_legal) {
+        return Ok(());
+    }
+    let topic = topic.to_owned();
+    Err(Refusal::NoTopic { topic })
 }
 
 /// Checks that the caller could do what a job does. Only a refusal is audited.
@@ -129,6 +146,7 @@ pub(crate) fn check_job(
 
 /// A job creates its topics when it needs them, and adds partitions.
 fn check_output(rights: &Rights, topic: &str) -> Result<(), Refusal> {
+    check_spelling(rights, topic)?;
     // No ACL lets a client write to the audit log, but the worker could.
     if topic.starts_with("__") {
         let topic = topic.to_owned();
@@ -157,8 +175,7 @@ pub(crate) fn check_new(
     if is_admin(rights) {
         return Ok(());
     }
-    // Such a job would fence everybody who changes a definition.
-    if new.is_job() && Job::new(name, &[]).id() == *DEFINITIONS {
+    if new.is_job() && OWN_WRITERS.contains(&Job::new(name, &[]).id().as_str()) {
         let name = name.to_owned();
         return Err(Refusal::Taken { name });
     }

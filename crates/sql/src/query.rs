@@ -12,6 +12,7 @@ use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DataFusionError, Result, exec_err};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::runtime_env::RuntimeEnv;
+use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::coop::CooperativeExec;
 use datafusion::physical_plan::execute_stream;
 use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
@@ -29,6 +30,7 @@ use tokio::sync::mpsc::Sender;
 use crate::broken::Broken;
 use crate::error::SqlError;
 use crate::exact;
+use crate::growth;
 use crate::history::History;
 use crate::json;
 use crate::lake::LakeRows;
@@ -97,7 +99,7 @@ pub(crate) async fn start(
     }
     let statement = Statement::Statement(Box::new(ast::Statement::Query(query)));
     let plan = context.state().statement_to_plan(statement).await?;
-    let frame = context.execute_logical_plan(plan).await?;
+    let frame = frame_of(&context, plan)?;
     let schema = Arc::new(frame.schema().as_arrow().clone());
     let batches = RecordBatchReceiverStreamBuilder::new(schema, BATCHES_AHEAD);
     let sender = batches.tx();
@@ -114,6 +116,16 @@ pub(crate) async fn start(
         scanned,
         warnings: Vec::new(),
     })
+}
+
+/// `SELECT ... INTO` plans a table in memory, which no pool would limit.
+fn frame_of(context: &SessionContext, plan: LogicalPlan) -> Result<DataFrame> {
+    if let LogicalPlan::Ddl(_) = plan {
+        let error = SqlError::new("SELECT INTO isn't supported")
+            .hint("CREATE MATERIALIZED VIEW name AS SELECT ...");
+        return Err(DataFusionError::External(Box::new(error)));
+    }
+    Ok(DataFrame::new(context.state(), plan))
 }
 
 /// Runs a query on its own thread, so that the caller can stop waiting at any time. The query ends when its result is dropped.
@@ -174,6 +186,11 @@ pub(crate) fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
     parser.map_string_types_to_utf8view = false;
     let mut context = SessionContext::new_with_config_rt(config, memory);
     exact::install(&context);
+    growth::install(&context);
+    // They parse a type from a text, without a limit on its depth or its size. A stack overflow would end the node.
+    for name in ["arrow_cast", "arrow_try_cast"] {
+        context.deregister_udf(name);
+    }
     if let Err(error) = window::install(&context) {
         tracing::warn!(%error, "TUMBLE and HOP aren't available");
     }
@@ -239,6 +256,20 @@ pub(crate) fn hide_system_columns(query: &mut ast::Query) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn statements_that_could_end_the_node_are_refused() {
+        for (sql, wanted) in [
+            ("SELECT * INTO t FROM range(9)", "SELECT INTO"),
+            ("SELECT arrow_cast(1, 'List(Int8)')", "Invalid function"),
+            ("SELECT arrow_try_cast(1, 'List(Int8)')", "Invalid function"),
+        ] {
+            let context = planner();
+            let plan = context.state().create_logical_plan(sql).await;
+            let refusal = plan.and_then(|plan| frame_of(&context, plan)).unwrap_err();
+            assert!(refusal.to_string().contains(wanted), "{sql}: {refusal}");
+        }
+    }
 
     #[tokio::test]
     async fn a_join_of_small_inputs_yields_before_it_ends() {

@@ -152,6 +152,9 @@ wild | VIEW v AS SELECT n FROM state | only an admin
 wild | VIEW v WITH (topic = 'mainstem.definitions') AS SELECT n FROM orders | only an admin
 wild | VIEW v WITH (topic = '_schemas') AS SELECT n FROM orders | only an admin
 wild | VIEW definitions AS SELECT n FROM orders | is taken
+wild | VIEW pipelines AS SELECT n FROM orders | is taken
+wild | CREATE SOURCE s (n INT) WITH (topic = ':.:secret') | isn't a name of a topic
+wild | VIEW v WITH (topic = ':.:secret', format = 'avro') AS SELECT n FROM orders | isn't a name of a topic
 wild | CREATE SINK k FROM orders WITH (connector = 'sqlite', path = 'x.db') | only an admin
 root | CREATE SINK k FROM orders WITH (connector = 'sqlite', path = 'x.db') |
 root | VIEW v WITH (topic = '__mainstem_audit') AS SELECT n FROM orders | no job may write

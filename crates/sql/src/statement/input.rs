@@ -11,6 +11,7 @@ use crate::limits::{OPERATORS_MAX, TABLES_MAX};
 
 /// Deeper nesting is rejected, because the parser and the planner are recursive.
 const DEPTH_MAX: usize = 50;
+const TOO_DEEP: &str = "the statement is nested too deeply";
 
 pub(super) struct Input<'a> {
     pub(super) parser: Parser<'a>,
@@ -58,6 +59,9 @@ impl Input<'_> {
             let at = Span::new(error.location, error.location);
             SqlError::new(lower_first(&error.message)).at(place(at))
         })?;
+        if let Some(span) = size::excess_nesting(&tokens) {
+            return Err(SqlError::new(TOO_DEEP).at(place(span)));
+        }
         refuse_system_time(&tokens)?;
         windows::prepare(&mut tokens);
         let scanner = Parser::new(&Mainstem).with_tokens_with_locations(tokens.clone());
@@ -161,7 +165,7 @@ impl Input<'_> {
         let message = match error {
             ParserError::TokenizerError(message) | ParserError::ParserError(message) => message,
             ParserError::RecursionLimitExceeded => {
-                return SqlError::new("the statement is nested too deeply").at(self.place());
+                return SqlError::new(TOO_DEEP).at(self.place());
             }
         };
         let located = message

@@ -3,11 +3,11 @@
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{Query, TableFactor, Visit, Visitor};
-use datafusion::sql::sqlparser::keywords::Keyword::{PIVOT, UNPIVOT};
+use datafusion::sql::sqlparser::keywords::Keyword::{INTERVAL, PIVOT, UNPIVOT};
 use datafusion::sql::sqlparser::parser::Parser;
-use datafusion::sql::sqlparser::tokenizer::{Span, Token};
+use datafusion::sql::sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
-use crate::limits::{OPERATORS_MAX, TABLES_MAX};
+use crate::limits::{OPERATORS_MAX, PARENTHESES_MAX, TABLES_MAX};
 
 /// The first operator that exceeds the limit of its statement.
 pub(super) fn excess_operator(mut tokens: Parser<'_>) -> Option<Span> {
@@ -29,6 +29,26 @@ pub(super) fn excess_operator(mut tokens: Parser<'_>) -> Option<Span> {
             return Some(next.span);
         }
     }
+}
+
+/// The first token that is nested too deeply. The parser's own limit misses types, `JSON_TABLE`, and `INTERVAL INTERVAL ...`.
+pub(super) fn excess_nesting(tokens: &[TokenWithSpan]) -> Option<Span> {
+    let (mut depth, mut intervals) = (0_usize, 0);
+    for next in tokens {
+        match &next.token {
+            Token::Whitespace(_) => continue,
+            Token::LParen => depth += 1,
+            Token::RParen => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        let is_interval = matches!(&next.token, Token::Word(word) if word.keyword == INTERVAL);
+        intervals = if is_interval { intervals + 1 } else { 0 };
+        // A column may have this name: `interval INTERVAL`.
+        if depth > PARENTHESES_MAX || intervals > 2 {
+            return Some(next.span);
+        }
+    }
+    None
 }
 
 fn is_pivot(token: &Token) -> bool {

@@ -123,3 +123,22 @@ fn a_watermark_has_a_column_and_a_delay() {
     let table = parse("CREATE TABLE t (ts TIMESTAMP PRIMARY KEY, WATERMARK FOR ts AS ts)");
     assert!(table.is_err_and(|error| error.message.contains("a TABLE has no WATERMARK")));
 }
+
+#[test]
+fn no_nesting_overflows_the_stack() {
+    for (start, nested) in [
+        ("SELECT CAST(1 AS ", "Nullable("),
+        ("CREATE SOURCE s (a ", "TABLE(a "),
+        ("SELECT ", "INTERVAL /**/ "),
+        (
+            "SELECT 1 FROM JSON_TABLE(a, '$' COLUMNS(",
+            "NESTED '$' COLUMNS(",
+        ),
+    ] {
+        let error = parse(&(start.to_owned() + &nested.repeat(20_000))).unwrap_err();
+        assert_eq!(
+            error.message, "the statement is nested too deeply",
+            "{nested}"
+        );
+    }
+}
