@@ -15,6 +15,7 @@ mod http;
 pub mod limits;
 mod record;
 mod scan;
+mod slots;
 mod tokens;
 mod visible;
 

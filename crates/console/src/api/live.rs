@@ -26,6 +26,7 @@ use crate::http::{ApiError, Events, Json, Need, Path, Routes, call};
 use crate::limits::{
     TABS_MAX, TICK, TICK_BYTES_MAX, TICK_PATIENCE, WATCH_URL_BYTES_MAX, WATCHES_MAX,
 };
+use crate::slots::{Slot, Slots};
 
 pub(super) fn routes(resources: Router) -> Routes {
     Routes::default()
@@ -44,6 +45,7 @@ pub(super) fn routes(resources: Router) -> Routes {
         .with(Arc::new(Live {
             resources,
             tabs: Mutex::default(),
+            slots: Slots::new(TABS_MAX, "live tabs", "Close one of them."),
         }))
 }
 
@@ -52,6 +54,7 @@ type Urls = BTreeSet<String>;
 struct Live {
     resources: Router,
     tabs: Mutex<HashMap<String, watch::Sender<Urls>>>,
+    slots: Slots,
 }
 
 impl Live {
@@ -93,16 +96,12 @@ async fn open(
     console: UserConsole,
     Extension(live): Extension<Arc<Live>>,
 ) -> Result<Events<LiveEvent>, ApiError> {
-    let mut tabs = live.open_tabs();
-    if tabs.len() >= TABS_MAX {
-        return Err(ApiError::busy(format!("{TABS_MAX} tabs are live already."))
-            .remedy("Close one of them."));
-    }
+    let slot = live.slots.take(console.rights())?;
     let (id, (sender, wanted)) = (
         uuid::Uuid::new_v4().to_string(),
         watch::channel(Urls::new()),
     );
-    tabs.insert(id.clone(), sender);
+    live.open_tabs().insert(id.clone(), sender);
     let tab = Tab {
         resources: live.resources.clone(),
         console,
@@ -111,6 +110,7 @@ async fn open(
         in_flight: Urls::new(),
         answers: JoinSet::new(),
         due: Instant::now() + TICK,
+        _slot: slot,
     };
     let ticks = stream::unfold(tab, |mut tab| async {
         Some((("tick", tab.tick().await), tab))
@@ -149,6 +149,7 @@ struct Tab {
     in_flight: Urls,
     answers: JoinSet<(String, LiveAnswer)>,
     due: Instant,
+    _slot: Slot,
 }
 
 impl Tab {

@@ -13,13 +13,13 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use mainstem_access::Operation::{Describe, DescribeConfigs, Read, Write};
 use mainstem_client::{Isolation, when};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::console::UserConsole;
 use crate::http::{ApiError, Need, Routes};
 use crate::limits::{SCANS_MAX, TAILS_MAX};
 use crate::record::Decoder;
 use crate::scan::{Filter, Readers, Search, Source, Spans};
+use crate::slots::Slots;
 
 pub(super) fn routes(routes: Routes) -> Routes {
     routes
@@ -79,8 +79,16 @@ pub(super) fn routes(routes: Routes) -> Routes {
         )
         .with(Budget {
             readers: Arc::new(Readers::new()),
-            scans: Arc::new(Semaphore::new(SCANS_MAX)),
-            tails: Arc::new(Semaphore::new(TAILS_MAX)),
+            scans: Slots::new(
+                SCANS_MAX,
+                "searches and downloads",
+                "Cancel one, or try again when one has finished.",
+            ),
+            tails: Slots::new(
+                TAILS_MAX,
+                "live tails",
+                "Stop one, or follow the topic with mainstem consume.",
+            ),
         })
 }
 
@@ -88,27 +96,11 @@ pub(super) fn routes(routes: Routes) -> Routes {
 #[derive(Clone)]
 struct Budget {
     readers: Arc<Readers>,
-    scans: Arc<Semaphore>,
-    tails: Arc<Semaphore>,
+    scans: Slots,
+    tails: Slots,
 }
 
 impl Budget {
-    fn admit_scan(&self) -> Result<OwnedSemaphorePermit, ApiError> {
-        self.scans.clone().try_acquire_owned().map_err(|_| {
-            ApiError::busy(format!(
-                "The console already runs {SCANS_MAX} searches and downloads."
-            ))
-            .remedy("Cancel one, or try again when one has finished.")
-        })
-    }
-
-    fn admit_tail(&self) -> Result<OwnedSemaphorePermit, ApiError> {
-        self.tails.clone().try_acquire_owned().map_err(|_| {
-            ApiError::busy(format!("The console already runs {TAILS_MAX} live tails."))
-                .remedy("Stop one, or follow the topic with mainstem consume.")
-        })
-    }
-
     /// One partition of a topic, or all.
     async fn source(
         &self,

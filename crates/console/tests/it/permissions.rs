@@ -313,3 +313,24 @@ async fn a_token_has_the_rights_of_its_user() {
     let create = with_token(Method::POST, "/api/topics").json(&json!({ "name": "orders" }));
     assert_eq!(create.send().await.unwrap().status(), 403);
 }
+
+#[tokio::test]
+async fn a_user_without_rights_leaves_slots_for_the_others() {
+    let site = Site::with_logins().await;
+    let (greedy, other) = (site.user("eve", &[]).await, site.user("ann", &[]).await);
+    let open = async |user: &User<'_>| user.request(Method::GET, "/api/live").send().await.unwrap();
+    let mut tabs = Vec::new();
+    for _ in 0..mainstem_console::limits::TABS_MAX / 2 {
+        tabs.push(open(&greedy).await.error_for_status().unwrap());
+    }
+    let refused = open(&greedy).await;
+    assert!(!refused.status().is_success());
+    assert!(
+        refused
+            .text()
+            .await
+            .unwrap()
+            .contains("You already run 32 live tabs.")
+    );
+    assert_eq!(open(&other).await.status(), 200);
+}

@@ -1,5 +1,7 @@
 //! Runs the statements of one request. They get a thread, because planning blocks and needs a large stack.
 
+use std::sync::LazyLock;
+
 use futures::{Stream, StreamExt, stream};
 use mainstem_sql::arrow::array::RecordBatch;
 use mainstem_sql::arrow::datatypes::SchemaRef;
@@ -8,13 +10,20 @@ use mainstem_sql::{Outcome, Rows, Session, SqlError, Statement, background};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 
 use crate::console::UserConsole;
 use crate::http::ApiError;
 use crate::limits::{PARTS_AHEAD, QUERY_PROGRESS, ROWS_PART_BYTES, STATEMENTS_MAX};
+use crate::slots::Slots;
 
-static THREADS: Semaphore = Semaphore::const_new(STATEMENTS_MAX);
+static THREADS: LazyLock<Slots> = LazyLock::new(|| {
+    Slots::new(
+        STATEMENTS_MAX,
+        "SQL requests",
+        "Try again when one has ended.",
+    )
+});
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -49,12 +58,7 @@ pub(super) fn start<Part: Send + 'static>(
     request: SqlRequest,
     format: Format<Part>,
 ) -> Result<impl Stream<Item = Part> + use<Part>, ApiError> {
-    let permit = THREADS.try_acquire().map_err(|_| {
-        ApiError::busy(format!(
-            "{STATEMENTS_MAX} SQL requests are running already."
-        ))
-        .remedy("Try again when one has ended.")
-    })?;
+    let slot = THREADS.take(console.rights())?;
     let mut session = console.sql_session();
     let (parts, mut receiver) = mpsc::channel(PARTS_AHEAD);
     let run = move || {
@@ -71,7 +75,7 @@ pub(super) fn start<Part: Send + 'static>(
             Ok(runtime) => runtime.block_on(run.until_cancelled(&request)),
             Err(error) => run.fail_to_start(&error),
         }
-        drop(permit);
+        drop(slot);
     };
     // The thread inherits the low priority of the console's.
     background::spawn("http-sql", run).map_err(ApiError::unavailable)?;

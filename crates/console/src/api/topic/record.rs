@@ -6,13 +6,13 @@ use mainstem_client::Record;
 use mainstem_monitor::Int64;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Budget, decoder};
 use crate::console::UserConsole;
 use crate::http::{ApiError, Download, Json, Path};
 use crate::limits::DETAIL_VIEW;
 use crate::record::{RecordView, ViewLimits};
+use crate::slots::Slot;
 
 /// `key` and `value` are the stored bytes. `record` is JSON: decoded, and with all headers.
 #[derive(Deserialize, JsonSchema)]
@@ -26,7 +26,7 @@ pub(super) enum RecordPart {
 /// A download keeps its slot until it is sent, so stalled clients can't pile up records.
 struct Sending {
     bytes: Vec<u8>,
-    _slot: OwnedSemaphorePermit,
+    _slot: Slot,
 }
 
 impl AsRef<[u8]> for Sending {
@@ -40,7 +40,7 @@ pub(super) async fn get(
     Extension(budget): Extension<Budget>,
     Path(place): Path<(String, i32, Int64)>,
 ) -> Result<Json<RecordView>, ApiError> {
-    let _slot = budget.admit_scan()?;
+    let _slot = budget.scans.take(console.rights())?;
     let record = read(&console, &budget, place).await?;
     console.audit_view(&record.topic);
     Ok(Json(
@@ -53,7 +53,7 @@ pub(super) async fn download(
     Extension(budget): Extension<Budget>,
     Path((topic, partition, offset, part)): Path<(String, i32, Int64, RecordPart)>,
 ) -> Result<Download, ApiError> {
-    let slot = budget.admit_scan()?;
+    let slot = budget.scans.take(console.rights())?;
     let record = read(&console, &budget, (topic, partition, offset)).await?;
     console.audit_view(&record.topic);
     let bytes = match part {

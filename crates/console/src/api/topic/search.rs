@@ -5,7 +5,6 @@ use futures::stream;
 use mainstem_monitor::Int64;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::{Budget, new_search, parse_cursor, parse_time};
@@ -14,6 +13,7 @@ use crate::http::{ApiError, Lines, Path, Query};
 use crate::limits::{PAGE_RECORDS, PAGE_RECORDS_MAX, SCAN_PROGRESS};
 use crate::record::RecordView;
 use crate::scan::{RecordOrder, Scan, Search, Source, Spans};
+use crate::slots::Slot;
 
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct RecordQuery {
@@ -64,7 +64,7 @@ struct Running {
     scan: Scan,
     offsets: u64,
     tail_cursor: String,
-    _slot: OwnedSemaphorePermit,
+    _slot: Slot,
 }
 
 pub(super) async fn get(
@@ -73,7 +73,7 @@ pub(super) async fn get(
     Path(topic): Path<String>,
     Query(query): Query<RecordQuery>,
 ) -> Result<Lines<ScanUpdate>, ApiError> {
-    let slot = budget.admit_scan()?;
+    let slot = budget.scans.take(console.rights())?;
     let source = budget
         .source(&console, &topic, query.part, query.uncommitted)
         .await?;

@@ -8,7 +8,6 @@ use mainstem_access::Operation;
 use mainstem_sql::require_topic;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::{Budget, new_search, parse_cursor, partitions};
@@ -17,6 +16,7 @@ use crate::http::{ApiError, Lines, Path, Query};
 use crate::limits::{TAIL_BYTES, TAIL_CHECKS, TAIL_RECORDS, TICK};
 use crate::record::RecordView;
 use crate::scan::{RecordOrder, Scan, Search, Spans};
+use crate::slots::Slot;
 
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct TailQuery {
@@ -52,7 +52,7 @@ struct Tail {
     search: Search,
     seen: Spans,
     due: Instant,
-    _slot: OwnedSemaphorePermit,
+    _slot: Slot,
 }
 
 pub(super) async fn get(
@@ -61,7 +61,7 @@ pub(super) async fn get(
     Path(topic): Path<String>,
     Query(query): Query<TailQuery>,
 ) -> Result<Lines<TailUpdate>, ApiError> {
-    let slot = budget.admit_tail()?;
+    let slot = budget.tails.take(console.rights())?;
     let source = budget
         .source(&console, &topic, query.part, query.uncommitted)
         .await?;

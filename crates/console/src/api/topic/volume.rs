@@ -37,7 +37,7 @@ pub(super) async fn get(
     Path(topic): Path<String>,
     Query(query): Query<VolumeQuery>,
 ) -> Result<Json<TopicVolume>, ApiError> {
-    let _slot = budget.admit_scan()?;
+    let _slot = budget.scans.take(console.rights())?;
     let source = budget.source(&console, &topic, query.part, true).await?;
     let mut rest = source.spans().await?;
     let to_ms = parse_time(query.to.as_deref())?
