@@ -91,6 +91,10 @@ fn settings_that_contradict_it_are_refused() {
         server.args(["--secure", option]);
         fails(server, 2, &[words]);
     };
+    check(
+        "--connect-topics=native",
+        "--connect-topics mainstem.native",
+    );
     check("--insecure", "cannot be used with");
     check("-olisteners=PLAINTEXT://127.0.0.1:0", "must use SASL_SSL");
     check(

@@ -37,6 +37,8 @@ pub(super) fn expand(options: &mut ServerOptions) -> Result<(), Failure> {
             "to use your certificate, leave out --secure; see docs/security.md",
         ));
     }
+    #[cfg(feature = "products")]
+    check_connect_topics(&options.services.connect_topics)?;
     let others = properties.given("super.users").unwrap_or_default();
     let super_users = format!("User:{ADMIN};{others}");
     options.options.extend([
@@ -52,6 +54,19 @@ pub(super) fn expand(options: &mut ServerOptions) -> Result<(), Failure> {
         format!("super.users={}", super_users.trim_end_matches(';')),
     ]);
     open_http(options)
+}
+
+/// The roles deny Connect's topics by name. Under another name, a viewer could read their passwords, and an operator could run a connector as the
+/// node.
+#[cfg(feature = "products")]
+fn check_connect_topics(prefix: &str) -> Result<(), Failure> {
+    if prefix == "connect" || prefix.starts_with("mainstem.") {
+        return Ok(());
+    }
+    Err(Failure::usage(
+        format!("viewers and operators could reach the passwords in topic {prefix}-configs"),
+        format!("choose a prefix that the roles protect: --connect-topics mainstem.{prefix}"),
+    ))
 }
 
 /// Without ACLs, everybody could read the records and change the users of a directory that was secured.
