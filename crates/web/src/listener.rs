@@ -49,7 +49,6 @@ pub struct TimedConnection {
     deadline: Pin<Box<Sleep>>,
     connection: Connection,
     _permit: OwnedSemaphorePermit,
-    _share: Option<Share>,
 }
 
 /// What a connection shares with its requests.
@@ -60,12 +59,21 @@ pub(crate) struct Connection {
     server: SocketAddr,
     pub(crate) is_encrypted: Arc<AtomicBool>,
     is_working: Arc<AtomicBool>,
+    /// `None` without logins, and for this machine.
+    share: Option<Arc<Share>>,
 }
 
 impl Connection {
     /// Suspends the deadline until the server starts to write its response.
     pub(crate) fn work(&self) {
         self.is_working.store(true, Ordering::Relaxed);
+    }
+
+    /// Protects the connection from eviction.
+    pub(crate) fn note_login(&self) {
+        if let Some(share) = &self.share {
+            share.note_login();
+        }
     }
 
     pub(crate) fn peer(&self) -> Peer {
@@ -85,6 +93,7 @@ impl Connection {
             server,
             is_encrypted: Arc::default(),
             is_working: Arc::default(),
+            share: None,
         }
     }
 }
@@ -122,14 +131,13 @@ impl LimitedListener {
     }
 
     /// `None` if the peer has used up its share of the connections.
-    fn wrap(&self, stream: TcpStream, permit: OwnedSemaphorePermit) -> Option<TimedConnection> {
+    fn wrap(&mut self, stream: TcpStream, permit: OwnedSemaphorePermit) -> Option<TimedConnection> {
         let (client, server) = (stream.peer_addr().ok()?, stream.local_addr().ok()?);
-        let connection = Connection::new(self.gate.clone(), client, server);
+        let mut connection = Connection::new(self.gate.clone(), client, server);
         let peer = connection.peer();
-        let share = match self.gate.has_logins() && !peer.is_local {
-            true => Some(self.shares.take(peer.address)?),
-            false => None,
-        };
+        if self.gate.has_logins() && !peer.is_local {
+            connection.share = Some(self.shares.take(peer.address)?);
+        }
         // The parts of a stream must not wait for each other. Without this, they are only later.
         let _ = stream.set_nodelay(true);
         Some(TimedConnection {
@@ -142,7 +150,6 @@ impl LimitedListener {
             deadline: Box::pin(sleep(self.timeout)),
             connection,
             _permit: permit,
-            _share: share,
         })
     }
 }
@@ -179,6 +186,10 @@ impl axum::serve::Listener for LimitedListener {
 
 impl TimedConnection {
     fn check_deadline(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        let share = self.connection.share.as_ref();
+        if share.is_some_and(|share| share.is_evicted(cx.waker())) {
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
         if self.connection.is_working.load(Ordering::Relaxed) {
             return Ok(());
         }

@@ -91,6 +91,9 @@ pub async fn admit(request: Request, door: Door) -> Result<Request, ApiError> {
         }
     };
     let rights = visitor.rights();
+    if rights.is_some() {
+        connection.note_login();
+    }
     let bytes_max = match rights {
         Some(_) => door.body_bytes_max,
         None => door.body_bytes_max.min(ANONYMOUS_BODY_BYTES_MAX),
