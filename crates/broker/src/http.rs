@@ -3,7 +3,8 @@
 //! Healthy means that the process responds. Ready means that the node serves Kafka. [`LimitedListener`] limits how many connections there are and how
 //! slow they may be.
 //!
-//! With logins, `/metrics` needs DESCRIBE on the cluster. The health checks never need a login.
+//! With logins, `/metrics` needs DESCRIBE on the cluster. On loopback it needs a local `Host`, so that no web page can read it.
+//! The health checks need neither.
 
 mod kafka_names;
 mod lag;
@@ -42,11 +43,12 @@ pub(crate) async fn serve(
     more: Pages,
     gate: Gate,
 ) -> std::io::Result<()> {
-    let has_logins = gate.has_logins();
+    // Without logins, an address for other machines has names that the node doesn't know.
+    let is_guarded = gate.has_logins() || listener.local_addr()?.ip().is_loopback();
     let metrics = move |Query(scope), request: Request| {
         let page = page.clone();
         async move {
-            let rights = match has_logins {
+            let rights = match is_guarded {
                 true => admit_scraper(request).await?,
                 false => Rights::UNRESTRICTED,
             };

@@ -35,7 +35,7 @@ async fn other_sites_are_refused() {
             ("sec-fetch-site", "cross-site"),
             200,
         ),
-        (Method::GET, "/metrics", ("host", "node.example"), 200),
+        (Method::GET, "/healthz", ("host", "node.example"), 200),
         (Method::POST, "/api/sql", ("x-mainstem", "1"), 200),
         (Method::POST, "/api/sql", ("x-other", "1"), 403),
         (Method::POST, "//api/sql", ("x-other", "1"), 403),
@@ -97,5 +97,15 @@ async fn looking_around_creates_nothing() {
                 "{path} created a topic"
             );
         }
+    }
+}
+
+#[tokio::test]
+async fn a_page_with_a_rebound_name_gets_no_metrics() {
+    let site = Site::start().await;
+    for (host, status) in [("localhost", 200), ("evil.example", 403)] {
+        let request = site.http.get(format!("{}/metrics", site.url));
+        let response = request.header("host", host).send().await.unwrap();
+        assert_eq!(response.status(), status, "{host}");
     }
 }

@@ -1,10 +1,12 @@
 //! `mainstem console`: the console and its alerts for Apache Kafka, or for a node on another machine.
 
+use axum::extract::Request;
 use axum::routing::get;
+use mainstem_access::Surface;
 use mainstem_broker::MetricsText;
 use mainstem_broker::limits::{HTTP_CONNECTIONS_MAX, HTTP_TIMEOUT};
 use mainstem_monitor::{Monitor, MonitorOptions};
-use mainstem_web::{Endpoint, LimitedListener};
+use mainstem_web::{ApiError, Door, Endpoint, LimitedListener};
 
 use super::monitoring::{self, Monitoring};
 use crate::cli::{ConsoleOptions, Global, LogFormat};
@@ -58,9 +60,10 @@ pub(crate) async fn run(global: &Global, options: ConsoleOptions) -> Result<(), 
     };
     let monitoring = Monitoring::start(watched, shown, Some(requests))?;
     let monitor = monitoring.monitor.clone();
-    let router = router
-        .route("/healthz", get("ok\n"))
-        .route("/metrics", get(async move || metrics(&monitor)));
+    let router = router.route("/healthz", get("ok\n")).route(
+        "/metrics",
+        get(async move |request| metrics(request, &monitor).await),
+    );
     say(global, &format!("console    {url}"));
     say(
         global,
@@ -73,8 +76,9 @@ pub(crate) async fn run(global: &Global, options: ConsoleOptions) -> Result<(), 
     )
 }
 
-fn metrics(monitor: &Monitor) -> String {
+async fn metrics(request: Request, monitor: &Monitor) -> Result<String, ApiError> {
+    mainstem_web::admit(request, Door::private(Surface::Console, 0)).await?;
     let mut text = MetricsText::default();
     monitoring::write_metrics(&mut text, monitor);
-    text.finish()
+    Ok(text.finish())
 }

@@ -53,7 +53,7 @@ fn rows_come_as_lines_of_json() {
             r#"{"id":2,"d":10}"#
         ]
     );
-    let metrics = send(&node, "GET /metrics HTTP/1.0\r\n\r\n");
+    let metrics = send(&node, "GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n");
     assert!(
         metrics.contains("mainstem_job_up{job=\"v\"} 1\n"),
         "{metrics}"

@@ -312,7 +312,7 @@ fn metric(node: &Node, name: &str) -> u64 {
     let address = line.unwrap().split("http://").nth(1).unwrap();
     let address = address.split(['/', ' ']).next().unwrap();
     let mut stream = TcpStream::connect(address).unwrap();
-    let request = "GET /metrics HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n";
+    let request = "GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     stream.write_all(request.as_bytes()).unwrap();
     let mut page = String::new();
     stream.read_to_string(&mut page).unwrap();

@@ -179,7 +179,7 @@ impl Node {
             return Ok(None);
         }
         let mut stream = TcpStream::connect(self.system.http()?)?;
-        stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: bench\r\n\r\n")?;
+        stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
         let mut page = String::new();
         stream.read_to_string(&mut page)?;
         let count = page
