@@ -54,8 +54,8 @@ def dial(port, source=ATTACKER):
 
 
 class Client:
-    def __init__(self, port, source=ATTACKER):
-        self.socket = TLS.wrap_socket(dial(port, source))
+    def __init__(self, port, source=ATTACKER, has_tls=True):
+        self.socket = TLS.wrap_socket(dial(port, source)) if has_tls else dial(port, source)
 
     def read(self, count):
         data = b""
@@ -117,17 +117,16 @@ def huge_hello():
     return b"".join(b"\x16\x03\x01" + struct.pack(">H", len(part)) + part for part in parts)
 
 
-def wrong_proof(port):
-    client = Client(port)
+def wrong_proof(port, has_tls=True):
+    client = Client(port, has_tls=has_tls)
     nonce = client.challenge(os.urandom(8).hex().encode())[2][b"r"]
     last = b"c=biws,r=%s,p=%s" % (nonce, base64.b64encode(bytes(64)))
     return sent(client.socket, request(SASL_AUTHENTICATE, 0, sized(last)))
 
 
-def wrong_password(port):
-    client = Client(port)
-    client.choose(b"PLAIN")
-    return sent(client.socket, request(SASL_AUTHENTICATE, 0, sized(b"\0admin\0guess")))
+def wrong_password(port, has_tls=True):
+    choice = request(SASL_HANDSHAKE, 1, b"\0\x05PLAIN")
+    return sent(Client(port, has_tls=has_tls).socket, choice + request(SASL_AUTHENTICATE, 0, sized(b"\0admin\0guess")))
 
 
 def huge_token(port):
@@ -151,6 +150,9 @@ ATTACKS = {
     "decode-bomb": lambda port: sent(Client(port).socket, request(API_VERSIONS, 3, next(BOMBS))),
     "wrong-proof": wrong_proof,
     "wrong-password": wrong_password,
+    # Handshakes limit the rate of the two above. These go to a second listener.
+    "wrong-proof-without-tls": lambda port: wrong_proof(port, False),
+    "wrong-password-without-tls": lambda port: wrong_password(port, False),
 }
 
 
@@ -172,9 +174,10 @@ def allow_descriptors(count):
 
 @contextmanager
 def secured_node(directory):
-    with socket.create_server(("127.0.0.1", 0)) as held:
-        port = held.getsockname()[1]
-    command = [sys.argv[1], "server", "--secure", "--data-dir", directory, "--listen", f"127.0.0.1:{port}"]
+    with socket.create_server(("127.0.0.1", 0)) as first, socket.create_server(("127.0.0.1", 0)) as second:
+        port, port_without_tls = first.getsockname()[1], second.getsockname()[1]
+    command = [sys.argv[1], "server", "--secure", "--data-dir", directory]
+    command += ["-o", f"listeners=SASL_SSL://127.0.0.1:{port},SASL_PLAINTEXT://127.0.0.1:{port_without_tls}"]
     command += ["-o", "sasl.enabled.mechanisms=SCRAM-SHA-512,PLAIN"]
     command += [word for service in ["--http", "--registry", "--connect"] for word in [service, "127.0.0.1:0"]]
     log = Path(f"{directory}.log")
@@ -185,7 +188,7 @@ def secured_node(directory):
             assert node.poll() is None, log.read_text()
             time.sleep(0.1)
         password = re.search(b"sasl.password=(.*)", Path(directory, "admin.librdkafka.properties").read_bytes())[1]
-        yield node, port, password
+        yield node, port, port_without_tls, password
         assert node.poll() is None and "panicked" not in log.read_text(), log.read_text()
         assert password not in log.read_bytes(), "the log has the password"
     finally:
@@ -216,12 +219,13 @@ def observe(node, port, password, client, is_done):
 
 
 def withstand(name):
-    with secured_node(name) as (node, port, password):
+    with secured_node(name) as (node, port, port_without_tls, password):
         client = Client(port, "127.0.0.1")
         client.log_in(password)
         before = observe(node, port, password, client, lambda rounds: rounds == 20)
         attempts, began = multiprocessing.RawValue("q"), time.monotonic()
-        attacker = multiprocessing.get_context("fork").Process(target=flood, args=(name, port, attempts))
+        target = port_without_tls if name.endswith("without-tls") else port
+        attacker = multiprocessing.get_context("fork").Process(target=flood, args=(name, target, attempts))
         attacker.start()
 
         def is_done(rounds):
@@ -246,7 +250,7 @@ def is_refused(attempt):
 
 
 def try_to_get_in():
-    with secured_node("tricks") as (_, port, password):
+    with secured_node("tricks") as (_, port, _, password):
         first, last = Client(port).log_in(password)
 
         def replay():
