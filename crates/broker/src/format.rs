@@ -12,7 +12,7 @@ use mainstem_storage::disk::Disk;
 use mainstem_storage::log_dir::{self, MetaProperties, read_meta, write_meta};
 
 use crate::clock::random_uuid;
-use crate::controller::write_first_snapshot;
+use crate::controller::{ImportedSecurity, write_first_snapshot};
 use crate::log_dirs::{DataDirError, METADATA_DIR, keep_names, missing_above};
 
 /// What a directory is formatted for.
@@ -23,7 +23,9 @@ pub struct NewNode {
     pub cluster_id: Option<String>,
     /// Feature levels of the new cluster, if they differ from the default ones.
     pub levels: BTreeMap<String, i16>,
-    /// The first users of the new cluster.
+    /// What the new cluster takes from another one.
+    pub imported: Option<ImportedSecurity>,
+    /// The first users of the new cluster. They replace imported credentials.
     pub users: Vec<ScramUser>,
 }
 
@@ -92,6 +94,9 @@ pub fn format(
     };
     disk.create_dir(&metadata).map_err(disk_error)?;
     let mut records = first_levels(&node.levels);
+    if let Some(imported) = &node.imported {
+        records.extend_from_slice(imported.records());
+    }
     let users = node.users.iter();
     records.extend(users.map(|user| credential_record(&user.name, &user.credential)));
     write_first_snapshot(disk, &metadata, &records).map_err(|error| disk_error(error.into_io()))?;

@@ -50,6 +50,7 @@ pub use config::{
     STANDARD_AUTHORIZER, SecurityProtocol, java_properties,
 };
 pub use contract::{Breach, CatchUp, ContractChecker, RecordCheck};
+pub use controller::{ImportError, ImportedSecurity};
 pub use format::{FormatError, NewNode, format, random_id};
 pub use handlers::{ApiRange, api_ranges, not_served};
 pub use lifecycle::{RunningNode, StartError, StartReport, start};

@@ -95,6 +95,8 @@ pub const SYNC_THREADS: usize = 8;
 pub const CONTROLLER_MAILBOX: usize = 1_024;
 /// The maximum size of a metadata snapshot.
 pub const SNAPSHOT_BYTES_MAX: u64 = 1 << 30;
+/// The maximum size of a file in another cluster's metadata log. No segment of Apache Kafka is larger.
+pub const IMPORTED_FILE_BYTES_MAX: u64 = 1 << 31;
 /// Requests that may wait for one group shard.
 pub const SHARD_MAILBOX: usize = 1_024;
 /// Waits for a commit in one partition before those of disconnected clients are removed.

@@ -407,6 +407,7 @@ pub(crate) enum StorageCommand {
     #[command(before_help = "Examples:
   mainstem storage format --data-dir /var/lib/mainstem
   mainstem storage format --config server.properties --ignore-formatted
+  mainstem storage format --data-dir /var/lib/mainstem --security-from /var/lib/kafka
   mainstem storage format --data-dir /srv/mainstem -o node.id=2")]
     Format {
         #[command(flatten)]
@@ -427,6 +428,10 @@ pub(crate) enum StorageCommand {
         /// passwords out of the process list.
         #[arg(long, short = 'S', value_name = "USER")]
         add_scram: Vec<String>,
+        /// Take the SCRAM users, ACLs and quotas of another cluster. DIR is the __cluster_metadata-0 folder of any of its nodes, or the log
+        /// directory that holds it. It is only read.
+        #[arg(long, value_name = "DIR")]
+        security_from: Option<PathBuf>,
         /// Accepted for scripts: every node is its own quorum so far.
         #[arg(long, short = 's')]
         standalone: bool,

@@ -13,6 +13,7 @@
 //! - Any other failure to append or sync ends the role: metadata can't change until the node restarts.
 
 mod applying;
+mod import;
 mod metadata_log;
 mod replay;
 mod snapshots;
@@ -30,6 +31,7 @@ use mainstem_protocol::{ErrorCode, Uuid};
 use tokio::sync::oneshot;
 
 pub(crate) use applying::Applier;
+pub use import::{ImportError, ImportedSecurity};
 pub(crate) use metadata_log::{MetadataLog, MetadataLogError, write_first_snapshot};
 pub(crate) use upkeep::SnapshotLimits;
 

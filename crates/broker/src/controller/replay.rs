@@ -66,7 +66,7 @@ impl Replayed {
     }
 
     /// Applies one batch of the log or of a snapshot. Skips metadata records before offset `from`.
-    fn batch(
+    pub(super) fn batch(
         &mut self,
         header: &BatchHeader,
         batch: &Bytes,
@@ -113,7 +113,7 @@ impl Replayed {
         Ok(())
     }
 
-    fn snapshot(
+    pub(super) fn snapshot(
         &mut self,
         path: &Path,
         id: SnapshotId,

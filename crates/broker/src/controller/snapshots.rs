@@ -54,7 +54,7 @@ impl SnapshotId {
         format!("{:020}-{:010}{EXTENSION}", self.end, self.epoch)
     }
 
-    fn parse(name: &str) -> Option<Self> {
+    pub(super) fn parse(name: &str) -> Option<Self> {
         let (end, epoch) = name.strip_suffix(EXTENSION)?.split_once('-')?;
         let id = Self {
             end: end.parse().ok()?,

@@ -52,6 +52,7 @@ mod sample;
 #[path = "../../../protocol/tests/it/samples/mod.rs"]
 mod samples;
 mod sasl;
+mod security_import;
 mod serving;
 mod slow_work;
 mod snapshots;

@@ -1,11 +1,12 @@
 //! `mainstem storage …`: inspects and formats data directories without a node.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use mainstem_broker::disk::RealDisk;
 use mainstem_broker::{
-    FormatError, LogDirError, METADATA_VERSION, MetaProperties, NewNode, format, random_id,
-    read_meta,
+    FormatError, ImportError, ImportedSecurity, LogDirError, METADATA_VERSION, MetaProperties,
+    NewNode, format, random_id, read_meta,
 };
 use mainstem_security::sasl::ScramUser;
 use serde_json::json;
@@ -13,7 +14,7 @@ use serde_json::json;
 use super::server::{data_dir, read_properties};
 use crate::cli::{Global, PlaceOptions, StorageCommand};
 use crate::failure::Failure;
-use crate::output::{Column, print, rows, say, warn};
+use crate::output::{Column, counted, print, rows, say, warn};
 
 /// The release of Apache Kafka whose metadata format a new cluster uses, and the names of its last level.
 const RELEASE: &str = "4.4";
@@ -33,6 +34,7 @@ pub(crate) fn run(global: &Global, command: StorageCommand) -> Result<(), Failur
             release_version,
             feature,
             add_scram,
+            security_from,
             standalone: _,
         } => {
             check_release(release_version.as_deref())?;
@@ -41,13 +43,14 @@ pub(crate) fn run(global: &Global, command: StorageCommand) -> Result<(), Failur
                 cluster_id,
                 levels: levels(&feature)?,
                 users: users(&add_scram)?,
+                imported: security_from.as_deref().map(import).transpose()?,
             };
             make(global, &place, node, ignore_formatted)
         }
     }
 }
 
-fn show(global: &Global, dir: &std::path::Path, meta: &MetaProperties) -> Result<(), Failure> {
+fn show(global: &Global, dir: &Path, meta: &MetaProperties) -> Result<(), Failure> {
     let columns = [
         Column("DIRECTORY", "directory", false),
         Column("CLUSTER", "cluster_id", false),
@@ -116,7 +119,42 @@ fn make(
         "was already formatted; nothing was changed"
     };
     say(global, &format!("{} {done}", dir.display()));
+    if let Some(imported) = node.imported.filter(|_| is_new) {
+        say(global, &summary(&imported));
+    }
     show(global, &dir, &meta)
+}
+
+/// Reads the directory of `--security-from`.
+fn import(dir: &Path) -> Result<ImportedSecurity, Failure> {
+    let imported = ImportedSecurity::read(dir).map_err(|error| {
+        let hint = match error {
+            ImportError::Unreadable { .. } => "check the path and its permissions: --security-from DIR",
+            ImportError::NoMetadata { .. } => {
+                "give the __cluster_metadata-0 folder of a KRaft node; it is in metadata.log.dir, or in the first of log.dirs"
+            }
+            ImportError::Damaged { .. } => "copy the whole folder again, or use that of another node",
+        };
+        Failure::with_hint(error.to_string(), hint)
+    })?;
+    if imported.torn_bytes > 0 {
+        warn(&format!(
+            "the metadata log in {} ends with an incomplete batch of {} bytes, which was skipped",
+            dir.display(),
+            imported.torn_bytes
+        ));
+    }
+    Ok(imported)
+}
+
+fn summary(imported: &ImportedSecurity) -> String {
+    let count = |number, what| counted(i64::try_from(number).unwrap_or(i64::MAX), what);
+    format!(
+        "imported {}, {} and {}",
+        count(imported.credentials, "SCRAM credential"),
+        count(imported.acls, "ACL"),
+        count(imported.quotas, "quota")
+    )
 }
 
 fn supported_levels() -> String {

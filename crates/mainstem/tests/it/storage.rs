@@ -139,6 +139,33 @@ fn users_come_from_a_windows_file_and_a_dump_hides_their_keys() {
 }
 
 #[test]
+fn security_comes_from_the_directory_of_a_running_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let (old, new) = (dir.path().join("old"), dir.path().join("new"));
+    let import = format!("format -g --security-from {}", old.display());
+    let assert_refused = |what: &str| {
+        let done = storage(&new, &import);
+        assert!(done.code == Some(1) && done.err.contains(what), "{done:?}");
+        assert!(!new.exists());
+    };
+    assert_refused("check the path");
+    storage(&old, "format -S SCRAM-SHA-256=[name=ada,password=pw]");
+    assert_refused("no metadata log of a cluster that has run");
+    let _running = Node::start(&old);
+    let done = storage(&new, &import);
+    let counts = "imported 1 SCRAM credential, 0 ACLs and 0 quotas";
+    assert!(
+        done.code == Some(0) && done.err.contains(counts),
+        "{done:?}"
+    );
+    let again = storage(&new, &import);
+    assert!(
+        again.code == Some(0) && !again.err.contains("imported"),
+        "{again:?}"
+    );
+}
+
+#[test]
 fn a_new_cluster_has_the_feature_levels_it_was_formatted_with() {
     for (options, level) in [
         ("", 2),

@@ -1,6 +1,7 @@
 //! `cargo xtask interop logins`: other projects' clients log in over SASL_SSL, as users that `kafka-configs` has created.
 //!
-//! After the run on Apache Kafka, Mainstem takes over its directory and its properties, and the same users log in again.
+//! After the run on Apache Kafka, Mainstem takes over its directory and its properties, and the same users log in again. Then they log in to a
+//! new node that was formatted with `--security-from`.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -9,7 +10,7 @@ use anyhow::{Result, ensure};
 
 use super::deadline::Deadline;
 use super::programs::{Program, class_path, go, java, must, node, python, python_with, tool};
-use super::systems::{Profile, Settings, System, TempDir, Which};
+use super::systems::{Profile, Settings, System, TempDir, Which, binary};
 
 const PLAIN: &str = "PLAIN";
 const SHA_256: &str = "SCRAM-SHA-256";
@@ -49,9 +50,24 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
     create_users(&system, dir.path())?;
     log_in_with_all(&system, dir.path())?;
     if which == Which::Kafka {
+        let rules = create_rules(&system, dir.path())?;
+        let (data, new) = (dir.path().join("data"), dir.path().join("new"));
+        let mut format = Command::new(binary(profile)?);
+        format.args(["storage", "format", "--data-dir"]).arg(&new);
+        output(format.arg("--security-from").arg(&data))?;
+
         println!("  Mainstem takes over the directory");
         system.terminate()?;
         system.exchange()?;
+        log_in_with_all(&system, dir.path())?;
+
+        println!("  A new node has the users, ACLs and quotas");
+        system.kill()?;
+        std::fs::remove_dir_all(&data)?;
+        std::fs::rename(&new, &data)?;
+        system.restart()?;
+        let imported = list_rules(&system, dir.path())?;
+        ensure!(imported == rules, "{imported:?} instead of {rules:?}");
         log_in_with_all(&system, dir.path())?;
     }
     system.stop()
@@ -87,6 +103,9 @@ fn secure(dir: &Path) -> Result<Vec<(String, String)>> {
         listener.name.plaintext.scram-sha-256.sasl.jaas.config={SCRAM_MODULE};
         listener.name.plaintext.scram-sha-512.sasl.jaas.config={SCRAM_MODULE};
         listener.name.plaintext.scram-sha-512.connections.max.reauth.ms=4000
+        authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+        allow.everyone.if.no.acl.found=true
+        super.users=User:admin;User:ANONYMOUS
         ssl.keystore.type=PEM
         ssl.keystore.location={}
         ssl.truststore.type=PEM
@@ -102,18 +121,43 @@ fn secure(dir: &Path) -> Result<Vec<(String, String)>> {
         .collect())
 }
 
+/// Runs one of Apache Kafka's tools as `admin`.
+fn administer(system: &System, dir: &Path, class: &str, arguments: &str) -> Result<String> {
+    let mut command = tool(class, "--bootstrap-server")?;
+    command
+        .arg(system.bootstrap())
+        .arg("--command-config")
+        .arg(dir.join("client.properties"));
+    output(command.args(arguments.split(' ')))
+}
+
+/// Creates ACLs and a quota. Returns [`list_rules`].
+fn create_rules(system: &System, dir: &Path) -> Result<Vec<String>> {
+    let quota = "--alter --user alice --add-config producer_byte_rate=1000000";
+    administer(system, dir, "ConfigCommand", quota)?;
+    let acls = "--add --allow-principal User:alice --deny-principal User:eve --operation Read --topic orders- --resource-pattern-type prefixed";
+    administer(system, dir, "AclCommand", acls)?;
+    let rules = list_rules(system, dir)?;
+    let expected = ["ALLOW", "DENY", "producer_byte_rate"];
+    let is_listed = |part: &&str| rules.iter().any(|line| line.contains(part));
+    ensure!(expected.iter().all(is_listed), "the tools listed {rules:?}");
+    Ok(rules)
+}
+
+/// The ACLs and alice's settings, as the sorted lines of the tools.
+fn list_rules(system: &System, dir: &Path) -> Result<Vec<String>> {
+    let acls = administer(system, dir, "AclCommand", "--list")?;
+    let of_alice = administer(system, dir, "ConfigCommand", "--describe --user alice")?;
+    let lines = acls.lines().chain(of_alice.lines());
+    let mut lines: Vec<_> = lines.map(|line| line.trim().to_owned()).collect();
+    lines.sort();
+    Ok(lines)
+}
+
 fn create_users(system: &System, dir: &Path) -> Result<()> {
     let configs = |arguments: &str| {
-        let mut command = tool("ConfigCommand", "--bootstrap-server")?;
-        command
-            .arg(system.bootstrap())
-            .arg("--command-config")
-            .arg(dir.join("client.properties"));
-        output(
-            command
-                .args(["--entity-type", "users"])
-                .args(arguments.split(' ')),
-        )
+        let arguments = format!("--entity-type users {arguments}");
+        administer(system, dir, "ConfigCommand", &arguments)
     };
     let sha_256 = ["alice", ODD_NAME, "jörg", "deleted"].map(|user| (user, SHA_256, 4_096));
     for (user, mechanism, iterations) in sha_256.into_iter().chain([("alice", SHA_512, 8_192)]) {
