@@ -74,7 +74,7 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
 }
 
 /// Makes a certificate and the tools' settings. Returns the node's properties.
-fn secure(dir: &Path) -> Result<Vec<(String, String)>> {
+pub fn secure(dir: &Path) -> Result<Vec<(String, String)>> {
     let request = "req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out ca.pem -subj /CN=node \
         -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
     let mut openssl = Command::new("openssl");
@@ -154,7 +154,8 @@ fn list_rules(system: &System, dir: &Path) -> Result<Vec<String>> {
     Ok(lines)
 }
 
-fn create_users(system: &System, dir: &Path) -> Result<()> {
+/// The user `alice` gets the password `secret`, with both SCRAM mechanisms.
+pub fn create_users(system: &System, dir: &Path) -> Result<()> {
     let configs = |arguments: &str| {
         let arguments = format!("--entity-type users {arguments}");
         administer(system, dir, "ConfigCommand", &arguments)

@@ -14,7 +14,7 @@ mod duckdb;
 mod dump;
 pub mod flink;
 mod kills;
-mod logins;
+pub mod logins;
 mod permissions;
 mod postgres;
 mod programs;

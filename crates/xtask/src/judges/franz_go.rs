@@ -26,6 +26,11 @@ pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
         .env("KGO_TEST_RECORDS", "50000")
         // Also test transactions that begin while the last one is still ending.
         .env("KGO_TEST_UNSAFE", "1");
+    if let Some(ca) = &node.ca {
+        tests
+            .env("KGO_TEST_TLS", format!("ca:{}", ca.display()))
+            .env("KGO_TEST_SCRAM", "alice:secret");
+    }
     let output = place.output(&mut tests, SUITE, "tests")?;
     node.stop()?;
     Ok(passed(&output))

@@ -34,10 +34,15 @@ pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
     let node = place.node()?;
     let config = place.logs.join("test.conf");
     let bootstrap = node.bootstrap();
+    // With this mechanism, a session lasts only seconds, so every test also re-authenticates.
+    let login = node.ca.as_ref().map_or_else(String::new, |ca| {
+        let ca = ca.display();
+        format!("security.protocol=SASL_SSL\nssl.ca.location={ca}\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=alice\nsasl.password=secret\n")
+    });
     std::fs::write(
         &config,
         format!(
-            "bootstrap.servers={bootstrap}\ntest.timeout.multiplier=3\ntest.topic.random=true\n"
+            "bootstrap.servers={bootstrap}\ntest.timeout.multiplier=3\ntest.topic.random=true\n{login}"
         ),
     )?;
     let run = |number: &str| -> Result<Cases> {

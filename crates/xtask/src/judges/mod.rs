@@ -74,7 +74,14 @@ fn judge(suite: Suite, options: &Options) -> Result<usize> {
         options.against
     );
     let logs = cache_dir()?.join("judges/logs").join(suite.name());
-    let place = |attempt: &str| Place::new(options.against, options.profile, logs.join(attempt));
+    let place = |attempt: &str| {
+        Place::new(
+            options.against,
+            options.profile,
+            suite.is_secured(),
+            logs.join(attempt),
+        )
+    };
     let mut passed = suite.run(&place("first")?, &cases)?;
     let failed = table.failures(&passed);
     if !failed.is_empty() {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-use crate::interop::{AUTHORIZER, Deadline, Profile, Settings, System, TempDir, Which};
+use crate::interop::{AUTHORIZER, Deadline, Profile, Settings, System, TempDir, Which, logins};
 
 /// Settings that the suites of clients expect from a test cluster.
 const PROPERTIES: &[(&str, &str)] = &[
@@ -20,6 +20,8 @@ const PROPERTIES: &[(&str, &str)] = &[
 pub struct Place {
     pub which: Which,
     pub profile: Profile,
+    /// Nodes demand TLS and a login.
+    pub is_secured: bool,
     /// A folder for logs. It starts empty.
     pub logs: PathBuf,
 }
@@ -31,6 +33,8 @@ pub struct Node {
     system: System,
     _dir: TempDir,
     log: PathBuf,
+    /// The certificate of a node with SASL_SSL. Clients log in to it as `alice`, with the password `secret`.
+    pub ca: Option<PathBuf>,
 }
 
 impl Node {
@@ -46,7 +50,7 @@ impl Node {
 }
 
 impl Place {
-    pub fn new(which: Which, profile: Profile, logs: PathBuf) -> Result<Self> {
+    pub fn new(which: Which, profile: Profile, is_secured: bool, logs: PathBuf) -> Result<Self> {
         if logs.exists() {
             std::fs::remove_dir_all(&logs)?;
         }
@@ -54,6 +58,7 @@ impl Place {
         Ok(Self {
             which,
             profile,
+            is_secured,
             logs,
         })
     }
@@ -62,16 +67,25 @@ impl Place {
     pub fn node(&self) -> Result<Node> {
         let dir = TempDir::new("judges")?;
         let properties = PROPERTIES.iter().chain(&AUTHORIZER);
+        let properties = properties.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+        let mut properties: Vec<_> = properties.collect();
+        if self.is_secured {
+            properties.extend(logins::secure(dir.path())?);
+        }
         let settings = Settings {
-            properties: properties
-                .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
-                .collect(),
+            properties,
+            exchangeable: self.is_secured,
             // The list of voters in the properties would contain another node id.
             logged_voters: true,
             ..Settings::of(self.profile)
         };
+        let system = System::start(self.which, dir.path().to_owned(), settings)?;
+        if self.is_secured {
+            logins::create_users(&system, dir.path())?;
+        }
         Ok(Node {
-            system: System::start(self.which, dir.path().to_owned(), settings)?,
+            system,
+            ca: self.is_secured.then(|| dir.path().join("ca.pem")),
             _dir: dir,
             log: self.logs.join("node.log"),
         })

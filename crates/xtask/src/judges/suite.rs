@@ -15,8 +15,12 @@ pub enum Suite {
     KafkaPython,
     /// Tests of franz-go.
     FranzGo,
+    /// The same over SASL_SSL.
+    FranzGoSecured,
     /// Tests of librdkafka.
     Librdkafka,
+    /// Some of them over SASL_SSL, and those about logins.
+    LibrdkafkaSecured,
     /// Apache Kafka's cluster tests.
     ApacheCluster,
     /// Integration tests of Kafka Streams.
@@ -30,19 +34,26 @@ impl Suite {
         match self {
             Self::KafkaPython => "kafka-python",
             Self::FranzGo => "franz-go",
+            Self::FranzGoSecured => "franz-go-secured",
             Self::Librdkafka => "librdkafka",
+            Self::LibrdkafkaSecured => "librdkafka-secured",
             Self::ApacheCluster => "apache-cluster",
             Self::ApacheStreams => "apache-streams",
             Self::ApachePrograms => "apache-programs",
         }
     }
 
+    pub fn is_secured(self) -> bool {
+        matches!(self, Self::FranzGoSecured | Self::LibrdkafkaSecured)
+    }
+
     /// The table of cases.
     pub fn table(self) -> PathBuf {
         let file = match self {
             Self::KafkaPython => "clients/kafka-python.tsv",
-            Self::FranzGo => "clients/franz-go.tsv",
+            Self::FranzGo | Self::FranzGoSecured => "clients/franz-go.tsv",
             Self::Librdkafka => "clients/librdkafka.tsv",
+            Self::LibrdkafkaSecured => "clients/librdkafka-secured.tsv",
             Self::ApacheCluster => "apache-cluster-tests/cases.tsv",
             Self::ApacheStreams => "apache-streams/tests.tsv",
             Self::ApachePrograms => "apache-streams/programs.tsv",
@@ -54,8 +65,8 @@ impl Suite {
     pub fn run(self, place: &Place, cases: &Cases) -> Result<Cases> {
         match self {
             Self::KafkaPython => kafka_python::run(place, cases),
-            Self::FranzGo => franz_go::run(place, cases),
-            Self::Librdkafka => librdkafka::run(place, cases),
+            Self::FranzGo | Self::FranzGoSecured => franz_go::run(place, cases),
+            Self::Librdkafka | Self::LibrdkafkaSecured => librdkafka::run(place, cases),
             Self::ApacheCluster => apache::cluster(place, cases),
             Self::ApacheStreams => apache::streams(place, cases),
             Self::ApachePrograms => apache::programs(place, cases),
