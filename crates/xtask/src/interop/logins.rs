@@ -102,7 +102,9 @@ pub fn secure(dir: &Path) -> Result<Vec<(String, String)>> {
         listener.name.plaintext.plain.sasl.jaas.config={admin} user_admin=\"listed\";
         listener.name.plaintext.scram-sha-256.sasl.jaas.config={SCRAM_MODULE};
         listener.name.plaintext.scram-sha-512.sasl.jaas.config={SCRAM_MODULE};
-        listener.name.plaintext.scram-sha-512.connections.max.reauth.ms=4000
+        connections.max.reauth.ms=4000
+        listener.name.plaintext.plain.connections.max.reauth.ms=0
+        listener.name.plaintext.scram-sha-256.connections.max.reauth.ms=0
         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
         allow.everyone.if.no.acl.found=true
         super.users=User:admin;User:ANONYMOUS

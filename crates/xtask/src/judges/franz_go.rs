@@ -28,6 +28,8 @@ pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
         .env("KGO_TEST_UNSAFE", "1");
     if let Some(ca) = &node.ca {
         tests
+            .env("KGO_SEEDS", node.address_of("SSL")?)
+            .env("KGO_TEST_SCRAM_SEEDS", node.address_of("SASL")?)
             .env("KGO_TEST_TLS", format!("ca:{}", ca.display()))
             .env("KGO_TEST_SCRAM", "alice:secret");
     }

@@ -20,7 +20,11 @@ const PARALLEL: usize = 4;
 /// Time limit for one test.
 const TEST: Duration = Duration::from_secs(900);
 /// Tests that create topics with three replicas. We have only one node.
-const REPLICATED: &[&str] = &["0098-consumer-txn.cpp", "0103-transactions.c"];
+const REPLICATED: &[&str] = &[
+    "0098-consumer-txn.cpp",
+    "0103-transactions.c",
+    "0142-reauthentication.c",
+];
 /// Apache Kafka's tools that the tests call.
 const TOOLS: &[(&str, &str)] = &[
     ("kafka-topics.sh", "org.apache.kafka.tools.TopicCommand"),
@@ -45,7 +49,9 @@ pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
             "bootstrap.servers={bootstrap}\ntest.timeout.multiplier=3\ntest.topic.random=true\n{login}"
         ),
     )?;
-    let run = |number: &str| -> Result<Cases> {
+    let run = |selected: &str| -> Result<Cases> {
+        let number = number(selected);
+        let subtest = selected.split_once('/').map(|(_, name)| format!("{name}:"));
         // A test that exceeds its time limit ends the whole program, so each has its own.
         let mut runner = Command::new("./test-runner");
         runner
@@ -58,17 +64,37 @@ pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
             .env("KAFKA_PATH", &tools)
             .env("LD_LIBRARY_PATH", "../src:../src-cpp:interceptor_test")
             .env_remove("CI");
-        Ok(passed(&place.output(&mut runner, TEST, number)?))
+        runner.envs(subtest.iter().map(|filter| ("SUBTESTS", filter)));
+        let output = place.output(&mut runner, TEST, &selected.replace('/', "-"))?;
+        let passed = passed(&output);
+        let Some(subtest) = subtest else {
+            return Ok(passed);
+        };
+        // A test also passes if the filter selects nothing.
+        let has_run = |line: &str| line.contains(&subtest) && line.contains(": PASS");
+        let has_passed = !passed.is_empty() && output.lines().any(has_run);
+        Ok(has_passed
+            .then(|| selected.to_owned())
+            .into_iter()
+            .collect())
     };
-    let passed = in_parallel(numbers(cases), run)?;
+    let passed = in_parallel(selections(cases), run)?;
     node.stop()?;
     Ok(passed)
 }
 
 /// The program selects tests by number: `0045` for `0045_subscribe_update`.
-fn numbers(cases: &Cases) -> BTreeSet<&str> {
-    let numbers = cases.iter().filter_map(|case| case.split('_').next());
-    numbers.collect()
+fn number(case: &str) -> &str {
+    case.split('_').next().unwrap_or(case)
+}
+
+/// What to run. A case with a subtest, such as `0142_reauthentication/do_test_consumer`, has a run of its own.
+fn selections(cases: &Cases) -> BTreeSet<&str> {
+    let selections = cases.iter().map(|case| match case.contains('/') {
+        true => case.as_str(),
+        false => number(case),
+    });
+    selections.collect()
 }
 
 fn in_parallel(
@@ -190,7 +216,7 @@ mod tests {
             ran.lock().unwrap().push(number.to_owned());
             Ok(Cases::from([format!("{number}_x")]))
         };
-        let passed = in_parallel(numbers(&cases), run).unwrap();
+        let passed = in_parallel(selections(&cases), run).unwrap();
         ran.lock().unwrap().sort();
         assert_eq!(*ran.lock().unwrap(), ["0045", "0050"]);
         assert_eq!(passed, Cases::from(["0045_x", "0050_x"].map(str::to_owned)));

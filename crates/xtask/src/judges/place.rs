@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-use crate::interop::{AUTHORIZER, Deadline, Profile, Settings, System, TempDir, Which, logins};
+use crate::interop::{
+    AUTHORIZER, Deadline, Profile, Settings, System, TempDir, Which, free_port, logins,
+};
 
 /// Settings that the suites of clients expect from a test cluster.
 const PROPERTIES: &[(&str, &str)] = &[
@@ -14,6 +16,22 @@ const PROPERTIES: &[(&str, &str)] = &[
     ("num.partitions", "4"),
     ("group.min.session.timeout.ms", "1000"),
     ("group.initial.rebalance.delay.ms", "0"),
+];
+
+/// A secured node has two more listeners, because the tests of franz-go use either TLS or SASL.
+const MORE_LISTENERS: &[(&str, &str)] = &[
+    (
+        "listener.security.protocol.map",
+        "PLAINTEXT:SASL_SSL,SSL:SSL,SASL:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+    ),
+    (
+        "listener.name.sasl.sasl.enabled.mechanisms",
+        "SCRAM-SHA-256",
+    ),
+    (
+        "listener.name.sasl.scram-sha-256.sasl.jaas.config",
+        "org.apache.kafka.common.security.scram.ScramLoginModule required;",
+    ),
 ];
 
 #[derive(Debug)]
@@ -42,6 +60,10 @@ impl Node {
         self.system.bootstrap()
     }
 
+    pub fn address_of(&self, listener: &str) -> Result<String> {
+        self.system.address_of(listener)
+    }
+
     /// Keeps the node's log and stops the node.
     pub fn stop(self) -> Result<()> {
         std::fs::write(&self.log, self.system.log()?)?;
@@ -67,12 +89,16 @@ impl Place {
     pub fn node(&self) -> Result<Node> {
         let dir = TempDir::new("judges")?;
         let properties = PROPERTIES.iter().chain(&AUTHORIZER);
-        let properties = properties.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-        let mut properties: Vec<_> = properties.collect();
+        let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
+        let mut properties: Vec<_> = properties.map(owned).collect();
+        let mut listeners = Vec::new();
         if self.is_secured {
             properties.extend(logins::secure(dir.path())?);
+            properties.extend(MORE_LISTENERS.iter().map(owned));
+            listeners = vec![("SSL", free_port()?), ("SASL", free_port()?)];
         }
         let settings = Settings {
+            listeners,
             properties,
             exchangeable: self.is_secured,
             // The list of voters in the properties would contain another node id.

@@ -15,7 +15,7 @@ pub enum Suite {
     KafkaPython,
     /// Tests of franz-go.
     FranzGo,
-    /// The same over SASL_SSL.
+    /// Some of them over TLS, and those about SCRAM.
     FranzGoSecured,
     /// Tests of librdkafka.
     Librdkafka,
@@ -51,7 +51,8 @@ impl Suite {
     pub fn table(self) -> PathBuf {
         let file = match self {
             Self::KafkaPython => "clients/kafka-python.tsv",
-            Self::FranzGo | Self::FranzGoSecured => "clients/franz-go.tsv",
+            Self::FranzGo => "clients/franz-go.tsv",
+            Self::FranzGoSecured => "clients/franz-go-secured.tsv",
             Self::Librdkafka => "clients/librdkafka.tsv",
             Self::LibrdkafkaSecured => "clients/librdkafka-secured.tsv",
             Self::ApacheCluster => "apache-cluster-tests/cases.tsv",
