@@ -104,11 +104,14 @@ pub(super) async fn serve(
         return;
     };
     let (stranger, eviction) = stranger.unzip();
-    let end = tokio::select! {
+    tokio::select! {
         biased;
-        Some(()) = async { eviction?.await.ok() } => End::Crowded,
-        end = converse((node.clone(), core, listener), stream, stranger, peer, closing) => end,
-    };
+        Some(()) = async { eviction?.await.ok() } => log_end(&node, End::Crowded, peer),
+        () = converse((node.clone(), core, listener), stream, stranger, peer, closing) => {}
+    }
+}
+
+fn log_end(node: &Node, end: End, peer: SocketAddr) {
     let what = match end {
         End::Quiet => return,
         End::Socket(error)
@@ -131,20 +134,21 @@ async fn converse(
     stranger: Option<Stranger>,
     peer: SocketAddr,
     mut closing: watch::Receiver<bool>,
-) -> End {
+) {
     let established = tokio::select! {
         biased;
         established = establish(&listener, stream, peer, &node.audit) => established,
-        _ = closing.wait_for(|is_closing| *is_closing) => return End::Quiet,
+        _ = closing.wait_for(|is_closing| *is_closing) => return,
     };
     let mut connection = match established {
         Ok(established) => Connection::new((node, core, listener), established, peer, closing),
-        Err(error) => return error.into(),
+        Err(error) => return log_end(&node, error.into(), peer),
     };
     connection.stranger = stranger.filter(|_| connection.login.is_some());
     let end = connection.run().await;
+    // Log first, so that the reason is in the log by the time the peer notices.
+    log_end(&connection.node, end, peer);
     connection.stream.close().await;
-    end
 }
 
 impl Connection {
