@@ -161,9 +161,14 @@ async fn respond(
         ..MetadataResponse::default()
     };
     let may_describe = cx.access.to(Describe);
-    for asked in asked(cx.version, &image, request, may_describe) {
-        let partitions = asked.topic.map_or(0, |topic| topic.partitions.len());
-        if !cx.budget.take(ENTRY_BYTES * (1 + partitions)).await {
+    let all = asked(cx.version, &image, request, may_describe);
+    // A list that grows leaves its smaller copies with the allocator, and no budget counts those.
+    if !cx.budget.allows(all.iter().map(Asked::entry_bytes).sum()) {
+        return response;
+    }
+    response.topics.reserve_exact(all.len());
+    for asked in all {
+        if !cx.budget.take(asked.entry_bytes()).await {
             return response;
         }
         let topic = match asked.name().map(|name| may_describe.topic(name)) {
@@ -244,6 +249,10 @@ impl Asked<'_> {
             By::Id(_) => self.topic.map(|topic| &topic.name),
             By::Name(name) => name,
         }
+    }
+
+    fn entry_bytes(&self) -> usize {
+        ENTRY_BYTES * (1 + self.topic.map_or(0, |topic| topic.partitions.len()))
     }
 }
 

@@ -139,6 +139,7 @@ fn a_response_over_its_budget_is_rejected_before_it_uses_memory() {
         let peak = node.peak_memory() - before;
         // The frame, 128 MiB for its decoded form, 128 MiB for the response, and some slack for the allocator.
         let limit = u64::try_from(bytes.len()).unwrap() + (128 + 128 + 8) * MIB;
+        println!("{what}: {} of {} MiB", peak / MIB, limit / MIB);
         assert!(peak < limit, "{what}: {peak} bytes");
         assert_eq!(other.produce("orders", b"after"), 1);
         drop((wire, other, node));
