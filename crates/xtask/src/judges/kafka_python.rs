@@ -29,9 +29,19 @@ pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
         .args(["--override-ini", "addopts="])
         .args(cases.iter().map(|case| format!("{FOLDER}{case}")))
         .current_dir(&sources)
-        .env("KAFKA_URI", format!("kafka://{}", node.bootstrap()))
         .env("KAFKA_VERSION", KAFKA_VERSION)
         .env("KAFKA_ROOT", &sources);
+    match &node.ca {
+        None => tests.env("KAFKA_URI", format!("kafka://{}", node.bootstrap())),
+        Some(ca) => tests
+            .args(["-p", "secured"])
+            .env("PYTHONPATH", crate::root().join("interop/judges/clients"))
+            .env("PYTHONDONTWRITEBYTECODE", "1")
+            .env("NODE_CA", ca)
+            .env("NODE_SASL_SSL", node.bootstrap())
+            .env("NODE_SSL", node.address_of("SSL")?)
+            .env("NODE_SASL_PLAINTEXT", node.address_of("SASL")?),
+    };
     let output = place.output(&mut tests, SUITE, "tests")?;
     node.stop()?;
     Ok(passed(&output))

@@ -18,21 +18,20 @@ const PROPERTIES: &[(&str, &str)] = &[
     ("group.initial.rebalance.delay.ms", "0"),
 ];
 
-/// A secured node has two more listeners, because the tests of franz-go use either TLS or SASL.
+/// A secured node has two more listeners, because some tests use either TLS or SASL.
 const MORE_LISTENERS: &[(&str, &str)] = &[
     (
         "listener.security.protocol.map",
         "PLAINTEXT:SASL_SSL,SSL:SSL,SASL:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
     ),
     (
-        "listener.name.sasl.sasl.enabled.mechanisms",
-        "SCRAM-SHA-256",
+        "listener.name.sasl.plain.sasl.jaas.config",
+        r#"org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret";"#,
     ),
-    (
-        "listener.name.sasl.scram-sha-256.sasl.jaas.config",
-        "org.apache.kafka.common.security.scram.ScramLoginModule required;",
-    ),
+    ("listener.name.sasl.scram-sha-256.sasl.jaas.config", SCRAM),
+    ("listener.name.sasl.scram-sha-512.sasl.jaas.config", SCRAM),
 ];
+const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
 
 #[derive(Debug)]
 pub struct Place {

@@ -13,6 +13,8 @@ use super::{Cases, apache, franz_go, kafka_python, librdkafka};
 pub enum Suite {
     /// Integration tests of kafka-python.
     KafkaPython,
+    /// The same over SASL_SSL, and those about TLS and logins.
+    KafkaPythonSecured,
     /// Tests of franz-go.
     FranzGo,
     /// Some of them over TLS, and those about SCRAM.
@@ -33,6 +35,7 @@ impl Suite {
     pub fn name(self) -> &'static str {
         match self {
             Self::KafkaPython => "kafka-python",
+            Self::KafkaPythonSecured => "kafka-python-secured",
             Self::FranzGo => "franz-go",
             Self::FranzGoSecured => "franz-go-secured",
             Self::Librdkafka => "librdkafka",
@@ -44,13 +47,17 @@ impl Suite {
     }
 
     pub fn is_secured(self) -> bool {
-        matches!(self, Self::FranzGoSecured | Self::LibrdkafkaSecured)
+        matches!(
+            self,
+            Self::KafkaPythonSecured | Self::FranzGoSecured | Self::LibrdkafkaSecured
+        )
     }
 
     /// The table of cases.
     pub fn table(self) -> PathBuf {
         let file = match self {
             Self::KafkaPython => "clients/kafka-python.tsv",
+            Self::KafkaPythonSecured => "clients/kafka-python-secured.tsv",
             Self::FranzGo => "clients/franz-go.tsv",
             Self::FranzGoSecured => "clients/franz-go-secured.tsv",
             Self::Librdkafka => "clients/librdkafka.tsv",
@@ -65,7 +72,7 @@ impl Suite {
     /// Runs the given cases. Returns those that passed.
     pub fn run(self, place: &Place, cases: &Cases) -> Result<Cases> {
         match self {
-            Self::KafkaPython => kafka_python::run(place, cases),
+            Self::KafkaPython | Self::KafkaPythonSecured => kafka_python::run(place, cases),
             Self::FranzGo | Self::FranzGoSecured => franz_go::run(place, cases),
             Self::Librdkafka | Self::LibrdkafkaSecured => librdkafka::run(place, cases),
             Self::ApacheCluster => apache::cluster(place, cases),
