@@ -10,6 +10,7 @@ mod alter_replica_log_dirs;
 mod alter_user_scram_credentials;
 mod api_versions;
 mod cluster_denials;
+mod config_changes;
 mod create_acls;
 mod create_partitions;
 mod create_topics;
