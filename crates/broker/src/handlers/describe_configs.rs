@@ -1,14 +1,15 @@
 //! DescribeConfigs (key 32): the values of topics and of this broker, and where each comes from.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+mod brokers;
+mod sources;
+mod topics;
+
+use std::collections::HashSet;
 
 use mainstem_access::Operation::DescribeConfigs;
-use mainstem_metadata::config::{
-    BROKER_CONFIGS, BrokerConfig, TOPIC_CONFIGS, TopicConfig, broker_config, broker_doc,
-    listed_topic_configs, topic_doc,
-};
-use mainstem_metadata::control::{TopicNameError, check_topic_name};
-use mainstem_metadata::{ConfigResource, MetadataImage};
+use mainstem_metadata::ConfigResource;
+use mainstem_metadata::config::{broker_doc, topic_doc};
+use mainstem_metadata::control::TopicNameError;
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use mainstem_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -17,21 +18,13 @@ use mainstem_protocol::messages::{DescribeConfigsRequest, DescribeConfigsRespons
 use mainstem_protocol::{ErrorCode, Str};
 
 use crate::authorization::denial_message;
-use crate::config::{POLICY_PROPERTIES, Properties, definition, dynamic_configs, topic_value};
 use crate::context::{RequestContext, Staged};
-
-/// Where a value comes from, with the numbers of the protocol.
-const TOPIC: i8 = 1;
-const DYNAMIC_BROKER: i8 = 2;
-const DYNAMIC_CLUSTER: i8 = 3;
-const STATIC_BROKER: i8 = 4;
-const DEFAULT: i8 = 5;
-/// The type of a value whose property is unknown.
-const UNKNOWN_TYPE: i8 = 0;
+use brokers::broker;
+use sources::Sources;
+use topics::topic;
 
 const MALFORMED: &str = "This most likely occurs because of a request being malformed by the client library or the message was sent to an incompatible broker. See the broker logs for more details.";
 
-type Values = BTreeMap<Str, Str>;
 type Described = Result<Vec<DescribeConfigsResourceResult>, DescribeError>;
 
 /// Why the configuration of a resource can't be described, with Apache Kafka's messages.
@@ -204,279 +197,11 @@ impl<'a> Asked<'a> {
     }
 }
 
-/// Everything that values can come from.
-struct Sources<'a> {
-    image: &'a MetadataImage,
-    node_id: i32,
-    /// Changes for this broker, made while it runs.
-    broker: Option<&'a Values>,
-    /// Changes for all brokers, made while they run.
-    cluster: Option<&'a Values>,
-    /// Given at startup.
-    properties: &'a Properties,
-    /// The properties in effect.
-    effective: Properties,
-}
-
-impl<'a> Sources<'a> {
-    fn new(cx: &'a RequestContext, image: &'a MetadataImage) -> Self {
-        let [broker, cluster] = dynamic_configs(image, cx.node.node_id);
-        Self {
-            image,
-            node_id: cx.node.node_id,
-            broker: broker.map(|values| &**values),
-            cluster: cluster.map(|values| &**values),
-            properties: &cx.node.config.properties,
-            effective: cx.node.effective(image),
-        }
-    }
-
-    /// All values of a broker property. The first one is in effect. Values of equivalent properties come after it, such as `log.retention.hours` for
-    /// `log.retention.ms`.
-    fn synonyms(&self, name: &str) -> Vec<DescribeConfigsSynonym> {
-        let family = family(name);
-        let names = || {
-            family
-                .iter()
-                .copied()
-                .chain(family.is_empty().then_some(name))
-        };
-        let set = |values: Option<&'a Values>, name: &str| {
-            values.and_then(|values| values.get(name)).cloned()
-        };
-        let mut listed = Vec::new();
-        let mut list = |name: &str, value: Option<Str>, source: i8| {
-            let secret = definition(name).is_some_and(|row| row.secret);
-            if let Some(value) = value {
-                listed.push(DescribeConfigsSynonym {
-                    name: Str::from(name),
-                    value: (!secret).then_some(value),
-                    source,
-                });
-            }
-        };
-        for name in names() {
-            list(name, set(self.broker, name), DYNAMIC_BROKER);
-        }
-        for name in names() {
-            list(name, set(self.cluster, name), DYNAMIC_CLUSTER);
-        }
-        for name in names() {
-            list(
-                name,
-                self.properties.given(name).map(Str::from),
-                STATIC_BROKER,
-            );
-        }
-        for name in names() {
-            let default = broker_config(name).and_then(|row| row.default);
-            list(name, default.map(Str::from), DEFAULT);
-        }
-        let first = listed.iter().position(|synonym| synonym.name == *name);
-        listed.split_off(first.unwrap_or(listed.len()))
-    }
-}
-
-/// The broker properties that set the same thing in other units. The first one has priority.
-fn family(name: &str) -> &'static [&'static str] {
-    let families = TOPIC_CONFIGS.iter().map(|row| row.synonyms);
-    let mut families = families.filter(|family| family.len() > 1 && family.contains(&name));
-    match families.next() {
-        // If this interval itself is requested, it has no equivalents.
-        Some(family) if name != "log.flush.scheduler.interval.ms" => family,
-        _ => &[],
-    }
-}
-
 /// No group settings are supported yet, so there are none to return.
 fn group(asked: &Asked<'_>) -> Described {
     match asked.resource.resource_name.is_empty() {
         true => Err(DescribeError::NoGroupName),
         false => Ok(Vec::new()),
-    }
-}
-
-fn topic(sources: &Sources<'_>, asked: &Asked<'_>, synonyms: bool) -> Described {
-    let name = &asked.resource.resource_name;
-    check_topic_name(name)?;
-    let topic = sources.image.topic(name);
-    let topic = topic.ok_or(DescribeError::UnknownTopic)?;
-    let own = sources.image.config(&ConfigResource::topic(&topic.name));
-    let own = own.map(|own| &**own);
-    let rows = listed_topic_configs(|name| own.is_some_and(|own| own.contains_key(name)));
-    let rows = rows.filter(|row| asked.wants(row.name));
-    Ok(rows
-        .map(|row| topic_result(sources, own, row, synonyms))
-        .collect())
-}
-
-fn topic_result(
-    sources: &Sources<'_>,
-    own: Option<&Values>,
-    row: &TopicConfig,
-    synonyms: bool,
-) -> DescribeConfigsResourceResult {
-    let (value, _) = topic_value(&sources.effective, own, row.name);
-    let mut listed = Vec::new();
-    if let Some(value) = own.and_then(|own| own.get(row.name)) {
-        listed.push(DescribeConfigsSynonym {
-            name: Str::from_static(row.name),
-            value: Some(value.clone()),
-            source: TOPIC,
-        });
-    }
-    if let Some(name) = row.synonyms.first() {
-        listed.extend(sources.synonyms(name));
-    }
-    DescribeConfigsResourceResult {
-        name: Str::from_static(row.name),
-        value: Some(Str::from(value)),
-        read_only: false,
-        config_source: listed.first().map_or(DEFAULT, |synonym| synonym.source),
-        is_sensitive: false,
-        synonyms: if synonyms { listed } else { Vec::new() },
-        config_type: row.value_type.code(),
-        documentation: None,
-    }
-}
-
-fn broker(sources: &Sources<'_>, asked: &Asked<'_>, synonyms: bool) -> Described {
-    let name = asked.resource.resource_name.clone();
-    let expected = sources.node_id;
-    let of_cluster = name.is_empty();
-    match name.parse::<i32>() {
-        _ if of_cluster => {}
-        Ok(id) if id == expected => {}
-        Ok(_) => return Err(DescribeError::OtherBroker { expected, name }),
-        Err(_) => return Err(DescribeError::BrokerId { name }),
-    }
-    let is_set = |row: &BrokerConfig| {
-        sources
-            .cluster
-            .is_some_and(|values| values.contains_key(row.name))
-    };
-    let rows = BROKER_CONFIGS
-        .iter()
-        .filter(|row| asked.wants(row.name))
-        .filter(|row| !of_cluster || is_set(row));
-    let mut results: Vec<_> = rows
-        .map(|row| {
-            let mut listed = sources.synonyms(row.name);
-            if of_cluster {
-                listed.retain(|synonym| synonym.source == DYNAMIC_CLUSTER);
-            }
-            broker_result(row, listed, synonyms)
-        })
-        .collect();
-    results.extend(of_listeners(sources, asked, of_cluster, synonyms));
-    if !of_cluster {
-        results.extend(of_authorizer(sources, asked));
-    }
-    let of_broker = sources.broker.filter(|_| !of_cluster);
-    results.extend(unknown(asked, [of_broker, sources.cluster], synonyms));
-    Ok(results)
-}
-
-/// Apache Kafka hides these values, because it doesn't know the properties. `mainstem acl check` needs them.
-fn of_authorizer(sources: &Sources<'_>, asked: &Asked<'_>) -> Vec<DescribeConfigsResourceResult> {
-    let describe = |name| {
-        Some(DescribeConfigsResourceResult {
-            name: Str::from_static(name),
-            value: Some(Str::from(sources.properties.given(name)?)),
-            read_only: true,
-            config_source: STATIC_BROKER,
-            documentation: None,
-            ..DescribeConfigsResourceResult::default()
-        })
-    };
-    let wanted = POLICY_PROPERTIES
-        .into_iter()
-        .filter(|name| asked.wants(name));
-    wanted.filter_map(describe).collect()
-}
-
-/// The properties that were set with the prefix of a listener.
-fn of_listeners(
-    sources: &Sources<'_>,
-    asked: &Asked<'_>,
-    of_cluster: bool,
-    synonyms: bool,
-) -> Vec<DescribeConfigsResourceResult> {
-    let changed = [sources.broker, sources.cluster]
-        .into_iter()
-        .flatten()
-        .flat_map(BTreeMap::keys);
-    let given = sources.properties.all_given().map(|(name, _)| name);
-    let names: BTreeSet<&str> = changed.map(Str::as_str).chain(given).collect();
-    let describe = |name: &str| {
-        let row = definition(name).filter(|row| row.name != name && asked.wants(name))?;
-        let mut listed = sources.synonyms(name);
-        listed.retain(|synonym| !of_cluster || synonym.source == DYNAMIC_CLUSTER);
-        listed.first()?;
-        Some(DescribeConfigsResourceResult {
-            name: Str::from(name),
-            ..broker_result(row, listed, synonyms)
-        })
-    };
-    names.into_iter().filter_map(describe).collect()
-}
-
-/// Changed properties that are unknown. Their values may be secrets, so they aren't returned.
-fn unknown(
-    asked: &Asked<'_>,
-    values: [Option<&Values>; 2],
-    synonyms: bool,
-) -> Vec<DescribeConfigsResourceResult> {
-    let [of_broker, of_cluster] = values;
-    let names: BTreeSet<&Str> = values
-        .into_iter()
-        .flatten()
-        .flat_map(BTreeMap::keys)
-        .collect();
-    let names = names
-        .into_iter()
-        .filter(|name| definition(name).is_none() && asked.wants(name));
-    names
-        .map(|name| {
-            let listed: Vec<_> = [(of_broker, DYNAMIC_BROKER), (of_cluster, DYNAMIC_CLUSTER)]
-                .into_iter()
-                .filter(|(values, _)| values.is_some_and(|values| values.contains_key(name)))
-                .map(|(_, source)| DescribeConfigsSynonym {
-                    name: name.detached(),
-                    value: None,
-                    source,
-                })
-                .collect();
-            DescribeConfigsResourceResult {
-                name: name.detached(),
-                value: None,
-                read_only: true,
-                config_source: listed.first().map_or(DEFAULT, |synonym| synonym.source),
-                is_sensitive: true,
-                synonyms: if synonyms { listed } else { Vec::new() },
-                config_type: UNKNOWN_TYPE,
-                documentation: None,
-            }
-        })
-        .collect()
-}
-
-/// The value in effect of a broker property: a change made while it runs, the value given at startup, or the default. Secrets aren't returned.
-fn broker_result(
-    row: &BrokerConfig,
-    listed: Vec<DescribeConfigsSynonym>,
-    synonyms: bool,
-) -> DescribeConfigsResourceResult {
-    let first = listed.first();
-    DescribeConfigsResourceResult {
-        name: Str::from_static(row.name),
-        value: first.and_then(|synonym| synonym.value.clone()),
-        read_only: !row.dynamic,
-        config_source: first.map_or(DEFAULT, |synonym| synonym.source),
-        is_sensitive: row.secret,
-        synonyms: if synonyms { listed } else { Vec::new() },
-        config_type: row.value_type.code(),
-        documentation: None,
     }
 }
 

@@ -23,8 +23,8 @@ fn source(dir: &Path, out: &mut String) {
     for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
-        if name == "doctor" {
-            continue; // a client, which reports the properties of any cluster
+        if name == "doctor" || name == "describe_configs" {
+            continue; // they only report properties
         }
         if path.is_dir() {
             source(&path, out);
