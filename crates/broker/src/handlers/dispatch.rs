@@ -350,19 +350,4 @@ where
 }
 
 #[cfg(test)]
-mod tests {
-    //! Checks the table against the schema.
-
-    use super::*;
-
-    #[test]
-    fn supported_apis_are_sorted_and_have_kafkas_versions() {
-        assert!(SERVED.is_sorted());
-        let produce = range(ApiKey::Produce);
-        assert_eq!(
-            (produce.advertised_min, produce.min, produce.max),
-            (0, 3, 13)
-        );
-        assert_eq!(range(ApiKey::InitProducerId).max, 5);
-    }
-}
+mod tests;

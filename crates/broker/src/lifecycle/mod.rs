@@ -278,6 +278,11 @@ async fn restart_transactions(node: Arc<Node>) {
 }
 
 impl RunningNode {
+    #[cfg(test)]
+    pub(crate) fn node(&self) -> &Arc<Node> {
+        &self.node
+    }
+
     /// The listeners for clients, each with the address that it is bound to.
     pub fn listeners(&self) -> impl Iterator<Item = (&Listener, SocketAddr)> {
         self.node
