@@ -1,9 +1,9 @@
 //! Checks changes to a broker's properties while it runs: rules between properties, and steps for thread counts. The rules and the error messages are
-//! those of Apache Kafka's `DynamicBrokerConfig`.
+//! those of Apache Kafka's `DynamicBrokerConfig`. A change that is stored without taking effect gets a warning.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use mainstem_metadata::config::check_broker_together;
+use mainstem_metadata::config::{Served, broker_doc, check_broker_together, own_properties};
 use mainstem_metadata::control::{BrokerConfigError, ThreadLimit};
 use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::Str;
@@ -28,6 +28,9 @@ const LISTENERS: &[&str] = &[
     "principal.builder.class",
 ];
 
+/// Apache Kafka lets these change, but only the start reads them.
+const READ_AT_START: &[&str] = &["sasl.enabled.mechanisms", "sasl.jaas.config"];
+
 /// Checks the new values of one broker, or of all brokers. `given` has the properties that this node was started with. Returns those after the change.
 pub(crate) fn check_change(
     given: &Properties,
@@ -36,6 +39,7 @@ pub(crate) fn check_change(
     resource: &ConfigResource,
     after: &BTreeMap<Str, Str>,
 ) -> Result<Properties, BrokerConfigError> {
+    check_fixed(image.config(resource).map(|before| &**before), after)?;
     check_places(resource, after)?;
     let [own, all] = dynamic_configs(image, node_id);
     let layers = match resource.name.is_empty() {
@@ -50,6 +54,70 @@ pub(crate) fn check_change(
     check_listeners(&new, after)?;
     check_threads(&effective(given, image, node_id), &new)?;
     Ok(new)
+}
+
+/// Whether only a file or an option can set the property.
+fn is_fixed(name: &str) -> bool {
+    own_properties()
+        .iter()
+        .any(|own| own.name == name && !own.dynamic)
+        || definition(name).is_some_and(|row| !row.dynamic)
+}
+
+/// Apache Kafka stores `super.users` and names with a prefix like a plug-in's properties, and ignores them. So its directory may have such values. They
+/// can stay or be deleted.
+fn check_fixed(
+    before: Option<&BTreeMap<Str, Str>>,
+    after: &BTreeMap<Str, Str>,
+) -> Result<(), BrokerConfigError> {
+    let is_new = |name: &Str| before.and_then(|before| before.get(name)) != after.get(name);
+    match after.keys().find(|name| is_fixed(name) && is_new(name)) {
+        Some(name) => Err(BrokerConfigError::NotDynamic {
+            name: name.to_string(),
+        }),
+        None => Ok(()),
+    }
+}
+
+/// Logs the stored properties that aren't in effect. `before` is the image before a change, or `None` at the start.
+pub(crate) fn warn_of_idle_values(
+    before: Option<&MetadataImage>,
+    image: &MetadataImage,
+    node_id: i32,
+) {
+    let stored = |image| {
+        let layers = dynamic_configs(image, node_id).into_iter().rev().flatten();
+        layers
+            .flat_map(|values| values.iter())
+            .collect::<BTreeMap<_, _>>()
+    };
+    let (old, new) = (before.map(stored).unwrap_or_default(), stored(image));
+    let names: BTreeSet<&Str> = old.keys().chain(new.keys()).copied().collect();
+    for name in names
+        .into_iter()
+        .filter(|name| old.get(name) != new.get(name))
+    {
+        let plain = definition(name).map_or(name.as_str(), |row| row.name);
+        let is_unserved =
+            broker_doc(plain).is_some_and(|doc| matches!(doc.served, Served::NotYet(_)));
+        let (is_set, name) = (new.contains_key(name), name.as_str());
+        if before.is_some() && READ_AT_START.contains(&plain) {
+            tracing::warn!(
+                name,
+                "a changed property takes effect only at the next start"
+            );
+        } else if is_set && is_unserved {
+            tracing::warn!(
+                name,
+                "a changed property has no effect yet (mainstem config docs NAME explains why)"
+            );
+        } else if is_set && (is_fixed(name) || LISTENERS.contains(&plain)) {
+            tracing::warn!(
+                name,
+                "a changed property has no effect; set it in the properties file, and restart the node"
+            );
+        }
+    }
 }
 
 fn check_threads(current: &Properties, new: &Properties) -> Result<(), BrokerConfigError> {

@@ -25,7 +25,7 @@ use crate::pages::Pages;
 
 pub(crate) use authorizer::POLICY_PROPERTIES;
 pub use authorizer::STANDARD_AUTHORIZER;
-pub(crate) use changing::check_change;
+pub(crate) use changing::{check_change, warn_of_idle_values};
 pub(crate) use dynamic::{dynamic_configs, effective, note_endpoints};
 pub use java::java_properties;
 pub(crate) use listeners::listener_text;

@@ -10,7 +10,7 @@ use mainstem_metadata::{Changed, ConfigResource, MetadataImage, Topic};
 use mainstem_protocol::Uuid;
 use mainstem_storage::Repair;
 
-use crate::config::{Properties, effective, log_config};
+use crate::config::{Properties, effective, log_config, warn_of_idle_values};
 use crate::connection_limits::Connections;
 use crate::coordinators::{GroupCoordinator, TransactionCoordinator};
 use crate::housekeeping::Housekeeping;
@@ -77,6 +77,7 @@ impl Applier {
         {
             // This follows the publication, because the periodic check of the files reads the published image.
             self.listeners.reload(|| self.effective(image));
+            warn_of_idle_values(Some(&before), image, self.node_id);
         }
         self.groups.topics_removed(&changed.removed_topics, &names);
         if changed.features {

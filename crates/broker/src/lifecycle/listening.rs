@@ -9,7 +9,10 @@ use tokio::sync::watch;
 
 use super::StartError;
 use super::own_listener::OwnListener;
-use crate::config::{Listener, NodeConfig, SaslSettings, effective, listener_text, note_endpoints};
+use crate::config::{
+    Listener, NodeConfig, SaslSettings, effective, listener_text, note_endpoints,
+    warn_of_idle_values,
+};
 use crate::limits::{CERTIFICATE_CHECK, CERTIFICATE_WARNING};
 use crate::listeners::{Listeners, OpenListener};
 use crate::log_dirs::LogDirs;
@@ -57,6 +60,7 @@ impl Bound {
         log_dirs: &LogDirs,
     ) -> Result<Listeners, StartError> {
         let properties = effective(&config.properties, image, log_dirs.meta.node_id);
+        warn_of_idle_values(None, image, log_dirs.meta.node_id);
         let (mut listeners, mut bound, mut told) = (Vec::new(), Vec::new(), Vec::new());
         for (listener, _, address) in &self.sockets {
             let name = &listener.name;

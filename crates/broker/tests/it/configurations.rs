@@ -330,6 +330,30 @@ fn an_unknown_property_is_kept_and_its_value_hidden() {
 }
 
 #[test]
+fn a_property_that_only_a_file_can_set_is_rejected() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let mut wire = Wire::to(&node);
+    for (name, value) in [
+        ("super.users", "User:eve"),
+        ("allow.everyone.if.no.acl.found", "false"),
+        ("audit.enable", "true"),
+        ("audit.retention.ms", "1"),
+        ("durability", "disk"),
+        ("authorizer.class.name", "a.B"),
+        ("listener.name.a.ssl.principal.mapping.rules", "DEFAULT"),
+        ("listener.name.a.plain.connections.max.reauth.ms", "1"),
+    ] {
+        let message = format!("Cannot update these configs dynamically: [{name}]");
+        for resource in [(BROKER, "1"), (BROKER, "")] {
+            let outcome = change(&mut wire, resource, &[(name, SET, Some(value))]);
+            assert_eq!(outcome, (ErrorCode::InvalidRequest, message.clone()));
+        }
+    }
+    node.stop().unwrap();
+}
+
+#[test]
 fn alter_configs_replaces_all_properties() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(dir.path());
