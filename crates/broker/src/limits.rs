@@ -148,10 +148,12 @@ pub const CLAIMED_NAME_CHARS_MAX: usize = 256;
 pub const CORES_PER_PASSWORD_THREAD: usize = 4;
 /// PLAIN logins of one address that wait for a check. The connections of further ones are closed.
 pub const PASSWORDS_PER_ADDRESS_MAX: usize = 64;
-/// Addresses whose PLAIN logins wait for a check.
+/// Addresses whose PLAIN logins wait for a check, and addresses whose logins are slowed.
 pub const PASSWORD_ADDRESSES_MAX: usize = 1_024;
-/// After a wrong password, the address's next check waits this long. So one address can't keep a thread busy.
-pub const WRONG_PASSWORD_PAUSE: Duration = Duration::from_millis(50);
+/// Logins that wait because their address has failed too often. The last one waits for ten seconds. The connections of further ones are closed.
+pub const SLOWED_LOGINS_PER_ADDRESS_MAX: usize = 16;
+/// Pairs of an address and a user who has logged in from it.
+pub const FAMILIAR_LOGINS_MAX: usize = 16_384;
 /// Users whose last accepted password is cached.
 pub const PASSWORDS_CACHED_MAX: usize = 16_384;
 /// Bytes that one Fetch may return, whatever it asks for.

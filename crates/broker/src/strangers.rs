@@ -5,21 +5,14 @@
 //! - A stranger never makes a new connection wait. If there is no room, the source with the most strangers pays: its oldest one is closed, or its new one.
 
 use std::collections::{BTreeMap, HashMap};
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use mainstem_security::network_of;
 use tokio::sync::oneshot;
 
 use crate::limits::{STRANGER_GRACE, STRANGERS_MAX};
-
-/// The addresses that one machine can use: an IPv4 address, or an IPv6 /64.
-pub(crate) fn network_of(address: IpAddr) -> IpAddr {
-    match address.to_canonical() {
-        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
-        address => address,
-    }
-}
 
 /// A network on one listener. So a flood through a local proxy doesn't compete with the node's own products.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -18,6 +18,7 @@ mod store;
 mod subject;
 mod suites;
 mod trust;
+mod workers;
 
 pub use acceptor::{Accepted, Peer, ServerStream, TlsAcceptor};
 pub use certificate::Certificate;

@@ -2,7 +2,7 @@
 //!
 //! Invariant: an address alone grants nothing. A connector may send requests from this machine, so every caller needs a credential.
 
-pub(crate) mod attempts;
+mod attempts;
 pub(crate) mod logins;
 pub(crate) mod sessions;
 

@@ -29,14 +29,6 @@ pub(crate) const CACHED_PASSWORDS_MAX: usize = 4096;
 pub(crate) const CACHED_PASSWORD_TIME: Duration = Duration::from_mins(5);
 /// The response to a failed login waits this long.
 pub(crate) const FAILURE_DELAY: Duration = Duration::from_millis(100);
-/// The time in which the two limits below recover fully.
-pub(crate) const FAILURE_WINDOW: Duration = Duration::from_mins(1);
-/// Failed logins of one user from one address.
-pub(crate) const FAILURES_PER_USER_MAX: u32 = 10;
-/// Failed logins from one address.
-pub(crate) const FAILURES_PER_ADDRESS_MAX: u32 = 100;
-/// Addresses and users whose failures are counted.
-pub(crate) const FAILURE_COUNTERS_MAX: usize = 4096;
 
 /// With logins, one other machine gets at most this many quarters of a server's connections.
 pub(crate) const QUARTERS_PER_ADDRESS: usize = 1;

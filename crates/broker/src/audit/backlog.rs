@@ -11,12 +11,12 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use mainstem_access::{AuditAction, AuditEvent, Principal};
+use mainstem_security::network_of;
 
 use crate::limits::{
     AUDIT_BACKLOG_BYTES_MAX, AUDIT_KINDS_MAX, AUDIT_KINDS_PER_ADDRESS_MAX, AUDIT_NAME_BYTES_MAX,
     AUDIT_VALUE_BYTES_MAX,
 };
-use crate::strangers::network_of;
 
 /// Memory of an entry, besides its texts.
 const ENTRY_BYTES: usize = 256;

@@ -1,10 +1,12 @@
-//! What logins need from the node: checks of passwords, and the login of its own products. `net::login` runs the exchange on a connection.
+//! What logins need from the node: checks of passwords, a limit on guesses, and the login of its own products. `net::login` runs the exchange on a connection.
 
+mod guesses;
 mod own;
 mod passwords;
 mod queues;
 mod used_credential;
 
+pub(crate) use guesses::Guesses;
 pub use own::OwnLogin;
 pub(crate) use passwords::Passwords;
 pub(crate) use queues::Busy;

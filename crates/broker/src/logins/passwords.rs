@@ -13,8 +13,9 @@ use mainstem_security::sasl::{
 };
 use mainstem_stdx::Secret;
 
+use super::Guesses;
 use super::queues::{AddressQueues, Busy};
-use crate::limits::{CORES_PER_PASSWORD_THREAD, PASSWORDS_CACHED_MAX, WRONG_PASSWORD_PAUSE};
+use crate::limits::{CORES_PER_PASSWORD_THREAD, PASSWORDS_CACHED_MAX, PASSWORDS_PER_ADDRESS_MAX};
 use crate::offload::Offload;
 use crate::threads::core_count;
 
@@ -27,6 +28,8 @@ type Digest = [u8; 32];
 
 #[derive(Debug)]
 pub(crate) struct Passwords {
+    /// Only for the Kafka port. HTTP counts its own failures.
+    pub(crate) guesses: Guesses,
     decoy_key: Secret,
     cache_key: Secret,
     cache: Mutex<Cache>,
@@ -39,6 +42,7 @@ impl Passwords {
     /// permission that also lists the users.
     pub(crate) fn new(directory_id: Uuid) -> Self {
         Self {
+            guesses: Guesses::default(),
             decoy_key: Secret::new(directory_id.to_string()),
             cache_key: random_token(),
             cache: Mutex::default(),
@@ -61,7 +65,7 @@ impl Passwords {
         real.unwrap_or(Arc::new(decoy))
     }
 
-    /// Like [`Self::check`], but first waits for the address's turn.
+    /// Like [`Self::check`], but first waits for the address's turn. A flood from one address then delays another by a single check.
     pub(crate) async fn check_from(
         &self,
         address: IpAddr,
@@ -72,13 +76,9 @@ impl Passwords {
         if let Some(credential) = self.cached(users, user, password) {
             return Ok(Some(credential));
         }
-        let place = self.queues.join(address)?;
+        let place = self.queues.join(address, PASSWORDS_PER_ADDRESS_MAX)?;
         let _turn = place.turn().await;
-        let accepted = self.check(users, user, password).await;
-        if accepted.is_none() {
-            tokio::time::sleep(WRONG_PASSWORD_PAUSE).await;
-        }
-        Ok(accepted)
+        Ok(self.check(users, user, password).await)
     }
 
     /// Tries the user's credentials on a blocking thread. The caller limits how many checks wait.

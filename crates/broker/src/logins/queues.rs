@@ -1,13 +1,14 @@
-//! Lets each address have one password checked at a time. A flood from one address then delays another by a single check.
+//! Bounded queues in which the logins of each address take turns. So a flood fills only the queue of its own address.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::limits::{PASSWORD_ADDRESSES_MAX, PASSWORDS_PER_ADDRESS_MAX};
-use crate::strangers::network_of;
+use mainstem_security::network_of;
 
-type Turn = Arc<tokio::sync::Mutex<()>>;
+use crate::limits::PASSWORD_ADDRESSES_MAX;
+
+type TurnLock = Arc<tokio::sync::Mutex<()>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("too many passwords wait to be checked")]
@@ -15,24 +16,30 @@ pub(crate) struct Busy;
 
 /// The turn of each address, and how many logins have or await it.
 #[derive(Debug, Default)]
-pub(super) struct AddressQueues(Mutex<HashMap<IpAddr, (Turn, usize)>>);
+pub(super) struct AddressQueues(Mutex<HashMap<IpAddr, (TurnLock, usize)>>);
 
 /// A login's place in the queue of its address.
 pub(super) struct Place<'a> {
     queues: &'a AddressQueues,
     network: IpAddr,
-    turn: Turn,
+    turn: TurnLock,
+}
+
+/// The first place of a queue.
+pub(super) struct Turn<'a> {
+    _held: tokio::sync::OwnedMutexGuard<()>,
+    _place: Place<'a>,
 }
 
 impl AddressQueues {
-    pub(super) fn join(&self, address: IpAddr) -> Result<Place<'_>, Busy> {
+    pub(super) fn join(&self, address: IpAddr, length_max: usize) -> Result<Place<'_>, Busy> {
         let network = network_of(address);
         let mut queues = self.lock();
         if queues.len() >= PASSWORD_ADDRESSES_MAX && !queues.contains_key(&network) {
             return Err(Busy);
         }
         let (turn, length) = queues.entry(network).or_default();
-        if *length >= PASSWORDS_PER_ADDRESS_MAX {
+        if *length >= length_max {
             return Err(Busy);
         }
         *length += 1;
@@ -43,14 +50,17 @@ impl AddressQueues {
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<IpAddr, (Turn, usize)>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<IpAddr, (TurnLock, usize)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Place<'_> {
-    pub(super) async fn turn(&self) -> tokio::sync::MutexGuard<'_, ()> {
-        self.turn.lock().await
+impl<'a> Place<'a> {
+    pub(super) async fn turn(self) -> Turn<'a> {
+        Turn {
+            _held: self.turn.clone().lock_owned().await,
+            _place: self,
+        }
     }
 }
 
@@ -71,11 +81,11 @@ mod tests {
     #[tokio::test]
     async fn a_flood_fills_only_the_queue_of_its_own_network() {
         let queues = AddressQueues::default();
-        let join = |address: &str| queues.join(address.parse().unwrap());
+        let join = |address: &str| queues.join(address.parse().unwrap(), 64);
         let flood = (0..1_000).filter_map(|host| join(&format!("2001:db8::{host}")).ok());
-        let flood: Vec<_> = flood.collect();
-        assert_eq!(flood.len(), PASSWORDS_PER_ADDRESS_MAX);
-        let turn = flood[0].turn().await;
+        let mut flood: Vec<_> = flood.collect();
+        assert_eq!(flood.len(), 64);
+        let turn = flood.remove(0).turn().await;
         assert!(flood[1].turn.try_lock().is_err());
         assert!(join("10.0.0.1").unwrap().turn.try_lock().is_ok());
         drop(turn);

@@ -8,6 +8,7 @@ use mainstem_protocol::ErrorCode::{self, IllegalSaslState, SaslAuthenticationFai
 use mainstem_protocol::messages::{
     ApiVersionsRequest, MetadataRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
+use mainstem_security::sasl::limits::{FAILURE_WINDOW, FAILURES_PER_ADDRESS_MAX};
 use mainstem_security::sasl::{ClientLogin, Credentials, Mechanism};
 
 use crate::configurations::{BROKER, SET, change};
@@ -279,6 +280,10 @@ fn a_flood_of_wrong_passwords_does_not_keep_others_out() {
     let dir = tempfile::tempdir().unwrap();
     let node = sasl_node(dir.path(), &[]);
     set_password(&node, "alice", "pw");
+    set_password(&node, "bob", "pw");
+    let is_bob_in =
+        |mechanism| connect(node.kafka_address, &credentials(mechanism, "bob", "pw")).is_ok();
+    assert!(is_bob_in(PLAIN));
     let mut flood: Vec<Wire> = (0..300).map(|_| Wire::to(&node)).collect();
     for wire in &mut flood {
         wire.handshake(0, "PLAIN");
@@ -288,10 +293,35 @@ fn a_flood_of_wrong_passwords_does_not_keep_others_out() {
     }
     let mut other = Wire::from_address("127.0.0.2", node.kafka_address);
     assert_eq!(other.log_in(&credentials(PLAIN, "alice", "pw")), Ok(0));
-    // The flood's own address can still use SCRAM, and a password that is cached now.
-    for mechanism in [SCRAM_512, PLAIN] {
-        assert!(connect(node.kafka_address, &credentials(mechanism, "alice", "pw")).is_ok());
+    // Bob has logged in from the flood's address before.
+    assert!(is_bob_in(SCRAM_512) && is_bob_in(PLAIN));
+    node.stop().unwrap();
+}
+
+#[test]
+fn a_guesser_is_slowed_with_every_mechanism_and_still_gets_its_error() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = sasl_node(dir.path(), &[JAAS]);
+    let (began, extra) = (Instant::now(), 2);
+    for _ in 1..FAILURES_PER_ADDRESS_MAX + extra {
+        let mut wire = Wire::to(&node);
+        wire.handshake(1, SCRAM_256.name());
+        let challenge = wire.token(b"n,,n=alice,r=a").auth_bytes;
+        let nonce = str::from_utf8(&challenge)
+            .unwrap()
+            .split(',')
+            .next()
+            .unwrap();
+        assert_eq!(
+            wire.token(format!("c=biws,{nonce},p=AAAA").as_bytes())
+                .error_code,
+            58
+        );
     }
+    let guess = connect(node.kafka_address, &credentials(PLAIN, "carol", "guess"));
+    assert_eq!(guess.err(), Some(SaslAuthenticationFailed));
+    assert!(began.elapsed() >= FAILURE_WINDOW / FAILURES_PER_ADDRESS_MAX * extra);
+    assert!(connect(node.kafka_address, &credentials(PLAIN, "carol", "jaas")).is_ok());
     node.stop().unwrap();
 }
 

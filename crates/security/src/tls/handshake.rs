@@ -1,25 +1,24 @@
 //! Runs a server's handshakes, so that strangers can use up neither its memory nor the time of its other connections.
 
-use std::future::poll_fn;
-use std::pin::pin;
-use std::sync::Arc;
-use std::task::Poll;
+use std::io;
+use std::sync::{Arc, LazyLock};
 
 use rustls::ServerConfig;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Semaphore;
 
 use super::limits::{ALERT_LINGER, HANDSHAKE_GRACE, HANDSHAKES_MAX};
+use super::workers::Workers;
 use super::{HandshakeError, ServerStream};
+use crate::network_of;
 
 /// The type of a handshake record, which is the first byte of every TLS client.
 const HANDSHAKE_RECORD: u8 = 0x16;
 
-thread_local! {
-    /// The handshakes of one thread take turns with this.
-    static TURN: Arc<Mutex<()>> = Arc::default();
-}
+/// All listeners share them. They may use every core that has nothing else to do.
+static WORKERS: LazyLock<Arc<Workers>> =
+    LazyLock::new(|| Workers::new(std::thread::available_parallelism().map_or(1, usize::from)));
 
 /// The slots for handshakes in flight.
 pub(super) struct Handshakes(Semaphore);
@@ -38,25 +37,24 @@ impl Handshakes {
     ) -> Result<ServerStream, HandshakeError> {
         let mut first = [0];
         if stream.peek(&mut first).await? == 0 {
-            return Err(HandshakeError::Closed(
-                std::io::ErrorKind::UnexpectedEof.into(),
-            ));
+            return Err(HandshakeError::Closed(io::ErrorKind::UnexpectedEof.into()));
         }
         if first != [HANDSHAKE_RECORD] {
             // Send no alert. A Java client without TLS would take it for a length, and allocate 352 MB.
             return Err(HandshakeError::NotTls);
         }
+        let network = network_of(stream.peer_addr()?.ip());
         let slot = self.0.acquire().await;
         let handshake = tokio_rustls::TlsAcceptor::from(config)
             .accept(stream)
             .into_fallible();
         let result = tokio::select! {
             biased;
-            result = in_turns(handshake) => result,
+            result = WORKERS.run(network, handshake) => result,
             () = self.crowded() => return Err(HandshakeError::TimedOut),
         };
         drop(slot);
-        match result {
+        match result.ok_or_else(|| io::Error::other("the handshake panicked"))? {
             Ok(stream) => Ok(stream),
             Err((error, stream)) => {
                 let _ = tokio::time::timeout(ALERT_LINGER, linger(stream)).await;
@@ -72,25 +70,6 @@ impl Handshakes {
             if self.0.available_permits() == 0 {
                 return;
             }
-        }
-    }
-}
-
-/// Lets all other tasks of the thread run before each step of the future. A signature takes up to a millisecond. Without turns, a request could
-/// wait for a thousand of them.
-pub(super) async fn in_turns<F: Future>(future: F) -> F::Output {
-    let turn = TURN.with(Arc::clone);
-    let mut future = pin!(future);
-    loop {
-        let mut held = Some(turn.lock().await);
-        tokio::task::yield_now().await;
-        // The first poll is the step. A second one means that the future has asked for another turn.
-        let step = poll_fn(|cx| match held.take() {
-            Some(_held) => future.as_mut().poll(cx).map(Some),
-            None => Poll::Ready(None),
-        });
-        if let Some(output) = step.await {
-            return output;
         }
     }
 }

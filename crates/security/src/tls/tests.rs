@@ -3,6 +3,7 @@
 mod handshakes;
 mod names;
 mod stores;
+mod workers;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;

@@ -13,6 +13,9 @@ use futures::future::join_all;
 use mainstem_access::{
     AuditAction, AuditEvent, Login, LoginFuture, Operation, Principal, Resource,
 };
+use mainstem_security::sasl::limits::{
+    FAILURE_WINDOW, FAILURES_PER_ADDRESS_MAX, FAILURES_PER_USER_MAX,
+};
 use mainstem_security::tls::{ClientAuth, TlsConnector, TlsSettings};
 use mainstem_stdx::Secret;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

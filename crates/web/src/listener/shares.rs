@@ -9,8 +9,8 @@ use std::sync::{Arc, Weak};
 use std::task::Waker;
 
 use futures::task::AtomicWaker;
+use mainstem_security::network_of;
 
-use crate::gate::attempts::network;
 use crate::limits::{QUARTERS_PER_ADDRESS, QUARTERS_REMOTE};
 
 pub(super) struct Shares {
@@ -36,7 +36,7 @@ impl Shares {
     }
 
     pub(super) fn take(&mut self, address: IpAddr) -> Option<Arc<Share>> {
-        let address = network(address);
+        let address = network_of(address);
         let mut open: Vec<_> = self.taken.iter().filter_map(Weak::upgrade).collect();
         open.retain(|share| !share.is_evicted.load(Ordering::Acquire));
         let own = open.iter().filter(|share| share.address == address).count();

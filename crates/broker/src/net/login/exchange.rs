@@ -46,13 +46,18 @@ impl Exchange {
     pub(super) async fn step(&mut self, node: &Node, sasl: &Sasl, token: &[u8]) -> Stepped {
         match self.offer.mechanism {
             Mechanism::Plain => Ok((Vec::new(), Some(self.plain(node, sasl, token).await?))),
-            Mechanism::Scram(hash) => self.scram(node, hash, token),
+            Mechanism::Scram(hash) => self.scram(node, hash, token).await,
         }
     }
 
-    fn scram(&mut self, node: &Node, hash: ScramHash, token: &[u8]) -> Stepped {
+    async fn scram(&mut self, node: &Node, hash: ScramHash, token: &[u8]) -> Stepped {
         if let Some(server) = self.scram.take() {
-            let signature = server.finish(token)?;
+            let check = async { server.finish(token).map_err(Failure::from) };
+            let signature = node
+                .passwords
+                .guesses
+                .limit(self.peer, &self.user, check)
+                .await?;
             let credential = Arc::new(server.credential().clone());
             return Ok((signature, Some(self.identity(Some(credential)))));
         }
@@ -77,6 +82,19 @@ impl Exchange {
         if message.is_for_another() {
             return Err(Refusal::OtherIdentity.into());
         }
+        let check = self.check_password(node, sasl, &message);
+        node.passwords
+            .guesses
+            .limit(self.peer, &self.user, check)
+            .await
+    }
+
+    async fn check_password(
+        &self,
+        node: &Node,
+        sasl: &Sasl,
+        message: &PlainMessage,
+    ) -> Result<Identity, Failure> {
         let listed = sasl.settings.listed_users.get(&message.user);
         // A message can't have an empty password, so nothing matches for a user that isn't listed.
         let expected = listed.map_or("", |password| password.reveal());

@@ -1,7 +1,6 @@
 //! Who gets in, and what strangers can't do.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
 use rcgen::{GeneralSubtree, NameConstraints, date_time_ymd};
@@ -10,7 +9,6 @@ use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use super::super::ClientAuth;
-use super::super::handshake::in_turns;
 use super::*;
 
 const UNTRUSTED: &str = "isn't signed by a trusted authority";
@@ -25,7 +23,7 @@ fn server(node: &Holder, trusted: &[&Holder], client_auth: ClientAuth) -> TlsAcc
     TlsAcceptor::new(settings(&[node], trusted, &[]), client_auth).unwrap()
 }
 
-fn client(chain: &[&Holder], trusted: &Holder, more: &[(&str, &str)]) -> TlsConnector {
+pub(super) fn client(chain: &[&Holder], trusted: &Holder, more: &[(&str, &str)]) -> TlsConnector {
     TlsConnector::new(&settings(chain, &[trusted], more)).unwrap()
 }
 
@@ -243,23 +241,5 @@ async fn versions_and_suites_have_the_names_of_java() {
             Err(error) => error.to_string(),
         };
         assert_has(&found, expected);
-    }
-}
-
-#[tokio::test]
-async fn other_tasks_run_between_the_steps_of_handshakes() {
-    let steps = Arc::new(AtomicUsize::new(0));
-    for _ in 0..100 {
-        let steps = steps.clone();
-        tokio::spawn(in_turns(
-            async move { steps.fetch_add(1, Ordering::Relaxed) },
-        ));
-    }
-    let mut seen = 0;
-    while seen < 100 {
-        tokio::task::yield_now().await;
-        let now = steps.load(Ordering::Relaxed);
-        assert!(now <= seen + 2, "{} steps ran in a row", now - seen);
-        seen = now;
     }
 }
