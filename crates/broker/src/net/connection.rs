@@ -6,6 +6,8 @@
 //! - An idle connection has no buffer, except the one inside TLS.
 //! - Anything that isn't a Kafka request closes the connection without a response, as in Apache Kafka.
 
+mod debt;
+
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -14,7 +16,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use mainstem_access::Caller;
 use mainstem_protocol::frame::RequestHeader;
-use mainstem_protocol::{Chunks, DecodeError, Decoder, Str};
+use mainstem_protocol::{ApiKey, Chunks, DecodeError, Decoder, Str};
 use mainstem_security::tls::HandshakeError;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -67,6 +69,10 @@ enum End {
     Quiet,
     #[error("the client hadn't logged in yet, and another needed its place")]
     Crowded,
+    #[error(
+        "the client had exceeded its quota, and others needed the memory of its waiting request"
+    )]
+    InDebt,
     #[error(transparent)]
     Socket(#[from] std::io::Error),
     #[error(transparent)]
@@ -175,7 +181,7 @@ impl Connection {
             stranger: None,
             frames: FrameReader::new(frame_bytes_max, node.memory.clone(), node.arriving.clone()),
             responses: ResponseQueue::default(),
-            throttle: Throttle::new(&node.quotas),
+            throttle: Throttle::new(&node.quotas, peer.ip()),
             access: ConnectionAccess::default(),
             node,
             core,
@@ -241,6 +247,12 @@ impl Connection {
             header.client_id.as_ref(),
             frame_bytes,
         );
+        if header.api_key == ApiKey::Produce.code()
+            && let Some(debt) = self.throttle.inherit_debt()
+        {
+            // Boxed, because every connection's task would otherwise keep room for it.
+            Box::pin(self.wait_out(debt)).await?;
+        }
         let cx = RequestContext {
             node: self.node.clone(),
             core: self.core,

@@ -50,6 +50,8 @@ pub(crate) struct Quotas {
     hasher: RandomState,
     rates: Meters<Rate>,
     buckets: Meters<TokenBucket>,
+    /// When the last throttle time for produced bytes ends, for the clients of one meter on one network.
+    debts: Meters<u64>,
     /// Limits the connections that wait to be closed.
     held: Arc<Semaphore>,
     /// By [`QuotaKey`].
@@ -105,6 +107,7 @@ impl Quotas {
             hasher: RandomState::new(),
             rates: Meters::default(),
             buckets: Meters::default(),
+            debts: Meters::default(),
             held: Arc::new(Semaphore::new(QUOTA_HELD_CONNECTIONS_MAX)),
             throttled: Default::default(),
             started_at: Instant::now(),

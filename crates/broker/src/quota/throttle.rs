@@ -1,12 +1,14 @@
 //! Mutes a connection (KIP-219). The response to a request over the quota leaves at once, and the next request isn't read until the throttle time is
 //! over. So a client that ignores the throttle time fills its own socket, not the node's memory.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use mainstem_access::Principal;
 use mainstem_protocol::Str;
+use mainstem_security::network_of;
 
 use super::{Quotas, Usage};
 
@@ -17,14 +19,18 @@ pub(crate) struct Throttle {
     /// The end of the throttle time on the clock of [`Quotas`], or 0. Requests in flight raise it.
     muted_until_ms: Arc<AtomicU64>,
     latest: Option<Arc<Usage>>,
+    network: IpAddr,
+    has_produced: bool,
 }
 
 impl Throttle {
-    pub(crate) fn new(quotas: &Arc<Quotas>) -> Self {
+    pub(crate) fn new(quotas: &Arc<Quotas>, peer: IpAddr) -> Self {
         Self {
             quotas: quotas.clone(),
             muted_until_ms: Arc::default(),
             latest: None,
+            network: network_of(peer),
+            has_produced: false,
         }
     }
 
@@ -38,7 +44,7 @@ impl Throttle {
         let limits = self.quotas.limits(principal, client_id);
         self.latest = limits.map(|limits| {
             let (quotas, mute) = (self.quotas.clone(), self.muted_until_ms.clone());
-            Arc::new(Usage::new(quotas, limits, mute, frame_bytes))
+            Arc::new(Usage::new(quotas, limits, self.network, mute, frame_bytes))
         });
         self.latest.clone()
     }
@@ -46,6 +52,15 @@ impl Throttle {
     /// The latest request. It pays for the time of writing and encrypting responses.
     pub(crate) fn latest(&self) -> Option<&Usage> {
         self.latest.as_deref()
+    }
+
+    /// How long the latest request, a Produce request, must wait for the throttle times of the client's other connections. Only the first one under a
+    /// quota waits. After it, the connection has a throttle time of its own.
+    pub(crate) fn inherit_debt(&mut self) -> Option<Duration> {
+        let usage = self.latest.as_ref().filter(|_| !self.has_produced)?;
+        self.has_produced = true;
+        let debt_ms = usage.produce_debt_ms();
+        (debt_ms > 0).then(|| Duration::from_millis(debt_ms))
     }
 
     /// Whether requests must wait. Ends a throttle time that is over.

@@ -1,5 +1,7 @@
 //! Charges one request to its client's quotas. Its throttle time is the longest that any of them demands.
 
+use std::hash::BuildHasher;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,7 +9,7 @@ use std::time::Instant;
 
 use mainstem_metadata::QuotaKey;
 
-use super::{Limits, Quotas};
+use super::{Limit, Limits, Quotas};
 
 /// The field in responses has 32 bits.
 const THROTTLE_MS_MAX: u64 = i32::MAX as u64;
@@ -16,6 +18,7 @@ const THROTTLE_MS_MAX: u64 = i32::MAX as u64;
 pub(crate) struct Usage {
     quotas: Arc<Quotas>,
     limits: Limits,
+    network: IpAddr,
     /// Shared with the connection.
     muted_until_ms: Arc<AtomicU64>,
     frame_bytes: usize,
@@ -43,12 +46,14 @@ impl Usage {
     pub(super) fn new(
         quotas: Arc<Quotas>,
         limits: Limits,
+        network: IpAddr,
         muted_until_ms: Arc<AtomicU64>,
         frame_bytes: usize,
     ) -> Self {
         Self {
             quotas,
             limits,
+            network,
             muted_until_ms,
             frame_bytes,
             longest: Mutex::default(),
@@ -63,7 +68,28 @@ impl Usage {
                 rate.record(quotas.window, limit.per_second, bytes, quotas.now_ms())
             });
             self.throttle(QuotaKey::Produce, wait_ms);
+            if wait_ms > 0 {
+                let until_ms = quotas.now_ms() + wait_ms.min(THROTTLE_MS_MAX);
+                self.with_debt(limit, |end_ms| *end_ms = until_ms.max(*end_ms));
+            }
         }
+    }
+
+    /// What is left of the throttle times that the client has got for produced bytes, on any connection.
+    pub(super) fn produce_debt_ms(&self) -> u64 {
+        let end_ms = self
+            .limits
+            .produce
+            .map_or(0, |limit| self.with_debt(limit, |end_ms| *end_ms));
+        end_ms.saturating_sub(self.quotas.now_ms())
+    }
+
+    /// A new value of the quota forgives the debt. Other machines that share the quota don't owe it: their first request could time out.
+    fn with_debt<R>(&self, limit: Limit, update: impl FnOnce(&mut u64) -> R) -> R {
+        let debtor = (limit.meter, limit.per_second.to_bits(), self.network);
+        self.quotas
+            .debts
+            .with(self.quotas.hasher.hash_one(debtor), update)
     }
 
     /// The most that an idle client can fetch without being throttled.

@@ -144,6 +144,72 @@ fn a_muted_client_gets_its_response_and_its_other_requests_stay_unread() {
 }
 
 #[test]
+fn a_client_in_debt_waits_on_a_new_connection_too() {
+    let dir = tempfile::tempdir().unwrap();
+    let (node, _) = limited(dir.path(), "producer_byte_rate", 1_000.0);
+    let (request, began) = (
+        produce_request("orders", batch(&[0; 10_400])),
+        Instant::now(),
+    );
+    let debt_ms = ask_as(&node, "slow", 9, &request)
+        .throttle_time_ms
+        .unsigned_abs();
+    assert!(debt_ms > 400);
+    let response = ask_as(&node, "slow", 9, &produce_request("orders", batch(b"x")));
+    assert_eq!(response.responses[0].partition_responses[0].base_offset, 1);
+    // The node's clock counts whole milliseconds.
+    assert!(began.elapsed() >= Duration::from_millis(u64::from(debt_ms) - 1));
+    node.stop().unwrap();
+}
+
+#[test]
+fn a_debt_holds_back_only_records_from_its_address_under_its_quota() {
+    let dir = tempfile::tempdir().unwrap();
+    let (node, mut admin) = limited(dir.path(), "producer_byte_rate", 1.0);
+    let (request, versions) = (
+        produce_request("orders", batch(&[0; 1_000])),
+        ApiVersionsRequest::default(),
+    );
+    let frame = request_bytes_of("slow", 9, &request);
+    ask_as(&node, "slow", 9, &request);
+    let mut held = Wire::to(&node);
+    held.send(&[request_bytes_of("slow", 2, &versions), frame.clone()].concat());
+    held.answer(2, &versions);
+    let mut elsewhere = Wire::from_address("127.0.0.2", node.kafka_address);
+    elsewhere.send(&frame);
+    elsewhere.answer(9, &request);
+    set_quota(
+        &mut admin,
+        "client-id=slow",
+        "producer_byte_rate",
+        Some(2.0),
+    );
+    ask_as(&node, "slow", 9, &request);
+    assert_eq!(list_offset(&mut admin, "orders", -1), 3);
+    node.stop().unwrap();
+}
+
+#[test]
+fn a_held_request_gives_up_its_memory_when_that_is_short() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = start(config(dir.path(), &["queued.max.request.bytes=500"])).unwrap();
+    let mut admin = Wire::to(&node);
+    topic(&mut admin, "orders");
+    set_quota(
+        &mut admin,
+        "client-id=slow",
+        "producer_byte_rate",
+        Some(1.0),
+    );
+    let request = produce_request("orders", batch(&[0; 1_000]));
+    ask_as(&node, "slow", 9, &request);
+    let mut held = Wire::to(&node);
+    held.send(&request_bytes_of("slow", 9, &request));
+    assert!(held.is_closed());
+    node.stop().unwrap();
+}
+
+#[test]
 fn clients_share_a_quota_by_the_parts_of_its_entity() {
     for (entity, is_shared) in [
         ("user", true),
