@@ -35,6 +35,7 @@ mod housekeeping;
 mod internal_topics;
 mod kafka_directory;
 mod kafka_transactions;
+mod login_messages;
 mod logins;
 mod metrics;
 #[path = "../../../protocol/tests/it/mutate.rs"]

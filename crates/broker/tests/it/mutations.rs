@@ -271,6 +271,23 @@ fn properties_can_have_any_content() {
     );
 }
 
+#[test]
+fn login_messages_can_have_any_content() {
+    let samples = [
+        "admin\0alice\0secret",
+        "n,,n=a=2Cb,r=abc\nc=biws,@,p=AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=",
+        "y,a=alice,n=alice,r=abc,x=1\nc=eSxhPWFsaWNlLA==,@,p=AAAA",
+        "a.B required /* c */ user_a=\"b\\\"\\101\" // d\n key='e' f=g;",
+    ];
+    let samples = samples.map(|sample| sample.as_bytes().to_vec());
+    super::mutate::drive(
+        "login_messages",
+        20_000,
+        &samples,
+        super::login_messages::login_messages,
+    );
+}
+
 /// Clears the fields that the node corrects to match the records: checksum, timestamp type and max timestamp.
 fn without_corrections(batch: &[u8]) -> Vec<u8> {
     let mut batch = batch.to_vec();
