@@ -9,6 +9,7 @@ import hmac
 import itertools
 import multiprocessing
 import os
+import random
 import re
 import resource
 import socket
@@ -173,12 +174,12 @@ def allow_descriptors(count):
 
 
 @contextmanager
-def secured_node(directory):
+def secured_node(directory, *options):
     with socket.create_server(("127.0.0.1", 0)) as first, socket.create_server(("127.0.0.1", 0)) as second:
         port, port_without_tls = first.getsockname()[1], second.getsockname()[1]
     command = [sys.argv[1], "server", "--secure", "--data-dir", directory]
     command += ["-o", f"listeners=SASL_SSL://127.0.0.1:{port},SASL_PLAINTEXT://127.0.0.1:{port_without_tls}"]
-    command += ["-o", "sasl.enabled.mechanisms=SCRAM-SHA-512,PLAIN"]
+    command += ["-o", "sasl.enabled.mechanisms=SCRAM-SHA-512,PLAIN", *options]
     command += [word for service in ["--http", "--registry", "--connect"] for word in [service, "127.0.0.1:0"]]
     log = Path(f"{directory}.log")
     with log.open("w") as output:
@@ -285,9 +286,55 @@ def try_to_get_in():
             print(f"{name}: refused", flush=True)
 
 
+def fail_scram(client, user):
+    """Returns what the node's responses look like, and the time of each step."""
+    client.choose(b"SCRAM-SHA-512")
+    challenge, first_ms = timed_token(client, b"n,,n=%s,r=abc" % user)
+    assert challenge[:2] == b"\0\0", "the first step failed"
+    nonce, salt, iterations = re.search(rb"r=([^,]+),s=([^,]+),i=(\d+)$", challenge).groups()
+    refusal, last_ms = timed_token(client, b"c=biws,r=%s,p=%s" % (nonce, base64.b64encode(bytes(64))))
+    salt = base64.b64decode(salt)
+    return (len(salt), salt.isalnum(), iterations, refusal), (first_ms, last_ms)
+
+
+def fail_plain(client, user):
+    client.choose(b"PLAIN")
+    refusal, ms = timed_token(client, b"\0%s\0guess" % user)
+    return (refusal,), (ms,)
+
+
+def timed_token(client, token):
+    began = time.monotonic()
+    return client.ask(SASL_AUTHENTICATE, 0, sized(token)), (time.monotonic() - began) * 1_000
+
+
+def compare_names():
+    """Fails 1,000 logins each for a known name and for unknown ones. Neither the responses nor their times may tell them apart."""
+    # The delay of failures would hide a difference in time, and so would the limit for one address.
+    sources = (f"127.1.{at // 250}.{at % 250 + 1}" for at in itertools.count())
+    with secured_node("names", "-o", "connection.failed.authentication.delay.ms=0") as (_, _, port, _):
+        for fail in [fail_scram, fail_plain]:
+            known, unknown = [], []
+            # The order is random, so that the machine's load affects both alike.
+            for is_known in random.sample([True, False], counts=[1_000, 1_000], k=2_000):
+                user, client = b"admin" if is_known else os.urandom(3).hex()[:5].encode(), Client(port, next(sources), False)
+                with client.socket:
+                    (known if is_known else unknown).append(fail(client, user))
+            forms, decoys = ({form for form, _ in logins} for logins in [known, unknown])
+            # Salts differ in length, so only the rest is the same for all.
+            assert forms <= decoys and len({form[-2:] for form in decoys}) == 1, f"{forms} differs from {decoys}"
+            assert all(form[-1][:2] == struct.pack(">h", 58) for form in forms), forms
+            for step in range(len(known[0][1])):
+                a, b = (statistics.quantiles(times[step] for _, times in logins) for logins in [known, unknown])
+                shown = "known {1:.3f} ms [{0:.3f}-{2:.3f}], unknown {4:.3f} ms [{3:.3f}-{5:.3f}]".format(*a, *b)
+                print(f"{fail.__name__}, step {step + 1}: {shown}", flush=True)
+                assert a[0] <= b[1] <= a[2] and b[0] <= a[1] <= b[2], "a median lies outside the other's quartiles"
+
+
 def main():
     allow_descriptors(HELD_MAX + 1_024)
     try_to_get_in()
+    compare_names()
     for name in sys.argv[2:] or ATTACKS:
         withstand(name)
 
