@@ -16,9 +16,11 @@ mod model;
 mod record;
 mod state;
 mod store;
+mod visible;
 
 use std::sync::Arc;
 
+use mainstem_access::Rights;
 use mainstem_client::ClusterOptions;
 use mainstem_web::Gate;
 use tokio::net::TcpListener;
@@ -31,6 +33,8 @@ use store::Store;
 #[derive(Clone, Debug)]
 pub struct Registry {
     store: Arc<Store>,
+    /// Limits the lookups. Requests to the REST API bring their own.
+    rights: Rights,
 }
 
 impl Registry {
@@ -38,6 +42,7 @@ impl Registry {
     pub fn new(cluster: ClusterOptions) -> Self {
         Self {
             store: Arc::new(Store::new(Some(cluster))),
+            rights: Rights::UNRESTRICTED,
         }
     }
 
@@ -45,7 +50,15 @@ impl Registry {
     pub fn in_memory() -> Self {
         Self {
             store: Arc::new(Store::new(None)),
+            rights: Rights::UNRESTRICTED,
         }
+    }
+
+    /// The same registry for a user. Its lookups allow what the REST API allows that user.
+    #[must_use]
+    pub fn with_rights(self, rights: &Rights) -> Self {
+        let rights = rights.clone();
+        Self { rights, ..self }
     }
 
     /// Serves the REST API, and runs the refreshes that contracts request. It doesn't return unless the listener fails.

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use mainstem_access::{Operation, Resource};
 use mainstem_schema::{Reference, Schema, SchemaType};
 
 use crate::decide::{self, Proposal};
 use crate::model::Definition;
 use crate::model::subject::{self, DEFAULT_CONTEXT};
 use crate::state::State;
-use crate::{Registry, RegistryError};
+use crate::{Registry, RegistryError, visible};
 
 /// The latest version of a subject.
 #[derive(Clone, Debug)]
@@ -20,20 +21,28 @@ pub struct Latest {
 }
 
 impl Registry {
-    /// The schemas with these ids. An id is left out if it isn't registered now, or if its schema can't be parsed.
+    /// The schemas with these ids. An id is left out if it isn't registered now, if the caller may not read it, or if its schema can't be parsed.
     pub async fn schemas(
         &self,
         ids: impl IntoIterator<Item = i32>,
     ) -> Result<Vec<(i32, Arc<Schema>)>, RegistryError> {
         let snapshot = self.store.refresh(Instant::now()).await?;
         let find = |id| Some((id, snapshot.schema(id).ok()?));
-        Ok(ids.into_iter().filter_map(find).collect())
+        let is_readable = |id: &i32| {
+            let mut versions = snapshot.state.with_id(*id);
+            versions.any(|version| {
+                version.context() == DEFAULT_CONTEXT
+                    && visible::may_read(&self.rights, &snapshot.state, version)
+            })
+        };
+        let readable = ids.into_iter().filter(is_readable);
+        Ok(readable.filter_map(find).collect())
     }
 
     /// The latest version of a subject.
     pub async fn latest(&self, subject: &str) -> Result<Latest, RegistryError> {
         let snapshot = self.store.refresh(Instant::now()).await?;
-        let subject = resolve(&snapshot.state, subject)?;
+        let subject = self.resolve(&snapshot.state, Operation::Describe, subject)?;
         let latest = snapshot.state.latest(&subject, false)?;
         Ok(Latest {
             id: latest.id,
@@ -60,15 +69,19 @@ impl Registry {
             definition,
             ..Proposal::default()
         };
-        let decide = |state: &State| decide::register(state, &resolve(state, subject)?, &proposal);
+        let decide = |state: &State| {
+let subject = self.resolve(state, Operation::Write, subject)?;
+decide::register(state, &subject, &proposal)};
         Ok(self.store.run(decide).await?.id)
     }
-}
 
-fn resolve(state: &State, name: &str) -> Result<String, RegistryError> {
-    let name = state.follow_alias(&subject::qualify(DEFAULT_CONTEXT, name));
-    match subject::context(&name) {
-        DEFAULT_CONTEXT => Ok(name),
-        _ => Err(RegistryError::Unsupported("contexts outside the REST API")),
+    /// An alias can lead to the subject of another topic, so the permission is checked for its target.
+    fn resolve(&self, state: &State, operation: Operation, name: &str) -> Result<String, RegistryError> {
+        let name = state.follow_alias(&subject::qualify(DEFAULT_CONTEXT, name));
+        self.rights.require(operation, Resource::topic(subject::topic(&name)))?;
+        match subject::context(&name) {
+            DEFAULT_CONTEXT => Ok(name),
+            _ => Err(RegistryError::Unsupported("contexts outside the REST API")),
+        }
     }
 }

@@ -26,8 +26,8 @@ use crate::schema::TopicSchema;
 pub(crate) struct History {
     /// Acts as the caller, so the cluster checks every fetch.
     pub(crate) cluster: ClusterOptions,
-    /// Reads the schemas that the records name.
-    pub(crate) registry: ClusterOptions,
+    /// Has the rights of the caller, because whoever writes a record chooses its schema id.
+    pub(crate) registry: Registry,
     pub(crate) schema: TopicSchema,
     /// The columns that the query can use: all, or only the declared ones.
     pub(crate) visible: SchemaRef,
@@ -49,7 +49,7 @@ impl PartitionStream for History {
             visible: self.visible.clone(),
             broken: self.broken.clone(),
             scanned: self.scanned.clone(),
-            registry: Registry::new(self.registry.clone()),
+            registry: self.registry.clone(),
             batches: stream.tx(),
         };
         let cluster = self.cluster.clone();

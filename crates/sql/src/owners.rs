@@ -24,21 +24,23 @@ impl Owners {
         matches!(self, Self::OfNode(_))
     }
 
-    /// Why the job must not run now. Audits nothing, because a worker asks ten times a second.
-    pub(crate) fn objection(&self, job: (&str, &Definition), catalog: &Catalog) -> Option<String> {
-        let owner = job.1.owner.as_deref()?;
-        let authority = match self {
-            Self::Unknown => return Some("this worker can't check its owner's rights".to_owned()),
-            Self::OfNode(authority) => authority.clone()?,
+    /// The rights of the job's owner, or why the job must not run now. They audit nothing, because a worker asks ten times a second.
+    pub(crate) fn admit(&self, job: (&str, &Definition), catalog: &Catalog) -> Result<Rights, String> {
+        let (owner, authority) = match (job.1.owner.as_deref(), self) {
+            (None, _) | (_, Self::OfNode(None)) => return Ok(Rights::UNRESTRICTED),
+            (_, Self::Unknown) => return Err("this worker can't check its owner's rights".to_owned()),
+            (Some(owner), Self::OfNode(Some(authority))) => (owner, authority.clone()),
         };
-        let Some(owner) = Caller::parse(owner) else {
-            return Some("its owner can't be read".to_owned());
-        };
+        let owner = Caller::parse(owner).ok_or("its owner can't be read")?;
         let rights = Rights::of(Arc::new(Unaudited(authority)), owner, Surface::Console);
-        let refusal = check_job(&rights, job, catalog).err()?;
-        Some(format!(
-            "its owner has lost a right: {refusal}; it continues when the right is back"
-        ))
+        check_job(&rights, job, catalog).map_err(|refusal| {
+            format!("its owner has lost a right: {refusal}; it continues when the right is back")
+        })?;
+        Ok(rights)
+    }
+
+    pub(crate) fn objection(&self, job: (&str, &Definition), catalog: &Catalog) -> Option<String> {
+        self.admit(job, catalog).err()
     }
 }
 

@@ -24,6 +24,7 @@ use futures::StreamExt;
 use mainstem_access::Rights;
 use mainstem_client::ClusterOptions;
 use mainstem_jobs::background;
+use mainstem_registry::Registry;
 use mainstem_sinks::LakeTable;
 use tokio::sync::mpsc::Sender;
 
@@ -80,7 +81,7 @@ pub(crate) async fn start(
         };
         let history = History {
             cluster: cluster.with_rights(rights),
-            registry: cluster.clone(),
+            registry: Registry::new(cluster.clone()).with_rights(rights),
             schema: schema.clone(),
             visible: visible.clone(),
             broken: broken.clone(),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use datafusion::sql::sqlparser::ast;
+use mainstem_access::Rights;
 use mainstem_client::ClusterOptions;
 use mainstem_jobs::{Body, ClusterLog, Job, JobError, Status};
 use mainstem_protocol::Str;
@@ -170,16 +171,17 @@ impl View {
         }
     }
 
-    /// Keeps the result up to date until the job is stopped.
+    /// Keeps the result up to date until the job is stopped. It decodes only with schemas that its owner may read.
     pub(crate) async fn run(
         self,
         cluster: ClusterOptions,
+        owner: &Rights,
         status: Arc<Status>,
     ) -> Result<(), JobError> {
         let planned = self.plan();
         let (first, _) = planned.map_err(|error| JobError::Body(Box::new(error)))?;
         let job = self.job(&first);
-        let registry = Registry::new(cluster.clone());
+        let registry = Registry::new(cluster.clone()).with_rights(owner);
         let body = || {
             let planned = self.plan(); // depends on nothing but the query
             let (body, _) = planned.expect("the same query was planned before");

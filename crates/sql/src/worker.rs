@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime};
 
+use mainstem_access::Rights;
 use mainstem_client::{ClientError, Cluster, ClusterOptions, GroupError, LogTable, TableError};
 use mainstem_jobs::workers::{Seat, Team, WORKERS, Worker as Member};
 use mainstem_jobs::{JobError, RunningJob, Status, background};
@@ -288,15 +289,12 @@ impl Jobs {
         for (name, definition) in wanted {
             let running = self.running.entry(name.to_owned()).or_insert_with(|| {
                 let is_taken = Arc::new(AtomicBool::new(false));
-                let objection = self.owners.objection((name, definition), catalog);
+                let owner = self.owners.admit((name, definition), catalog);
                 let worker = (&self.cluster, &self.files);
                 Running {
                     definition: definition.clone(),
-                    job: match objection.clone() {
-                        Some(objection) => Err(objection),
-                        None => start((name, definition), catalog, worker, is_taken.clone()),
-                    },
-                    objection,
+                    objection: owner.clone().err(),
+                    job: owner.and_then(|owner| start((name, definition), owner, catalog, worker, is_taken.clone())),
                     is_taken,
                     taken_at: None,
                 }
@@ -376,6 +374,7 @@ fn stop((name, running): (String, Running)) -> (String, JoinHandle<()>) {
 /// Starts a job from its statement.
 fn start(
     (name, definition): (&str, &Definition),
+    owner: Rights,
     catalog: &Catalog,
     (cluster, files): (&ClusterOptions, &Files),
     is_taken: Arc<AtomicBool>,
@@ -398,7 +397,7 @@ fn start(
         }) => {
             let view = View::new(&view, query, options, catalog.topics()).map_err(explain)?;
             RunningJob::start(name, move |status| async move {
-                noted(view.run(cluster, status).await)
+                noted(view.run(cluster, &owner, status).await)
             })
         }
         Some(Statement::Insert {
@@ -409,7 +408,7 @@ fn start(
             let view = View::insert(name, &into, query, options, catalog.topics());
             let view = view.map_err(explain)?;
             RunningJob::start(name, move |status| async move {
-                noted(view.run(cluster, status).await)
+                noted(view.run(cluster, &owner, status).await)
             })
         }
         Some(Statement::CreateSink { .. }) => {

@@ -4,13 +4,11 @@
 //! - The permission is checked before the state is, so "forbidden" reveals nothing about a subject.
 //! - A caller who may read a schema may also read those that it imports. A caller can import only what it may read.
 
-use std::collections::BTreeSet;
-
 use mainstem_access::{Operation, Resource};
 
 use super::Call;
 use super::request::version_number;
-use crate::RegistryError;
+use crate::{RegistryError, visible};
 use crate::decide::Proposal;
 use crate::model::{LATEST, Version, subject};
 
@@ -72,23 +70,11 @@ impl Call<'_> {
     }
 
     pub(super) fn sees(&self, subject: &str) -> bool {
-        self.rights.allows(
-            Operation::Describe,
-            Resource::topic(subject::topic(subject)),
-        )
+        visible::sees(self.rights, subject)
     }
 
-    /// True if the caller sees the subject of this version, or of one that imports it.
     pub(super) fn may_read(&self, version: &Version) -> bool {
-        let (mut stack, mut seen) = (vec![version], BTreeSet::new());
-        while let Some(version) = stack.pop() {
-            if self.sees(&version.subject) {
-                return true;
-            }
-            let referrers = self.state.referrers(version, true);
-            stack.extend(referrers.filter(|next| seen.insert((&next.subject, next.number))));
-        }
-        false
+        visible::may_read(self.rights, self.state, version)
     }
 
     fn is_readable_import(&self, name: &str, number: &str) -> bool {

@@ -72,11 +72,15 @@ impl Session {
             Some(schema) => schema,
             None => {
                 let derived =
-                    derive(&Registry::new(self.options.clone()), schema, key, watermark).await;
+                    derive(&self.registry(), schema, key, watermark).await;
                 derived.map_err(|error| error.at(name.place))?
             }
         };
         self.create_topic_schema(name, schema, statement).await
+    }
+
+    fn registry(&self) -> Registry {
+        Registry::new(self.options.clone()).with_rights(&self.rights)
     }
 
     fn draft<'a>(&'a self, statement: &'a str, catalog: &'a Catalog) -> Draft<'a> {
@@ -177,7 +181,7 @@ impl Session {
             check_own(cluster, &job, &result.topic).await?;
         }
         let same = body.same_partitions();
-        view.register(body, Registry::new(self.options.clone()))
+        view.register(body, self.registry())
             .await?;
         let user = Cluster::connect(self.options.with_rights(&self.rights)).await?;
         create_output(&user, &result).await?;
