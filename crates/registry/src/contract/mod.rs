@@ -241,9 +241,15 @@ impl Subject {
             return Ok(event::Fields::of_json(bytes));
         };
         let mut json = Vec::new();
-        self.schema(id)?
-            .to_json(payload, &mut json)
-            .map_err(|violation| Flaw::Payload { id, violation })?;
+        let read = self.schema(id).and_then(|schema| {
+            let read = schema.to_json(payload, &mut json);
+            read.map_err(|violation| Flaw::Payload { id, violation })
+        });
+        if let Err(flaw) = read {
+            // The flaw names fields, and the producer may not be allowed to read a schema of another subject.
+            self.check_id(id)?;
+            return Err(flaw);
+        }
         Ok(event::Fields::of_json(&json))
     }
 

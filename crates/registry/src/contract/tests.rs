@@ -131,3 +131,14 @@ fn event_attributes_are_fields_or_headers() {
         check("avro", terms, [None, Some(value)], headers, wanted);
     }
 }
+
+#[test]
+fn a_refused_event_names_no_field_of_a_foreign_schema() {
+    for (topic, wanted) in [("avro", "field event_id"), ("json", "id 1 isn't a version")] {
+        let terms = Terms {
+            event: vec![Attribute::Time],
+            ..Terms::default()
+        };
+        check(topic, terms, [None, Some("\0\0\0\0\x01\x04a")], "", wanted);
+    }
+}
