@@ -71,6 +71,8 @@ pub const TOKEN_LIFETIME: Duration = Duration::from_secs(600);
 pub const STATEMENTS_MAX: usize = 16;
 /// Rows are sent in parts of about this size.
 pub const ROWS_PART_BYTES: usize = 64 << 10;
+/// One row of a result. As text it can be six times as large, and several wait for a slow client.
+pub const RESULT_ROW_BYTES_MAX: usize = 8 << 20;
 /// Parts that may wait for a slow client.
 pub const PARTS_AHEAD: usize = 4;
 /// How often a query reports its progress.

@@ -70,15 +70,22 @@ impl Registry {
             ..Proposal::default()
         };
         let decide = |state: &State| {
-let subject = self.resolve(state, Operation::Write, subject)?;
-decide::register(state, &subject, &proposal)};
+            let subject = self.resolve(state, Operation::Write, subject)?;
+            decide::register(state, &subject, &proposal)
+        };
         Ok(self.store.run(decide).await?.id)
     }
 
     /// An alias can lead to the subject of another topic, so the permission is checked for its target.
-    fn resolve(&self, state: &State, operation: Operation, name: &str) -> Result<String, RegistryError> {
+    fn resolve(
+        &self,
+        state: &State,
+        operation: Operation,
+        name: &str,
+    ) -> Result<String, RegistryError> {
         let name = state.follow_alias(&subject::qualify(DEFAULT_CONTEXT, name));
-        self.rights.require(operation, Resource::topic(subject::topic(&name)))?;
+        self.rights
+            .require(operation, Resource::topic(subject::topic(&name)))?;
         match subject::context(&name) {
             DEFAULT_CONTEXT => Ok(name),
             _ => Err(RegistryError::Unsupported("contexts outside the REST API")),

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::common::Result;
+use datafusion::common::{Result, resources_datafusion_err};
 use datafusion::error::DataFusionError;
+use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
 use datafusion::physical_plan::streaming::PartitionStream;
@@ -15,8 +16,8 @@ use tokio::sync::mpsc::Sender;
 
 use crate::broken::{Broken, RecordPlace};
 use crate::decode::{Cause, Decoder};
-use crate::latest::Latest;
-use crate::limits::{BATCH_ROWS, BATCHES_AHEAD};
+use crate::latest::{Latest, record_bytes};
+use crate::limits::{BATCH_ROWS, BATCHES_AHEAD, SLICE_BYTES};
 use crate::reader::Reader;
 use crate::scanned::Scanned;
 use crate::schema::TopicSchema;
@@ -42,7 +43,7 @@ impl PartitionStream for History {
         &self.visible
     }
 
-    fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
+    fn execute(&self, task: Arc<TaskContext>) -> SendableRecordBatchStream {
         let mut stream = RecordBatchReceiverStreamBuilder::new(self.visible.clone(), BATCHES_AHEAD);
         let rows = Rows {
             schema: self.schema.clone(),
@@ -50,6 +51,7 @@ impl PartitionStream for History {
             broken: self.broken.clone(),
             scanned: self.scanned.clone(),
             registry: self.registry.clone(),
+            reserved: MemoryConsumer::new("table").register(task.memory_pool()),
             batches: stream.tx(),
         };
         let cluster = self.cluster.clone();
@@ -65,6 +67,8 @@ struct Rows {
     broken: Arc<Broken>,
     scanned: Arc<Scanned>,
     registry: Registry,
+    /// For the rows of a TABLE.
+    reserved: MemoryReservation,
     batches: Batches,
 }
 
@@ -85,7 +89,7 @@ impl Rows {
     }
 
     async fn read_source(self, mut reader: Reader) -> Result<()> {
-        let mut decoder = Decoder::new(self.schema.clone());
+        let (mut decoder, mut bytes) = (Decoder::new(self.schema.clone()), 0);
         while !reader.has_caught_up() {
             let records = reader.poll().await.map_err(failed)?;
             self.scanned.add(&records);
@@ -97,8 +101,12 @@ impl Rows {
                 if let Err(cause) = decoder.push(record) {
                     self.note(record, cause);
                 }
-                if decoder.rows() >= BATCH_ROWS && !self.send(&decoder.finish()?.rows).await? {
-                    return Ok(());
+                bytes += record_bytes(record);
+                if decoder.rows() >= BATCH_ROWS || bytes >= SLICE_BYTES {
+                    bytes = 0;
+                    if !self.send(&decoder.finish()?.rows).await? {
+                        return Ok(());
+                    }
                 }
             }
         }
@@ -117,6 +125,10 @@ impl Rows {
                     self.note(record, cause);
                 }
             }
+            self.reserved.try_resize(latest.bytes()).map_err(|_| {
+                let topic = &self.schema.topic;
+                resources_datafusion_err!("the table in topic {topic} doesn't fit into the memory that is free for queries")
+            })?;
         }
         for batch in latest.finish()? {
             if !self.send(&batch).await? {

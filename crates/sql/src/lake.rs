@@ -14,8 +14,9 @@ use futures::{StreamExt, TryStreamExt};
 use mainstem_sinks::{IcebergOptions, LakeTable, SinkError, read_lake};
 
 use crate::error::SqlError;
+use crate::memory::Budget;
 use crate::planner_error::explain;
-use crate::query::{planner, quoted};
+use crate::query::{execute, planner, quoted};
 use crate::schema::SYSTEM_COLUMNS;
 
 /// A table of a lake in a query.
@@ -105,7 +106,8 @@ pub async fn query_lake(
         let context = planner();
         let table = MemTable::try_new(schema, vec![batches])?;
         context.register_table("lake", Arc::new(table))?;
-        context.sql(query).await?.collect().await
+        let batches = execute(context.sql(query).await?, &Budget::of_queries()).await?;
+        datafusion::physical_plan::common::collect(batches).await
     };
     run.await.map_err(|error| explain(&error, &[]))
 }

@@ -9,7 +9,8 @@ use datafusion::common::Result;
 use mainstem_client::Record;
 
 use crate::decode::{Cause, Decoder};
-use crate::limits::BATCH_ROWS;
+use crate::limits::{BATCH_ROWS, SLICE_BYTES};
+use crate::memory::batch_bytes;
 use crate::schema::TopicSchema;
 
 /// Below this number of dead rows, the live rows aren't copied to reclaim memory.
@@ -27,6 +28,14 @@ pub(crate) struct Latest {
     /// Rows in the batches, dead ones included.
     stored: usize,
     rows: HashMap<OwnedRow, At>,
+    /// Bytes of the batches, and of the records that the decoder has.
+    stored_bytes: usize,
+    pending_bytes: usize,
+}
+
+pub(crate) fn record_bytes(record: &Record) -> usize {
+    let parts = record.key.iter().chain(&record.value);
+    parts.map(|part| part.len()).sum()
 }
 
 impl Latest {
@@ -42,6 +51,8 @@ impl Latest {
             decoder: Decoder::new(schema),
             batches: Vec::new(),
             stored: 0,
+            stored_bytes: 0,
+            pending_bytes: 0,
             rows: HashMap::new(),
         })
     }
@@ -50,10 +61,17 @@ impl Latest {
         &mut self.decoder
     }
 
+    /// About the memory that the table needs. Its rows are copied when it is finished.
+    pub(crate) fn bytes(&self) -> usize {
+        2 * (self.stored_bytes + self.pending_bytes)
+            + self.rows.capacity() * size_of::<(OwnedRow, At)>()
+    }
+
     /// Applies a record. The inner error is the cause if the record is broken.
     pub(crate) fn push(&mut self, record: &Record) -> Result<Result<(), Cause>> {
         let pushed = self.decoder.push(record);
-        if self.decoder.rows() >= BATCH_ROWS {
+        self.pending_bytes += record_bytes(record);
+        if self.decoder.rows() >= BATCH_ROWS || self.pending_bytes >= SLICE_BYTES {
             self.close_batch()?;
         }
         Ok(pushed)
@@ -73,6 +91,8 @@ impl Latest {
             };
         }
         self.stored += changes.rows.num_rows();
+        self.stored_bytes += batch_bytes(&changes.rows);
+        self.pending_bytes = 0;
         self.batches.push(changes.rows);
         if self.stored > 2 * self.rows.len() + DEAD_ROWS_MIN {
             self.compact()?;
@@ -94,6 +114,7 @@ impl Latest {
             *at = (row / BATCH_ROWS, row % BATCH_ROWS);
         }
         self.stored = self.rows.len();
+        self.stored_bytes = batches.iter().map(batch_bytes).sum();
         self.batches = batches;
         Ok(())
     }

@@ -55,5 +55,25 @@ pub const HOPS_MAX: usize = 360;
 /// Definitions that a user who isn't an admin may own, and the bytes of their statements. Every worker holds all definitions in memory.
 pub const OWNED_MAX: usize = 200;
 pub const OWNED_BYTES_MAX: usize = 1 << 20;
-/// Bytes that `repeat`, `lpad`, `rpad` or `replace` may add to the texts of one batch. DataFusion's memory pool doesn't count them.
+/// Bytes that all calls of `repeat`, `lpad`, `rpad` and `replace` in one operator may add to the texts of one batch.
 pub const TEXT_GROWTH_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// The same while a plan is optimized, which copies constants. Larger texts are computed when the plan runs.
+pub const FOLDED_GROWTH_BYTES_MAX: usize = 1024;
+/// All queries of a process together may use this share of the machine's memory for the batches between their operators.
+pub const BATCH_MEMORY_PERCENT: u64 = 10;
+/// An operator gets a batch in slices if it needs more memory than this for it.
+pub const SLICE_BYTES: usize = 16 * 1024 * 1024;
+/// Memory that an operator may need for one row.
+pub const ROW_BYTES_MAX: usize = 256 * 1024 * 1024;
+/// Rows in a batch of a join of a query. The join reserves memory for as many copies of its widest row.
+pub const JOIN_ROWS: usize = 1024;
+/// Parts of a query after its CTEs, aliases and grouping sets are expanded. A part is a name, a constant or an operation.
+pub const QUERY_PARTS_MAX: usize = 100_000;
+/// Parts that the optimizer may turn a query into.
+pub const PLAN_PARTS_MAX: usize = 500_000;
+/// Parts of the arguments of a table function. Nested, they can double with every second part.
+pub const ARGUMENT_PARTS_MAX: usize = 32;
+/// A long name or constant counts as a part for each so many bytes.
+pub const PART_BYTES: usize = 64;
+/// A table counts as so many parts, because each read of it has a connection and buffers.
+pub const TABLE_PARTS: usize = 200;

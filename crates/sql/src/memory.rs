@@ -1,14 +1,32 @@
 //! Memory for queries and views. One that needs more fails by itself, and the node goes on.
+//!
+//! A failed allocation ends the process, so every check comes before the allocation. See `docs/adr/0027-memory-of-sql.md`.
+
+mod cost;
+mod demand;
+mod extent;
+mod frames;
+pub(crate) mod growth;
+mod meter;
+mod optimize;
 
 use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
 use datafusion::common::Result;
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
-use datafusion::execution::memory_pool::{FairSpillPool, GreedyMemoryPool};
+use datafusion::execution::memory_pool::{FairSpillPool, GreedyMemoryPool, MemoryPool};
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 
-use crate::limits::{QUERY_MEMORY_PERCENT, STATE_MEMORY_PERCENT, VIEW_MEMORY};
+pub(crate) use cost::Cost;
+pub use extent::batch_bytes;
+pub(crate) use meter::Budget;
+pub(crate) use optimize::optimize;
+
+use crate::limits::{
+    BATCH_MEMORY_PERCENT, BATCH_ROWS, JOIN_ROWS, QUERY_MEMORY_PERCENT, STATE_MEMORY_PERCENT,
+    VIEW_MEMORY,
+};
 
 /// The memory of a machine that doesn't report it.
 const ASSUMED: u64 = 8 << 30;
@@ -31,6 +49,28 @@ pub(crate) fn for_query() -> Result<Arc<RuntimeEnv>> {
     RuntimeEnvBuilder::new()
         .with_memory_pool(POOL.clone())
         .build_arc()
+}
+
+impl Budget {
+    /// For a plan of a view. It uses the view's pool, so that no other view can make its rows fail.
+    pub(crate) fn of_view(pool: Arc<dyn MemoryPool>) -> Self {
+        Self {
+            pool,
+            join_rows: BATCH_ROWS,
+        }
+    }
+
+    /// Not the pool of [`for_query`], because a sort fills that before it uses the disk.
+    pub(crate) fn of_queries() -> Self {
+        static POOL: LazyLock<Arc<GreedyMemoryPool>> = LazyLock::new(|| {
+            let bytes = usize::try_from(share(BATCH_MEMORY_PERCENT)).unwrap_or(usize::MAX);
+            Arc::new(GreedyMemoryPool::new(bytes))
+        });
+        Self {
+            pool: POOL.clone(),
+            join_rows: JOIN_ROWS,
+        }
+    }
 }
 
 /// The default limit for the states of a worker's jobs, in bytes.
@@ -59,6 +99,9 @@ fn usable(read: impl Fn(&Path) -> String) -> u64 {
     let limits = files.filter_map(|file| read(&file).trim().parse().ok());
     limits.fold(total.map_or(ASSUMED, |kib| kib << 10), u64::min)
 }
+
+#[cfg(test)]
+mod attacks;
 
 #[cfg(test)]
 mod tests {

@@ -25,10 +25,16 @@ impl Owners {
     }
 
     /// The rights of the job's owner, or why the job must not run now. They audit nothing, because a worker asks ten times a second.
-    pub(crate) fn admit(&self, job: (&str, &Definition), catalog: &Catalog) -> Result<Rights, String> {
+    pub(crate) fn admit(
+        &self,
+        job: (&str, &Definition),
+        catalog: &Catalog,
+    ) -> Result<Rights, String> {
         let (owner, authority) = match (job.1.owner.as_deref(), self) {
             (None, _) | (_, Self::OfNode(None)) => return Ok(Rights::UNRESTRICTED),
-            (_, Self::Unknown) => return Err("this worker can't check its owner's rights".to_owned()),
+            (_, Self::Unknown) => {
+                return Err("this worker can't check its owner's rights".to_owned());
+            }
             (Some(owner), Self::OfNode(Some(authority))) => (owner, authority.clone()),
         };
         let owner = Caller::parse(owner).ok_or("its owner can't be read")?;

@@ -31,12 +31,11 @@ use tokio::sync::mpsc::Sender;
 use crate::broken::Broken;
 use crate::error::SqlError;
 use crate::exact;
-use crate::growth;
 use crate::history::History;
 use crate::json;
 use crate::lake::LakeRows;
 use crate::limits::{BATCH_ROWS, BATCHES_AHEAD};
-use crate::memory;
+use crate::memory::{self, Budget, growth};
 use crate::scanned::Scanned;
 use crate::schema::{SYSTEM_COLUMNS, TopicSchema};
 use crate::statement::Emit;
@@ -132,7 +131,7 @@ fn frame_of(context: &SessionContext, plan: LogicalPlan) -> Result<DataFrame> {
 /// Runs a query on its own thread, so that the caller can stop waiting at any time. The query ends when its result is dropped.
 fn run(frame: DataFrame, sender: &Sender<Result<RecordBatch>>) {
     let send_all = async {
-        let mut batches = match execute(frame).await {
+        let mut batches = match execute(frame, &Budget::of_queries()).await {
             Ok(batches) => batches,
             Err(error) => return sender.send(Err(error)).await.is_ok(),
         };
@@ -160,15 +159,23 @@ fn run(frame: DataFrame, sender: &Sender<Result<RecordBatch>>) {
 
 /// DataFusion yields only when it reads input. A join can turn a little input into hours of work, so it must yield too. Otherwise the query
 /// couldn't be cancelled.
-async fn execute(frame: DataFrame) -> Result<SendableRecordBatchStream> {
-    let task = Arc::new(frame.task_ctx());
-    let plan = frame.create_physical_plan().await?.transform_up(|node| {
+pub(crate) async fn execute(
+    frame: DataFrame,
+    budget: &Budget,
+) -> Result<SendableRecordBatchStream> {
+    let (state, plan) = frame.into_parts();
+    let plan = memory::optimize(&state, &plan)?;
+    let plan = state
+        .query_planner()
+        .create_physical_plan(&plan, &state)
+        .await?;
+    let plan = budget.meter(plan)?.transform_up(|node| {
         Ok(match node.children().len() {
             0 | 1 => Transformed::no(node),
             _ => Transformed::yes(Arc::new(CooperativeExec::new(node)) as _),
         })
     })?;
-    execute_stream(plan.data, task)
+    execute_stream(plan.data, state.task_ctx())
 }
 
 /// Creates a planner and executor with exact arithmetic that runs everything in one task.
@@ -277,7 +284,9 @@ mod tests {
         let digits = "(VALUES (0), (1), (2), (3), (4), (5), (6), (7), (8), (9))";
         let tables = ["a", "b", "c", "d", "e"].map(|name| format!("{digits} AS {name}"));
         let sql = format!("SELECT sum(random()) FROM {}", tables.join(", "));
-        let mut rows = execute(planner().sql(&sql).await.unwrap()).await.unwrap();
+        let mut rows = execute(planner().sql(&sql).await.unwrap(), &Budget::of_queries())
+            .await
+            .unwrap();
         assert!(futures::FutureExt::now_or_never(rows.next()).is_none());
         assert_eq!(rows.next().await.unwrap().unwrap().num_rows(), 1);
     }

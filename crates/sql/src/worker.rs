@@ -294,7 +294,9 @@ impl Jobs {
                 Running {
                     definition: definition.clone(),
                     objection: owner.clone().err(),
-                    job: owner.and_then(|owner| start((name, definition), owner, catalog, worker, is_taken.clone())),
+                    job: owner.and_then(|owner| {
+                        start((name, definition), owner, catalog, worker, is_taken.clone())
+                    }),
                     is_taken,
                     taken_at: None,
                 }

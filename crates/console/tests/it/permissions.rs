@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use mainstem_access::Operation::{All, Read};
 use mainstem_access::ResourceType::{Group, Topic};
 use mainstem_access::{Acl, Pattern, Principal, Role};
+use mainstem_client::{NewRecord, Producer, ProducerOptions};
+use mainstem_protocol::Str;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -333,4 +335,39 @@ async fn a_user_without_rights_leaves_slots_for_the_others() {
             .contains("You already run 32 live tabs.")
     );
     assert_eq!(open(&other).await.status(), 200);
+}
+
+#[tokio::test]
+async fn a_forged_schema_id_reveals_no_field() {
+    let site = Site::with_logins().await;
+    site.create_topic("forged", 1).await;
+    let text = r#"{"type":"record","name":"R","fields":[{"name":"salary","type":"string"}]}"#;
+    let schema = json!({ "format": "AVRO", "text": text });
+    site.post("/api/schemas/zebra-value/versions", schema).await;
+    // Schema 1, and a text that ends too early.
+    let (producer, topic) = (
+        Producer::new(&site.cluster, ProducerOptions::default()),
+        Str::from("forged"),
+    );
+    let record = NewRecord::new(&topic, None, Some(b"\0\0\0\0\x01\x04a".as_slice()));
+    producer.send(record).await.unwrap().await.unwrap();
+    let acls = ["forged", "copy", "dlq.copy"].map(|topic| on_topic("eve", All, topic));
+    let eve = site.user("eve", &acls).await;
+    let create = "CREATE SOURCE forged (n TEXT) WITH (format = 'avro');
+         CREATE MATERIALIZED VIEW copy AS SELECT n FROM forged; SELECT * FROM copy";
+    assert_eq!(eve.sql(create).await.0, 200);
+    let query = "SELECT * FROM forged";
+    assert!(site.admin().sql(query).await.1.contains(CONTENT));
+    let mut seen = vec![eve.sql(query).await.1];
+    for topic in ["forged", "dlq.copy"] {
+        let path = format!("/api/topics/{topic}/messages/0/0");
+        let response = eve.request(Method::GET, &path).send().await.unwrap();
+        seen.push(response.error_for_status().unwrap().text().await.unwrap());
+    }
+    for text in seen {
+        assert!(
+            text.contains("registry") && !text.contains(CONTENT),
+            "{text}"
+        );
+    }
 }

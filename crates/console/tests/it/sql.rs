@@ -59,3 +59,25 @@ async fn a_read_only_request_with_a_write_runs_nothing() {
     assert_eq!(lines.len(), 1);
     assert_eq!(lines[0]["place"]["line"], 2, "{lines:?}");
 }
+
+#[tokio::test]
+async fn a_query_that_needs_too_much_memory_fails_by_itself() {
+    let site = Site::start().await;
+    let copies = format!("concat({})", vec!["t"; 30].join(", "));
+    for (item, wanted) in [
+        ("t", "a row of the result has more than 8 MiB"),
+        (copies.as_str(), "one row would need more than 256 MiB"),
+        ("length(t)", r#"[["9000000"]]"#),
+    ] {
+        let sql = format!(
+            "SELECT {item} AS n FROM (SELECT repeat('x', 9000000 + value) AS t FROM range(1))"
+        );
+        let request = site.request(Method::POST, "/api/sql");
+        let lines = Feed::open(request.json(&json!({ "sql": sql })))
+            .await
+            .rest()
+            .await;
+        let lines = json!(lines).to_string();
+        assert!(lines.contains(wanted), "{item:.20}: {lines:.300}");
+    }
+}

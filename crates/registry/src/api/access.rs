@@ -8,9 +8,9 @@ use mainstem_access::{Operation, Resource};
 
 use super::Call;
 use super::request::version_number;
-use crate::{RegistryError, visible};
 use crate::decide::Proposal;
 use crate::model::{LATEST, Version, subject};
+use crate::{RegistryError, visible};
 
 /// What a route demands before its handler runs.
 #[derive(Clone, Copy)]

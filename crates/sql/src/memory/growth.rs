@@ -1,5 +1,6 @@
-//! Limits the functions that turn a short text into a huge one. They allocate outside the memory pool, and a failed allocation ends the node.
+//! Limits the functions that turn a short text into a huge one. The size of their results depends on values, so no [`super::Cost`] knows it.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{Array, ArrayRef, AsArray};
@@ -12,7 +13,25 @@ use datafusion::logical_expr::{
 };
 use datafusion::prelude::SessionContext;
 
-use crate::limits::TEXT_GROWTH_BYTES_MAX;
+use crate::limits::{FOLDED_GROWTH_BYTES_MAX, TEXT_GROWTH_BYTES_MAX};
+
+thread_local! {
+    /// Bytes that calls may still add. An operator evaluates a batch on the thread that gave it the batch, without a pause.
+    static ALLOWANCE: Cell<usize> = const { Cell::new(TEXT_GROWTH_BYTES_MAX) };
+}
+
+/// Starts the next batch.
+pub(super) fn refill() {
+    ALLOWANCE.set(TEXT_GROWTH_BYTES_MAX);
+}
+
+/// Runs the optimizer. It leaves a call in the plan if the call fails.
+pub(super) fn folding<T>(optimize: impl FnOnce() -> T) -> T {
+    ALLOWANCE.set(FOLDED_GROWTH_BYTES_MAX);
+    let optimized = optimize();
+    refill();
+    optimized
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Growth {
@@ -41,7 +60,11 @@ impl Growth {
         let count = || arguments.get(1).map_or(0, |it| it.count(row));
         match self {
             Self::Repeat => text(0).len().saturating_mul(count().saturating_sub(1)),
-            Self::Pad => count().saturating_sub(text(0).len()),
+            // A character of the padding can have four bytes.
+            Self::Pad => {
+                let width = if text(2).is_ascii() { 1 } else { 4 };
+                count().saturating_sub(text(0).len()).saturating_mul(width)
+            }
             Self::Replace => match text(2).len().saturating_sub(text(1).len()) {
                 0 => 0,
                 more => text(0).matches(text(1)).count().saturating_mul(more),
@@ -107,43 +130,17 @@ impl ScalarUDFImpl for Limited {
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let arguments: Vec<_> = call.args.iter().map(Argument::new).collect::<Result<_>>()?;
         let rows = (0..call.number_rows.max(1)).map(|row| self.growth.of(&arguments, row));
-        if rows.fold(0, usize::saturating_add) > TEXT_GROWTH_BYTES_MAX {
+        let Some(left) = ALLOWANCE
+            .get()
+            .checked_sub(rows.fold(0, usize::saturating_add))
+        else {
             return exec_err!(
                 "{} would add more than {} MiB of text to one batch of rows; make its result shorter",
                 self.name(),
                 TEXT_GROWTH_BYTES_MAX >> 20
             );
-        }
+        };
+        ALLOWANCE.set(left);
         self.usual.invoke_with_args(call)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::query::planner;
-
-    #[tokio::test]
-    async fn a_huge_text_fails_before_it_is_allocated() {
-        for (call, is_allowed) in [
-            ("repeat(t, 3)", true),
-            ("repeat(t, -1)", true),
-            ("lpad(t, 5, '0')", true),
-            ("replace(t, 'a', 'bb')", true),
-            ("repeat('ab', 40000000)", false),
-            ("repeat(t, n)", false),
-            ("lpad(t, n)", false),
-            ("rpad(t, 40000000, 'x')", false),
-            ("replace(repeat(t, 9000), 'a', repeat('b', 9000))", false),
-        ] {
-            let rows = "(VALUES ('ab', 40000000), ('ab', 40000000), (NULL, NULL)) AS rows (t, n)";
-            let query = planner().sql(&format!("SELECT {call} FROM {rows}")).await;
-            match query.unwrap().collect().await {
-                Ok(_) => assert!(is_allowed, "{call}"),
-                Err(error) => {
-                    let is_limit = error.to_string().contains("more than 64 MiB");
-                    assert!(is_limit && !is_allowed, "{call}: {error}");
-                }
-            }
-        }
     }
 }

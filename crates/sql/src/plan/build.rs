@@ -321,7 +321,7 @@ impl Builder<'_> {
                 let leaves = fragment.inputs.iter().map(|input| input.leaf.clone());
                 let plan = planned.await.map_err(failed)?;
                 let runner = Runner::new(plan, leaves.collect(), context.task_ctx(), schema);
-                self.planned(fragment, runner, tables)
+                self.planned(fragment, runner.map_err(failed)?, tables)
             }
             Spec::Moving(stage) => {
                 let stores = stage.layouts().map(|layout| self.reserve(layout));

@@ -141,7 +141,7 @@ async fn optimized(
     }
     let statement = Statement::Statement(Box::new(ast::Statement::Query(query)));
     let plan = state.statement_to_plan(statement).await?;
-    let optimized = state.optimize(&storable(plan.clone())?)?;
+    let optimized = memory::optimize(&state, &storable(plan.clone())?)?;
     Ok((plan, optimized))
 }
 

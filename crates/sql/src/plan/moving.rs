@@ -177,7 +177,7 @@ impl MovingSpec {
             .map(|expr| create_window_expr(expr, &self.names, state.execution_props()));
         let plan =
             WindowAggExec::try_new(functions.collect::<PlanResult<_>>()?, Arc::new(rows), false)?;
-        let runner = Runner::new(Arc::new(plan), vec![leaf], context.task_ctx(), result);
+        let runner = Runner::new(Arc::new(plan), vec![leaf], context.task_ctx(), result)?;
         let stage = Moving::new(self.input.clone(), runner, stores)?;
         Ok(Stage::Moving(Box::new(stage)))
     }

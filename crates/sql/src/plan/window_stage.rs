@@ -63,7 +63,8 @@ impl PerWindow {
                     vec![leaf.clone()],
                     context.task_ctx(),
                     schema,
-                );
+                )
+                .map_err(failed)?;
                 let keyed = self.keyed(read, columns, store, (runner, result.is_tie_sensitive));
                 let (keyed, rows) = keyed.map_err(|error| failed(error.into()))?;
                 WindowState::Rows(Box::new(WindowRows {

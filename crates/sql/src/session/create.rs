@@ -71,8 +71,7 @@ impl Session {
         let schema = match old.and_then(|old| old.schema.clone()) {
             Some(schema) => schema,
             None => {
-                let derived =
-                    derive(&self.registry(), schema, key, watermark).await;
+                let derived = derive(&self.registry(), schema, key, watermark).await;
                 derived.map_err(|error| error.at(name.place))?
             }
         };
@@ -181,8 +180,7 @@ impl Session {
             check_own(cluster, &job, &result.topic).await?;
         }
         let same = body.same_partitions();
-        view.register(body, self.registry())
-            .await?;
+        view.register(body, self.registry()).await?;
         let user = Cluster::connect(self.options.with_rights(&self.rights)).await?;
         create_output(&user, &result).await?;
         // The job does this too, but a reader that starts before it must wait for all partitions.

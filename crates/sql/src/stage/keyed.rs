@@ -14,12 +14,12 @@ use datafusion::arrow::error::ArrowError;
 use mainstem_jobs::State;
 
 use super::difference::Difference;
-use super::run::{Runner, is_exhausted};
+use super::run::{Runner, is_exhausted, size};
 use super::store::{PREFIX, RowReader, Store, Touched};
 use super::{Changes, Failed, Flow, Place, StepError};
 use crate::codec::{ColumnReader, Corrupt, Kind};
 use crate::encode::Cells;
-use crate::limits::{BATCH_ROWS, KEY_ROWS};
+use crate::limits::{BATCH_ROWS, KEY_ROWS, VIEW_MEMORY};
 use crate::planner_error::explain;
 
 /// Where the rows of an input are stored.
@@ -278,8 +278,8 @@ impl Keyed {
             let all = from..keys.keys.len().min(from + run.stage.keys_max);
             let (read, before, now) = run.gather(all)?;
             let range = from..from + read;
-            let before = run.result(Side::Before, before, range.clone())?;
-            let now = run.result(Side::Now, now, range)?;
+            let before = run.result(Side::Before, before, range.clone(), VIEW_MEMORY)?;
+            let now = run.result(Side::Now, now, range, VIEW_MEMORY)?;
             let part = run.stage.difference.between(before, now)?;
             bytes += part.bytes();
             flow.check_room(bytes)?;
@@ -348,12 +348,13 @@ impl Run<'_> {
     }
 
     /// Runs the plan. One bad row fails a whole run in DataFusion, so a failed run is halved until the key of the bad row is alone. A key that
-    /// can't be computed has no rows.
+    /// can't be computed has no rows. The halves together must fit into `room`.
     fn result(
         &mut self,
         side: Side,
         inputs: Vec<RecordBatch>,
         keys: Range<usize>,
+        mut room: usize,
     ) -> Result<RecordBatch, StepError> {
         let empty = RecordBatch::new_empty(self.stage.runner.schema().clone());
         // Without rows there is no result, because every group has a key.
@@ -387,7 +388,10 @@ impl Run<'_> {
             while from < half.end {
                 let (read, before, now) = self.gather(from..half.end)?;
                 let inputs = if side == Side::Now { now } else { before };
-                parts.push(self.result(side, inputs, from..from + read)?);
+                let part = self.result(side, inputs, from..from + read, room)?;
+                let left = room.checked_sub(size(&part));
+                room = left.ok_or(StepError::TooLarge { room: VIEW_MEMORY })?;
+                parts.push(part);
                 from += read;
             }
         }

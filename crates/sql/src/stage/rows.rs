@@ -6,6 +6,7 @@ use datafusion::arrow::array::RecordBatch;
 
 use super::run::{Runner, size};
 use super::{Changes, Failed, Flow, Place, StepError};
+use crate::limits::RESULT_BYTES;
 use crate::planner_error::explain;
 
 pub(crate) struct Unkeyed {
@@ -26,24 +27,36 @@ impl Unkeyed {
     }
 
     pub(super) fn step(&mut self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
-        let mut parts = Vec::new();
+        let (mut parts, mut room) = (Vec::new(), RESULT_BYTES);
         for (leaf, (relation, columns)) in self.inputs.iter().enumerate() {
             let Some(changes) = &flow.relations[*relation].changes else {
                 continue;
             };
             // A removed row that can't be computed never had a result.
             let removed = changes.removed.project(columns)?;
-            let removed = self.run(leaf, &removed, 0..removed.num_rows(), &mut |_, _| ())?;
+            let removed = self.run(
+                leaf,
+                &removed,
+                0..removed.num_rows(),
+                &mut room,
+                &mut |_, _| (),
+            )?;
             let added = changes.added.project(columns)?;
             if self.copies > 1 {
                 flow.check_room(size(&added).saturating_mul(self.copies))?;
             }
             let failed = &mut flow.failed;
-            let added = self.run(leaf, &added, 0..added.num_rows(), &mut |row, cause| {
-                let relation = *relation;
-                let place = Place::Row { relation, row };
-                failed.push(Failed { place, cause });
-            })?;
+            let added = self.run(
+                leaf,
+                &added,
+                0..added.num_rows(),
+                &mut room,
+                &mut |row, cause| {
+                    let relation = *relation;
+                    let place = Place::Row { relation, row };
+                    failed.push(Failed { place, cause });
+                },
+            )?;
             parts.extend(removed.into_iter().map(|rows| self.part(Some(rows), None)));
             parts.extend(added.into_iter().map(|rows| self.part(None, Some(rows))));
         }
@@ -59,11 +72,13 @@ impl Unkeyed {
     }
 
     /// Runs the plan over some rows of one input. One bad row fails a whole run, so a failed run is halved until the bad row is alone.
+    /// All results together must fit into `room`.
     fn run(
         &self,
         leaf: usize,
         rows: &RecordBatch,
         range: Range<usize>,
+        room: &mut usize,
         failed: &mut dyn FnMut(usize, String),
     ) -> Result<Vec<RecordBatch>, StepError> {
         if range.is_empty() {
@@ -78,15 +93,19 @@ impl Unkeyed {
                 false => RecordBatch::new_empty(schema.clone()),
             });
         match self.runner.run(inputs.collect()) {
-            Ok(found) => Ok(vec![found]),
+            Ok(found) => {
+                let left = room.checked_sub(size(&found));
+                *room = left.ok_or(StepError::TooLarge { room: RESULT_BYTES })?;
+                Ok(vec![found])
+            }
             Err(error) if range.len() == 1 => {
                 failed(range.start, explain(&error, &[]).message);
                 Ok(Vec::new())
             }
             Err(_) => {
                 let middle = range.start + range.len() / 2;
-                let mut found = self.run(leaf, rows, range.start..middle, failed)?;
-                found.extend(self.run(leaf, rows, middle..range.end, failed)?);
+                let mut found = self.run(leaf, rows, range.start..middle, room, failed)?;
+                found.extend(self.run(leaf, rows, middle..range.end, room, failed)?);
                 Ok(found)
             }
         }

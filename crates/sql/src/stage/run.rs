@@ -15,6 +15,7 @@ use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 use futures::StreamExt;
 
 use crate::limits::RESULT_BYTES;
+use crate::memory::Budget;
 use crate::now::run_now;
 
 /// True if a plan failed because of its limits, not because of a row.
@@ -76,13 +77,13 @@ impl Runner {
         leaves: Vec<Arc<Leaf>>,
         task: Arc<TaskContext>,
         schema: SchemaRef,
-    ) -> Self {
-        Self {
-            plan,
+    ) -> Result<Self> {
+        Ok(Self {
+            plan: Budget::of_view(task.memory_pool().clone()).meter(plan)?,
             leaves,
             task,
             schema,
-        }
+        })
     }
 
     pub(crate) fn schema(&self) -> &SchemaRef {

@@ -7,7 +7,7 @@ use datafusion::sql::sqlparser::tokenizer::{Span, Token, TokenWithSpan, Tokenize
 use super::dialect::Mainstem;
 use super::{Emit, Name, size, windows};
 use crate::error::{Place, SqlError};
-use crate::limits::{OPERATORS_MAX, TABLES_MAX};
+use crate::limits::{OPERATORS_MAX, QUERY_PARTS_MAX, TABLES_MAX};
 
 /// Deeper nesting is rejected, because the parser and the planner are recursive.
 const DEPTH_MAX: usize = 50;
@@ -151,6 +151,14 @@ impl Input<'_> {
         if size::has_too_many_tables(&query) {
             let message = format!("the query reads more than {TABLES_MAX} tables");
             return Err(SqlError::new(message).at(place));
+        }
+        if super::expansion::is_too_large(&query) {
+            let message = format!(
+                "the query has more than {QUERY_PARTS_MAX} parts when its names are expanded"
+            );
+            return Err(SqlError::new(message)
+                .at(place)
+                .hint("use each CTE and alias less often, or split the query into views"));
         }
         windows::rewrite(&mut query)?;
         super::named_windows::resolve(&mut query)?;

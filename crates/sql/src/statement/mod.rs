@@ -2,6 +2,7 @@
 
 mod create;
 mod dialect;
+mod expansion;
 mod input;
 mod named_windows;
 mod options;

@@ -6,7 +6,7 @@ use futures::{Stream, StreamExt, stream};
 use mainstem_sql::arrow::array::RecordBatch;
 use mainstem_sql::arrow::datatypes::SchemaRef;
 use mainstem_sql::arrow::error::ArrowError;
-use mainstem_sql::{Outcome, Rows, Session, SqlError, Statement, background};
+use mainstem_sql::{Outcome, Rows, Session, SqlError, Statement, background, batch_bytes};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
@@ -14,7 +14,9 @@ use tokio::sync::mpsc;
 
 use crate::console::UserConsole;
 use crate::http::ApiError;
-use crate::limits::{PARTS_AHEAD, QUERY_PROGRESS, ROWS_PART_BYTES, STATEMENTS_MAX};
+use crate::limits::{
+    PARTS_AHEAD, QUERY_PROGRESS, RESULT_ROW_BYTES_MAX, ROWS_PART_BYTES, STATEMENTS_MAX,
+};
 use crate::slots::Slots;
 
 static THREADS: LazyLock<Slots> = LazyLock::new(|| {
@@ -150,7 +152,7 @@ impl<Part> Run<Part> {
             self.send(Step::Progress { records, bytes }).await?;
             let Ok(next) = next else { continue };
             let Some(batch) = next else { break };
-            for part in split(&batch.map_err(|error| self.session.explain(&error))?) {
+            for part in split(batch.map_err(|error| self.session.explain(&error))?)? {
                 self.send(Step::Rows(part)).await?;
             }
         }
@@ -184,12 +186,26 @@ fn is_read(statement: &Statement) -> bool {
     )
 }
 
-fn split(batch: &RecordBatch) -> impl Iterator<Item = RecordBatch> {
-    let rows = batch.num_rows();
-    let step = rows
-        .div_ceil(1 + batch.get_array_memory_size() / ROWS_PART_BYTES)
-        .max(1);
-    (0..rows)
-        .step_by(step)
-        .map(move |from| batch.slice(from, step.min(rows - from)))
+/// Halves a batch until its parts are small. Each row of a response can repeat the names of the columns.
+fn split(batch: RecordBatch) -> Result<Vec<RecordBatch>, SqlError> {
+    let fields = batch.schema_ref().fields().iter();
+    let names: usize = fields.map(|field| field.name().len()).sum();
+    let (mut rest, mut parts) = (vec![batch], Vec::new());
+    while let Some(part) = rest.pop() {
+        let rows = part.num_rows();
+        let bytes = batch_bytes(&part) + rows * names;
+        if rows > 1 && bytes > ROWS_PART_BYTES {
+            rest.extend([
+                part.slice(rows / 2, rows - rows / 2),
+                part.slice(0, rows / 2),
+            ]);
+        } else if bytes > RESULT_ROW_BYTES_MAX {
+            let limit = RESULT_ROW_BYTES_MAX >> 20;
+            let error = SqlError::new(format!("a row of the result has more than {limit} MiB"));
+            return Err(error.hint("select less of it, for example: left(text, 1000)"));
+        } else if rows > 0 {
+            parts.push(part);
+        }
+    }
+    Ok(parts)
 }

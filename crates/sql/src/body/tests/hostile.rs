@@ -352,3 +352,24 @@ fn products_of_decimals_can_be_summed() {
         [r#"{"at":null,"total":4.52}"#]
     );
 }
+
+#[test]
+fn a_row_that_needs_too_much_memory_is_rejected() {
+    let copies = vec!["x"; 300].join(", ");
+    let mut view = Running::new(&format!("SELECT length(concat({copies})) AS n FROM s"));
+    view.step(&[event(0, 0, &"x".repeat(1 << 20)), event(1, 0, "x")]);
+    assert_eq!(view.events, [r#"{"n":300}"#]);
+    let cause = "0: one row would need more than 256 MiB of memory; make its values shorter";
+    assert_eq!(view.rejected, [cause]);
+}
+
+#[test]
+fn rows_that_fit_alone_must_also_fit_together() {
+    let (mut body, _) = view("SELECT repeat(x, 40000) AS x FROM s").unwrap();
+    let records: Vec<Record> = (0..1000)
+        .map(|at| event(at, 0, &"x".repeat(1000)))
+        .collect();
+    let (mut state, mut output) = (State::default(), Output::default());
+    let stepped = body.step(&records, &mut Clock::at(0), &mut state, &mut output);
+    assert!(ViewBody::is_too_large(&stepped.unwrap_err()));
+}

@@ -6,6 +6,7 @@ use datafusion::logical_expr::Expr;
 use datafusion::prelude::SessionContext;
 
 use crate::error::SqlError;
+use crate::memory::Cost;
 use crate::plan::Explained;
 use crate::plan::walk::{Relation, failed};
 use crate::span;
@@ -59,9 +60,11 @@ impl JoinSpec {
             .filter
             .clone()
             .map(|filter| context.create_physical_expr(filter, &self.names));
+        let filter = filter.transpose().map_err(failed)?;
         Ok(IntervalJoin {
             sides,
-            filter: filter.transpose().map_err(failed)?,
+            filter_cost: Cost::of(filter.clone()),
+            filter,
             writes_pairs: self.join_type == JoinType::Inner || self.join_type.is_outer(),
             schema,
         })

@@ -16,6 +16,7 @@ use datafusion::physical_expr::PhysicalExpr;
 
 use super::run::size;
 use super::{Changes, Flow, StepError};
+use crate::memory::Cost;
 use arrivals::Arrivals;
 use pairs::Pairs;
 pub(crate) use side::{JoinInput, JoinSide, Singles};
@@ -27,6 +28,7 @@ pub(crate) struct IntervalJoin {
     pub(crate) sides: [JoinSide; 2],
     /// The conditions besides the key and the bound.
     pub(crate) filter: Option<Arc<dyn PhysicalExpr>>,
+    pub(crate) filter_cost: Cost,
     /// False for `EXISTS` and `NOT EXISTS`, which return rows of one side.
     pub(crate) writes_pairs: bool,
     /// The columns of the left side, then those of the right side.

@@ -173,7 +173,9 @@ impl<'a> Pairs<'a> {
         filter: &dyn PhysicalExpr,
         rows: &RecordBatch,
     ) -> Result<BooleanArray, StepError> {
+        let cost = &self.join.filter_cost;
         let evaluate = |rows: &RecordBatch| {
+            cost.admit(rows)?;
             let passed = filter.evaluate(rows)?.into_array(rows.num_rows())?;
             as_boolean_array(&passed).cloned()
         };

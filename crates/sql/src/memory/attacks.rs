@@ -1,0 +1,286 @@
+//! Statements that would exhaust the memory, and similar ones that must still run.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use datafusion::execution::memory_pool::GreedyMemoryPool;
+use datafusion::sql::parser::Statement as Planned;
+use datafusion::sql::sqlparser::ast;
+use futures::StreamExt;
+
+use super::{Budget, batch_bytes};
+use crate::limits::{JOIN_ROWS, SLICE_BYTES};
+use crate::planner_error::explain;
+use crate::query::{execute, planner};
+use crate::statement::{Statement, parse};
+use crate::{SqlError, ViewBody, background};
+
+const EXPANDED: &str = "parts when its names are expanded";
+const PLAN: &str = "the plan of the query would have more than";
+const GROWTH: &str = "would add more than 64 MiB";
+const ROW: &str = "one row would need more than 256 MiB";
+const POOL: &str = "that much isn't free";
+
+/// One row with a text of a megabyte, which the optimizer doesn't know.
+const WIDE: &str = "(SELECT repeat('x', 1000000 + value) AS t FROM range(1)) AS wide";
+/// Many rows, of which the first has such a text.
+const MIXED: &str = "(SELECT repeat('x', CASE WHEN value = 0 THEN 1000000 ELSE 1 END) AS t, value FROM range(8000)) AS mixed";
+
+fn query(sql: &str) -> Result<Box<ast::Query>, SqlError> {
+    match parse(sql)?.remove(0).statement {
+        Statement::Query(query) => Ok(query),
+        _ => panic!("not a query: {sql}"),
+    }
+}
+
+/// Returns the number of rows.
+async fn run(sql: &str) -> Result<usize, SqlError> {
+    let pool = Arc::new(GreedyMemoryPool::new(512 << 20));
+    let budget = Budget {
+        pool,
+        join_rows: JOIN_ROWS,
+    };
+    let statement = Planned::Statement(Box::new(ast::Statement::Query(query(sql)?)));
+    let count = async {
+        let context = planner();
+        let plan = context.state().statement_to_plan(statement).await?;
+        let frame = context.execute_logical_plan(plan).await?;
+        let (mut batches, mut rows) = (execute(frame, &budget).await?, 0);
+        while let Some(batch) = batches.next().await.transpose()? {
+            assert!(batch.num_rows() == 1 || batch_bytes(&batch) <= SLICE_BYTES);
+            rows += batch.num_rows();
+        }
+        Ok(rows)
+    };
+    count.await.map_err(|error| explain(&error, &[]))
+}
+
+fn check(rows: Vec<(String, Result<usize, &'static str>)>) {
+    let all = move || {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .build()
+            .unwrap();
+        let mut wrong = Vec::new();
+        for (sql, wanted) in rows {
+            match (runtime.block_on(run(&sql)), wanted) {
+                (Ok(rows), Ok(wanted)) if rows == wanted => {}
+                (Err(error), Err(wanted)) if error.message.contains(wanted) => {}
+                (found, _) => wrong.push(format!(
+                    "{sql:.200}: {:.200}, not {wanted:?}",
+                    format!("{found:?}")
+                )),
+            }
+        }
+        assert!(wrong.is_empty(), "{wrong:#?}");
+    };
+    background::spawn("queries", all).unwrap().join().unwrap();
+}
+
+/// `count` copies of a text, in which `#` is the number of the copy.
+fn list(text: &str, count: usize) -> String {
+    let copies = (0..count).map(|at| text.replace('#', &at.to_string()));
+    copies.collect::<Vec<_>>().join(", ")
+}
+
+/// Puts a text into the `@` of a pattern, again and again.
+fn nest(pattern: &str, depth: usize, inner: &str) -> String {
+    (0..depth).fold(inner.to_owned(), |inner, _| pattern.replace('@', &inner))
+}
+
+/// CTEs that each read the previous one as `@`. The last is `w`.
+fn chain(first: &str, next: &str, count: usize) -> String {
+    let step = |at: usize| format!("w{} AS ({})", at + 1, next.replace('@', &format!("w{at}")));
+    let steps: Vec<String> = (0..count).map(step).collect();
+    format!(
+        "WITH w0 AS ({first}), {}, w AS (SELECT * FROM w{count})",
+        steps.join(", ")
+    )
+}
+
+#[test]
+fn a_small_statement_cannot_become_a_huge_plan() {
+    let (numbers, text) = ("SELECT (value) AS n FROM range(2)", "x".repeat(100_000));
+    let union = "SELECT n FROM @ UNION ALL SELECT n FROM @";
+    let double = "SELECT n / n AS n FROM @";
+    let large = format!("greatest({})", list("value", 1000));
+    let select = |expr: String| format!("SELECT {expr} FROM range(2)");
+    check(vec![
+        (chain(numbers, union, 3) + " SELECT * FROM w", Ok(16)),
+        (
+            chain(numbers, union, 40) + " SELECT * FROM w",
+            Err(EXPANDED),
+        ),
+        (
+            chain(numbers, "SELECT n | n AS n FROM @", 40) + " SELECT * FROM w",
+            Ok(2),
+        ),
+        (
+            chain(numbers, double, 40) + " SELECT * FROM w WHERE n > 0",
+            Err(PLAN),
+        ),
+        (
+            chain("SELECT 'a' AS t", "SELECT t || t AS t FROM @", 40) + " SELECT * FROM w",
+            Err(PLAN),
+        ),
+        (
+            format!(
+                "SELECT concat({}) FROM (SELECT '{text}' AS t)",
+                list("t", 9000)
+            ),
+            Err(PLAN),
+        ),
+        (select(nest("coalesce(@, value)", 4, "value")), Ok(2)),
+        (
+            select(nest("coalesce(@, value)", 30, "nullif(value, 1)")),
+            Err(PLAN),
+        ),
+        (
+            select(nest("(@ BETWEEN false AND (value > 0))", 22, "true")),
+            Err(PLAN),
+        ),
+        (
+            select(nest("(@ IN (value > 0, value > 1, value > 2))", 20, "true")),
+            Err(PLAN),
+        ),
+        (select(format!("(value) IN ({})", list("#", 5000))), Ok(2)),
+        (
+            format!("SELECT * FROM range({})", nest("coalesce(@, 1)", 30, "1")),
+            Err(EXPANDED),
+        ),
+        (select("1".into()) + " GROUP BY CUBE (value)", Ok(3)),
+        (
+            select("1".into()) + &format!(" GROUP BY CUBE ({})", list("value | #", 40)),
+            Err(EXPANDED),
+        ),
+        (
+            select(format!("{large} AS n")) + " GROUP BY " + &list("n", 1000),
+            Err(EXPANDED),
+        ),
+        (
+            chain(numbers, "SELECT struct(n, n) AS n FROM @", 3) + " SELECT * FROM w",
+            Ok(2),
+        ),
+        (
+            chain(numbers, "SELECT (n, n) AS n FROM @", 40) + " SELECT -n FROM w",
+            Err(EXPANDED),
+        ),
+        (
+            select(large.clone()) + " ORDER BY " + &list("1", 1000),
+            Err(EXPANDED),
+        ),
+        (
+            select(list("rank() OVER w", 1000)) + &format!(" WINDOW w AS (ORDER BY {large})"),
+            Err(EXPANDED),
+        ),
+        (
+            format!(
+                "SELECT {} FROM ({})",
+                list("*", 400),
+                select(list("1 AS c#", 1000))
+            ),
+            Err(EXPANDED),
+        ),
+    ]);
+}
+
+#[test]
+fn a_huge_text_fails_before_it_is_allocated() {
+    let rows = "(VALUES ('ab', 40000000), ('ab', 40000000), (NULL, NULL)) AS rows (t, n)";
+    let select = |calls: &str| format!("SELECT {calls} FROM {rows}");
+    let copies = format!("concat({})", list("t", 300));
+    let wide = |rest: &str| format!("SELECT {} FROM {WIDE}", rest.replace('@', &copies));
+    let after = |rest: &str| format!("SELECT t FROM {WIDE} {}", rest.replace('@', &copies));
+    check(vec![
+        (
+            select("repeat(t, 3), repeat(t, -1), lpad(t, 5, '0'), replace(t, 'a', 'bb')"),
+            Ok(3),
+        ),
+        (select("repeat('ab', 5000)"), Ok(3)),
+        (select("repeat('ab', 40000000)"), Err(GROWTH)),
+        (select("repeat(t, n)"), Err(GROWTH)),
+        (select("lpad(t, n)"), Err(GROWTH)),
+        (select("rpad(t, 40000000, 'x')"), Err(GROWTH)),
+        (
+            select("replace(repeat(t, 9000), 'a', repeat('b', 9000))"),
+            Err(GROWTH),
+        ),
+        (select(&list("repeat('#', 5000000)", 1000)), Err(GROWTH)),
+        (wide("t || t"), Ok(1)),
+        (
+            chain(
+                &wide("t, t || 'u' AS u"),
+                "SELECT t || u AS t, u || t AS u FROM @",
+                40,
+            ) + " SELECT length(t) FROM w",
+            Err(ROW),
+        ),
+        (
+            chain(&wide("t"), "SELECT t || t AS t FROM @", 40) + " SELECT * FROM w",
+            Err(ROW),
+        ),
+        (wide(&vec!["t"; 300].join(" || ")), Err(ROW)),
+        (wide(&list("t || '#'", 300)), Err(ROW)),
+        (wide(&list("t AS t#", 300)), Err(ROW)),
+        (wide("max(@)"), Err(ROW)),
+        (wide("lag(@) OVER ()"), Err(ROW)),
+        (after("WHERE @ > 'a'"), Err(ROW)),
+        (after("ORDER BY @"), Err(ROW)),
+        (
+            format!(
+                "SELECT {} FROM range(1)",
+                list(&format!("(SELECT t || '#' FROM {WIDE})"), 3)
+            ),
+            Ok(1),
+        ),
+        (
+            format!(
+                "WITH RECURSIVE r AS (SELECT t FROM {WIDE} UNION ALL SELECT {copies} FROM r) SELECT * FROM r"
+            ),
+            Err(ROW),
+        ),
+    ]);
+}
+
+#[test]
+fn a_value_is_copied_into_many_rows_only_within_the_limits() {
+    let text = "x".repeat(100_000);
+    let mixed = |items: &str| format!("SELECT {items} FROM {MIXED}");
+    let joined = |join: &str| format!("SELECT * FROM {WIDE} {join}");
+    check(vec![
+        (
+            format!("SELECT '{text}' FROM range(8000) LIMIT 500"),
+            Ok(500),
+        ),
+        (
+            format!("SELECT (SELECT t FROM {WIDE}) FROM range(40) WHERE value > 0"),
+            Ok(39),
+        ),
+        (
+            format!("SELECT string_agg('a', '{text}') FROM range(8000)"),
+            Err(POOL),
+        ),
+        (joined("CROSS JOIN range(20)"), Ok(20)),
+        (joined("CROSS JOIN range(8000)"), Err(POOL)),
+        (joined("JOIN range(8000) ON length(t) > value"), Err(POOL)),
+        (
+            joined("JOIN range(8000) ON length(t) % 2 = value / 8000"),
+            Err(POOL),
+        ),
+        (
+            "SELECT * FROM range(9000) AS a JOIN range(9000) AS b USING (value)".into(),
+            Ok(9000),
+        ),
+        (mixed("max(t) OVER (PARTITION BY value / 4)"), Ok(8000)),
+        (mixed("first_value(t) OVER ()"), Err(POOL)),
+        (mixed("string_agg(t, '') OVER (ORDER BY value)"), Err(POOL)),
+        (mixed("max(t), unnest(array_agg(value))"), Err(ROW)),
+    ]);
+}
+
+#[test]
+fn the_plan_of_a_view_has_the_same_limit() {
+    let sql = chain("SELECT 'a' AS t", "SELECT t || t AS t FROM @", 40) + " SELECT * FROM w";
+    let plan = move || ViewBody::new(&query(&sql).unwrap(), &BTreeMap::new(), "v").err();
+    let refusal = background::spawn("view", plan).unwrap().join().unwrap();
+    assert!(refusal.unwrap().message.contains(PLAN));
+}
