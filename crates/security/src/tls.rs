@@ -13,6 +13,8 @@ mod jks;
 pub mod limits;
 mod mapping;
 mod pem;
+mod pkcs12;
+mod revocation;
 mod settings;
 mod store;
 mod subject;
@@ -26,7 +28,7 @@ pub use connector::{ClientStream, TlsConnector};
 pub use error::{HandshakeError, StoreError, TlsError};
 pub use generate::{GenerateError, Generated};
 pub use mapping::{MappingError, MappingRules};
-pub use settings::{ClientAuth, TlsSettings};
+pub use settings::{CRL_FILE, ClientAuth, TlsSettings};
 
 #[cfg(test)]
 mod tests;

@@ -31,7 +31,15 @@ pub struct TlsAcceptor {
     shared: Arc<Shared>,
     handshakes: Arc<Handshakes>,
     deadline: Duration,
-    is_http: bool,
+    port: Port,
+}
+
+/// Decides whether a client is asked for its certificate.
+#[derive(Clone, Copy)]
+enum Port {
+    Kafka,
+    Http,
+    HttpWithCertificates,
 }
 
 struct Shared {
@@ -48,6 +56,7 @@ struct Loaded {
     verifier: Arc<dyn ClientCertVerifier>,
     config: Arc<ServerConfig>,
     http_config: Arc<ServerConfig>,
+    http_config_with_certificates: Arc<ServerConfig>,
 }
 
 /// The settings, and the inode, size and time of change of each of their files.
@@ -89,7 +98,7 @@ impl TlsAcceptor {
             }),
             handshakes: Arc::default(),
             deadline: HANDSHAKE_TIME_MAX,
-            is_http: false,
+            port: Port::Kafka,
         })
     }
 
@@ -98,8 +107,16 @@ impl TlsAcceptor {
         Self {
             handshakes: Arc::default(),
             deadline: HANDSHAKE_TIME_MAX,
-            is_http: true,
+            port: Port::Http,
             ..self.clone()
+        }
+    }
+
+    /// Like [`Self::for_http`], but it asks for a client certificate if this one does. A client may send none, and log in another way.
+    pub fn for_http_with_certificates(&self) -> Self {
+        Self {
+            port: Port::HttpWithCertificates,
+            ..self.for_http()
         }
     }
 
@@ -119,10 +136,10 @@ impl TlsAcceptor {
     /// Runs the handshake within its deadline. Call this in the connection's own task, not in the loop that accepts connections.
     pub async fn accept(&self, stream: TcpStream) -> Result<Accepted, HandshakeError> {
         let loaded = self.shared.loaded.load_full();
-        let config = if self.is_http {
-            &loaded.http_config
-        } else {
-            &loaded.config
+        let config = match self.port {
+            Port::Kafka => &loaded.config,
+            Port::Http => &loaded.http_config,
+            Port::HttpWithCertificates => &loaded.http_config_with_certificates,
         };
         // The future is large. Without the box, every connection's task would keep room for it.
         let handshake = Box::pin(self.handshakes.run(config.clone(), stream));
@@ -148,7 +165,7 @@ impl TlsAcceptor {
         })
     }
 
-    /// Fails if the client's certificate has expired, or if a reload removed its authority. This is cheap enough for every request.
+    /// Fails if the client's certificate has expired, or if a reload revoked it or removed its authority. This is cheap enough for every request.
     pub fn recheck(&self, peer: &mut Peer, now: SystemTime) -> Result<(), HandshakeError> {
         let loaded = self.shared.loaded.load();
         if peer.generation == loaded.generation && seconds(now) <= peer.verified_until {
@@ -222,30 +239,33 @@ impl Loaded {
     ) -> Result<Self, TlsError> {
         let (provider, versions) = suites::select(settings)?;
         let identity = store::identity(settings, &provider)?.ok_or(TlsError::NoKeystore)?;
-        let verifier = match client_auth {
-            ClientAuth::None => WebPkiClientVerifier::no_client_auth(),
+        let none = WebPkiClientVerifier::no_client_auth();
+        let [verifier, optional]: [Arc<dyn ClientCertVerifier>; 2] = match client_auth {
+            ClientAuth::None => [none.clone(), none.clone()],
             ClientAuth::Requested | ClientAuth::Required => {
                 // Java would trust every public authority here.
                 let trusted = store::trusted(settings)?.ok_or(TlsError::NoTruststore)?;
-                let trust = Trust::of(trusted, &provider);
-                Arc::new(ClientCheck::new(
-                    trust,
-                    &provider,
-                    client_auth == ClientAuth::Required,
-                ))
+                let trust = Trust::of(trusted, store::revoked(settings)?, &provider);
+                let check = ClientCheck::new(trust, &provider, client_auth == ClientAuth::Required);
+                let optional = check.optional();
+                [Arc::new(check), Arc::new(optional)]
             }
         };
         let key = Arc::new(SingleCertAndKey::from(identity.key));
         let builder = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&versions)
             .map_err(|_| TlsError::NoSuite)?;
-        let config = builder.clone().with_client_cert_verifier(verifier.clone());
+        let config = |verifier| {
+            let builder = builder.clone().with_client_cert_verifier(verifier);
+            Arc::new(builder.with_cert_resolver(key.clone()))
+        };
         Ok(Self {
             generation,
             certificate: identity.certificate,
+            config: config(verifier.clone()),
+            http_config: config(none),
+            http_config_with_certificates: config(optional),
             verifier,
-            config: Arc::new(config.with_cert_resolver(key.clone())),
-            http_config: Arc::new(builder.with_no_client_auth().with_cert_resolver(key)),
         })
     }
 }

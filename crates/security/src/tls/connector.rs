@@ -20,9 +20,10 @@ impl TlsConnector {
     /// Reads the stores. Without a truststore, the client trusts the system's certificate authorities.
     pub fn new(settings: &TlsSettings) -> Result<Self, TlsError> {
         let (provider, versions) = suites::select(settings)?;
+        let revoked = store::revoked(settings)?;
         let trust = match store::trusted(settings)? {
-            Some(certificates) => Trust::of(certificates, &provider),
-            None => Trust::of_system(&provider)?,
+            Some(certificates) => Trust::of(certificates, revoked, &provider),
+            None => Trust::of_system(revoked, &provider)?,
         };
         let check = ServerCheck {
             trust,

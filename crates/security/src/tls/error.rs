@@ -82,6 +82,10 @@ pub enum StoreError {
     KeyKind,
     #[error("no certificate belongs to the private key")]
     KeyMismatch,
+    #[error("this isn't a revocation list in PEM or DER; make one with openssl ca -gencrl")]
+    NoList,
+    #[error("indirect revocation lists aren't supported; use the list of each issuer")]
+    IndirectList,
 }
 
 /// Why a connection has no TLS, or has lost its right to it.
@@ -148,6 +152,9 @@ fn explain(error: &rustls::Error) -> String {
         InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
             "the peer's certificate has expired".to_owned()
         }
+        InvalidCertificate(CertificateError::Revoked) => {
+            "the peer's certificate, or that of its issuer, is revoked".to_owned()
+        }
         InvalidCertificate(CertificateError::Other(cause)) => {
             format!("the peer's certificate is invalid: {cause}")
         }
@@ -162,6 +169,7 @@ fn explain(error: &rustls::Error) -> String {
             alert @ (Alert::UnknownCA
             | Alert::BadCertificate
             | Alert::CertificateUnknown
+            | Alert::CertificateRevoked
             | Alert::CertificateExpired),
         ) => {
             format!("the peer rejected our certificate ({alert:?})")

@@ -2,21 +2,25 @@
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use p12_keystore::Pkcs12Archive;
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::StoreError;
-use super::der::{OCTETS, OID, SEQUENCE, element};
+use super::{StoreError, pkcs12};
 
 const DAMAGED: StoreError = StoreError::Damaged("PEM");
 
 pub(super) fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, StoreError> {
+    let found = all(pem, "CERTIFICATE")?.into_iter();
+    Ok(found.map(Into::into).collect())
+}
+
+/// The content of each block with this label.
+pub(super) fn all(pem: &[u8], wanted: &str) -> Result<Vec<Vec<u8>>, StoreError> {
     let text = String::from_utf8_lossy(pem);
     let blocks = blocks(&text)?
         .into_iter()
-        .filter(|(label, _)| *label == "CERTIFICATE");
-    blocks.map(|(_, body)| Ok(decode(body)?.into())).collect()
+        .filter(|(label, _)| *label == wanted);
+    blocks.map(|(_, body)| decode(body)).collect()
 }
 
 /// The first private key.
@@ -66,23 +70,5 @@ fn decrypt(encrypted: &[u8], password: &str) -> Option<Vec<u8>> {
         return Some(info.decrypt(password).ok()?.as_bytes().to_vec());
     }
     // Kafka on Java 17 can't read today's encryption (PBES2), so its users have keys with PBE-SHA1-3DES. Only the PKCS#12 reader decrypts those.
-    let archive = Pkcs12Archive::from_pkcs12(&as_pkcs12(encrypted), password).ok()?;
-    Some(archive.keys.first()?.key.as_der().to_vec())
-}
-
-/// Wraps an encrypted key in the smallest PKCS#12 file (RFC 7292).
-fn as_pkcs12(key: &[u8]) -> Vec<u8> {
-    const VERSION: &[u8] = &[0x02, 1, 3];
-    const DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 1];
-    const SHROUDED_KEY: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 10, 1, 2];
-    const EXPLICIT: u8 = 0xa0;
-    let typed = |oid: &[u8], content: &[u8]| {
-        element(
-            SEQUENCE,
-            &[&element(OID, &[oid]), &element(EXPLICIT, &[content])],
-        )
-    };
-    let list_of = |item: &[u8]| typed(DATA, &element(OCTETS, &[&element(SEQUENCE, &[item])]));
-    let safe = list_of(&typed(SHROUDED_KEY, key));
-    element(SEQUENCE, &[VERSION, &list_of(&safe)])
+    pkcs12::decrypt_key(encrypted, password)
 }

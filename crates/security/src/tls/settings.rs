@@ -23,13 +23,16 @@ pub(super) const ALLOW_FEWER_NAMES: &str = "ssl.allow.san.changes";
 pub(super) const CA_FILE: &str = "ssl.ca.location";
 pub(super) const CERTIFICATE_FILE: &str = "ssl.certificate.location";
 pub(super) const KEY_FILE: &str = "ssl.key.location";
+/// The file with revocation lists. Apache Kafka has no such property.
+pub const CRL_FILE: &str = "ssl.crl.location";
 
-const FILES: [&str; 5] = [
+const FILES: [&str; 6] = [
     KEYSTORE_FILE,
     TRUSTSTORE_FILE,
     CA_FILE,
     CERTIFICATE_FILE,
     KEY_FILE,
+    CRL_FILE,
 ];
 const OTHERS: [&str; 14] = [
     KEYSTORE_TYPE,
@@ -48,7 +51,8 @@ const OTHERS: [&str; 14] = [
     ALLOW_FEWER_NAMES,
 ];
 
-/// The values of Kafka's `ssl.*` properties. librdkafka's `ssl.ca.location`, `ssl.certificate.location` and `ssl.key.location` work, too.
+/// The values of Kafka's `ssl.*` properties. librdkafka's `ssl.ca.location`, `ssl.certificate.location`, `ssl.key.location` and
+/// `ssl.crl.location` work, too.
 ///
 /// The default is a client that trusts the system's certificate authorities.
 #[derive(Clone, Default, PartialEq, Eq)]

@@ -1,20 +1,20 @@
-//! Reads keystores and truststores.
+//! Reads keystores, truststores and revocation lists.
 //!
 //! A file's first bytes decide its format, not `ssl.keystore.type`: Java opens PKCS#12 files under the type JKS, and `keytool` writes them by default.
 
 use std::io::Read;
 
-use p12_keystore::Pkcs12Archive;
-use p12_keystore::error::Error as Pkcs12Error;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
 use super::certificate::x509;
 use super::limits::STORE_BYTES_MAX;
+use super::pkcs12::Pkcs12;
+use super::revocation::Revoked;
 use super::settings::{
-    CA_FILE, CERTIFICATE_FILE, KEY_FILE, KEY_PASSWORD, KEYSTORE_CHAIN, KEYSTORE_FILE, KEYSTORE_KEY,
-    KEYSTORE_PASSWORD, KEYSTORE_TYPE, TRUSTSTORE_CERTIFICATES, TRUSTSTORE_FILE,
+    CA_FILE, CERTIFICATE_FILE, CRL_FILE, KEY_FILE, KEY_PASSWORD, KEYSTORE_CHAIN, KEYSTORE_FILE,
+    KEYSTORE_KEY, KEYSTORE_PASSWORD, KEYSTORE_TYPE, TRUSTSTORE_CERTIFICATES, TRUSTSTORE_FILE,
     TRUSTSTORE_PASSWORD, TRUSTSTORE_TYPE,
 };
 use super::{Certificate, StoreError, TlsError, TlsSettings, der, jks, pem};
@@ -71,6 +71,14 @@ pub(super) fn trusted(settings: &TlsSettings) -> Result<Option<Certificates>, Tl
         Ok(certificates) if certificates.is_empty() => Err(source.error(StoreError::NoCertificate)),
         Ok(certificates) => Ok(Some(certificates)),
         Err(cause) => Err(source.error(cause)),
+    }
+}
+
+/// Empty if the settings have no revocation list.
+pub(super) fn revoked(settings: &TlsSettings) -> Result<Revoked, TlsError> {
+    match Source::one_of(settings, [CRL_FILE], TRUSTSTORE_TYPE)? {
+        Some(source) => Revoked::read(&source.bytes).map_err(|cause| source.error(cause)),
+        None => Ok(Revoked::default()),
     }
 }
 
@@ -145,7 +153,7 @@ fn read_key(
     if bytes.first() != Some(&der::SEQUENCE) {
         return Ok((pem::key(bytes, key_password)?, pem::certificates(bytes)?));
     }
-    let archive = pkcs12(bytes, password.or(Some(key_password)))?;
+    let archive = Pkcs12::read(bytes, password.unwrap_or(key_password))?.unlock(key_password)?;
     let key = archive.keys.first().ok_or(StoreError::NoKey)?;
     let own_id: Option<&[u8]> = key.local_key_id.as_ref().map(AsRef::as_ref);
     let chain = archive
@@ -176,18 +184,10 @@ fn read_trusted(bytes: &[u8], password: Option<&str>) -> Result<Certificates, St
     if x509(bytes).is_some() {
         return Ok(vec![bytes.to_vec().into()]);
     }
-    let archive = pkcs12(bytes, password)?;
-    let bags = archive.certs.iter();
-    let bags =
-        bags.filter(|bag| bag.trusted || bag.local_key_id.is_some() || archive.keys.is_empty());
+    let archive = Pkcs12::read(bytes, password.unwrap_or_default())?;
+    let bags = archive.opened.certs.iter();
+    let bags = bags.filter(|bag| bag.trusted || bag.local_key_id.is_some() || !archive.has_key());
     Ok(bags.map(|bag| bag.cert.as_der().to_vec().into()).collect())
-}
-
-fn pkcs12(bytes: &[u8], password: Option<&str>) -> Result<Pkcs12Archive, StoreError> {
-    Pkcs12Archive::from_pkcs12(bytes, password.unwrap_or_default()).map_err(|error| match error {
-        Pkcs12Error::MacError(_) => StoreError::Password,
-        other => StoreError::Pkcs12(other),
-    })
 }
 
 impl Identity {

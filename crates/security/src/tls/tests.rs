@@ -2,6 +2,7 @@
 
 mod handshakes;
 mod names;
+mod revocation;
 mod stores;
 mod workers;
 

@@ -24,6 +24,7 @@ use x509_parser::prelude::{X509Certificate, X509Version};
 use super::certificate::x509;
 use super::der::Element;
 use super::error::OldCertificate;
+use super::revocation::Revoked;
 use super::{Certificate, TlsError};
 
 #[derive(Debug)]
@@ -31,11 +32,18 @@ pub(super) struct Trust {
     /// The certificates of the truststore. Empty for the system's authorities: public certificates need no exceptions.
     listed: Vec<CertificateDer<'static>>,
     authorities: Arc<RootCertStore>,
+    revoked: Revoked,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Trust {
-    pub(super) fn of(listed: Vec<CertificateDer<'static>>, provider: &CryptoProvider) -> Self {
+    pub(super) fn of(
+        mut listed: Vec<CertificateDer<'static>>,
+        revoked: Revoked,
+        provider: &CryptoProvider,
+    ) -> Self {
+        // A peer needn't send an authority of the truststore, so the check of its chain wouldn't see it.
+        listed.retain(|der| revoked.check(der).is_ok());
         let mut authorities = RootCertStore::empty();
         let signers = listed
             .iter()
@@ -44,11 +52,12 @@ impl Trust {
         Self {
             listed,
             authorities: Arc::new(authorities),
+            revoked,
             algorithms: provider.signature_verification_algorithms,
         }
     }
 
-    pub(super) fn of_system(provider: &CryptoProvider) -> Result<Self, TlsError> {
+    pub(super) fn of_system(revoked: Revoked, provider: &CryptoProvider) -> Result<Self, TlsError> {
         let mut authorities = RootCertStore::empty();
         authorities.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         if authorities.is_empty() {
@@ -56,7 +65,7 @@ impl Trust {
         }
         Ok(Self {
             authorities: Arc::new(authorities),
-            ..Self::of(Vec::new(), provider)
+            ..Self::of(Vec::new(), revoked, provider)
         })
     }
 
@@ -64,9 +73,13 @@ impl Trust {
     fn verify(
         &self,
         der: &CertificateDer<'_>,
+        issuers: &[CertificateDer<'_>],
         now: UnixTime,
         check_chain: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
+        for sent in std::iter::once(&**der).chain(issuers.iter().map(|issuer| &**issuer)) {
+            self.revoked.check(sent)?;
+        }
         let leaf = parse(der)?;
         let is_listed = self.listed.iter().any(|listed| **listed == **der);
         if !is_listed && leaf.version() != X509Version::V1 {
@@ -179,9 +192,9 @@ fn is_signed_by<'a>(
 }
 
 /// A server's check of its clients.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct ClientCheck {
-    trust: Trust,
+    trust: Arc<Trust>,
     /// `None` if the truststore has no authority.
     chains: Option<Arc<dyn ClientCertVerifier>>,
     /// A Java client sends only a certificate from one of these issuers.
@@ -207,8 +220,16 @@ impl ClientCheck {
         Self {
             chains: chains.build().ok(),
             issuers: issuers.collect(),
-            trust,
+            trust: Arc::new(trust),
             is_required,
+        }
+    }
+
+    /// The same check for clients that may send no certificate.
+    pub(super) fn optional(&self) -> Self {
+        Self {
+            is_required: false,
+            ..self.clone()
         }
     }
 }
@@ -228,7 +249,7 @@ impl ClientCertVerifier for ClientCheck {
         issuers: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.trust.verify(leaf, now, || {
+        self.trust.verify(leaf, issuers, now, || {
             let chains = self
                 .chains
                 .as_ref()
@@ -301,7 +322,7 @@ impl ServerCertVerifier for ServerCheck {
             algorithms,
             ..
         } = &self.trust;
-        self.trust.verify(leaf, now, || {
+        self.trust.verify(leaf, issuers, now, || {
             let parsed = ParsedCertificate::try_from(leaf)?;
             verify_server_cert_signed_by_trust_anchor(
                 &parsed,

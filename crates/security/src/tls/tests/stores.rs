@@ -1,7 +1,9 @@
 //! The formats of stores, and the errors for wrong ones.
 
+use aws_lc_rs::{digest, hmac};
 use p12_keystore::{KeyStore, KeyStoreEntry, PrivateKey, PrivateKeyChain};
 
+use super::super::pkcs12::{items, list};
 use super::super::{ClientAuth, jks};
 use super::*;
 
@@ -42,6 +44,34 @@ fn jks(own: &Holder, trusted: &Holder) -> Vec<u8> {
 }
 
 fn pkcs12(own: &Holder, trusted: &Holder) -> Vec<u8> {
+    pkcs12_with(own, trusted, PASSWORD)
+}
+
+/// As Java's `KeyStore` writes it. The library can't, so this joins the certificates of one file and the key of another.
+fn pkcs12_with_key_password(own: &Holder, trusted: &Holder) -> Vec<u8> {
+    let safe = |password, is_encrypted: bool| {
+        let file = pkcs12_with(own, trusted, password);
+        let mut safes = items(Element::read(&file).unwrap().children().unwrap()[1]).unwrap();
+        safes.retain(|safe| items(*safe).is_none() == is_encrypted);
+        safes[0].whole.to_vec()
+    };
+    let safes = [safe(PASSWORD, true), safe(KEY_PASSWORD, false)].concat();
+    // The checksum's key, after one iteration (RFC 7292, B.2).
+    let units = PASSWORD.encode_utf16().chain([0]);
+    let password: Vec<u8> = units.flat_map(u16::to_be_bytes).cycle().take(64).collect();
+    let key = digest::digest(
+        &digest::SHA256,
+        &[&[3; 64], &[7; 64], &password[..]].concat(),
+    );
+    let key = hmac::Key::new(hmac::HMAC_SHA256, key.as_ref());
+    let sum = hmac::sign(&key, &element(SEQUENCE, &[&safes]));
+    let sha256 = element(SEQUENCE, &[&[6, 9, 0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2, 1]]);
+    let sum = element(SEQUENCE, &[&sha256, &element(0x04, &[sum.as_ref()])]);
+    let checksum = element(SEQUENCE, &[&sum, &element(0x04, &[&[7; 8]])]);
+    element(SEQUENCE, &[&[2, 1, 3], &list(&safes), &checksum])
+}
+
+fn pkcs12_with(own: &Holder, trusted: &Holder, password: &str) -> Vec<u8> {
     let certificate = |holder: &Holder| p12_keystore::Certificate::from_der(&holder.der).unwrap();
     let key = PrivateKey::from_der(&own.key.serialize_der()).unwrap();
     let mut store = KeyStore::new();
@@ -51,7 +81,7 @@ fn pkcs12(own: &Holder, trusted: &Holder) -> Vec<u8> {
     );
     store.add_entry("ca", KeyStoreEntry::Certificate(certificate(trusted)));
     store
-        .writer(PASSWORD)
+        .writer(password)
         .encryption_iterations(2)
         .mac_iterations(2)
         .write()
@@ -88,7 +118,12 @@ async fn the_first_bytes_decide_the_format() {
         node.key.serialize_pem(),
         node.pem()
     );
-    for file in [jks(&node, &ca), pkcs12(&node, &ca), pem.into_bytes()] {
+    for file in [
+        jks(&node, &ca),
+        pkcs12(&node, &ca),
+        pkcs12_with_key_password(&node, &ca),
+        pem.into_bytes(),
+    ] {
         assert_eq!(login(&client, &open(&file, &[]).unwrap()).await, "CN=alice");
     }
 }
@@ -165,6 +200,23 @@ fn errors_name_the_cause_and_no_password() {
         assert!(!error.contains("HIDDEN"), "{error}");
     }
     assert!(!format!("{:?}", TlsSettings::of(&[("ssl.key.password", wrong)])).contains("HIDDEN"));
+}
+
+#[test]
+fn each_password_of_a_pkcs12_file_is_checked() {
+    let ca = Holder::authority("ca");
+    let file = pkcs12_with_key_password(&ca, &ca);
+    let cases = [
+        (("ssl.key.password", "wrong"), "check ssl.key.password"),
+        (("ssl.key.password", ""), "check ssl.key.password"),
+        (
+            ("ssl.keystore.password", KEY_PASSWORD),
+            "password is missing or wrong",
+        ),
+    ];
+    for (property, expected) in cases {
+        assert_has(&open(&file, &[property]).unwrap_err(), expected);
+    }
 }
 
 #[test]
