@@ -3,6 +3,7 @@
 //! Invariant: an address alone grants nothing. A connector may send requests from this machine, so every caller needs a credential.
 
 mod attempts;
+pub(crate) mod certificate;
 pub(crate) mod logins;
 pub(crate) mod sessions;
 
@@ -11,7 +12,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use mainstem_access::{Authority, Caller, Rights, Surface};
-use mainstem_security::tls::TlsAcceptor;
+use mainstem_security::tls::{MappingRules, TlsAcceptor};
 
 use logins::Logins;
 
@@ -22,6 +23,8 @@ use logins::Logins;
 pub struct Gate {
     pub(crate) logins: Option<Arc<Logins>>,
     pub(crate) tls: Option<TlsAcceptor>,
+    /// `None` unless client certificates log in.
+    pub(crate) mapping: Option<Arc<MappingRules>>,
 }
 
 /// Where a request comes from.
@@ -41,6 +44,17 @@ impl Gate {
         Self {
             logins: authority.map(|authority| Arc::new(Logins::new(authority))),
             tls,
+            mapping: None,
+        }
+    }
+
+    /// Also accepts the client certificates of the acceptor's listener as logins. The rules turn a subject into a user's name.
+    #[must_use]
+    pub fn with_certificate_logins(self, rules: MappingRules) -> Self {
+        Self {
+            tls: self.tls.map(|tls| tls.for_http_with_certificates()),
+            mapping: Some(Arc::new(rules)),
+            logins: self.logins,
         }
     }
 

@@ -1,4 +1,5 @@
-//! Keeps web pages out. Any page in the user's browser can send requests to this server, and the browser adds cookies and cached passwords.
+//! Keeps web pages out. Any page in the user's browser can send requests to this server, and the browser adds cookies, cached passwords and its
+//! client certificate.
 //!
 //! - A page can make its own name resolve to this server (DNS rebinding). So `Host` must be local, or a name in the certificate.
 //! - A page can post a form or plain text without a CORS preflight. So a body must be declared as JSON.

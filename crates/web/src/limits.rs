@@ -34,11 +34,13 @@ pub(crate) const FAILURE_DELAY: Duration = Duration::from_millis(100);
 pub(crate) const QUARTERS_PER_ADDRESS: usize = 1;
 /// With logins, all other machines together get at most this many quarters. The rest is for the node's own products.
 pub(crate) const QUARTERS_REMOTE: usize = 3;
+/// How long a connection may take to log in while others wait for room.
+pub(crate) const LOGIN_GRACE: Duration = Duration::from_millis(500);
 
 /// Limits of one server. Request bodies take at most `connections_max * body_bytes_max` bytes together.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Open connections. More of them wait to be accepted.
+    /// Open connections. More of them wait, or replace one that hasn't logged in.
     pub connections_max: usize,
     /// The size of a request's body.
     pub body_bytes_max: usize,

@@ -1,7 +1,8 @@
 //! A listener that limits its connections and closes slow ones. Each connection uses a file descriptor that partitions may need.
 //!
 //! Invariants:
-//! - The number of open connections is limited. More of them wait to be accepted.
+//! - The number of open connections is limited. More of them wait. With logins, they replace connections that haven't logged in.
+//! - A connection is closed once its client certificate is no longer valid.
 //! - A connection is closed if nothing was written to its peer for `timeout`. A peer can't extend this by sending a byte now and then.
 //! - A TLS handshake runs in the connection's task. It counts against both limits, and doesn't extend the deadline.
 //! - The deadline doesn't apply after [`Connection::work`], while the peer waits for its response.
@@ -22,14 +23,15 @@ use axum::serve::IncomingStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, Sleep, sleep};
+use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use crate::Gate;
 use crate::gate::Peer;
+use crate::gate::certificate::ClientCertificate;
 use shares::{Share, Shares};
-use transport::{Stream, Transport};
+use transport::{Encryption, Stream, Transport};
 
-/// How long to wait after a failed accept.
+/// How long to wait after a failed accept, and between two attempts to make room.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// A listener for [`axum::serve()`].
@@ -57,9 +59,9 @@ pub(crate) struct Connection {
     pub(crate) gate: Gate,
     client: SocketAddr,
     server: SocketAddr,
-    pub(crate) is_encrypted: Arc<AtomicBool>,
+    pub(crate) encryption: Encryption,
     is_working: Arc<AtomicBool>,
-    /// `None` without logins, and for this machine.
+    /// `None` without logins.
     share: Option<Arc<Share>>,
 }
 
@@ -82,8 +84,12 @@ impl Connection {
             address,
             server: self.server,
             is_local: address.is_loopback() || self.client.ip() == self.server.ip(),
-            is_encrypted: self.is_encrypted.load(Ordering::Relaxed),
+            is_encrypted: self.encryption.get().is_some(),
         }
+    }
+
+    pub(crate) fn certificate(&self) -> Option<&Arc<ClientCertificate>> {
+        self.encryption.get()?.as_ref()
     }
 
     pub(crate) fn new(gate: Gate, client: SocketAddr, server: SocketAddr) -> Self {
@@ -91,7 +97,7 @@ impl Connection {
             gate,
             client,
             server,
-            is_encrypted: Arc::default(),
+            encryption: Arc::default(),
             is_working: Arc::default(),
             share: None,
         }
@@ -130,22 +136,31 @@ impl LimitedListener {
         .await
     }
 
+    /// Waits for the permit of a peer that has just connected.
+    async fn room(&self) -> io::Result<OwnedSemaphorePermit> {
+        loop {
+            if self.free.available_permits() == 0 {
+                self.shares.make_room(Instant::now());
+            }
+            if let Ok(permit) = timeout(PAUSE, self.free.clone().acquire_owned()).await {
+                return permit.map_err(io::Error::other);
+            }
+        }
+    }
+
     /// `None` if the peer has used up its share of the connections.
     fn wrap(&mut self, stream: TcpStream, permit: OwnedSemaphorePermit) -> Option<TimedConnection> {
         let (client, server) = (stream.peer_addr().ok()?, stream.local_addr().ok()?);
         let mut connection = Connection::new(self.gate.clone(), client, server);
         let peer = connection.peer();
-        if self.gate.has_logins() && !peer.is_local {
-            connection.share = Some(self.shares.take(peer.address)?);
+        if self.gate.has_logins() {
+            let remote = (!peer.is_local).then_some(peer.address);
+            connection.share = Some(self.shares.take(remote, Instant::now())?);
         }
         // The parts of a stream must not wait for each other. Without this, they are only later.
         let _ = stream.set_nodelay(true);
         Some(TimedConnection {
-            transport: Transport::new(
-                stream,
-                self.gate.tls.clone(),
-                connection.is_encrypted.clone(),
-            ),
+            transport: Transport::new(stream, &self.gate, connection.encryption.clone()),
             timeout: self.timeout,
             deadline: Box::pin(sleep(self.timeout)),
             connection,
@@ -160,9 +175,9 @@ impl axum::serve::Listener for LimitedListener {
 
     async fn accept(&mut self) -> (TimedConnection, SocketAddr) {
         loop {
-            let accepted = match self.free.clone().acquire_owned().await {
-                Ok(permit) => self.listener.accept().await.map(|came| (came, permit)),
-                Err(error) => Err(io::Error::other(error)),
+            let accepted = match self.listener.accept().await {
+                Ok(came) => self.room().await.map(|permit| (came, permit)),
+                Err(error) => Err(error),
             };
             match accepted {
                 Ok(((stream, peer), permit)) => {
@@ -187,7 +202,10 @@ impl axum::serve::Listener for LimitedListener {
 impl TimedConnection {
     fn check_deadline(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         let share = self.connection.share.as_ref();
-        if share.is_some_and(|share| share.is_evicted(cx.waker())) {
+        let certificate = self.connection.certificate();
+        if share.is_some_and(|share| share.is_evicted(cx.waker()))
+            || certificate.is_some_and(|certificate| !certificate.is_valid())
+        {
             return Err(io::ErrorKind::ConnectionAborted.into());
         }
         if self.connection.is_working.load(Ordering::Relaxed) {

@@ -117,7 +117,9 @@ async fn identify(parts: &Parts, connection: &Connection, door: Door) -> Result<
     if (door.is_public)(&parts.method, parts.uri.path()) {
         return Ok(stranger);
     }
-    stranger.identify(&parts.method, &parts.headers).await
+    stranger
+        .identify(&parts.method, &parts.headers, connection.certificate())
+        .await
 }
 
 /// If a body stays unread, the peer may see a reset connection instead of the refusal.

@@ -1,5 +1,6 @@
 //! The sender of one request: how it has logged in, and what it can do with its login.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::header::{AUTHORIZATION, COOKIE};
@@ -9,6 +10,7 @@ use mainstem_access::{AuditAction, Caller, Login, Principal, Rights, Surface};
 use mainstem_stdx::Secret;
 
 use crate::gate::Peer;
+use crate::gate::certificate::ClientCertificate;
 use crate::gate::logins::{LoginError, Logins};
 use crate::gate::sessions::{Digest, Kind};
 use crate::limits::{AUTHORIZATION_BYTES_MAX, SESSION_CHECK, SESSION_LIFETIME, TOKEN_LIFETIME_MAX};
@@ -16,6 +18,10 @@ use crate::{ApiError, Gate, guard};
 
 /// With this prefix, browsers accept the cookie only from this very host, and only if it is `Secure`.
 const COOKIE_NAME: &str = "__Host-mainstem";
+
+/// The names of two logins in the audit log.
+const PASSWORD: &str = "password";
+const CERTIFICATE: &str = "certificate";
 
 /// The sender of a request. [`crate::admit`] puts it into the request's extensions.
 #[derive(Clone)]
@@ -31,6 +37,7 @@ pub struct Visitor {
 enum Proof {
     Password(Login),
     Session(Kind, Digest, Login),
+    Certificate(Principal, Arc<ClientCertificate>),
     /// One of the node's own products acts for this caller.
     Pass(Caller),
 }
@@ -64,6 +71,9 @@ impl Visitor {
         let caller = match &self.proof {
             None => return (!self.has_logins()).then_some(Rights::UNRESTRICTED),
             Some(Proof::Pass(caller)) => caller.clone(),
+            Some(Proof::Certificate(principal, _)) => {
+                Caller::new(principal.clone(), self.peer.address)
+            }
             Some(Proof::Password(login) | Proof::Session(_, _, login)) => {
                 Caller::new(login.principal.clone(), self.peer.address)
             }
@@ -81,7 +91,7 @@ impl Visitor {
         let (login, _) = logins
             .check_password((user, password), self.peer, self.surface)
             .await?;
-        let rights = self.note_login(&login);
+        let rights = self.note_login(&login.principal, PASSWORD);
         let secret = logins.open(Kind::Cookie, login, SESSION_LIFETIME)?;
         Ok((rights, cookie(secret.reveal(), SESSION_LIFETIME)))
     }
@@ -98,10 +108,10 @@ impl Visitor {
     /// Issues a token with the visitor's rights. It ends after `lifetime`, with the user's password, or with the process.
     pub fn issue_token(&self, lifetime: Duration) -> Result<Secret, ApiError> {
         let logins = self.logins()?;
-        // Otherwise a stolen token could renew itself for ever.
+        // Otherwise a stolen token could renew itself for ever, and a token would outlive a revoked certificate.
         let Some(Proof::Password(login) | Proof::Session(Kind::Cookie, _, login)) = &self.proof
         else {
-            let message = "A token can't issue tokens. Log in with a password.";
+            let message = "A token or a certificate can't issue tokens. Log in with a password.";
             return Err(ApiError::with_status(StatusCode::FORBIDDEN, message));
         };
         if lifetime.is_zero() || lifetime > TOKEN_LIFETIME_MAX {
@@ -112,16 +122,17 @@ impl Visitor {
             return Err(ApiError::with_status(StatusCode::BAD_REQUEST, message));
         }
         let token = logins.open(Kind::Token, login.clone(), lifetime)?;
-        self.rights_of(login).audit(AuditAction::Changed {
-            what: "token.create",
-            name: login.principal.to_string(),
-            before: None,
-            after: Some(format!("valid for {} s", lifetime.as_secs())),
-        });
+        self.rights_of(&login.principal)
+            .audit(AuditAction::Changed {
+                what: "token.create",
+                name: login.principal.to_string(),
+                before: None,
+                after: Some(format!("valid for {} s", lifetime.as_secs())),
+            });
         Ok(token)
     }
 
-    /// False once the session or the token has ended, or the password has changed. Asking doesn't count as activity.
+    /// False once the session, the token or the certificate has ended, or the password has changed. Asking doesn't count as activity.
     pub fn is_current(&self) -> bool {
         let Some(logins) = &self.gate.logins else {
             return true;
@@ -129,6 +140,7 @@ impl Visitor {
         match &self.proof {
             None => false,
             Some(Proof::Pass(_)) => true,
+            Some(Proof::Certificate(_, certificate)) => certificate.is_valid(),
             Some(Proof::Password(login)) => logins.authority.is_current(login),
             Some(Proof::Session(_, digest, login)) => {
                 logins.is_open(digest) && logins.authority.is_current(login)
@@ -146,22 +158,26 @@ impl Visitor {
         }
     }
 
-    /// Checks the credentials of a request. An `Authorization` header wins over the cookie, even if it is wrong.
+    /// Checks the credentials of a request. The first one counts, even if it is wrong: the `Authorization` header, the cookie, the certificate.
     pub(crate) async fn identify(
         mut self,
         method: &Method,
         headers: &HeaderMap,
+        certificate: Option<&Arc<ClientCertificate>>,
     ) -> Result<Self, ApiError> {
         let Some(logins) = &self.gate.logins else {
             return Ok(self);
         };
         guard::check_site(headers)?;
-        let proof = match guard::only(headers, AUTHORIZATION.as_str()) {
-            Some(header) => self.check_header(logins, header).await?,
-            None => {
-                // Browsers send the cookie to every port of the host.
-                let secret = session_cookie(headers).filter(|_| self.surface == Surface::Console);
-                let secret = secret.ok_or(LoginError::Missing)?;
+        // Browsers send the cookie to every port of the host.
+        let cookie = session_cookie(headers).filter(|_| self.surface == Surface::Console);
+        let proof = match (guard::only(headers, AUTHORIZATION.as_str()), cookie) {
+            (Some(header), _) => self.check_header(logins, header).await?,
+            (None, None) => {
+                self.check_certificate(logins, certificate.ok_or(LoginError::Missing)?)
+                    .await?
+            }
+            (None, Some(secret)) => {
                 guard::check_write(method, headers)?;
                 let (digest, login) = logins
                     .visit(Kind::Cookie, secret)
@@ -171,6 +187,27 @@ impl Visitor {
         };
         self.proof = Some(proof);
         Ok(self)
+    }
+
+    async fn check_certificate(
+        &self,
+        logins: &Logins,
+        certificate: &Arc<ClientCertificate>,
+    ) -> Result<Proof, LoginError> {
+        match certificate.principal.clone() {
+            Ok(principal) if certificate.is_valid() => {
+                if certificate.note_use() {
+                    self.note_login(&principal, CERTIFICATE);
+                }
+                Ok(Proof::Certificate(principal, certificate.clone()))
+            }
+            Ok(claimed) | Err(claimed) => {
+                logins
+                    .fail(claimed, CERTIFICATE, self.peer, self.surface)
+                    .await;
+                Err(LoginError::Certificate)
+            }
+        }
     }
 
     async fn check_header(&self, logins: &Logins, header: &str) -> Result<Proof, LoginError> {
@@ -197,21 +234,19 @@ impl Visitor {
             .check_password(given, self.peer, self.surface)
             .await?;
         if !is_cached {
-            self.note_login(&login);
+            self.note_login(&login.principal, PASSWORD);
         }
         Ok(Proof::Password(login))
     }
 
-    fn note_login(&self, login: &Login) -> Rights {
-        let rights = self.rights_of(login);
-        rights.audit(AuditAction::LoggedIn {
-            mechanism: "password",
-        });
+    fn note_login(&self, principal: &Principal, mechanism: &'static str) -> Rights {
+        let rights = self.rights_of(principal);
+        rights.audit(AuditAction::LoggedIn { mechanism });
         rights
     }
 
-    fn rights_of(&self, login: &Login) -> Rights {
-        let caller = Caller::new(login.principal.clone(), self.peer.address);
+    fn rights_of(&self, principal: &Principal) -> Rights {
+        let caller = Caller::new(principal.clone(), self.peer.address);
         self.gate.rights_of(caller, self.surface)
     }
 

@@ -29,6 +29,7 @@ pub(crate) enum LoginError {
     Malformed,
     Wrong,
     Ended,
+    Certificate,
     Blocked,
     Full,
 }
@@ -47,6 +48,9 @@ impl From<LoginError> for ApiError {
             LoginError::Ended => {
                 unauthorized("The session or token is unknown, or has ended. Log in again.")
             }
+            LoginError::Certificate => unauthorized(
+                "The client certificate is no longer valid, or no rule in ssl.principal.mapping.rules matches it.",
+            ),
             LoginError::Blocked => (
                 StatusCode::TOO_MANY_REQUESTS,
                 "Too many logins from this address have failed. Try again in a minute.",

@@ -1,4 +1,6 @@
-//! Hostile requests, and credentials that end while they are in use. Time is paused, except in the test with sockets.
+//! Hostile requests, and credentials that end while they are in use. Time is paused, except in the tests with sockets.
+
+mod connections;
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -112,9 +114,9 @@ impl Site {
             SocketAddr::new(address, 1),
             SERVER.parse().unwrap(),
         );
-        connection
-            .is_encrypted
-            .store(!from.starts_with("plain"), Ordering::Relaxed);
+        if !from.starts_with("plain") {
+            connection.encryption.get_or_init(|| None);
+        }
         let mut lines = head.split('|');
         let (method, path) = lines.next().unwrap().split_once(' ').unwrap();
         let request = Request::builder()

@@ -5,17 +5,22 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use futures::future::BoxFuture;
-use mainstem_security::tls::TlsAcceptor;
+use mainstem_security::tls::{MappingRules, TlsAcceptor};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
+use crate::Gate;
+use crate::gate::certificate::ClientCertificate;
+
 /// The first byte of every TLS handshake. No HTTP method starts with it.
 const HANDSHAKE: u8 = 0x16;
+
+/// Set after a handshake. It has the client's certificate, if that is a login.
+pub(crate) type Encryption = Arc<OnceLock<Option<Arc<ClientCertificate>>>>;
 
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -28,14 +33,14 @@ pub(super) enum Transport {
 }
 
 impl Transport {
-    /// Sets `is_encrypted` after a handshake.
-    pub(super) fn new(
-        stream: TcpStream,
-        tls: Option<TlsAcceptor>,
-        is_encrypted: Arc<AtomicBool>,
-    ) -> Self {
-        match tls {
-            Some(tls) => Self::Opening(Box::pin(open(stream, tls, is_encrypted))),
+    pub(super) fn new(stream: TcpStream, gate: &Gate, encryption: Encryption) -> Self {
+        match gate.tls.clone() {
+            Some(tls) => Self::Opening(Box::pin(open(
+                stream,
+                tls,
+                gate.mapping.clone(),
+                encryption,
+            ))),
             None => Self::Open(Box::new(stream)),
         }
     }
@@ -60,14 +65,18 @@ impl Transport {
 async fn open(
     stream: TcpStream,
     tls: TlsAcceptor,
-    is_encrypted: Arc<AtomicBool>,
+    mapping: Option<Arc<MappingRules>>,
+    encryption: Encryption,
 ) -> io::Result<Box<dyn Stream>> {
     let mut first = [0];
     stream.peek(&mut first).await?;
     if first != [HANDSHAKE] {
         return Ok(Box::new(stream));
     }
-    let stream = tls.accept(stream).await.map_err(io::Error::other)?.stream;
-    is_encrypted.store(true, Ordering::Relaxed);
-    Ok(Box::new(stream))
+    let accepted = tls.accept(stream).await.map_err(io::Error::other)?;
+    let login = accepted.peer.zip(mapping);
+    encryption.get_or_init(|| {
+        login.map(|(peer, rules)| Arc::new(ClientCertificate::new(peer, tls, &rules)))
+    });
+    Ok(Box::new(accepted.stream))
 }
