@@ -141,27 +141,4 @@ fn failed(error: GenerateError) -> Failure {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-
-    #[test]
-    fn the_certificate_changes_but_the_authority_stays() {
-        let dir = tempfile::tempdir().unwrap();
-        let open = |host: &str| Certificates::open(dir.path().to_owned(), vec![host.to_owned()]);
-        let file = |name| files::read(dir.path(), name).unwrap().unwrap();
-        assert!(open("One.example").unwrap().is_new);
-        let (authority, first) = (file(AUTHORITY), file(KEYSTORE));
-        assert!(!open("one.example").unwrap().is_new);
-        assert_eq!(file(KEYSTORE), first);
-        let renamed = open("two.example").unwrap();
-        assert_ne!(file(KEYSTORE), first);
-        let later = SystemTime::now() + Duration::from_secs(70 * 24 * 60 * 60);
-        assert!(renamed.renew(later).unwrap());
-        assert!(!renamed.renew(later).unwrap());
-        assert_eq!(file(AUTHORITY), authority);
-        std::fs::remove_file(dir.path().join(AUTHORITY_KEY)).unwrap();
-        assert!(open("two.example").is_err());
-    }
-}
+mod tests;
