@@ -47,7 +47,7 @@ mod warnings;
 
 pub use config::{
     Durability, Listener, ListenerError, NodeConfig, Properties, PropertyError,
-    STANDARD_AUTHORIZER, SecurityProtocol, java_properties,
+    STANDARD_AUTHORIZER, SecurityProtocol,
 };
 pub use contract::{Breach, CatchUp, ContractChecker, RecordCheck};
 pub use controller::{ImportError, ImportedSecurity};

@@ -6,12 +6,15 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use mainstem_access::Principal;
+use mainstem_access::{Authority, Principal};
 use mainstem_metadata::Endpoint;
 use mainstem_metadata::config::broker_config;
 use mainstem_metadata::control::BrokerConfigError;
 use mainstem_protocol::Str;
-use mainstem_security::tls::{MappingError, MappingRules, TlsAcceptor, TlsError, TlsSettings};
+use mainstem_security::tls::{
+    CRL_FILE, MappingError, MappingRules, TlsAcceptor, TlsError, TlsSettings,
+};
+use mainstem_web::Gate;
 
 use crate::config::{Listener, Properties, SaslSettings, SecurityProtocol};
 use crate::logins::Sasl;
@@ -142,9 +145,21 @@ impl Listeners {
             .filter_map(|listener| Some((&listener.config, listener.tls.as_ref()?)))
     }
 
-    /// The HTTP servers use the certificate of the first TLS listener.
-    pub(crate) fn https(&self) -> Option<TlsAcceptor> {
-        self.with_tls().next().map(|(_, tls)| tls.for_http())
+    /// The HTTP servers follow one TLS listener: the first with logins, else the first. If certificates log in there, they do so over HTTP too.
+    pub(crate) fn gate(&self, authority: Option<Arc<dyn Authority>>) -> Gate {
+        let with_tls = self
+            .iter()
+            .filter_map(|listener| Some((listener, listener.tls.as_ref()?)));
+        let Some((listener, tls)) =
+            with_tls.min_by_key(|(listener, _)| !listener.config.has_logins())
+        else {
+            return Gate::new(authority, None);
+        };
+        let gate = Gate::new(authority, Some(tls.for_http()));
+        match &listener.mapping {
+            Some(rules) => gate.with_certificate_logins(rules.clone()),
+            None => gate,
+        }
     }
 
     /// Reads the stores again whose files or properties have changed. This blocks on the disk.
@@ -194,7 +209,12 @@ impl Listeners {
 }
 
 fn tls_settings(listener: &Listener, properties: &Properties) -> TlsSettings {
-    TlsSettings::read(|name| broker_config(name).and(properties.of_listener(&listener.name, name)))
+    TlsSettings::read(|name| {
+        let is_known = name == CRL_FILE || broker_config(name).is_some();
+        properties
+            .of_listener(&listener.name, name)
+            .filter(|_| is_known)
+    })
 }
 
 /// This machine's host name. The registration needs one address, even if the node listens on all of them.

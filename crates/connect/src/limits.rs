@@ -8,8 +8,6 @@ pub(crate) const TASKS_MAX: usize = 64;
 pub(crate) const STAGES_MAX: usize = 100;
 /// Bytes in the name of a connector.
 pub(crate) const NAME_BYTES_MAX: usize = 200;
-/// Bytes of a file with secrets.
-pub(crate) const SECRET_FILE_BYTES_MAX: u64 = 1024 * 1024;
 /// Loggers with a level of their own.
 pub(crate) const LOGGERS_MAX: usize = 1000;
 /// Characters of a cause, in a status or in a dead letter.

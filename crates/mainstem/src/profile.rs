@@ -9,6 +9,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use mainstem_client::{ClusterOptions, Security};
+use mainstem_security::properties;
+use mainstem_security::providers::{Providers, Unresolved};
 use mainstem_stdx::Secret;
 
 use crate::address::check_bootstrap;
@@ -24,12 +26,13 @@ pub(crate) const PASSWORD_VARIABLE: &str = "MAINSTEM_PASSWORD";
 
 const PROTOCOL: &str = "security.protocol";
 /// Only librdkafka has these properties, and a backslash means nothing in its files.
-const WITHOUT_ESCAPES: [&str; 5] = [
+const WITHOUT_ESCAPES: [&str; 6] = [
     "sasl.username",
     "sasl.password",
     "ssl.ca.location",
     "ssl.certificate.location",
     "ssl.key.location",
+    "ssl.crl.location",
 ];
 
 /// The settings of a client. Any of them may be a password.
@@ -50,8 +53,8 @@ impl Profile {
 
     fn read(text: &str) -> Self {
         let mut profile = Self::default();
-        for (name, value) in mainstem_broker::java_properties(text) {
-            profile.set(&name, &value);
+        for (name, value) in properties::read(text) {
+            profile.set(&name, value.trim_end());
         }
         for (name, value) in text.lines().filter_map(|line| line.split_once('=')) {
             if WITHOUT_ESCAPES.contains(&name.trim()) {
@@ -59,6 +62,14 @@ impl Profile {
             }
         }
         profile
+    }
+
+    fn resolve(&mut self) -> Result<(), Unresolved> {
+        let providers = Providers::declared(|name| self.get(name));
+        for value in self.properties.values_mut() {
+            *value = Secret::new(providers.resolve(value.reveal())?);
+        }
+        Ok(())
     }
 
     /// Turns encryption on, unless the file has chosen a login without it.
@@ -98,6 +109,12 @@ impl Global {
             )
         })?;
         self.profile = Profile::read(&text);
+        self.profile.resolve().map_err(|error| {
+            Failure::usage(
+                format!("{}: {error}", file.display()),
+                "read more: docs/security/secrets.md",
+            )
+        })?;
         let mut origins = self.origins.iter_mut();
         let default =
             origins.find(|origin| origin.option == "--bootstrap" && origin.from == "default");

@@ -1,7 +1,11 @@
 //! TLS and SASL, for servers and clients. This crate finds out who a peer is. `mainstem-access` decides what it may do.
+//!
+//! It also reads the files that hold credentials: properties, and the secrets that their placeholders name.
 
 pub mod guesses;
 mod network;
+pub mod properties;
+pub mod providers;
 pub mod sasl;
 pub mod tls;
 

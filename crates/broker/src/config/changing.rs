@@ -7,8 +7,9 @@ use mainstem_metadata::config::{Served, broker_doc, check_broker_together, own_p
 use mainstem_metadata::control::{BrokerConfigError, ThreadLimit};
 use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::Str;
+use mainstem_security::providers::placeholders;
 
-use super::properties::definition;
+use super::properties::{definition, is_revocation_list};
 use super::{Properties, dynamic_configs, effective};
 
 /// Thread counts that may at most double or halve per change.
@@ -41,6 +42,7 @@ pub(crate) fn check_change(
 ) -> Result<Properties, BrokerConfigError> {
     check_fixed(image.config(resource).map(|before| &**before), after)?;
     check_places(resource, after)?;
+    check_placeholders(after)?;
     let [own, all] = dynamic_configs(image, node_id);
     let layers = match resource.name.is_empty() {
         true => [Some(after), own.map(|own| &**own)],
@@ -61,6 +63,7 @@ fn is_fixed(name: &str) -> bool {
     own_properties()
         .iter()
         .any(|own| own.name == name && !own.dynamic)
+        || is_revocation_list(name)
         || definition(name).is_some_and(|row| !row.dynamic)
 }
 
@@ -73,6 +76,19 @@ fn check_fixed(
     let is_new = |name: &Str| before.and_then(|before| before.get(name)) != after.get(name);
     match after.keys().find(|name| is_fixed(name) && is_new(name)) {
         Some(name) => Err(BrokerConfigError::NotDynamic {
+            name: name.to_string(),
+        }),
+        None => Ok(()),
+    }
+}
+
+/// Nothing resolves a placeholder here, so it would become the password that it stands for.
+fn check_placeholders(after: &BTreeMap<Str, Str>) -> Result<(), BrokerConfigError> {
+    match after
+        .iter()
+        .find(|(_, value)| placeholders(value).next().is_some())
+    {
+        Some((name, _)) => Err(BrokerConfigError::Placeholder {
             name: name.to_string(),
         }),
         None => Ok(()),

@@ -3,7 +3,6 @@
 mod authorizer;
 mod changing;
 mod dynamic;
-mod java;
 mod listeners;
 mod properties;
 mod sasl;
@@ -27,7 +26,6 @@ pub(crate) use authorizer::POLICY_PROPERTIES;
 pub use authorizer::STANDARD_AUTHORIZER;
 pub(crate) use changing::{check_change, warn_of_idle_values};
 pub(crate) use dynamic::{dynamic_configs, effective, note_endpoints};
-pub use java::java_properties;
 pub(crate) use listeners::listener_text;
 pub use listeners::{Listener, ListenerError, SecurityProtocol};
 pub(crate) use properties::definition;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::PathBuf;
 
 use mainstem_metadata::config::{
     BrokerConfig, ConfigError, ValueType, broker_config, check_broker_together, check_broker_value,
@@ -9,10 +10,13 @@ use mainstem_metadata::config::{
 };
 
 use mainstem_protocol::Str;
+use mainstem_security::properties as java;
+use mainstem_security::providers::{PROVIDERS, Providers, Unresolved, placeholders};
+use mainstem_security::tls::CRL_FILE;
 use mainstem_storage::RecordValidation;
 
 use super::{
-    Durability, ListenerError, SaslError, SaslSettings, authorizer, java, listeners, unsupported,
+    Durability, ListenerError, SaslError, SaslSettings, authorizer, listeners, unsupported,
 };
 
 /// Mainstem's own properties, with their possible values.
@@ -30,7 +34,16 @@ const RECORD_VALIDATION: &str = "record.validation";
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Properties {
     given: BTreeMap<String, String>,
+    /// Values with placeholders. Only the file and the options have them, so no client can make the node read a file or a variable.
+    indirect: BTreeMap<String, Indirect>,
     warnings: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+struct Indirect {
+    /// File and line, or the option.
+    place: String,
+    written: String,
 }
 
 /// Shows only the known names, because anything else may be a secret.
@@ -64,6 +77,11 @@ pub enum PropertyError {
     },
     #[error("{name}: {cause}")]
     Sasl { name: String, cause: SaslError },
+    #[error("{place}: {cause}")]
+    Unresolved { place: String, cause: Unresolved },
+    /// Like [`Self::Value`], but the value is a secret.
+    #[error("{place}: the value that a provider returned isn't valid for {name}")]
+    Provided { place: String, name: String },
     /// The value isn't valid for its property.
     #[error("{place}: {cause}")]
     Value {
@@ -78,7 +96,7 @@ impl Properties {
     pub fn read(&mut self, file: &str, text: &str) -> Result<(), PropertyError> {
         for (at, line) in java::lines(text) {
             let (name, value) = java::name_and_value(&line);
-            self.set_at(&format!("{file} line {at}"), &line, &name, &value)?;
+            self.set_at(&format!("{file} line {at}"), &line, &name, value.trim_end())?;
         }
         Ok(())
     }
@@ -111,6 +129,45 @@ impl Properties {
             let place = place.to_owned();
             return Err(PropertyError::Syntax { place, line });
         }
+        if placeholders(value).next().is_some() {
+            let (place, written) = (place.to_owned(), value.to_owned());
+            self.indirect
+                .insert(name.to_owned(), Indirect { place, written });
+        } else {
+            self.check(place, name, value)?;
+            self.indirect.remove(name);
+        }
+        self.given.insert(name.to_owned(), value.to_owned());
+        Ok(())
+    }
+
+    /// Fills in and checks the values with placeholders. Call this once all values are set, because any line may declare the providers.
+    pub fn resolve(&mut self) -> Result<(), PropertyError> {
+        let providers = self.providers();
+        for (name, Indirect { place, written }) in self.indirect.clone() {
+            let value = match providers.resolve(&written) {
+                Ok(value) => value.trim().to_owned(),
+                Err(cause) => return Err(PropertyError::Unresolved { place, cause }),
+            };
+            if providers.lack_one_for(&written) {
+                self.warnings.push(format!(
+                    "{place}: a placeholder stays as it is, because {PROVIDERS} lacks its provider"
+                ));
+            }
+            match self.check(&place, &name, &value) {
+                Err(_) if value != written => return Err(PropertyError::Provided { place, name }),
+                checked => checked?,
+            }
+            self.given.insert(name, value);
+        }
+        Ok(())
+    }
+
+    fn providers(&self) -> Providers {
+        Providers::declared(|name| self.written(name))
+    }
+
+    fn check(&mut self, place: &str, name: &str, value: &str) -> Result<(), PropertyError> {
         let refuse = |cause| PropertyError::Value {
             place: place.to_owned(),
             cause,
@@ -131,7 +188,7 @@ impl Properties {
             check_type(name, ValueType::Long, value).map_err(refuse)?;
         } else if let Some(row) = definition(name) {
             check_broker_value(row, value).map_err(refuse)?;
-        } else {
+        } else if !name.starts_with(PROVIDERS) && !is_revocation_list(name) {
             // A line of a private key looks like a name if the line before it lacks its backslash. Such a line has no dot.
             let shown = if name.contains('.') {
                 format!("{name} ")
@@ -141,7 +198,6 @@ impl Properties {
             self.warnings
                 .push(format!("{place}: unknown property {shown}has no effect"));
         }
-        self.given.insert(name.to_owned(), value.to_owned());
         Ok(())
     }
 
@@ -193,6 +249,26 @@ impl Properties {
     /// A value, if it was given.
     pub fn given(&self, name: &str) -> Option<&str> {
         self.given.get(name).map(String::as_str)
+    }
+
+    /// A value as it was given, with its placeholders.
+    pub fn written(&self, name: &str) -> Option<&str> {
+        let indirect = self.indirect.get(name).map(|value| value.written.as_str());
+        indirect.or_else(|| self.given(name))
+    }
+
+    /// A value that was given, unless a provider returned it. Clients may see no other.
+    pub(crate) fn public(&self, name: &str) -> Option<&str> {
+        self.given(name)
+            .filter(|value| self.written(name) == Some(value))
+    }
+
+    /// The files that placeholders read.
+    pub fn secret_files(&self) -> Vec<PathBuf> {
+        let (providers, values) = (self.providers(), self.indirect.values());
+        values
+            .flat_map(|value| providers.files(&value.written))
+            .collect()
     }
 
     /// The name of a property for one listener: `listener.name.external.ssl.client.auth`.
@@ -266,6 +342,11 @@ impl Properties {
             _ => RecordValidation::Uncompressed,
         }
     }
+}
+
+/// True for `ssl.crl.location`, which may have the prefix of a listener.
+pub(crate) fn is_revocation_list(name: &str) -> bool {
+    name == CRL_FILE || name.starts_with(LISTENER_PREFIX) && name.ends_with(CRL_FILE)
 }
 
 /// The definition of a property, which may have the prefix of a listener and of a mechanism.

@@ -256,3 +256,44 @@ fn no_message_contains_a_secret() {
     let shown = format!("{error} {:?} {properties:?}", properties.warnings());
     assert!(!shown.contains("HIDDEN"), "{shown}");
 }
+
+#[test]
+fn placeholders_are_resolved_once_all_values_are_set() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("secrets");
+    std::fs::write(&path, "id=7\npassword=HIDDEN\n").unwrap();
+    let load = |options: &str| {
+        let class = "org.apache.kafka.common.config.provider.FileConfigProvider";
+        let options = options.replace("FILE", path.to_str().unwrap());
+        let mut properties = given(&format!(
+            "{options} config.providers=f config.providers.f.class={class}"
+        ));
+        properties
+            .resolve()
+            .map(|()| properties)
+            .map_err(|error| error.to_string())
+    };
+    let properties = load("node.id=${f:FILE:id} broker.rack=${f:/gone:a} broker.rack=a").unwrap();
+    assert_eq!(properties.number("node.id"), 7);
+    assert_eq!(properties.public("node.id"), None);
+    assert_eq!(properties.public("broker.rack"), Some("a"));
+    assert_eq!(properties.secret_files(), std::slice::from_ref(&path));
+    let warnings = |options| load(options).unwrap().warnings().concat();
+    assert_eq!(warnings("ssl.key.password=${f:FILE:password}"), "");
+    assert!(warnings("ssl.key.password=${env:A}").contains("lacks its provider"));
+    let errors = [
+        ("node.id=${f:FILE:password}", "isn't valid for node.id"),
+        ("node.id=${env:ID}", "is not a whole number"),
+        (
+            "ssl.key.password=${f:FILE:typo}",
+            "the file has no such key",
+        ),
+    ];
+    for (options, expected) in errors {
+        let error = load(options).unwrap_err();
+        assert!(
+            error.contains(expected) && !error.contains("HIDDEN"),
+            "{error}"
+        );
+    }
+}

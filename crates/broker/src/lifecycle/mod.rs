@@ -225,7 +225,7 @@ fn serve(
     let (closing, closed) = watch::channel(false);
     let (kafka_address, own_login) = (bound.first_address, bound.own_login());
     let is_ready = Arc::new(AtomicBool::new(false));
-    let gate = Gate::new(logins::authority(&node), node.listeners.https());
+    let gate = node.listeners.gate(logins::authority(&node));
     let http_address = serve_http(&node, gate.clone(), &is_ready, &control)?;
     let cores = start_cores(wakes).map_err(|cause| StartError::Thread { cause })?;
     bound.serve(&node, &cores, &control, &closed);

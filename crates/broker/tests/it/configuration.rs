@@ -48,6 +48,7 @@ fn broker_properties_have_an_effect_if_and_only_if_the_code_reads_them() {
     let mut text = String::new();
     source(&crates.join("broker/src"), &mut text);
     source(&crates.join("mainstem/src"), &mut text);
+    source(&crates.join("security/src/providers"), &mut text);
     let tls = std::fs::read_to_string(crates.join("security/src/tls/settings.rs")).unwrap();
     // Only clients read this one.
     text.push_str(&tls.replace("ssl.endpoint.identification.algorithm", ""));

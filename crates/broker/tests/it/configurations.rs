@@ -447,3 +447,42 @@ fn the_broker_limits_the_size_of_fetch_responses() {
     let bounded = bytes_with(Some("fetch.max.bytes=1024"));
     assert!((600..=1_024).contains(&bounded), "{bounded}");
 }
+
+#[test]
+fn clients_see_no_provided_value_and_can_resolve_no_placeholder() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = [
+        "config.providers=env",
+        "config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider",
+        "broker.rack=${env:CARGO_PKG_NAME}",
+        "super.users=User:${env:CARGO_PKG_NAME}",
+    ];
+    let mut config = super::wire::config(dir.path(), &options);
+    config.properties.resolve().unwrap();
+    assert_eq!(
+        config.properties.given("broker.rack"),
+        Some("mainstem-broker")
+    );
+    let node = mainstem_broker::start(config).unwrap();
+    let mut wire = Wire::to(&node);
+    for name in ["broker.rack", "super.users"] {
+        let described = format!("{:?}", describe(&mut wire, (BROKER, "1"), name));
+        assert!(
+            described.starts_with("(None") && !described.contains("mainstem"),
+            "{described}"
+        );
+    }
+    for name in [
+        "compression.type",
+        "listener.name.a.ssl.key.password",
+        "custom",
+    ] {
+        let attack = [(name, SET, Some("${env:CARGO_PKG_NAME}"))];
+        let (code, message) = change(&mut wire, (BROKER, "1"), &attack);
+        assert!(
+            code != ErrorCode::None && !message.contains("mainstem"),
+            "{message}"
+        );
+    }
+    node.stop().unwrap();
+}

@@ -16,7 +16,8 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::{Decoder, ErrorCode, Message, Request, Str};
 use mainstem_security::tls::{TlsConnector, TlsSettings};
 use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, IsCa, KeyPair,
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer,
+    DistinguishedName, DnType, IsCa, KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
 };
 use rustls::{ClientConnection, StreamOwned};
 use tempfile::TempDir;
@@ -32,6 +33,7 @@ struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 fn params(name: &str) -> CertificateParams {
     let mut params = CertificateParams::new([name.to_owned()]).unwrap();
+    params.serial_number = Some(name.as_bytes().to_vec().into());
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
     params
@@ -49,6 +51,24 @@ impl Authority {
         let key = KeyPair::generate().unwrap();
         key.serialize_pem() + &params(name).signed_by(&key, &self.0).unwrap().pem()
     }
+
+    /// A revocation list, as PEM.
+    fn revoke(&self, name: &str) -> String {
+        let list = CertificateRevocationListParams {
+            this_update: date_time_ymd(2001, 1, 1),
+            next_update: date_time_ymd(3000, 1, 1),
+            crl_number: 1.into(),
+            issuing_distribution_point: None,
+            revoked_certs: vec![RevokedCertParams {
+                serial_number: params(name).serial_number.unwrap(),
+                revocation_time: date_time_ymd(2001, 1, 1),
+                reason_code: None,
+                invalidity_date: None,
+            }],
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        list.signed_by(&self.0).unwrap().pem().unwrap()
+    }
 }
 
 /// A node whose first listener is PLAINTEXT, and whose second is SSL.
@@ -63,7 +83,9 @@ impl Secured {
         let (dir, authority) = (tempfile::tempdir().unwrap(), Authority::new("ca"));
         std::fs::write(dir.path().join("keystore"), authority.issue("localhost")).unwrap();
         std::fs::write(dir.path().join("truststore"), authority.0.pem()).unwrap();
-        let node = start(Self::config(dir.path(), options)).unwrap();
+        let mut config = Self::config(dir.path(), options);
+        config.http = Some(([127, 0, 0, 1], 0).into());
+        let node = start(config).unwrap();
         Self {
             node,
             authority,
@@ -97,6 +119,17 @@ impl Secured {
     /// `identity` is empty for a client without a certificate.
     fn connect(&self, identity: &str) -> Client {
         Client::new(self.address(), "localhost", &self.authority, identity)
+    }
+
+    /// The status of `/metrics` over HTTPS. `None` if the connection is closed.
+    fn scrape(&self, identity: &str) -> Option<u16> {
+        let address = self.node.http_address.unwrap();
+        let Client(mut stream) = Client::new(address, "localhost", &self.authority, identity);
+        let request = b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n";
+        stream.write_all(request).ok()?;
+        let mut start = [0; 12];
+        stream.read_exact(&mut start).ok()?;
+        str::from_utf8(&start[9..]).unwrap().parse().ok()
     }
 }
 
@@ -318,6 +351,29 @@ fn a_replaced_truststore_file_closes_the_connections_of_the_old_authority() {
 }
 
 #[test]
+fn a_revoked_client_loses_its_connections_and_http() {
+    let list = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&list, Authority::new("other").revoke("alice")).unwrap();
+    let option = format!(
+        "listener.name.ssl.ssl.crl.location={}",
+        list.path().display()
+    );
+    let secured = Secured::start(&["ssl.client.auth=required", &option]);
+    let [alice, bob] = ["alice", "bob"].map(|name| secured.authority.issue(name));
+    let (mut revoked, mut kept) = (secured.connect(&alice), secured.connect(&bob));
+    assert!(revoked.is_served() && kept.is_served());
+    assert_eq!(secured.scrape(&alice), Some(200));
+    std::fs::write(&list, secured.authority.revoke("alice")).unwrap();
+    wait_until("the list is reloaded", || !revoked.is_served());
+    assert!(kept.is_served() && !secured.connect(&alice).is_served());
+    assert_eq!(
+        (secured.scrape(&alice), secured.scrape(&bob)),
+        (None, Some(200))
+    );
+    secured.node.stop().unwrap();
+}
+
+#[test]
 fn a_parked_fetch_ends_with_the_authority_of_its_client() {
     let secured = Secured::start(&["ssl.client.auth=required"]);
     let alice = secured.authority.issue("alice");
@@ -364,6 +420,7 @@ fn alter_configs_replaces_a_keystore_and_the_change_survives_a_restart() {
             "ssl.allow.dn.changes",
         ),
         ("1", "keystore.location", "/nowhere", "No such file"),
+        ("1", "crl.location", "/nowhere", "Cannot update these"),
         (
             "",
             "keystore.location",
@@ -429,12 +486,12 @@ fn the_properties_of_a_listener_are_described_without_their_secrets() {
 #[test]
 fn a_certificate_names_the_principal_only_without_sasl() {
     let cases = [
-        ("SSL", "alice", Some(false)),
-        ("SSL", "bob", Some(true)),
-        ("SSL", "", Some(true)),
-        ("SASL_SSL", "alice", None),
+        ("SSL", "alice", Some(false), 200),
+        ("SSL", "bob", Some(true), 403),
+        ("SSL", "", Some(true), 401),
+        ("SASL_SSL", "alice", None, 401),
     ];
-    for (protocol, name, is_denied) in cases {
+    for (protocol, name, is_denied, status) in cases {
         let secured = Secured::start(&[
             &format!("listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:{protocol}"),
             "listener.name.ssl.ssl.client.auth=requested",
@@ -443,7 +500,8 @@ fn a_certificate_names_the_principal_only_without_sasl() {
             "super.users=User:ALICE",
         ]);
         let identity = (!name.is_empty()).then(|| secured.authority.issue(name));
-        let mut client = secured.connect(&identity.unwrap_or_default());
+        let identity = identity.unwrap_or_default();
+        let mut client = secured.connect(&identity);
         assert!(client.is_served());
         let response = client.ask(0, &DescribeQuorumRequest::default());
         let denied = ErrorCode::ClusterAuthorizationFailed.code();
@@ -452,6 +510,7 @@ fn a_certificate_names_the_principal_only_without_sasl() {
             is_denied,
             "{protocol} {name}"
         );
+        assert_eq!(secured.scrape(&identity), Some(status), "{protocol} {name}");
         secured.node.stop().unwrap();
     }
 }

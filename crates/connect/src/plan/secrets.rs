@@ -2,11 +2,12 @@
 //!
 //! Invariant: every text that leaves a task or a validation passes [`Secrets::hide`].
 
-use std::io::Read;
+use std::path::PathBuf;
 
 use mainstem_plugin::{Files, Problem};
+use mainstem_security::providers::{Scope, Source, placeholders, substitute};
 
-use crate::limits::{CAUSE_CHARS_MAX, SECRET_FILE_BYTES_MAX};
+use crate::limits::CAUSE_CHARS_MAX;
 
 /// What is shown for a password.
 pub(crate) const HIDDEN: &str = "[hidden]";
@@ -21,17 +22,29 @@ pub enum Variables {
     Only(Vec<String>),
 }
 
-impl Variables {
-    fn read(&self, name: &str) -> Result<String, String> {
+/// What a worker shares with configurations.
+struct Shared<'a> {
+    files: &'a Files,
+    variables: &'a Variables,
+}
+
+impl Scope for Shared<'_> {
+    fn permit_file(&self, path: &str) -> Result<PathBuf, String> {
+        self.files
+            .permit("", path)
+            .map_err(|problem| problem.message)
+    }
+
+    fn permit_variable(&self, name: &str) -> Result<(), String> {
         let covers = |pattern: &String| match pattern.strip_suffix('*') {
             Some(prefix) => name.starts_with(prefix),
             None => name == pattern,
         };
-        match self {
-            Self::Only(patterns) if !patterns.iter().any(covers) => Err(format!(
+        match self.variables {
+            Variables::Only(patterns) if !patterns.iter().any(covers) => Err(format!(
                 "this worker doesn't share that variable; start it with --connect-env {name}"
             )),
-            _ => std::env::var(name).map_err(|_| "the worker has no such variable".to_owned()),
+            _ => Ok(()),
         }
     }
 }
@@ -60,22 +73,19 @@ impl Secrets {
         files: &Files,
         variables: &Variables,
     ) -> Result<String, Problem> {
-        let (mut resolved, mut rest) = (String::new(), value);
-        while let Some((before, after)) = rest.split_once("${")
-            && let Some((reference, after)) = after.split_once('}')
-        {
-            let placeholder = format!("${{{reference}}}");
-            let secret = provide(reference, files, variables).transpose();
+        substitute(value, |placeholder| {
+            let (text, Some(source)) = (placeholder.text, source(placeholder.provider)) else {
+                return Ok(None);
+            };
+            let secret = placeholder.read(source, &Shared { files, variables });
             let secret = secret.map_err(|cause| {
                 // The placeholder stays in the option, and would be hidden as if it were the password.
-                self.add(&placeholder, &placeholder);
-                Problem::new(option, format!("{placeholder} can't be resolved: {cause}"))
+                self.add(text, text);
+                Problem::new(option, format!("{text} can't be resolved: {cause}"))
             })?;
-            self.add(secret.as_deref().unwrap_or_default(), &placeholder);
-            resolved.extend([before, &secret.unwrap_or(placeholder)]);
-            rest = after;
-        }
-        Ok(resolved + rest)
+            self.add(&secret, text);
+            Ok(Some(secret))
+        })
     }
 
     /// Returns a part of the configuration as the user wrote it. A topic may well have the same name as a password.
@@ -107,71 +117,17 @@ impl Secrets {
 
 /// True for `${vault:db}`, but not for `${topic}`.
 pub(crate) fn has_unknown_provider(value: &str) -> bool {
-    let mut references = value
-        .split("${")
-        .skip(1)
-        .filter_map(|rest| rest.split_once('}')?.0.split_once(':'));
-    references.any(|(provider, _)| !["env", "file", "dir", "directory"].contains(&provider))
+    placeholders(value).any(|placeholder| source(placeholder.provider).is_none())
 }
 
-/// Reads a secret. `None` if the reference names no provider.
-fn provide(
-    reference: &str,
-    files: &Files,
-    variables: &Variables,
-) -> Option<Result<String, String>> {
-    let (provider, place) = reference.split_once(':')?;
-    Some(match (provider, place.split_once(':')) {
-        ("env", _) => variables.read(place.trim_start_matches(':')),
-        ("file", None) => read(place, files),
-        ("file", Some((path, key))) => read(path, files).and_then(|text| property(&text, key)),
-        ("dir" | "directory", Some((path, file))) => read(&format!("{path}/{file}"), files),
-        _ => return None,
-    })
-}
-
-/// The content of a file, without the line break at its end.
-fn read(path: &str, files: &Files) -> Result<String, String> {
-    let path = files.permit("", path).map_err(|problem| problem.message)?;
-    // Opening a pipe would block.
-    if !path.is_file() {
-        return Err("the worker has no such file".to_owned());
+/// A worker's providers have fixed names.
+fn source(provider: &str) -> Option<Source> {
+    match provider {
+        "env" => Some(Source::Environment),
+        "file" => Some(Source::File),
+        "dir" | "directory" => Some(Source::Directory),
+        _ => None,
     }
-    let mut text = String::new();
-    let read = std::fs::File::open(path)
-        .and_then(|file| file.take(SECRET_FILE_BYTES_MAX).read_to_string(&mut text));
-    read.map_err(|error| error.to_string())?;
-    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
-}
-
-/// The value of the last line `key=value` or `key: value`.
-fn property(text: &str, key: &str) -> Result<String, String> {
-    let mut lines = text.lines().filter_map(|line| line.split_once(['=', ':']));
-    let found = lines.rfind(|(name, _)| name.trim() == key);
-    found
-        .map(|(_, value)| unescape(value.trim_start()))
-        .ok_or_else(|| "the file has no such key".to_owned())
-}
-
-/// Undoes the escapes of Java's properties. Java itself writes `a=b!` as `a\=b\!`.
-fn unescape(value: &str) -> String {
-    let (mut units, mut letters) = (Vec::new(), value.chars());
-    while let Some(letter) = letters.next() {
-        let letter = match (letter == '\\').then(|| letters.next()).flatten() {
-            Some('u') => {
-                let digits: String = letters.by_ref().take(4).collect();
-                units.extend(u16::from_str_radix(&digits, 16));
-                continue;
-            }
-            Some('n') => '\n',
-            Some('r') => '\r',
-            Some('t') => '\t',
-            Some('f') => '\x0c',
-            escaped => escaped.unwrap_or(letter),
-        };
-        units.extend_from_slice(letter.encode_utf16(&mut [0; 2]));
-    }
-    String::from_utf16_lossy(&units)
 }
 
 #[cfg(test)]

@@ -145,6 +145,7 @@ fn given_properties(file: Option<&Path>, options: &[String]) -> Result<Propertie
     for option in options {
         properties.set(option).map_err(refuse)?;
     }
+    properties.resolve().map_err(refuse)?;
     Ok(properties)
 }
 
@@ -239,7 +240,9 @@ fn hint(error: &PropertyError) -> String {
             format!("leave it out, or read more: mainstem config docs {name}")
         }
         PropertyError::Listeners { name, .. } => format!("read more: mainstem config docs {name}"),
+        PropertyError::Provided { name, .. } => format!("read more: mainstem config docs {name}"),
         PropertyError::Sasl { .. } => "read more: docs/security/logins.md".to_owned(),
+        PropertyError::Unresolved { .. } => "read more: docs/security/secrets.md".to_owned(),
         PropertyError::Value { cause, .. } => allowed(cause),
     }
 }

@@ -38,6 +38,7 @@ mod outputs;
 #[cfg(feature = "products")]
 mod pipeline_apply;
 mod prompts;
+mod providers;
 mod records;
 #[cfg(feature = "products")]
 mod schema_records;

@@ -105,6 +105,15 @@ const OWN: &[PropertyDoc] = &[
     },
     PropertyDoc {
         of_topics: false,
+        name: "ssl.crl.location",
+        value_type: "STRING",
+        default: None,
+        dynamic: false,
+        text: "Path of a file with revocation lists for client certificates, in PEM or DER. The node reloads the file when it changes.",
+        served: Served::Yes,
+    },
+    PropertyDoc {
+        of_topics: false,
         name: "super.users",
         value_type: "STRING",
         default: None,

@@ -30,6 +30,10 @@ pub enum BrokerConfigError {
     #[error("Cannot update these configs dynamically: [{name}]")]
     NotDynamic { name: String },
     #[error(
+        "{name} has a placeholder, and those work only in the properties file; send the value itself"
+    )]
+    Placeholder { name: String },
+    #[error(
         "These security configs can be dynamically updated only per-listener using the listener prefix: [{}]",
         names.join(", ")
     )]

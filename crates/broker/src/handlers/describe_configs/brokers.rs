@@ -55,9 +55,12 @@ pub(super) fn broker(sources: &Sources<'_>, asked: &Asked<'_>, synonyms: bool) -
 /// Apache Kafka hides these values, because it doesn't know the properties. `mainstem acl check` needs them.
 fn of_authorizer(sources: &Sources<'_>, asked: &Asked<'_>) -> Vec<DescribeConfigsResourceResult> {
     let describe = |name| {
+        sources.properties.given(name)?;
+        let value = sources.properties.public(name).map(Str::from);
         Some(DescribeConfigsResourceResult {
             name: Str::from_static(name),
-            value: Some(Str::from(sources.properties.given(name)?)),
+            is_sensitive: value.is_none(),
+            value,
             read_only: true,
             config_source: STATIC_BROKER,
             documentation: None,
@@ -148,7 +151,7 @@ fn broker_result(
         value: first.and_then(|synonym| synonym.value.clone()),
         read_only: !row.dynamic,
         config_source: first.map_or(DEFAULT, |synonym| synonym.source),
-        is_sensitive: row.secret,
+        is_sensitive: row.secret || first.is_some_and(|synonym| synonym.value.is_none()),
         synonyms: if synonyms { listed } else { Vec::new() },
         config_type: row.value_type.code(),
         documentation: None,

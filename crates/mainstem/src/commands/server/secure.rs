@@ -39,12 +39,14 @@ pub(super) fn expand(options: &mut ServerOptions) -> Result<(), Failure> {
     }
     #[cfg(feature = "products")]
     check_connect_topics(&options.services.connect_topics)?;
-    let others = properties.given("super.users").unwrap_or_default();
+    let others = properties.written("super.users").unwrap_or_default();
     let super_users = format!("User:{ADMIN};{others}");
     options.options.extend([
         format!(
             "listeners={}",
-            properties.given("listeners").unwrap_or("SASL_SSL://:9092")
+            properties
+                .written("listeners")
+                .unwrap_or("SASL_SSL://:9092")
         ),
         "ssl.keystore.type=PEM".to_owned(),
         format!("ssl.keystore.location={}", dir.join(KEYSTORE).display()),

@@ -5,6 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use mainstem_broker::NodeConfig;
+use mainstem_security::tls::CRL_FILE;
 use mainstem_sql::Files;
 
 use crate::address::is_local;
@@ -26,13 +27,15 @@ pub(super) fn choose(options: &ServerOptions, config: &NodeConfig) -> Result<Fil
         });
     }
     let stores = listeners.iter().flat_map(|listener| {
-        let options = ["ssl.keystore.location", "ssl.truststore.location"];
+        let options = ["ssl.keystore.location", "ssl.truststore.location", CRL_FILE];
         options.map(|option| config.properties.of_listener(&listener.name, option))
     });
     let own = [Some(config.data_dir.as_path()), options.config.as_deref()];
+    let secrets = config.properties.secret_files();
     for private in stores
         .flatten()
         .map(Path::new)
+        .chain(secrets.iter().map(PathBuf::as_path))
         .chain(own.into_iter().flatten())
     {
         let overlaps = |shared: &&PathBuf| contains(shared, private) || contains(private, shared);

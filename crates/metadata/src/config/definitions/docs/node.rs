@@ -4,7 +4,7 @@
 
 use super::super::super::BrokerDoc;
 use super::reasons::{JAVA, METRICS, ONE_DIRECTORY, ONE_NODE, THREADS};
-use super::{honoured, not_yet};
+use super::{honoured, not_yet, partly};
 
 #[rustfmt::skip]
 pub(super) const DOCS: &[BrokerDoc] = &[
@@ -16,7 +16,7 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     not_yet("broker.rack", ONE_NODE, "Rack or availability zone of this broker. Replicas of a partition are spread across racks."),
     not_yet("broker.session.timeout.ms", ONE_NODE, "How long the controller waits for a heartbeat before it fences a broker, in milliseconds."),
     not_yet("client.quota.callback.class", JAVA, "Class that determines client quotas."),
-    not_yet("config.providers", "values are used as written", "Names of the providers that resolve `${provider:path:key}` references in values."),
+    partly("config.providers", "only Apache Kafka's providers for files, directories and variables work, and only at startup", "Names of the providers that resolve `${provider:path:key}` references in values."),
     not_yet("controlled.shutdown.enable", ONE_NODE, "Whether a broker hands over its partitions before it stops."),
     not_yet("cordoned.log.dirs", ONE_DIRECTORY, "Data directories that receive no new partitions. `*` means all directories."),
     not_yet("create.topic.policy.class.name", JAVA, "Class that validates new topics."),

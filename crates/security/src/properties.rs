@@ -3,13 +3,13 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// The names and values in the text of a properties file, such as that of a client.
-pub fn java_properties(text: &str) -> impl Iterator<Item = (String, String)> {
+/// The names and values in the text of a properties file, such as that of a client. Values keep the spaces at their end.
+pub fn read(text: &str) -> impl Iterator<Item = (String, String)> {
     lines(text).map(|(_, line)| name_and_value(&line))
 }
 
 /// The logical lines without comments and empty lines, each with the number of its first line.
-pub(super) fn lines(text: &str) -> impl Iterator<Item = (usize, String)> {
+pub fn lines(text: &str) -> impl Iterator<Item = (usize, String)> {
     let mut lines = text.lines().enumerate();
     std::iter::from_fn(move || {
         loop {
@@ -33,7 +33,7 @@ pub(super) fn lines(text: &str) -> impl Iterator<Item = (usize, String)> {
 }
 
 /// Splits a logical line into name and value: `a=b`, `a: b`, `a b`. Both may be empty.
-pub(super) fn name_and_value(line: &str) -> (String, String) {
+pub fn name_and_value(line: &str) -> (String, String) {
     let mut rest = line.chars().peekable();
     let ends_name = |at: char| at == '=' || at == ':' || at.is_ascii_whitespace();
     let name = unescaped(&mut rest, ends_name);
@@ -42,40 +42,34 @@ pub(super) fn name_and_value(line: &str) -> (String, String) {
     if rest.next_if(|at| matches!(at, '=' | ':')).is_some() {
         while rest.next_if(blank).is_some() {}
     }
-    let value = unescaped(&mut rest, |_| false);
-    (name, value.trim_end().to_owned())
+    (name, unescaped(&mut rest, |_| false))
 }
 
 /// Reads up to the first character that ends the text, but doesn't consume it. An escaped character doesn't end the text.
 fn unescaped(rest: &mut Peekable<Chars<'_>>, ends: impl Fn(char) -> bool) -> String {
-    let mut out = String::new();
+    // Two escapes in a row may be the halves of one character.
+    let mut units = Vec::new();
     while let Some(next) = rest.next_if(|at| !ends(*at)) {
-        if next != '\\' {
-            out.push(next);
-            continue;
-        }
-        match rest.next() {
-            Some('t') => out.push('\t'),
-            Some('n') => out.push('\n'),
-            Some('r') => out.push('\r'),
-            Some('f') => out.push('\u{c}'),
-            Some('u') => out.push(of_code(rest)),
-            Some(other) => out.push(other),
-            None => {}
-        }
+        let letter = match (next == '\\').then(|| rest.next()) {
+            None => next,
+            Some(Some('t')) => '\t',
+            Some(Some('n')) => '\n',
+            Some(Some('r')) => '\r',
+            Some(Some('f')) => '\u{c}',
+            Some(Some('u')) => {
+                units.push(code_unit(rest));
+                continue;
+            }
+            Some(Some(other)) => other,
+            Some(None) => break,
+        };
+        units.extend_from_slice(letter.encode_utf16(&mut [0; 2]));
     }
-    out
+    String::from_utf16_lossy(&units)
 }
 
-/// Reads a character that is written as up to four hexadecimal digits.
-fn of_code(rest: &mut Peekable<Chars<'_>>) -> char {
-    let mut code = 0;
-    for _ in 0..4 {
-        let Some(digit) = rest.peek().and_then(|at| at.to_digit(16)) else {
-            break;
-        };
-        rest.next();
-        code = code * 16 + digit;
-    }
-    char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER)
+/// Reads up to four hexadecimal digits.
+fn code_unit(rest: &mut Peekable<Chars<'_>>) -> u16 {
+    let digits = std::iter::from_fn(|| rest.next_if(char::is_ascii_hexdigit));
+    u16::from_str_radix(&digits.take(4).collect::<String>(), 16).unwrap_or(0)
 }

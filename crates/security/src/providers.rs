@@ -1,0 +1,137 @@
+//! Kafka's config providers (KIP-297, KIP-421): placeholders such as `${file:/etc/secrets:password}` and `${env:PASSWORD}`.
+//!
+//! Invariants:
+//! - Each read asks the caller's [`Scope`] first.
+//! - A secret is never searched for placeholders, and no error contains one.
+
+mod declared;
+mod limits;
+
+use std::io::{self, Read};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use crate::properties;
+pub use declared::{PROVIDERS, Providers, Unresolved};
+use limits::FILE_BYTES_MAX;
+
+/// Where a provider finds its secrets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// `path:key` is a property in a file. `path` alone is the whole file.
+    File,
+    /// `path:name` is a file in a directory.
+    Directory,
+    Environment,
+}
+
+/// The files and variables that placeholders may read. An error is the reason for a refusal.
+pub trait Scope {
+    /// Returns the path to open.
+    fn permit_file(&self, path: &str) -> Result<PathBuf, String>;
+
+    fn permit_variable(&self, name: &str) -> Result<(), String>;
+}
+
+/// Why a placeholder has no value.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadError {
+    #[error("{0}")]
+    Refused(String),
+    #[error("there is no such variable")]
+    NoVariable,
+    #[error("there is no such file of at most 1 MiB")]
+    NoFile,
+    #[error("the file has no such key")]
+    NoKey,
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+/// `${provider:place}`. Without a colon, as in `${topic}`, it is ordinary text.
+#[derive(Clone, Debug)]
+pub struct Placeholder<'a> {
+    /// As it was written.
+    pub text: &'a str,
+    pub provider: &'a str,
+    place: &'a str,
+    range: Range<usize>,
+}
+
+/// The placeholders of a value.
+pub fn placeholders(value: &str) -> impl Iterator<Item = Placeholder<'_>> {
+    let mut end = 0;
+    std::iter::from_fn(move || {
+        loop {
+            let start = end + value[end..].find("${")?;
+            end = start + value[start..].find('}')? + 1;
+            if let Some((provider, place)) = value[start + 2..end - 1].split_once(':') {
+                return Some(Placeholder {
+                    text: &value[start..end],
+                    provider,
+                    place,
+                    range: start..end,
+                });
+            }
+        }
+    })
+}
+
+/// Replaces each placeholder by what `provide` returns. With `None`, it stays.
+pub fn substitute<E>(
+    value: &str,
+    mut provide: impl FnMut(&Placeholder<'_>) -> Result<Option<String>, E>,
+) -> Result<String, E> {
+    let (mut resolved, mut end) = (String::new(), 0);
+    for placeholder in placeholders(value) {
+        if let Some(secret) = provide(&placeholder)? {
+            resolved.extend([&value[end..placeholder.range.start], &secret]);
+            end = placeholder.range.end;
+        }
+    }
+    Ok(resolved + &value[end..])
+}
+
+impl Placeholder<'_> {
+    /// Reads the secret. A whole file comes without the line break at its end.
+    pub fn read(&self, source: Source, scope: &impl Scope) -> Result<String, ReadError> {
+        let Some(path) = self.file(source) else {
+            let name = self.place.trim_start_matches(':');
+            scope.permit_variable(name).map_err(ReadError::Refused)?;
+            return std::env::var(name).map_err(|_| ReadError::NoVariable);
+        };
+        let text = read_file(&scope.permit_file(&path).map_err(ReadError::Refused)?)?;
+        match (source, self.place.split_once(':')) {
+            (Source::File, Some((_, key))) => {
+                let found = properties::read(&text).filter(|(name, _)| name == key);
+                Ok(found.last().ok_or(ReadError::NoKey)?.1)
+            }
+            _ => Ok(text.trim_end_matches(['\r', '\n']).to_owned()),
+        }
+    }
+
+    /// The file with the secret. `None` for a variable.
+    fn file(&self, source: Source) -> Option<String> {
+        match (source, self.place.split_once(':')) {
+            (Source::Environment, _) => None,
+            (Source::File, Some((path, _))) => Some(path.to_owned()),
+            (Source::Directory, Some((path, name))) => Some(format!("{path}/{name}")),
+            (_, None) => Some(self.place.to_owned()),
+        }
+    }
+}
+
+fn read_file(path: &Path) -> Result<String, ReadError> {
+    // Opening a pipe would block.
+    let fits = |file: std::fs::Metadata| file.is_file() && file.len() <= FILE_BYTES_MAX;
+    if !path.metadata().is_ok_and(fits) {
+        return Err(ReadError::NoFile);
+    }
+    let mut text = String::new();
+    let file = std::fs::File::open(path)?;
+    file.take(FILE_BYTES_MAX).read_to_string(&mut text)?;
+    Ok(text)
+}
+
+#[cfg(test)]
+mod tests;
