@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 
 use crate::audit::Auditor;
 use crate::authorization::Access;
+use crate::contract::author::record_author;
 use crate::listeners::OpenListener;
 use crate::logins::UsedCredential;
 use crate::metrics::{Account, CoreCounters};
@@ -77,6 +78,14 @@ impl RequestContext {
         &self,
         decide: impl FnOnce(&MetadataImage) -> Decision<R> + Send + 'static,
     ) -> Result<R, ErrorCode> {
+        let author = self.node.authorizer.as_ref().map(|_| self.caller.clone());
+        let decide = move |image: &MetadataImage| {
+            let mut decision = decide(image);
+            if let Some(author) = &author {
+                record_author(&mut decision.records, author);
+            }
+            decision
+        };
         self.node
             .controller
             .change_audited(self.auditor(), decide)

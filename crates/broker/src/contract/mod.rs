@@ -3,6 +3,7 @@
 //! The node has no schemas. The program that starts it provides a [`ContractChecker`]. Everything here may take long, so it runs on a blocking
 //! thread. See `docs/adr/0013-contracts.md`.
 
+pub(crate) mod author;
 mod letters;
 
 use std::fmt;
@@ -67,6 +68,10 @@ pub(crate) enum ContractError {
         "{violations}; to divert it, the producer needs WRITE on topic {topic}, and CREATE until it exists"
     )]
     DeniedTopic { topic: Str, violations: Violations },
+    #[error(
+        "{violations}; it isn't diverted, because the user who set that up lacks READ on this topic or WRITE on topic {topic}. Grant them, or set mainstem.contract.violation to reject and back to divert"
+    )]
+    DeniedAuthor { topic: Str, violations: Violations },
     #[error(transparent)]
     DiskFull(#[from] DiskFull),
     #[error(transparent)]
@@ -76,9 +81,10 @@ pub(crate) enum ContractError {
 impl ContractError {
     pub(crate) fn code(&self) -> ErrorCode {
         match self {
-            Self::Violated(_) | Self::UnfitTopic { .. } | Self::DeniedTopic { .. } => {
-                ErrorCode::InvalidRecord
-            }
+            Self::Violated(_)
+            | Self::UnfitTopic { .. }
+            | Self::DeniedTopic { .. }
+            | Self::DeniedAuthor { .. } => ErrorCode::InvalidRecord,
             // Clients retry this without looking for another leader.
             Self::NoSchemas | Self::NotDiverted { .. } => ErrorCode::NotEnoughReplicas,
             Self::TooSlow => ErrorCode::MessageTooLarge,

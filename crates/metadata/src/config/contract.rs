@@ -9,9 +9,12 @@ use super::{ConfigError, Served, TopicConfig, ValueType};
 const VALUE: &str = "mainstem.contract";
 /// The property that names the dead-letter topic.
 pub const DIVERT_TOPIC: &str = "mainstem.contract.divert.topic";
+/// The caller who last changed [`VIOLATION`] or [`DIVERT_TOPIC`]. It's stored with the properties, but clients neither see nor set it.
+pub const DIVERT_AUTHOR: &str = "mainstem.contract.divert.author";
 const EVENT: &str = "mainstem.contract.event";
 const KEY: &str = "mainstem.contract.key";
-const VIOLATION: &str = "mainstem.contract.violation";
+/// The property that chooses between rejecting and diverting.
+pub const VIOLATION: &str = "mainstem.contract.violation";
 
 const DEMANDS: &[&str] = &["none", "id", "payload"];
 const ATTRIBUTES: &[&str] = &["event_id", "event_time", "source", "schema_version"];
@@ -81,6 +84,8 @@ pub struct Contract {
     pub event: Vec<&'static str>,
     /// The dead-letter topic. `None` if a violation rejects the batch.
     pub divert_to: Option<Str>,
+    /// See [`DIVERT_AUTHOR`]. `None` if the cluster had no ACLs then.
+    pub divert_author: Option<Str>,
 }
 
 impl Contract {
@@ -102,6 +107,7 @@ impl Contract {
                 "" => Str::from(format!("dlq.contract.{topic}")),
                 name => Str::from(name),
             }),
+            divert_author: values.get(DIVERT_AUTHOR).cloned(),
         };
         let is_empty = contract.key.or(contract.value).is_none() && contract.event.is_empty();
         (!is_empty).then_some(contract)

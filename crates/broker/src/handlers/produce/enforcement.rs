@@ -15,7 +15,8 @@ use tokio::time::timeout;
 
 use crate::clock::now_ms;
 use crate::context::RequestContext;
-use crate::contract::{ContractError, Diversion, Inspection, Verdict, Violations};
+use crate::contract::author::author_may_move;
+use crate::contract::{ContractError, Diversion, Inspection, Verdict};
 use crate::limits::CONTRACT_WAIT;
 use crate::partition::{Partition, PartitionError};
 
@@ -48,7 +49,9 @@ pub(super) async fn append_checked(
         let verdict = cx.node.offloads.contracts.run(move || of_thread.run());
         match verdict.await.map_err(|_| PartitionError::NotValidated)?? {
             Verdict::Accept => break inspection.batch,
-            Verdict::Divert(diversion) => break divert(cx, partition, *diversion).await?,
+            Verdict::Divert(diversion) => {
+                break divert(cx, partition, &inspection.contract, *diversion).await?;
+            }
             Verdict::Reject(violations) => {
                 partition.count_violations(violations.records.len());
                 log_rejection(cx, &violations);
@@ -65,9 +68,9 @@ pub(super) async fn append_checked(
 }
 
 /// Many clients drop the message of a response, so the log may be the only place that shows the reason.
-fn log_rejection(cx: &RequestContext, violations: &Violations) {
+fn log_rejection(cx: &RequestContext, reason: &impl ToString) {
     if let Some(more) = cx.node.rejections.permit(Instant::now()) {
-        let (client, reason) = (cx.client_id.as_deref(), violations.to_string());
+        let (client, reason) = (cx.client_id.as_deref(), reason.to_string());
         tracing::warn!(client, reason, more, "rejected a batch");
     }
 }
@@ -76,6 +79,7 @@ fn log_rejection(cx: &RequestContext, violations: &Violations) {
 async fn divert(
     cx: &RequestContext,
     from: &Partition,
+    contract: &Contract,
     diversion: Diversion,
 ) -> Result<ValidBatch, ContractError> {
     let Diversion {
@@ -86,7 +90,16 @@ async fn divert(
     } = diversion;
     from.count_violations(violations.records.len());
     if may_divert(cx, &topic).is_err() {
-        return Err(ContractError::DeniedTopic { topic, violations });
+        let error = ContractError::DeniedTopic { topic, violations };
+        log_rejection(cx, &error);
+        return Err(error);
+    }
+    if let (Some(authorizer), Some(author)) = (&cx.node.authorizer, &contract.divert_author)
+        && !author_may_move(authorizer, author, &from.topic, &topic)
+    {
+        let error = ContractError::DeniedAuthor { topic, violations };
+        log_rejection(cx, &error);
+        return Err(error);
     }
     let failed = |cause| ContractError::NotDiverted {
         topic: topic.clone(),

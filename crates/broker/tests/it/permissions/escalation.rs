@@ -1,5 +1,7 @@
 //! Ways to use a right that a caller has lost, or never had.
 
+use std::sync::Arc;
+
 use mainstem_access::Operation::{All, Alter, AlterConfigs, Create, Delete, Read, Write};
 use mainstem_access::Pattern;
 use mainstem_protocol::ErrorCode::{self, TopicAuthorizationFailed};
@@ -13,7 +15,8 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::{Request, Str};
 
 use super::callers::{Callers, allow, creation, describe, filter, node};
-use super::on_topic;
+use super::{code, on_topic};
+use crate::contracts::Checker;
 use crate::serving::behind_a_parked_fetch;
 use crate::wire::{batch, produce, request_bytes, topic};
 
@@ -162,5 +165,53 @@ fn a_contract_needs_the_rights_to_move_its_records() {
         ];
         assert_eq!(codes, [expected.code(); 3], "{new}");
     }
+    node.stop().unwrap();
+}
+
+#[test]
+fn a_contract_diverts_only_while_its_author_may_move_the_records() {
+    const AUTHOR: Setting = ("mainstem.contract.divert.author", "User:admin@127.0.0.1");
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path(), &[]);
+    node.check_contracts_with(Arc::new(Checker::default()));
+    let mut callers = Callers::at(node.kafka_address);
+    topic(&mut callers.admin, "vault");
+    let rights = |on_vault, on_loot| [on_topic(on_vault, "vault"), on_topic(on_loot, "loot")];
+    let violation = |value| set(("mainstem.contract.violation", value));
+    callers.grant(&rights(All, All));
+    let mut removal = set(AUTHOR);
+    removal.resources[0].configs[0].config_operation = 1;
+    let contract = set(("mainstem.contract", "payload"));
+    let codes = [
+        contract,
+        set(DIVERT),
+        violation("divert"),
+        set(AUTHOR),
+        removal,
+    ]
+    .map(|request| callers.guest.ask(1, &request).responses[0].error_code);
+    assert_eq!(codes, [0, 0, 0, ErrorCode::InvalidConfig.code(), 0]);
+
+    // The producer may do everything, so only the author's rights decide.
+    let (rejected, diverted) = (ErrorCode::InvalidRecord, ErrorCode::None);
+    for (on_vault, on_loot, expected) in [
+        (Read, Write, diverted),
+        (Write, All, rejected),
+        (Read, Write, diverted),
+        (All, Read, rejected),
+    ] {
+        callers.grant(&rights(on_vault, on_loot));
+        let response = produce(&mut callers.admin, "vault", batch(b"bad"));
+        assert_eq!(code(&response), expected, "{on_vault} {on_loot}");
+        let message = response.error_message.unwrap_or_default();
+        assert_eq!(message.contains("who set that up"), expected == rejected);
+    }
+    for value in ["reject", "divert"] {
+        callers.admin.ask(1, &violation(value));
+    }
+    let response = produce(&mut callers.admin, "vault", batch(b"bad"));
+    assert_eq!(code(&response), diverted);
+    let letters = produce(&mut callers.admin, "loot", batch(b"next"));
+    assert_eq!(letters.base_offset, 3);
     node.stop().unwrap();
 }
