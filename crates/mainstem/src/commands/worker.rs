@@ -1,6 +1,6 @@
 //! `mainstem worker`: runs views, sinks, connectors and a schema registry for Apache Kafka, or for a node that needs help.
 
-use mainstem_sql::{Files, Worker, WorkerOptions};
+use mainstem_sql::{DEFINITIONS, Files, Worker, WorkerOptions};
 
 use super::services::Sockets;
 use crate::cli::{self, Global};
@@ -12,7 +12,7 @@ pub(crate) async fn run(global: &Global, options: &cli::WorkerOptions) -> Result
         super::end_with_parent()?;
     }
     // Fail at once if the address is wrong.
-    super::connect(global).await?;
+    let definitions = super::connect(global).await?.find_topic(DEFINITIONS).await;
     let cluster = global.cluster_options()?;
     let mut directories = Vec::new();
     for directory in &options.files {
@@ -30,8 +30,15 @@ pub(crate) async fn run(global: &Global, options: &cli::WorkerOptions) -> Result
     }
     let line = format!("{} works for {}", worker.name, global.bootstrap);
     let sockets = Sockets::bind(&options.services, false)?;
-    for (name, url) in sockets.urls(None) {
-        crate::logging::start(cli::LogFormat::Text);
+    let urls = sockets.urls(None);
+    if urls.is_empty() && definitions.is_err_and(|error| error.is_denied()) {
+        return Err(Failure::with_hint(
+            format!("a worker needs topic {DEFINITIONS}, and you may not read it"),
+            "start it as an admin: --command-config FILE",
+        ));
+    }
+    crate::logging::start(cli::LogFormat::Text);
+    for (name, url) in urls {
         say(global, &format!("{name:<10} {url}"));
     }
     let _services = sockets.start(&worker, None)?;
