@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use arc_swap::ArcSwap;
 use mainstem_access::{
-    AuditAction, AuditEvent, Caller, Operation, Policy, Resource, ResourceType, Surface,
+    AuditAction, AuditEvent, Caller, Grant, Operation, Policy, Resource, ResourceType, Surface,
 };
 use mainstem_metadata::config::DIVERT_TOPIC;
 use mainstem_metadata::{ConfigResource, MetadataImage};
@@ -72,9 +72,18 @@ impl Authorizer {
 
 /// Keeps the decisions of a connection from one request to the next.
 #[derive(Debug, Default)]
-pub(crate) struct ConnectionAccess(Option<Arc<Decisions>>);
+pub(crate) struct ConnectionAccess {
+    grants: Vec<Grant>,
+    decisions: Option<Arc<Decisions>>,
+}
 
 impl ConnectionAccess {
+    /// For a connection that has just logged in.
+    pub(crate) fn new(grants: Vec<Grant>) -> Self {
+        let decisions = None;
+        Self { grants, decisions }
+    }
+
     pub(crate) fn for_request(
         &mut self,
         authorizer: Option<&Arc<Authorizer>>,
@@ -84,11 +93,10 @@ impl ConnectionAccess {
         else {
             return Access(None);
         };
-        // A login changes the caller.
-        self.0.take_if(|decisions| decisions.caller != *caller);
-        let decisions = self
-            .0
-            .get_or_insert_with(|| Arc::new(Decisions::new(authorizer.clone(), caller.clone())));
+        let decisions = self.decisions.get_or_insert_with(|| {
+            let grants = self.grants.clone();
+            Arc::new(Decisions::new(authorizer.clone(), caller.clone(), grants))
+        });
         Access(Some(Arc::new(Restricted {
             decisions: decisions.clone(),
             has_asked: AtomicBool::new(false),
@@ -123,8 +131,7 @@ impl Access {
 
     /// Checks what properties need besides the right to configure their resource.
     ///
-    /// A contract can divert every record to another topic, and jobs and connectors produce as the node. So setting one needs the rights to move the
-    /// records by hand.
+    /// A contract can divert every record to another topic. So setting one needs the rights to move the records by hand.
     pub(crate) fn may_set<'a>(
         &self,
         resource_type: i8,
@@ -232,9 +239,9 @@ impl Check<'_> {
     /// For filtering lists: a denial isn't audited.
     pub(crate) fn allows(self, resource: Resource<'_>) -> bool {
         self.restricted.is_none_or(|Restricted { decisions, .. }| {
-            decisions
-                .authorizer
-                .allows(&decisions.caller, self.operation, resource)
+            let (authorizer, caller) = (&decisions.authorizer, &decisions.caller);
+            decisions.is_granted(self.operation, resource)
+                || authorizer.allows(caller, self.operation, resource)
         })
     }
 

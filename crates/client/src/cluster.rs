@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use mainstem_access::{Caller, Rights};
+use mainstem_access::{Delegation, Grant, Rights};
 use mainstem_protocol::messages::metadata_request::MetadataRequestTopic;
 use mainstem_protocol::messages::metadata_response::MetadataResponseTopic;
 use mainstem_protocol::messages::{MetadataRequest, MetadataResponse};
@@ -33,7 +33,7 @@ pub struct ClusterOptions {
     /// Encryption and login.
     pub security: Security,
     /// The cluster checks this caller's permissions instead of the client's. Without [`Self::own_login`], connecting fails.
-    pub on_behalf_of: Option<Caller>,
+    pub on_behalf_of: Option<Delegation>,
 }
 
 impl ClusterOptions {
@@ -48,8 +48,15 @@ impl ClusterOptions {
 
     /// The same options, limited to the permissions of a caller.
     pub fn with_rights(&self, rights: &Rights) -> Self {
+        self.working_for(rights, Vec::new())
+    }
+
+    /// The same, but the node lends the caller's work some rights of its own. With grants, call [`Cluster::wait_for_quota`] between transactions.
+    pub fn working_for(&self, rights: &Rights, grants: Vec<Grant>) -> Self {
+        let caller = rights.caller().cloned();
+        let delegation = caller.map(|caller| Delegation { caller, grants });
         Self {
-            on_behalf_of: rights.caller().or(self.on_behalf_of.as_ref()).cloned(),
+            on_behalf_of: delegation.or_else(|| self.on_behalf_of.clone()),
             ..self.clone()
         }
     }
@@ -79,6 +86,8 @@ struct Metadata {
 struct Inner {
     options: Arc<ClusterOptions>,
     metadata: Mutex<Metadata>,
+    /// The end of the longest throttle time of a Produce response.
+    throttled_until: Mutex<Option<Instant>>,
     shared: Connections,
     runtime: Handle,
 }
@@ -117,6 +126,26 @@ pub(crate) async fn retry<T, F: Future<Output = Result<T, ClientError>>>(
 }
 
 impl Cluster {
+    /// Waits until the throttle times of all Produce responses are over.
+    pub async fn wait_for_quota(&self) {
+        let until = *self.throttled_until();
+        if let Some(until) = until.filter(|until| *until > Instant::now()) {
+            tokio::time::sleep_until(until.into()).await;
+        }
+    }
+
+    pub(crate) fn note_throttle(&self, time_ms: i32) {
+        if let Ok(time_ms @ 1..) = u64::try_from(time_ms) {
+            let mut until = self.throttled_until();
+            *until = until.max(Some(Instant::now() + Duration::from_millis(time_ms)));
+        }
+    }
+
+    fn throttled_until(&self) -> std::sync::MutexGuard<'_, Option<Instant>> {
+        let until = self.inner.throttled_until.lock();
+        until.unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Connects to one of the bootstrap brokers and learns the others.
     pub async fn connect(options: ClusterOptions) -> Result<Self, ClientError> {
         let runtime = Handle::current();
@@ -125,6 +154,7 @@ impl Cluster {
             shared: Connections::new(options.clone(), runtime.clone()),
             options,
             metadata: Mutex::default(),
+            throttled_until: Mutex::default(),
             runtime,
         };
         let cluster = Self {

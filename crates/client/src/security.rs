@@ -7,7 +7,7 @@ mod properties;
 
 use std::sync::{Arc, OnceLock};
 
-use mainstem_access::Caller;
+use mainstem_access::Delegation;
 use mainstem_security::sasl::{Credentials, Mechanism, ScramHash};
 use mainstem_security::tls::TlsConnector;
 use mainstem_stdx::Secret;
@@ -82,7 +82,7 @@ impl Security {
     /// What a new connection logs in with.
     pub(crate) fn credentials(
         &self,
-        on_behalf_of: Option<&Caller>,
+        on_behalf_of: Option<&Delegation>,
     ) -> Result<Option<Credentials>, SecurityError> {
         if on_behalf_of.is_some() && !self.login().is_some_and(|login| login.is_own) {
             return Err(SecurityError::NotOwnLogin);
@@ -91,7 +91,7 @@ impl Security {
             mechanism: login.mechanism(),
             user: login.user.clone(),
             password: login.password.clone(),
-            act_as: on_behalf_of.map(Caller::to_string),
+            act_as: on_behalf_of.map(Delegation::to_string),
         }))
     }
 

@@ -1,16 +1,16 @@
 //! Whose rights a connector has, and who may see it.
 //!
-//! A connector belongs to the caller who last wrote its configuration. Its tasks use the worker's login, because a source's records and offsets
-//! share a transaction. So the tasks check the owner's rights themselves.
+//! A connector belongs to the caller who last wrote its configuration. Its tasks connect as that owner, with [`grants`] for what they share
+//! with the worker.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
-use mainstem_access::{Caller, Denied, Operation, Principal, Resource, Rights, Surface};
+use mainstem_access::{Caller, Denied, Grant, Operation, Principal, Resource, Rights, Surface};
 
 use crate::service::ConnectOptions;
-use crate::topics::Topics;
 use crate::topics::configs::Definition;
+use crate::topics::{Names, TaskId, Topics};
 
 /// The ability of a worker that can check the rights of owners.
 pub(crate) const CHECKS_OWNERS: &str = "owners";
@@ -34,6 +34,17 @@ pub(crate) fn rights_of(
         }
     };
     Ok(options.gate.rights_of(owner, Surface::Connect))
+}
+
+/// A task commits its records and its offsets in one transaction.
+pub(crate) fn grants(names: &Names, task: &TaskId) -> Vec<Grant> {
+    let id = names.transactional_id(task);
+    let own = [
+        Resource::topic(&names.offsets),
+        Resource::transactional_id(&id),
+    ];
+    own.map(|resource| Grant::new(Operation::All, resource))
+        .into()
 }
 
 /// The owner of a connector, and the topics that it names or has used.

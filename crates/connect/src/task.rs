@@ -37,6 +37,8 @@ pub(crate) enum TaskError {
     Plugin(#[from] Error),
     #[error("the connector runs as its owner, and {0}. Grant it and restart the task")]
     Denied(#[from] Denied),
+    #[error("the connector lacks a permission: {0}. Grant it and restart the task")]
+    Refused(LogError),
     /// The configurations can't be read.
     #[error(transparent)]
     Configs(#[from] RequestError),
@@ -88,7 +90,7 @@ pub(crate) struct Task {
     /// The number of tasks of the connector.
     pub(crate) tasks: usize,
     pub(crate) plan: Plan,
-    /// The rights of the connector's owner. The log has those of the worker, so check these before it touches a topic or a group.
+    /// The rights of the connector's owner. The cluster enforces them, but its refusals don't name the missing right.
     pub(crate) rights: Rights,
     pub(crate) names: Names,
     pub(crate) files: Files,
@@ -110,6 +112,10 @@ impl Task {
         while !self.status.is_stopped() {
             let error = match self.attempt(log, &is_current).await {
                 Ok(()) => continue,
+                Err(TaskError::Log(error)) if error.is_denied() => {
+                    self.plan.permit(&self.rights)?;
+                    return Err(TaskError::Refused(error));
+                }
                 Err(error) if error.is_retriable() && self.status.is_stopped() => break,
                 Err(error) if error.is_retriable() => error,
                 Err(error) => return Err(error),

@@ -1,12 +1,17 @@
-//! Whether a worker may run a job that a user has created. The job runs with the worker's login, so the worker checks the owner's rights.
+//! Runs a user's job as that user. See `docs/adr/0025-work-for-an-owner.md`.
+//!
+//! The cluster enforces the owner's ACLs and quotas. The worker checks the rights, too: it reports which one is missing, and it knows the rules that
+//! aren't ACLs.
 
 use std::sync::Arc;
 
 use mainstem_access::{
-    AuditEvent, Authority, Caller, Login, LoginFuture, Operation, Resource, Rights, Surface,
+    AuditEvent, Authority, Caller, Grant, Login, LoginFuture, Operation, Resource, Rights, Surface,
 };
+use mainstem_jobs::{Body, Job};
 use mainstem_stdx::Secret;
 
+use crate::body::ViewBody;
 use crate::definitions::{Catalog, Definition};
 use crate::permission::check_job;
 
@@ -24,7 +29,7 @@ impl Owners {
         matches!(self, Self::OfNode(_))
     }
 
-    /// The rights of the job's owner, or why the job must not run now. They audit nothing, because a worker asks ten times a second.
+    /// The rights that a job runs with, or why it must not run now. Audits nothing, because a worker asks ten times a second.
     pub(crate) fn admit(
         &self,
         job: (&str, &Definition),
@@ -32,9 +37,7 @@ impl Owners {
     ) -> Result<Rights, String> {
         let (owner, authority) = match (job.1.owner.as_deref(), self) {
             (None, _) | (_, Self::OfNode(None)) => return Ok(Rights::UNRESTRICTED),
-            (_, Self::Unknown) => {
-                return Err("this worker can't check its owner's rights".to_owned());
-            }
+            (_, Self::Unknown) => return Err("this worker can't act as its owner".to_owned()),
             (Some(owner), Self::OfNode(Some(authority))) => (owner, authority.clone()),
         };
         let owner = Caller::parse(owner).ok_or("its owner can't be read")?;
@@ -44,10 +47,31 @@ impl Owners {
         })?;
         Ok(rights)
     }
+}
 
-    pub(crate) fn objection(&self, job: (&str, &Definition), catalog: &Catalog) -> Option<String> {
-        self.admit(job, catalog).err()
+/// What a job keeps for itself. An owner who could write these could forge the job's state.
+pub(crate) fn job_grants(job: &Job) -> Vec<Grant> {
+    let (id, state) = (job.id(), job.state_topic());
+    let own = [
+        Resource::topic(&state),
+        Resource::group(&id),
+        Resource::transactional_id(&id),
+    ];
+    own.map(|resource| Grant::new(Operation::All, resource))
+        .into()
+}
+
+/// A view also adds partitions to its result, and waits for the views before it.
+pub(crate) fn view_grants(job: &Job, body: &ViewBody) -> Vec<Grant> {
+    let mut grants = job_grants(job);
+    if let Some(same) = body.same_partitions() {
+        grants.push(Grant::new(Operation::Alter, Resource::topic(&same.output)));
     }
+    for relay in body.timing().relays {
+        let watched = [Resource::group(&relay.id), Resource::topic(&relay.input)];
+        grants.extend(watched.map(|resource| Grant::new(Operation::Describe, resource)));
+    }
+    grants
 }
 
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! What a caller may see, create and change. See `docs/adr/0023-rights-in-sql-and-the-console.md`.
 //!
-//! Invariant: a job runs with its worker's login, so [`check_job`] must cover every topic that a statement can choose.
+//! Invariant: a job has grants for its own state topic, so [`check_job`] must cover every topic that a statement can choose.
 
 use mainstem_access::{Caller, Denied, Operation, Resource, Rights};
 use mainstem_jobs::Job;

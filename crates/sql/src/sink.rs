@@ -9,6 +9,7 @@ use datafusion::arrow::array::{AsArray, BooleanArray, RecordBatch};
 use datafusion::arrow::compute::{filter, filter_record_batch};
 use datafusion::arrow::datatypes::Schema;
 use datafusion::arrow::error::ArrowError;
+use mainstem_access::Rights;
 use mainstem_client::{ClusterOptions, Record};
 use mainstem_jobs::{ClusterLog, JobError, Position, Refused, Status, Topic};
 use mainstem_protocol::Str;
@@ -22,6 +23,7 @@ use crate::decode::Decoder;
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
 use crate::limits::{BATCH_BYTES, SINK_ROWS_MAX};
+use crate::owners::job_grants;
 use crate::registry::job_error;
 use crate::schema::TopicSchema;
 use crate::secret::{Reference, SecretUrl};
@@ -229,6 +231,7 @@ impl SinkJob {
     pub(crate) async fn run(
         self,
         cluster: ClusterOptions,
+        owner: Rights,
         status: Arc<Status>,
     ) -> Result<(), JobError> {
         let job = mainstem_jobs::Job {
@@ -244,7 +247,7 @@ impl SinkJob {
             job: &self,
             target: None,
         };
-        let mut log = ClusterLog::new(cluster);
+        let mut log = ClusterLog::new(cluster.working_for(&owner, job_grants(&job)));
         mainstem_jobs::run_sink(&mut log, &job, copy, &status).await
     }
 

@@ -14,6 +14,7 @@ use mainstem_registry::Registry;
 use crate::body::{Input, ViewBody};
 use crate::error::SqlError;
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
+use crate::owners::view_grants;
 use crate::schema::{Column, Format, TopicSchema};
 use crate::statement::{Name, Options, span};
 
@@ -175,18 +176,19 @@ impl View {
     pub(crate) async fn run(
         self,
         cluster: ClusterOptions,
-        owner: &Rights,
+        owner: Rights,
         status: Arc<Status>,
     ) -> Result<(), JobError> {
         let planned = self.plan();
         let (first, _) = planned.map_err(|error| JobError::Body(Box::new(error)))?;
         let job = self.job(&first);
-        let registry = Registry::new(cluster.clone()).with_rights(owner);
+        let registry = Registry::new(cluster.clone()).with_rights(&owner);
         let body = || {
             let planned = self.plan(); // depends on nothing but the query
             let (body, _) = planned.expect("the same query was planned before");
             body.with_registry(registry.clone(), self.format)
         };
+        let cluster = cluster.working_for(&owner, view_grants(&job, &first));
         mainstem_jobs::run(&mut ClusterLog::new(cluster), &job, body, &status).await
     }
 }

@@ -4,8 +4,7 @@
 //! can't be reached, its jobs wait and continue by themselves.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -237,18 +236,30 @@ struct Running {
     job: Result<RunningJob, String>,
     /// Why its owner's rights kept it from starting.
     objection: Option<String>,
-    /// True once another worker has claimed the job.
-    is_taken: Arc<AtomicBool>,
-    /// When this worker noticed that.
-    taken_at: Option<Instant>,
+    /// Set by the job's thread.
+    setback: Arc<OnceLock<(Setback, Instant)>>,
+}
+
+/// Why a job has ended, although its definition may still be right for this worker. If so, the worker starts it again.
+enum Setback {
+    /// Two workers may disagree about a job for a moment.
+    TakenOver,
+    /// The cluster has refused the owner. The right may be back before the worker checks it.
+    Denied,
 }
 
 impl Running {
     /// Whether this is still what the definition asks for.
     fn is_current(&self, definition: &Definition) -> bool {
-        // Two workers may disagree about a job for a moment. The one that is right starts it again.
-        let was_wrong = self.taken_at.is_some_and(|at| at.elapsed() > RETRY.1);
-        self.definition.run() == definition.run() && !was_wrong
+        let is_due = self
+            .setback
+            .get()
+            .is_some_and(|(_, at)| at.elapsed() > RETRY.1);
+        self.definition.run() == definition.run() && !is_due
+    }
+
+    fn is_taken(&self) -> bool {
+        matches!(self.setback.get(), Some((Setback::TakenOver, _)))
     }
 }
 
@@ -256,7 +267,10 @@ impl Jobs {
     /// Ends the jobs whose owners have lost a right, or have got it back. [`Self::adapt`] then starts them, or reports why not.
     fn check_owners(&mut self, catalog: &Catalog) {
         let changed = self.running.extract_if(.., |name, running| {
-            self.owners.objection((name, &running.definition), catalog) != running.objection
+            self.owners
+                .admit((name, &running.definition), catalog)
+                .err()
+                != running.objection
         });
         self.stopping.extend(changed.map(stop));
     }
@@ -276,11 +290,6 @@ impl Jobs {
             .into_iter()
             .filter(|(name, _)| mine.contains(name))
             .collect();
-        for running in self.running.values_mut() {
-            if running.is_taken.load(Ordering::Relaxed) {
-                running.taken_at.get_or_insert_with(Instant::now);
-            }
-        }
         let ended = self.running.extract_if(.., |name, running| {
             let definition = wanted.get(name.as_str());
             definition.is_none_or(|definition| !running.is_current(definition))
@@ -288,17 +297,16 @@ impl Jobs {
         self.stopping.extend(ended.map(stop));
         for (name, definition) in wanted {
             let running = self.running.entry(name.to_owned()).or_insert_with(|| {
-                let is_taken = Arc::new(AtomicBool::new(false));
+                let setback = Arc::new(OnceLock::new());
                 let owner = self.owners.admit((name, definition), catalog);
                 let worker = (&self.cluster, &self.files);
                 Running {
                     definition: definition.clone(),
-                    objection: owner.clone().err(),
+                    objection: owner.as_ref().err().cloned(),
                     job: owner.and_then(|owner| {
-                        start((name, definition), owner, catalog, worker, is_taken.clone())
+                        start((name, definition), catalog, worker, owner, setback.clone())
                     }),
-                    is_taken,
-                    taken_at: None,
+                    setback,
                 }
             });
             if let Ok(job) = &running.job {
@@ -338,7 +346,7 @@ impl Jobs {
 
     fn reports(&self) -> BTreeMap<String, Report> {
         let jobs = self.running.iter();
-        let jobs = jobs.filter(|(_, running)| !running.is_taken.load(Ordering::Relaxed));
+        let jobs = jobs.filter(|(_, running)| !running.is_taken());
         let report = |(name, running): (&String, &Running)| {
             let report = match &running.job {
                 Ok(job) => Report::new(&self.worker, &running.definition, job.status()),
@@ -376,19 +384,22 @@ fn stop((name, running): (String, Running)) -> (String, JoinHandle<()>) {
 /// Starts a job from its statement.
 fn start(
     (name, definition): (&str, &Definition),
-    owner: Rights,
     catalog: &Catalog,
     (cluster, files): (&ClusterOptions, &Files),
-    is_taken: Arc<AtomicBool>,
+    owner: Rights,
+    setback: Arc<OnceLock<(Setback, Instant)>>,
 ) -> Result<RunningJob, String> {
     let explain = |error: SqlError| error.message;
     let parsed = statement::parse(&definition.statement).map_err(explain)?;
     let statement = parsed.into_iter().next().map(|parsed| parsed.statement);
-    let cluster = cluster.clone();
+    let (cluster, is_owned) = (cluster.clone(), owner.caller().is_some());
     let noted = move |ended: Result<(), JobError>| {
-        if let Err(JobError::TakenOver { .. }) = &ended {
-            is_taken.store(true, Ordering::Relaxed);
-        }
+        let cause = match &ended {
+            Err(JobError::TakenOver { .. }) => Setback::TakenOver,
+            Err(JobError::Log(error)) if is_owned && error.is_denied() => Setback::Denied,
+            _ => return ended,
+        };
+        setback.get_or_init(|| (cause, Instant::now()));
         ended
     };
     let started = match statement {
@@ -399,7 +410,7 @@ fn start(
         }) => {
             let view = View::new(&view, query, options, catalog.topics()).map_err(explain)?;
             RunningJob::start(name, move |status| async move {
-                noted(view.run(cluster, &owner, status).await)
+                noted(view.run(cluster, owner, status).await)
             })
         }
         Some(Statement::Insert {
@@ -410,7 +421,7 @@ fn start(
             let view = View::insert(name, &into, query, options, catalog.topics());
             let view = view.map_err(explain)?;
             RunningJob::start(name, move |status| async move {
-                noted(view.run(cluster, &owner, status).await)
+                noted(view.run(cluster, owner, status).await)
             })
         }
         Some(Statement::CreateSink { .. }) => {
@@ -419,7 +430,7 @@ fn start(
             let mut secrets = sink.secrets().into_iter();
             secrets.try_for_each(|secret| files.check_secret(secret))?;
             RunningJob::start(name, move |status| async move {
-                noted(sink.run(cluster, status).await)
+                noted(sink.run(cluster, owner, status).await)
             })
         }
         _ => return Err("this isn't a view or a sink".to_owned()),

@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use mainstem_access::{Caller, Operation, Resource, ResourceType};
+use mainstem_access::{Caller, Grant, Operation, Resource, ResourceType};
 use mainstem_metadata::Acls;
 
 use super::Authorizer;
@@ -18,6 +18,7 @@ const ENTRY_BYTES: usize = 64;
 pub(super) struct Decisions {
     pub(super) authorizer: Arc<Authorizer>,
     pub(super) caller: Caller,
+    grants: Vec<Grant>,
     cache: Mutex<Cache>,
 }
 
@@ -30,12 +31,18 @@ struct Cache {
 }
 
 impl Decisions {
-    pub(super) fn new(authorizer: Arc<Authorizer>, caller: Caller) -> Self {
+    pub(super) fn new(authorizer: Arc<Authorizer>, caller: Caller, grants: Vec<Grant>) -> Self {
         Self {
             authorizer,
             caller,
+            grants,
             cache: Mutex::default(),
         }
+    }
+
+    pub(super) fn is_granted(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        let mut grants = self.grants.iter();
+        grants.any(|grant| grant.covers(operation, resource))
     }
 
     pub(super) fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
@@ -53,9 +60,10 @@ impl Decisions {
             return *is_allowed;
         }
         let policy = &self.authorizer.policy;
-        let is_allowed = policy
-            .decide(acls.index(), &self.caller, operation, resource)
-            .is_allowed();
+        let is_allowed = self.is_granted(operation, resource)
+            || policy
+                .decide(acls.index(), &self.caller, operation, resource)
+                .is_allowed();
         let bytes = cache.bytes + ENTRY_BYTES + resource.name.len();
         if bytes <= DECISION_CACHE_BYTES_MAX {
             cache.bytes = bytes;

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use mainstem_access::{Caller, Principal};
+use mainstem_access::{Caller, Delegation, Principal};
 use mainstem_security::sasl::{PlainMessage, Refusal, equal_secrets, random_token};
 use mainstem_stdx::Secret;
 
@@ -25,14 +25,21 @@ impl OwnLogin {
     }
 
     /// The caller that the connection acts as: the one in the authzid, or else the node.
-    pub(crate) fn check(&self, message: &PlainMessage, peer: IpAddr) -> Result<Caller, Refusal> {
+    pub(crate) fn check(
+        &self,
+        message: &PlainMessage,
+        peer: IpAddr,
+    ) -> Result<Delegation, Refusal> {
         let (given, expected) = (message.password.reveal(), self.password.reveal());
         if !equal_secrets(given.as_bytes(), expected.as_bytes()) || message.user != self.user {
             return Err(Refusal::Credentials);
         }
         match message.authzid.as_str() {
-            "" => Ok(Caller::new(Principal::node(), peer)),
-            caller => Caller::parse(caller).ok_or(Refusal::Malformed("the authzid isn't a caller")),
+            "" => Ok(Delegation {
+                caller: Caller::new(Principal::node(), peer),
+                grants: Vec::new(),
+            }),
+            text => Delegation::parse(text).ok_or(Refusal::Malformed("the authzid isn't a caller")),
         }
     }
 }

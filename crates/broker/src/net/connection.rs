@@ -297,8 +297,10 @@ impl Connection {
         match login.admit(&self.node, frame).await {
             Ok(Admission::Request) => Ok(None),
             Ok(Admission::Respond(response)) => {
-                if let Some(caller) = login.caller() {
+                if let Some((caller, grants)) = login.caller() {
                     self.caller = caller.clone();
+                    self.access = ConnectionAccess::new(grants.to_vec());
+                    self.throttle.paces_itself = !grants.is_empty();
                     self.stranger = None;
                     self.frames.limit_to(request_bytes_max(&self.node));
                 }

@@ -21,6 +21,9 @@ pub(crate) struct Throttle {
     latest: Option<Arc<Usage>>,
     network: IpAddr,
     has_produced: bool,
+    /// True for the node's jobs. They wait between their transactions, so Produce doesn't mute them: a transaction would time out meanwhile, and
+    /// so would each retry.
+    pub(crate) paces_itself: bool,
 }
 
 impl Throttle {
@@ -31,6 +34,7 @@ impl Throttle {
             latest: None,
             network: network_of(peer),
             has_produced: false,
+            paces_itself: false,
         }
     }
 
@@ -44,7 +48,14 @@ impl Throttle {
         let limits = self.quotas.limits(principal, client_id);
         self.latest = limits.map(|limits| {
             let (quotas, mute) = (self.quotas.clone(), self.muted_until_ms.clone());
-            Arc::new(Usage::new(quotas, limits, self.network, mute, frame_bytes))
+            Arc::new(Usage::new(
+                quotas,
+                limits,
+                self.network,
+                mute,
+                frame_bytes,
+                self.paces_itself,
+            ))
         });
         self.latest.clone()
     }
@@ -57,7 +68,10 @@ impl Throttle {
     /// How long the latest request, a Produce request, must wait for the throttle times of the client's other connections. Only the first one under a
     /// quota waits. After it, the connection has a throttle time of its own.
     pub(crate) fn inherit_debt(&mut self) -> Option<Duration> {
-        let usage = self.latest.as_ref().filter(|_| !self.has_produced)?;
+        let usage = self
+            .latest
+            .as_ref()
+            .filter(|_| !self.has_produced && !self.paces_itself)?;
         self.has_produced = true;
         let debt_ms = usage.produce_debt_ms();
         (debt_ms > 0).then(|| Duration::from_millis(debt_ms))

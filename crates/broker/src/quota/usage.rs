@@ -22,6 +22,8 @@ pub(crate) struct Usage {
     /// Shared with the connection.
     muted_until_ms: Arc<AtomicU64>,
     frame_bytes: usize,
+    /// See [`super::Throttle::paces_itself`].
+    paces_itself: bool,
     longest: Mutex<Option<(QuotaKey, u64)>>,
 }
 
@@ -49,6 +51,7 @@ impl Usage {
         network: IpAddr,
         muted_until_ms: Arc<AtomicU64>,
         frame_bytes: usize,
+        paces_itself: bool,
     ) -> Self {
         Self {
             quotas,
@@ -56,6 +59,7 @@ impl Usage {
             network,
             muted_until_ms,
             frame_bytes,
+            paces_itself,
             longest: Mutex::default(),
         }
     }
@@ -71,6 +75,10 @@ impl Usage {
             if wait_ms > 0 {
                 let until_ms = quotas.now_ms() + wait_ms.min(THROTTLE_MS_MAX);
                 self.with_debt(limit, |end_ms| *end_ms = until_ms.max(*end_ms));
+            }
+            // A job isn't held for the debt of earlier connections, so its response must report it.
+            if self.paces_itself {
+                self.throttle(QuotaKey::Produce, self.produce_debt_ms());
             }
         }
     }
@@ -188,8 +196,10 @@ impl Usage {
         if wait_ms == 0 {
             return;
         }
-        self.muted_until_ms
-            .fetch_max(self.quotas.now_ms() + wait_ms, Ordering::Relaxed);
+        if !(self.paces_itself && key == QuotaKey::Produce) {
+            self.muted_until_ms
+                .fetch_max(self.quotas.now_ms() + wait_ms, Ordering::Relaxed);
+        }
         let mut longest = self.longest();
         if longest.is_none_or(|(_, longest_ms)| longest_ms < wait_ms) {
             *longest = Some((key, wait_ms));

@@ -313,6 +313,8 @@ fn a_product_that_acts_as_a_caller_has_only_that_callers_permissions() {
         (None, 0),
         (Some("User:admin@10.0.0.5"), 0),
         (Some("User:eve@::1"), 31),
+        (Some("+2,2,13,kafka-clusterUser:eve@::1"), 31),
+        (Some("+2,4,13,kafka-clusterUser:eve@::1"), 0),
     ] {
         let credentials = Credentials {
             act_as: act_as.map(str::to_owned),
@@ -323,7 +325,10 @@ fn a_product_that_acts_as_a_caller_has_only_that_callers_permissions() {
         assert_eq!(wire.ask(0, &all).error_code, code);
         let new = vec![upsert("bob", ScramHash::Sha256, "pw")];
         assert_eq!(alter(&mut wire, &[], new), format!("bob={code}"));
-        if let Some(caller) = act_as.and_then(Caller::parse) {
+        if let Some(caller) = act_as
+            .filter(|text| !text.starts_with('+'))
+            .and_then(Caller::parse)
+        {
             assert_eq!(
                 authority.allows(&caller, Operation::Alter, Resource::CLUSTER),
                 code == 0

@@ -182,6 +182,7 @@ async fn produce(shared: Arc<Shared>, leader: i32, mut batches: Batches) -> Done
     };
     match sent {
         Ok(response) => {
+            shared.cluster.note_throttle(response.throttle_time_ms);
             let mut results = by_partition(response);
             for (place, batch) in batches {
                 let attempt = match (shared.options.acks, results.remove(&place)) {

@@ -52,7 +52,7 @@ fn the_properties_of_java_and_librdkafka_work() {
 
 #[test]
 fn only_the_own_login_acts_as_a_caller() {
-    let caller = Caller::parse("User:alice@10.0.0.5");
+    let caller = Delegation::parse("User:alice@10.0.0.5");
     for other in [Security::default(), read(LOGIN).unwrap()] {
         let refused = other.credentials(caller.as_ref());
         assert!(matches!(refused, Err(SecurityError::NotOwnLogin)));

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_access::{Operation, Resource};
 use mainstem_client::Record;
 use mainstem_jobs::limits::{COMMIT_PAUSE, IDLE_WAIT, LOOK, OFFSETS_AGE, STEP_TIME};
 use mainstem_jobs::{Log, Place, report_if_slow};
@@ -151,8 +150,6 @@ impl Running<'_> {
         let (task, Some(first)) = (self.task, records.first()) else {
             return Ok(());
         };
-        task.rights
-            .require(Operation::Read, Resource::topic(&first.topic))?;
         let place = (first.topic.clone(), first.partition);
         let Some(input) = self.inputs.places.get_mut(&place) else {
             return Ok(());

@@ -9,7 +9,7 @@ use mainstem_jobs::{ClusterLog, RunningJob, Status};
 use mainstem_protocol::Str;
 
 use crate::error::lines;
-use crate::ownership::{Audience, rights_of};
+use crate::ownership::{Audience, grants, rights_of};
 use crate::plan::{Environment, check};
 use crate::service::Service;
 use crate::task::{Notes, Task, TaskError, lock};
@@ -212,6 +212,8 @@ pub(crate) fn spawn(
         for warning in checked.warnings {
             tracing::warn!(task = %id, "{warning}");
         }
+        let cluster = &service.options.cluster;
+        let cluster = cluster.working_for(&rights, grants(&service.names, &id));
         let task = Task {
             id,
             tasks,
@@ -222,7 +224,7 @@ pub(crate) fn spawn(
             status,
             notes,
         };
-        let done = work(&task, &mut ClusterLog::new(service.options.cluster.clone())).await;
+        let done = work(&task, &mut ClusterLog::new(cluster)).await;
         done.map_err(|error| task.describe(&error))
             .inspect_err(|cause| tracing::error!(task = %task.id, "{cause}"))
     })

@@ -28,6 +28,29 @@ struct Claimed {
 }
 
 impl Claimed {
+    /// Adds records to the transaction, and checks that no topic was replaced. `read` are the ids of the topics that are read.
+    async fn write<'a>(
+        &mut self,
+        records: impl Iterator<Item = NewRecord<'a>>,
+        read: &BTreeMap<Str, Str>,
+    ) -> Result<(), LogError> {
+        let (mut last, mut checked) = (None, BTreeSet::new());
+        for record in records {
+            // The writer would wait minutes for a deleted topic.
+            if last.replace(record.topic) != Some(record.topic) && checked.insert(record.topic) {
+                let id = self.id_of(record.topic).await?;
+                let known = self.written.insert(record.topic.clone(), id.clone());
+                check_id(record.topic, known.as_ref().unwrap_or(&id), &id)?;
+            }
+            drop(self.writer.append(record).await?); // the commit reports what isn't stored
+        }
+        // Fetch names topics by their names. An id is never used twice, so if it is the same now, it was the same when the records were read.
+        for (topic, known) in read {
+            check_id(topic, known, &self.id_of(topic).await?)?;
+        }
+        Ok(())
+    }
+
     async fn id_of(&self, topic: &Str) -> Result<Str, LogError> {
         match self.cluster.find_topic(topic).await? {
             Some(found) => Ok(Str::from(found.id)),
@@ -228,19 +251,13 @@ impl Log for ClusterLog {
         records: impl Iterator<Item = NewRecord<'a>>,
     ) -> Result<(), LogError> {
         let claimed = self.claimed.as_mut().expect(CLAIMED);
-        let (mut last, mut checked) = (None, BTreeSet::new());
-        for record in records {
-            // The writer would wait minutes for a deleted topic.
-            if last.replace(record.topic) != Some(record.topic) && checked.insert(record.topic) {
-                let id = claimed.id_of(record.topic).await?;
-                let known = claimed.written.insert(record.topic.clone(), id.clone());
-                check_id(record.topic, known.as_ref().unwrap_or(&id), &id)?;
+        claimed.cluster.wait_for_quota().await;
+        if let Err(error) = claimed.write(records, &self.ids).await {
+            // A job that has lost a right doesn't claim again, and its open transaction would hold back all readers.
+            if error.is_denied() {
+                let _ = claimed.writer.abort().await; // otherwise it times out
             }
-            drop(claimed.writer.append(record).await?); // the commit reports what isn't stored
-        }
-        // Fetch names topics by their names. An id is never used twice, so if it is the same now, it was the same when the records were read.
-        for (topic, known) in &self.ids {
-            check_id(topic, known, &claimed.id_of(topic).await?)?;
+            return Err(error);
         }
         match claimed.writer.commit().await {
             Outcome::Committed => Ok(()),

@@ -41,6 +41,19 @@ impl From<TransactionError> for LogError {
 }
 
 impl LogError {
+    /// True if the cluster refused a request for lack of a permission.
+    pub fn is_denied(&self) -> bool {
+        match self {
+            Self::Read(ReadError::Request(error))
+            | Self::Write(TransactionError::Request(error))
+            | Self::Request(error) => error.is_denied(),
+            Self::Write(TransactionError::Send(error)) => {
+                ClientError::from(error.clone()).is_denied()
+            }
+            _ => false,
+        }
+    }
+
     /// True if the job may succeed when it starts again.
     pub fn is_retriable(&self) -> bool {
         match self {

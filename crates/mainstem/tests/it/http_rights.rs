@@ -13,14 +13,14 @@ use crate::secured::{PASSWORD, Secured, fails};
 /// The password in the configurations of connectors.
 const MARKED: &str = "open-sesame";
 
-/// A node that logs everything, and shares the directory `files`.
-fn start(dir: &std::path::Path) -> Secured {
+/// A node that logs at this level, and shares the directory `files`.
+pub(crate) fn start(dir: &std::path::Path, level: &str) -> Secured {
     std::fs::create_dir(dir.join("files")).unwrap();
     std::fs::write(dir.join("files/in.txt"), "1\nnot json\n").unwrap();
     let mut command = Node::server(&dir.join("data"), "127.0.0.1:0");
     command.args(["--secure", "--files", "files", "--connect-env", "SHARED_*"]);
     command.envs([
-        ("MAINSTEM_LOG", "trace"),
+        ("MAINSTEM_LOG", level),
         ("SHARED_WORD", MARKED),
         ("PRIVATE_WORD", MARKED),
     ]);
@@ -58,7 +58,7 @@ fn request(secured: &Secured, line: &str, header: &str) -> String {
     run(curl, "").out.trim().to_owned()
 }
 
-fn ask(secured: &Secured, line: &str) -> String {
+pub(crate) fn ask(secured: &Secured, line: &str) -> String {
     request(secured, line, "Accept: */*")
 }
 
@@ -83,7 +83,7 @@ fn perform(secured: &Secured, line: &str) -> String {
 #[test]
 fn every_service_obeys_the_rights_of_its_caller() {
     let dir = tempfile::tempdir().unwrap();
-    let mut secured = start(dir.path());
+    let mut secured = start(dir.path(), "trace");
     let log = secured.node.listen();
     let worker = secured.node.url("connect").unwrap().replace("https://", "");
     let played = transcript::run(include_str!("http_rights.txt"), |command| {

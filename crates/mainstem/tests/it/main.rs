@@ -36,6 +36,8 @@ mod metric_names;
 mod node;
 mod outputs;
 #[cfg(feature = "products")]
+mod owned_work;
+#[cfg(feature = "products")]
 mod pipeline_apply;
 mod prompts;
 mod providers;

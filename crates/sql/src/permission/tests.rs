@@ -225,9 +225,9 @@ fn a_job_runs_only_while_its_owner_has_the_rights() {
         "CREATE MATERIALIZED VIEW totals AS SELECT n FROM orders",
         &catalog,
     );
-    assert_eq!(Owners::Unknown.objection((&name, &job), &catalog), None);
+    assert_eq!(Owners::Unknown.admit((&name, &job), &catalog).err(), None);
     job.owner = Some("User:ann@10.0.0.5".to_owned());
-    let objection = |owners: &Owners| owners.objection((&name, &job), &catalog);
+    let objection = |owners: &Owners| owners.admit((&name, &job), &catalog).err();
     let of_node = Owners::OfNode(Some(node.clone()));
     assert_eq!(objection(&of_node), None);
     assert!(objection(&Owners::Unknown).is_some());

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use mainstem_access::{Caller, Principal};
+use mainstem_access::{Caller, Delegation, Grant, Principal};
 use mainstem_security::sasl::{
     ClientFirst, Mechanism, PlainMessage, Refusal, ScramCredential, ScramHash, ScramServer,
     equal_secrets,
@@ -26,6 +26,8 @@ pub(super) struct Exchange {
 /// Who the client has proved to be.
 pub(super) struct Identity {
     pub(super) caller: Caller,
+    /// Empty, except on the own listener.
+    pub(super) grants: Vec<Grant>,
     /// `None` if the password can't change while the node runs.
     pub(super) credential: Option<Arc<UsedCredential>>,
 }
@@ -74,8 +76,10 @@ impl Exchange {
         let message = PlainMessage::parse(token)?;
         self.user.clone_from(&message.user);
         if let Some(own) = &sasl.own {
+            let Delegation { caller, grants } = own.check(&message, self.peer)?;
             return Ok(Identity {
-                caller: own.check(&message, self.peer)?,
+                caller,
+                grants,
                 credential: None,
             });
         }
@@ -111,6 +115,7 @@ impl Exchange {
     fn identity(&self, credential: Option<Arc<ScramCredential>>) -> Identity {
         Identity {
             caller: Caller::new(Principal::user(&self.user), self.peer),
+            grants: Vec::new(),
             credential: credential.map(|used| Arc::new(UsedCredential::new(&self.user, used))),
         }
     }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use mainstem_access::{AuditAction, AuditEvent, Caller, Principal, Surface};
+use mainstem_access::{AuditAction, AuditEvent, Caller, Grant, Principal, Surface};
 use mainstem_protocol::{ApiKey, Chunks, DecodeError, EncodeError, ErrorCode};
 use mainstem_security::sasl::{Mechanism, Refusal};
 
@@ -104,8 +104,9 @@ impl Login {
     }
 
     /// `None` until the client has logged in.
-    pub(super) fn caller(&self) -> Option<&Caller> {
-        Some(&self.session.as_ref()?.identity.caller)
+    pub(super) fn caller(&self) -> Option<(&Caller, &[Grant])> {
+        let identity = &self.session.as_ref()?.identity;
+        Some((&identity.caller, &identity.grants))
     }
 
     pub(super) fn credential(&self) -> Option<Arc<UsedCredential>> {
