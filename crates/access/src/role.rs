@@ -26,6 +26,8 @@ const ADMIN_TOPICS: [&str; 8] = [
 const JOBS: &str = "mainstem.";
 /// The group of Connect's workers. Its transactional ids start with it.
 const CONNECT: &str = "mainstem-connect";
+/// The same for workers whose topics start with [`JOBS`].
+const RENAMED_CONNECT: &str = "mainstem-mainstem.";
 
 /// Each role includes the one before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -114,6 +116,7 @@ fn operator(principal: &Principal) -> Vec<Acl> {
     );
     for pattern in [
         Pattern::literal(Topic, "_schemas"),
+        Pattern::literal(Topic, "__mainstem_alerts"),
         Pattern::prefixed(Topic, JOBS),
     ] {
         let changes = [Write, Create, Delete, Alter, AlterConfigs];
@@ -127,6 +130,7 @@ fn operator(principal: &Principal) -> Vec<Acl> {
             Pattern::literal(TransactionalId, "mainstem-registry"),
         ),
         deny(Write, Pattern::prefixed(TransactionalId, CONNECT)),
+        deny(Write, Pattern::prefixed(TransactionalId, RENAMED_CONNECT)),
         deny(Write, Pattern::prefixed(TransactionalId, JOBS)),
     ]);
     acls
@@ -150,9 +154,10 @@ fn admin(principal: &Principal) -> Vec<Acl> {
 }
 
 /// The groups of the node's products. A foreign member would take their work away.
-fn own_groups() -> [Pattern; 3] {
+fn own_groups() -> [Pattern; 4] {
     [
         Pattern::literal(Group, CONNECT),
+        Pattern::prefixed(Group, RENAMED_CONNECT),
         Pattern::literal(Group, "mainstem-jobs"),
         Pattern::prefixed(Group, JOBS),
     ]

@@ -242,7 +242,7 @@ fn a_filter_selects_by_name_or_by_what_applies_to_it() {
 #[test]
 fn each_role_has_its_rights_and_only_an_admin_can_gain_more() {
     let alice = caller("alice", "10.0.0.1");
-    let topic = Resource::topic;
+    let (topic, id) = (Resource::topic, Resource::transactional_id);
     let least_roles = [
         (Read, topic("orders"), Role::Viewer),
         (Read, topic("_schemas"), Role::Viewer),
@@ -260,12 +260,12 @@ fn each_role_has_its_rights_and_only_an_admin_can_gain_more() {
         (Write, topic("mainstem.totals.state"), Role::Admin),
         (Write, topic("_schemas"), Role::Admin),
         (Delete, topic("_schemas"), Role::Admin),
+        (Write, topic("__mainstem_alerts"), Role::Admin),
+        (Write, id("__mainstem_alerts"), Role::Operator),
+        (Read, Resource::group("mainstem-mainstem.eu"), Role::Admin),
+        (Write, id("mainstem-mainstem.eu-in-0"), Role::Admin),
         (Read, Resource::group("mainstem-jobs"), Role::Admin),
-        (
-            Write,
-            Resource::transactional_id("mainstem-registry"),
-            Role::Admin,
-        ),
+        (Write, id("mainstem-registry"), Role::Admin),
         (Alter, Resource::CLUSTER, Role::Admin),
         (AlterConfigs, Resource::CLUSTER, Role::Admin),
         (Create, Resource::CLUSTER, Role::Admin),
@@ -284,5 +284,26 @@ fn each_role_has_its_rights_and_only_an_admin_can_gain_more() {
                 "{role} {operation} {resource}"
             );
         }
+    }
+}
+
+#[test]
+fn no_name_adds_a_grant_to_a_delegation() {
+    let forged = "+2,2,6,secret";
+    for name in ["", "*", "jörg,1", forged, "User:admin@::1"] {
+        let delegation = crate::Delegation {
+            caller: caller(forged, "::1"),
+            grants: vec![crate::Grant::new(Read, Resource::topic(name)); 2],
+        };
+        let grant = &delegation.grants[0];
+        assert!(grant.covers(Read, Resource::topic(name)));
+        assert!(!grant.covers(Write, Resource::topic(name)));
+        assert!(!grant.covers(Read, Resource::group(name)));
+        assert!(!grant.covers(Read, Resource::topic("secret")));
+        let text = delegation.to_string();
+        assert_eq!(crate::Delegation::parse(&text), Some(delegation));
+    }
+    for text in ["+", "+3,2,99,aUser:a@::1", "+3,2,1,öUser:a@::1", "+3,2,1,a"] {
+        assert_eq!(crate::Delegation::parse(text), None, "{text}");
     }
 }

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
-use mainstem_access::{AuditAction, Operation, Rights};
+use mainstem_access::{AuditAction, Grant, Operation, Resource, Rights};
 use mainstem_client::{Cluster, ClusterOptions, when};
-use mainstem_monitor::alerts::{Alert, Rule, RuleDefinition, RuleOrigin, Silence};
+use mainstem_monitor::alerts::{Alert, RULES_TOPIC, Rule, RuleDefinition, RuleOrigin, Silence};
 use mainstem_monitor::connect::ConnectClient;
 use mainstem_monitor::flow::FlowEdge;
 use mainstem_monitor::series::{SeriesQuery, SeriesTable, Span};
@@ -133,6 +133,13 @@ impl UserConsole {
         let connect = || Cluster::connect(options().with_rights(&self.rights));
         let clients = self.clients();
         Ok(clients.cluster.get_or_try_init(connect).await?.clone())
+    }
+
+    /// For changing alert rules and silences. Users may not write their topic themselves, because that would skip [`Self::check_rule`].
+    pub(crate) async fn rules_cluster(&self) -> Result<Cluster, ApiError> {
+        let grants = vec![Grant::new(Operation::All, Resource::topic(RULES_TOPIC))];
+        let options = &self.shared.options.cluster;
+        Ok(Cluster::connect(options.working_for(&self.rights, grants)).await?)
     }
 
     pub(crate) fn registry(&self) -> Result<Registry, ApiError> {

@@ -33,19 +33,19 @@ pub(super) fn routes(routes: Routes) -> Routes {
         )
         .post(
             "/api/alerts/rules",
-            Need::Write(RULES_TOPIC),
+            Need::Transaction(RULES_TOPIC),
             "Create a rule, or change the given keys of one.",
             put_rule,
         )
         .delete(
             "/api/alerts/rules/{rule}",
-            Need::Write(RULES_TOPIC),
+            Need::Transaction(RULES_TOPIC),
             "Delete a stored rule, or the stored changes to another.",
             delete_rule,
         )
         .post(
             "/api/alerts/silences",
-            Need::Write(RULES_TOPIC),
+            Need::Transaction(RULES_TOPIC),
             "Start, change or end a silence.",
             silence,
         )
@@ -193,7 +193,7 @@ async fn write<F>(
 where
     F: Future<Output = Result<(), StoreError>>,
 {
-    let cluster = console.cluster().await?;
+    let cluster = console.rules_cluster().await?;
     let store = RuleStore::create(&cluster)
         .await
         .map_err(|error| refused(error.into()))?;

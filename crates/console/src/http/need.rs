@@ -24,6 +24,8 @@ pub(crate) enum Need {
     Group(Operation),
     /// WRITE on this topic.
     Write(&'static str),
+    /// WRITE on this transactional id.
+    Transaction(&'static str),
 }
 
 /// Checks the permission before the existence, so that a forbidden name and a missing one get the same response.
@@ -51,6 +53,9 @@ pub(super) async fn check(
         Need::Topic(operation) => require_topic(rights, operation, named("topic")?)?,
         Need::Group(operation) => rights.require(operation, Resource::group(named("group")?))?,
         Need::Write(topic) => require_topic(rights, Operation::Write, topic)?,
+        Need::Transaction(id) => {
+            rights.require(Operation::Write, Resource::transactional_id(id))?
+        }
     }
     Ok(next.run(Request::from_parts(parts, body)).await)
 }

@@ -260,6 +260,34 @@ async fn a_job_stops_and_continues_with_the_rights_of_its_owner() {
 }
 
 #[tokio::test]
+async fn an_operator_changes_alert_rules_only_through_the_check_of_the_console() {
+    let site = Site::with_logins().await;
+    let principal = Principal::user("olga");
+    let mut acls = Role::Operator.acls(&principal);
+    acls.push(Acl::deny(&principal, Read, Pattern::literal(Topic, SECRET)));
+    let olga = site.user("olga", &acls).await;
+    let vic = site
+        .user("vic", &Role::Viewer.acls(&Principal::user("vic")))
+        .await;
+    let rule = |topic| json!({"name": "leak", "topic": topic, "summary": "{salary}"});
+    let record = json!({"key": {"text": "rule/leak"}, "value": {"text": rule(SECRET).to_string()}});
+    for (user, path, body, expected) in [
+        (&vic, "/api/alerts/rules", rule("orders"), 403),
+        (&olga, "/api/alerts/rules", rule("orders"), 200),
+        (&olga, "/api/alerts/rules", rule(SECRET), 403),
+        (&olga, "/api/topics/__mainstem_alerts/messages", record, 403),
+    ] {
+        let response = user
+            .request(Method::POST, path)
+            .json(&body)
+            .send()
+            .await
+            .unwrap();
+        assert_eq!(response.status(), expected, "{body}");
+    }
+}
+
+#[tokio::test]
 async fn a_tail_ends_with_its_right_and_with_its_session() {
     let site = Site::with_logins().await;
     site.create_topic("orders", 1).await;
