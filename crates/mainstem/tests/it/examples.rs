@@ -335,6 +335,19 @@ fn the_page_about_security_works() {
 }
 
 #[test]
+fn the_pages_about_logins_and_quotas_work() {
+    check("docs/security/logins.md", 1);
+    check("docs/security/http.md", 2);
+    check("docs/security/quotas.md", 1);
+}
+
+#[test]
+fn the_pages_about_the_console_and_alerts_work() {
+    check("docs/console.md", 0);
+    check("docs/monitoring.md", 0);
+}
+
+#[test]
 fn the_page_about_groups_works() {
     check("docs/groups.md", 0);
 }
