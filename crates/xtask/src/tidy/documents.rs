@@ -1,42 +1,47 @@
 //! Rules about documentation: the list of crates, the list of dependencies, paths and links.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use super::Finding;
 use super::layers::{dependencies, manifest, read};
+use super::{Finding, examples, files, reachable};
+
+const OUTSIDE_DOCS: [&str; 7] = [
+    "README.md",
+    "ARCHITECTURE.md",
+    "CHANGELOG.md",
+    "examples/postgres-to-lake/README.md",
+    "interop/README.md",
+    "interop/judges/README.md",
+    "fuzz/README.md",
+];
 
 pub(super) fn check(root: &Path) -> Result<Vec<Finding>> {
     let mut found = map(root)?;
     found.extend(external(root)?);
-    let mut documents = vec![
-        "README.md".to_owned(),
-        "ARCHITECTURE.md".to_owned(),
-        "CHANGELOG.md".to_owned(),
-        "interop/README.md".to_owned(),
-        "interop/judges/README.md".to_owned(),
-        "fuzz/README.md".to_owned(),
-    ];
-    for folder in ["docs", "docs/adr", "docs/security", "docs/sql"] {
-        for entry in std::fs::read_dir(root.join(folder))? {
-            let name = entry?.file_name().to_string_lossy().into_owned();
-            if name.ends_with(".md") {
-                documents.push(format!("{folder}/{name}"));
-            }
-        }
-    }
-    for document in documents {
-        let text = std::fs::read_to_string(root.join(&document))?;
+    let mut documents = Vec::from(OUTSIDE_DOCS.map(PathBuf::from));
+    documents.extend(files(root, "docs", &["md"])?);
+    let runner = std::fs::read_to_string(root.join(examples::RUNNER))?;
+    let mut pages = BTreeMap::new();
+    for page in documents {
+        let text = std::fs::read_to_string(root.join(&page))?;
+        let document = page.to_string_lossy();
         found.extend(paths(&document, &text, |path| root.join(path).exists()));
-        let folder = root.join(&document).with_file_name("");
+        let folder = root.join(&page).with_file_name("");
         found.extend(links(&document, &text, |path| {
             let path = folder.join(path);
             // A folder has no headings.
             path.exists()
                 .then(|| std::fs::read_to_string(path).unwrap_or_default())
         }));
+        if page.starts_with("docs") {
+            found.extend(examples::check(&document, &text, &runner));
+        }
+        pages.insert(page, text);
     }
+    found.extend(reachable::check(&pages));
     Ok(found)
 }
 
@@ -139,11 +144,7 @@ pub(super) fn links(
 ) -> Vec<Finding> {
     let mut found = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
-        let targets = line.split("](").skip(1);
-        for target in targets.filter_map(|rest| rest.split(')').next()) {
-            if target.contains("://") {
-                continue;
-            }
+        for target in reachable::targets(line) {
             let (path, heading) = target.split_once('#').unwrap_or((target, ""));
             let page = match path {
                 "" => Some(text.to_owned()),

@@ -3,7 +3,7 @@
 use super::cycles;
 use super::documents::{links, paths};
 use super::layers::banned;
-use super::{markup, sleeping, text};
+use super::{examples, markup, reachable, sleeping, text};
 
 #[test]
 fn the_repository_is_tidy() {
@@ -148,6 +148,39 @@ fn links_in_documents_must_lead_somewhere() {
         .map(|finding| finding.what)
         .collect();
     assert_eq!(found, ["x.md#two leads nowhere", "y.md leads nowhere"]);
+}
+
+#[test]
+fn every_page_must_be_reachable_from_the_readme() {
+    let pages = [
+        ("README.md", "[1](docs/sql/a.md#one) [2](docs/adr)"),
+        ("docs/sql/a.md", "[1](../b.md) [2](#two)"),
+        ("docs/b.md", "[1](sql/a.md)"),
+        ("docs/adr/1.md", ""),
+        ("docs/sql/alone.md", ""),
+        ("docs/x.md", "[1](y.md)"),
+        ("docs/y.md", "[1](x.md) [2](b.md)"),
+    ];
+    let pages = pages.map(|(path, text)| (path.into(), text.to_owned()));
+    let found = reachable::check(&pages.into());
+    let lost: Vec<String> = found.into_iter().map(|finding| finding.place).collect();
+    assert_eq!(lost, ["docs/sql/alone.md", "docs/x.md", "docs/y.md"]);
+}
+
+#[test]
+fn a_page_with_examples_needs_a_test_or_a_reason() {
+    let check = |document: &str, text: &str, expected: Option<&str>| {
+        let found = examples::check(document, text, r#"check("docs/run.md", 0);"#);
+        assert_eq!(found.map(|it| it.place).as_deref(), expected, "{text}");
+    };
+    let (sh, json) = ("```sh\nls\n```\n", "```json\n1\n```\n");
+    check("docs/run.md", sh, None);
+    check("docs/a.md", json, None);
+    check("docs/a.md", &format!("{json}{sh}"), Some("docs/a.md:4"));
+    check("docs/a.md", "```sql skip\n```\n", Some("docs/a.md:1"));
+    check("docs/a.md", "```\nls\n```\n", Some("docs/a.md:1"));
+    let reason = "<!-- No test runs these examples: they need root. -->";
+    check("docs/a.md", &format!("{reason}\n{sh}"), None);
 }
 
 /// Everything above the log is an optional feature, so that work on the broker builds fast.
