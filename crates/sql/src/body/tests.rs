@@ -705,21 +705,35 @@ fn ambiguous_keys_are_refused() {
     for query in [
         "SELECT a.k, b.k IS NULL AS alone, count(*) AS n FROM a LEFT JOIN b ON a.k = b.k AND b.id > a.id GROUP BY a.k, b.k",
         "SELECT k, count(DISTINCT id) AS n FROM s GROUP BY k",
-        "SELECT left(x, 1) AS c, count(*) AS n FROM a GROUP BY 1",
     ] {
         assert!(view(query).is_err(), "{query}");
     }
 }
 
 #[test]
-fn a_cast_can_be_a_group() {
-    let change = |id, k| Change {
+fn functions_and_casts_can_be_groups() {
+    let change = |id, k, x| Change {
         table: "a",
         id,
         k: Some(k),
-        x: Some("one"),
+        x,
     };
-    let steps = [vec![change(1, 2), change(2, 2)], vec![change(2, 1)]];
-    let query = "SELECT CAST(k AS TEXT) AS c, sum(k) AS n FROM a GROUP BY 1";
-    check(query, &steps);
+    let steps = [
+        vec![change(1, 2, Some("one")), change(2, 2, Some("only"))],
+        vec![change(2, 1, Some("two")), change(3, 1, Some("three"))],
+        vec![change(1, 2, None)],
+    ];
+    for query in [
+        "SELECT CAST(k AS TEXT) AS c, sum(k) AS n FROM a GROUP BY 1",
+        "SELECT c, n FROM (SELECT left(x, 1) AS c, count(*) AS n FROM a GROUP BY 1) t",
+        "SELECT substr(x, 1, 1) AS c, count(*) AS n FROM a GROUP BY c HAVING c <> 'x'",
+        "SELECT c, count(*) AS n FROM (SELECT left(x, 1) AS c FROM a) t GROUP BY c",
+        "SELECT k, min(substr(x, 2)) AS least FROM a GROUP BY k",
+        "SELECT a.id, b.id AS other FROM a JOIN a b ON left(a.x, 1) = left(b.x, 1)",
+        "SELECT to_timestamp(k) AS at, count(*) AS n FROM a GROUP BY 1",
+        "SELECT date_trunc('month', make_date(2026, 1, CAST(k AS INT))) AS at, count(*) AS n FROM a GROUP BY 1",
+        "SELECT CAST(k AS SMALLINT) AS c, count(*) AS n FROM a GROUP BY 1",
+    ] {
+        check(query, &steps);
+    }
 }

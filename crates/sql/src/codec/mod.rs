@@ -69,7 +69,8 @@ impl Kind {
             }
             DataType::Decimal128(..) => Self::Decimal,
             DataType::Float32 | DataType::Float64 => Self::Double,
-            DataType::Utf8 => Self::Text,
+            // `substr` and `left` return views.
+            DataType::Utf8 | DataType::Utf8View | DataType::LargeUtf8 => Self::Text,
             _ => return None,
         })
     }

@@ -2,7 +2,8 @@
 
 use datafusion::arrow::datatypes::{DataType, Schema, TimeUnit};
 use datafusion::common::Result;
-use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, cast};
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, cast};
 
 use crate::error::SqlError;
 use crate::schema::{Column, ColumnType, SYSTEM_COLUMNS};
@@ -40,6 +41,7 @@ pub(crate) fn columns(schema: &Schema, never_null: &[usize]) -> Result<Vec<Colum
 
 /// Casts columns whose type is a variant of one that topics can store.
 pub(crate) fn storable(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let plan = with_storable_groups(plan)?.data;
     let schema = plan.schema().clone();
     let mut is_storable = true;
     let columns = schema.iter().map(|(qualifier, field)| {
@@ -57,6 +59,40 @@ pub(crate) fn storable(plan: LogicalPlan) -> Result<LogicalPlan> {
         true => Ok(plan),
         false => LogicalPlanBuilder::from(plan).project(columns)?.build(),
     }
+}
+
+/// Casts the expressions of each GROUP BY. They become the result's key, and a later cast could give two rows the same one.
+///
+/// Example: `to_timestamp(day)` has nanoseconds, and a topic stores microseconds.
+fn with_storable_groups(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let below = plan.map_children(with_storable_groups)?;
+    let below = match below.transformed {
+        true => below.map_data(LogicalPlan::recompute_schema)?,
+        false => below,
+    };
+    below.transform_data(|plan| {
+        let LogicalPlan::Aggregate(aggregate) = &plan else {
+            return Ok(Transformed::no(plan));
+        };
+        let groups = aggregate.group_expr.iter().zip(aggregate.schema.iter());
+        let groups =
+            groups.map(
+                |(group, (qualifier, field))| match storage_type(field.data_type()) {
+                    Some(data_type) if !matches!(group, Expr::GroupingSet(_)) => {
+                        cast(group.clone(), data_type)
+                            .alias_qualified(qualifier.cloned(), field.name())
+                    }
+                    _ => group.clone(),
+                },
+            );
+        let groups: Vec<Expr> = groups.collect();
+        if groups == aggregate.group_expr {
+            return Ok(Transformed::no(plan));
+        }
+        let cast =
+            Aggregate::try_new(aggregate.input.clone(), groups, aggregate.aggr_expr.clone())?;
+        Ok(Transformed::yes(LogicalPlan::Aggregate(cast)))
+    })
 }
 
 fn storage_type(found: &DataType) -> Option<DataType> {
