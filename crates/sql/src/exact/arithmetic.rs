@@ -34,10 +34,15 @@ impl AnalyzerRule for ExactArithmetic {
 fn exact_plan(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let names = NamePreserver::new(&plan);
     let schema = merge_schema(&plan.inputs());
-    let plan = plan.map_expressions(|expr| {
+    let rewrite = |expr: Expr| {
         let name = names.save(&expr);
         let expr = expr.transform_up(|expr| exact_expr(expr, &schema))?;
         Ok(expr.update_data(|expr| name.restore(expr)))
+    };
+    let plan = plan.map_expressions(|expr| match expr {
+        // Each expression of a CUBE or ROLLUP is a column with its own name.
+        Expr::GroupingSet(_) => expr.map_children(rewrite),
+        _ => rewrite(expr),
     })?;
     plan.map_data(LogicalPlan::recompute_schema)
 }
