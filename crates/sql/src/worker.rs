@@ -21,6 +21,7 @@ use crate::error::SqlError;
 use crate::memory;
 use crate::owners::Owners;
 use crate::report::{JobState, Report, Reporter};
+use crate::secret::hide_passwords;
 use crate::sink::SinkJob;
 use crate::statement::{self, Statement};
 use crate::view::View;
@@ -204,6 +205,7 @@ async fn work(
         jobs.limit_states(state_memory);
         let with_counters = counted.elapsed() >= COUNTERS;
         let reports = jobs.reports();
+        jobs.log_failures(&reports);
         options.share(&reports);
         reporter.publish(reports, with_counters).await?;
         reporter.remove(jobs.take_removed(&catalog)).await?;
@@ -238,6 +240,7 @@ struct Running {
     objection: Option<String>,
     /// Set by the job's thread.
     setback: Arc<OnceLock<(Setback, Instant)>>,
+    is_failure_logged: bool,
 }
 
 /// Why a job has ended, although its definition may still be right for this worker. If so, the worker starts it again.
@@ -307,6 +310,7 @@ impl Jobs {
                         start((name, definition), catalog, worker, owner, setback.clone())
                     }),
                     setback,
+                    is_failure_logged: false,
                 }
             });
             if let Ok(job) = &running.job {
@@ -332,6 +336,23 @@ impl Jobs {
                 "its state has reached {own} MiB, and {worker} has {limit} MiB for all jobs; \
                  nothing is lost: raise --state-memory or add a worker, then RESTART the job"
             ));
+        }
+    }
+
+    /// Logs each failure once, unless the worker retries by itself. A report is gone after RESTART, but the log keeps the cause.
+    fn log_failures(&mut self, reports: &BTreeMap<String, Report>) {
+        for (job, running) in &mut self.running {
+            if let Some(cause) = reports.get(job).and_then(Report::failure)
+                && running.setback.get().is_none()
+                && !std::mem::replace(&mut running.is_failure_logged, true)
+            {
+                let cause = hide_passwords(cause);
+                tracing::error!(
+                    ?job,
+                    ?cause,
+                    "a job has failed; fix the cause, then RESTART it in SQL"
+                );
+            }
         }
     }
 

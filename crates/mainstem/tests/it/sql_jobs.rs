@@ -22,7 +22,8 @@ fn the_largest_view_fails_when_memory_runs_out_and_loses_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut server = Node::server(dir.path(), "127.0.0.1:0");
     server.args(["--state-memory", "1"]);
-    let node = Node::spawn(server);
+    let mut node = Node::spawn(server);
+    let log = node.listen();
     node.must("topic create words");
     let views = "CREATE SOURCE words (word TEXT) WITH (format = 'text');
         CREATE MATERIALIZED VIEW large AS SELECT word, count(*) AS n FROM words GROUP BY word;
@@ -38,6 +39,13 @@ fn the_largest_view_fails_when_memory_runs_out_and_loses_nothing() {
     assert!(stale.err.contains("large has failed"), "{stale:?}");
 
     node.kill();
+    let log = log.join().unwrap();
+    let failures = log.lines().filter(|line| line.contains("a job has failed"));
+    let failures: Vec<&str> = failures.collect();
+    assert!(
+        matches!(failures[..], [line] if line.contains("large") && line.contains("--state-memory")),
+        "{log}"
+    );
     let node = Node::start(dir.path());
     check(
         &node,
