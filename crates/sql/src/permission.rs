@@ -66,7 +66,7 @@ pub fn is_admin(rights: &Rights) -> bool {
 }
 
 /// Definitions, reports and the states of jobs. They hold passwords, and rows of any other topic.
-fn is_reserved(topic: &str) -> bool {
+pub(crate) fn is_reserved(topic: &str) -> bool {
     topic.starts_with("mainstem.")
 }
 

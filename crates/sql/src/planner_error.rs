@@ -13,6 +13,7 @@ use crate::error::{Place, SqlError};
 pub(crate) fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
     match error {
         DataFusionError::Context(_, inner) => explain(inner, tables),
+        DataFusionError::Collection(errors) if !errors.is_empty() => explain(&errors[0], tables),
         DataFusionError::Diagnostic(diagnostic, inner) => {
             let place = diagnostic.span.and_then(place);
             explain(inner, tables).at(place)
@@ -95,13 +96,25 @@ fn plan(message: &str, tables: &[&str]) -> SqlError {
         return SqlError::new("only tables have parts after a point")
             .hint("for a field of a JSON object: column ->> 'field'");
     }
+    if let Some(column) = ungrouped(message) {
+        let message =
+            format!("column \"{column}\" is neither in GROUP BY nor in an aggregate function");
+        return SqlError::new(message).hint("add it to GROUP BY, or use a function such as max()");
+    }
     let missing = message
         .strip_prefix("table '")
         .and_then(|rest| rest.strip_suffix("' not found"))
-        .and_then(|name| name.rsplit('.').next());
+        .map(|name| name.strip_prefix("datafusion.public.").unwrap_or(name));
     let Some(name) = missing else {
         return SqlError::new(message);
     };
+    if name.contains('.') && !message.contains("'datafusion.public.") {
+        let name = name.strip_prefix("datafusion.").unwrap_or(name);
+        let short = name.rsplit('.').next().unwrap_or(name);
+        return SqlError::new(format!("there is no source or table \"{name}\"")).hint(format!(
+            "if it is a topic: CREATE SOURCE {short} (column TYPE, ...) WITH (topic = '{name}')"
+        ));
+    }
     let error = SqlError::new(format!("there is no source or table \"{name}\""));
     match mainstem_stdx::nearest(name, tables.iter().copied()) {
         Some(meant) => error.hint(format!("did you mean \"{meant}\"?")),
@@ -109,4 +122,10 @@ fn plan(message: &str, tables: &[&str]) -> SqlError {
             "CREATE SOURCE {name} (column TYPE, ...) WITH (topic = '...')"
         )),
     }
+}
+
+/// The column that a query with aggregates selects, but doesn't group by.
+fn ungrouped(message: &str) -> Option<&str> {
+    let (before, _) = message.split_once("\" must appear in the GROUP BY clause")?;
+    Some(before.rsplit_once("column \"")?.1)
 }

@@ -35,6 +35,7 @@ fn the_node_runs_the_statements_of_a_user() {
     let file = format!("--command-config {}/admin.properties", dir.path().display());
     let out = |options: &str, statement| succeeded(run(sql(options, statement), "")).out;
     assert_eq!(out(&file, "SHOW TABLES"), "orders\tsource\torders\n");
+    assert_eq!(out(&file, "SHOW TOPICS"), "orders\t1\torders\n");
     let json = out(&format!("{file} --json"), "SELECT n, 'a' AS a FROM orders");
     assert_eq!(json, "{\"n\":7,\"a\":\"a\"}\n");
     fails(

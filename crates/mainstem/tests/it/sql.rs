@@ -370,6 +370,14 @@ fn habits_from_other_databases_get_a_remedy() {
         ("CREATE SOURCE x (id UUID)", "use TEXT"),
         ("CREATE SOURCE x (id SMALLINT)", "use INT"),
         ("INSERT INTO o VALUES (1, 'x')", "mainstem produce"),
+        ("SELECT * FROM shop.o", "WITH (topic = 'shop.o')"),
+        ("SELECT * FROM raw.shop.o", "WITH (topic = 'raw.shop.o')"),
+        ("SELECT place, count(*) FROM o", "add it to GROUP BY"),
+        (
+            "SELECT md4(id), md4(place) FROM o",
+            "error: Invalid function",
+        ),
+        ("SHOW SINKS", "SHOW JOBS lists sinks"),
         ("SHOW CREATE nothing", "SHOW TABLES and SHOW JOBS"),
         (
             "CREATE SINK s FROM o WITH (connector = 'iceberg', warehouse = 's3://lake')",
@@ -380,6 +388,30 @@ fn habits_from_other_databases_get_a_remedy() {
     }
     let statement = r#"{"statement":"CREATE SOURCE o (id BIGINT, place TEXT)"}"#;
     check(&node, "SHOW CREATE SOURCE o", &[statement]);
+}
+
+#[test]
+fn grouping_sets_can_have_exact_arithmetic() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let query = |a: &str, sets: &str| {
+        format!(
+            "SELECT a + 1 AS b, count(*) AS n FROM (VALUES (1), (1), ({a})) t (a) GROUP BY {sets} ORDER BY b"
+        )
+    };
+    let rows = [
+        r#"{"b":2,"n":2}"#,
+        r#"{"b":3,"n":1}"#,
+        r#"{"b":null,"n":3}"#,
+    ];
+    for sets in [
+        "CUBE (a + 1)",
+        "ROLLUP (a + 1)",
+        "GROUPING SETS ((a + 1), ())",
+    ] {
+        check(&node, &query("2", sets), &rows);
+        check_error(&node, &query("9223372036854775807", sets), "verflow");
+    }
 }
 
 #[test]

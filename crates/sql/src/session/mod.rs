@@ -150,6 +150,7 @@ impl Session {
             Statement::Query(query) => Ok(Outcome::Rows(self.query(query).await?)),
             Statement::Explain(query) => self.explain_view(query).await,
             Statement::ShowTables => self.show_tables().await,
+            Statement::ShowTopics => self.show_topics().await,
             Statement::ShowJobs => self.show_jobs().await,
             Statement::ShowCreate(name) => self.show_create(&name).await,
             Statement::Describe(name) => self.describe(&name).await,

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use datafusion::sql::sqlparser::ast;
+use mainstem_access::Operation;
 use mainstem_client::when;
 use serde_json::Value;
 
 use super::{JobListing, Outcome, Session, missing, unknown};
 use crate::definitions::Definition;
 use crate::error::SqlError;
-use crate::permission::Refusal;
+use crate::permission::{Refusal, allows_topic, is_reserved};
 use crate::report::{JobState, TimeReport};
 use crate::schema::{ColumnType, SYSTEM_COLUMNS};
 use crate::secret::hide_passwords;
@@ -52,6 +53,31 @@ impl Session {
         };
         let rows = catalog.in_order().into_iter().filter_map(row);
         Ok(Outcome::Listing(&["name", "kind", "topic"], rows.collect()))
+    }
+
+    /// The topics that the user may see, without the cluster's own. Each has the sources, tables and views that describe it.
+    pub(super) async fn show_topics(&mut self) -> Result<Outcome, SqlError> {
+        let described = self.catalog().await?.topics();
+        let mut topics = self.connected().await?.cluster.topics().await?;
+        topics.retain(|topic| {
+            !topic.is_internal
+                && !is_reserved(&topic.name)
+                && allows_topic(&self.rights, Operation::Describe, &topic.name)
+        });
+        topics.sort_by(|a, b| a.name.cmp(&b.name));
+        let rows = topics.into_iter().map(|topic| {
+            let names = described
+                .iter()
+                .filter(|(_, rows)| rows.topic == topic.name);
+            let names: Vec<&str> = names.map(|(name, _)| name.as_str()).collect();
+            vec![
+                topic.name.into(),
+                topic.partitions.len().into(),
+                names.join(", ").into(),
+            ]
+        });
+        let columns = &["topic", "partitions", "sql_names"];
+        Ok(Outcome::Listing(columns, rows.collect()))
     }
 
     pub(super) async fn show_jobs(&mut self) -> Result<Outcome, SqlError> {

@@ -57,6 +57,7 @@ pub enum Statement {
     },
     Query(Box<Query>),
     ShowTables,
+    ShowTopics,
     ShowJobs,
     /// `SHOW CREATE`: the statement that created something.
     ShowCreate(Name),
@@ -184,6 +185,9 @@ fn statement(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         if input.take("TABLES") {
             return Ok(Statement::ShowTables);
         }
+        if input.take("TOPICS") {
+            return Ok(Statement::ShowTopics);
+        }
         if input.take("JOBS") {
             return Ok(Statement::ShowJobs);
         }
@@ -195,7 +199,8 @@ fn statement(input: &mut Input<'_>) -> Result<Statement, SqlError> {
             }
             return Ok(Statement::ShowCreate(input.name()?));
         }
-        return Err(input.unexpected("TABLES, JOBS or CREATE"));
+        let error = input.unexpected("TABLES, TOPICS, JOBS or CREATE");
+        return Err(error.hint("SHOW TABLES also lists sources and views, SHOW JOBS lists sinks, and DESCRIBE lists columns"));
     }
     if input.take("DESCRIBE") {
         return Ok(Statement::Describe(input.name()?));
@@ -258,20 +263,33 @@ fn kind(input: &mut Input<'_>) -> Result<Kind, SqlError> {
 fn unknown(input: &Input<'_>) -> SqlError {
     let word = input.next_text().to_uppercase();
     let place = input.place();
-    let error = match word.as_str() {
-        "UPDATE" | "DELETE" | "MERGE" | "ALTER" => {
-            SqlError::new(format!("{word} isn't supported yet"))
-        }
-        _ => SqlError::new(format!(
-            "a statement can't start with \"{}\"",
-            input.next_text()
-        )),
-    };
+    if let Some(instead) = instead_of(&word) {
+        let error = SqlError::new(format!("{word} isn't supported yet"));
+        return error.hint(instead).at(place);
+    }
+    let error = SqlError::new(format!(
+        "a statement can't start with \"{}\"",
+        input.next_text()
+    ));
     let error = match mainstem_stdx::nearest(&word, FIRST_WORDS) {
         Some(meant) => error.hint(format!("did you mean {meant}?")),
         None => error.hint(format!("statements start with {}", FIRST_WORDS.join(", "))),
     };
     error.at(place)
+}
+
+/// What to do without a statement of other databases.
+fn instead_of(word: &str) -> Option<&'static str> {
+    Some(match word {
+        "ALTER" => "DROP it and CREATE it again; the topic keeps its records",
+        "UPDATE" | "MERGE" => {
+            "to replace a row of a TABLE, send a record with its key: mainstem produce"
+        }
+        "DELETE" => {
+            "to delete a row of a TABLE, send its key without a value: mainstem produce --tombstones"
+        }
+        _ => return None,
+    })
 }
 
 #[cfg(test)]

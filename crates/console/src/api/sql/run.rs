@@ -179,10 +179,10 @@ impl<Part> Run<Part> {
 }
 
 fn is_read(statement: &Statement) -> bool {
-    use Statement::{Describe, Explain, Query, ShowCreate, ShowJobs, ShowTables};
+    use Statement::{Describe, Explain, Query, ShowCreate, ShowJobs, ShowTables, ShowTopics};
     matches!(
         statement,
-        Query(_) | Explain(_) | ShowTables | ShowJobs | ShowCreate(_) | Describe(_)
+        Query(_) | Explain(_) | ShowTables | ShowTopics | ShowJobs | ShowCreate(_) | Describe(_)
     )
 }
 
