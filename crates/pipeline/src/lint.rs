@@ -50,6 +50,13 @@ pub const RULES: &[Rule] = &[
         check: checks::schema,
     },
     Rule {
+        name: "schema-open",
+        level: Level::Warn,
+        summary: "A JSON Schema sets `additionalProperties`.",
+        reason: "Otherwise old records may have any field with any type, so the registry refuses every new field.",
+        check: checks::open_schema,
+    },
+    Rule {
         name: "event-name",
         level: Level::Warn,
         summary: "Event types are facts in the past tense, such as `OrderPlaced`.",

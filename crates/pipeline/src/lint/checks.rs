@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use mainstem_schema::SchemaType;
 use mainstem_schema::event::Attribute;
 use mainstem_sql::{ColumnType, Kind};
 
@@ -54,6 +55,25 @@ pub(super) fn schema(subject: &Subject<'_>) -> Option<Diagnostic> {
             "add schema: FILE, with JSON Schema, Avro or Protobuf",
         )
     })
+}
+
+/// Only a compatibility level that reads old records with the new schema refuses new fields.
+pub(super) fn open_schema(subject: &Subject<'_>) -> Option<Diagnostic> {
+    let schema = subject.topic.schema.as_ref()?;
+    let level = schema.compatibility.as_deref().unwrap_or("BACKWARD");
+    let reads_old = level.starts_with("BACKWARD") || level.starts_with("FULL");
+    let root: serde_json::Value = serde_json::from_str(&schema.text).ok()?;
+    let has = |keyword| root.get(keyword).is_some();
+    let is_open = schema.kind == SchemaType::Json
+        && has("properties")
+        && !has("additionalProperties")
+        && !has("unevaluatedProperties");
+    let remedy = format!(
+        "add \"additionalProperties\": false to {} before the first apply",
+        schema.path
+    );
+    (subject.is_designed && reads_old && is_open)
+        .then(|| subject.finding("schema", "has a schema that can't get new fields", &remedy))
 }
 
 pub(super) fn facts(subject: &Subject<'_>) -> Option<Diagnostic> {
