@@ -58,7 +58,10 @@ pub(super) fn record(
     let value: &RawValue = serde_json::from_str(text).map_err(|error| {
         Failure::with_hint(
             format!("line {line} is not JSON: {}", reason(&error)),
-            "each line must be a whole JSON value; jq -c . writes such lines",
+            match line == 1 && text.trim_start().starts_with('[') {
+                true => "each line must be a whole JSON value; jq -c '.[]' writes a line for each element of an array",
+                false => "each line must be a whole JSON value; jq -c . writes such lines",
+            },
         )
     })?;
     let key = match key {
