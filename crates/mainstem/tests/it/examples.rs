@@ -315,6 +315,22 @@ fn the_page_about_anomalies_works() {
 }
 
 #[test]
+fn exploring_a_topic_works() {
+    check("docs/how-to/explore-a-topic.md", 0);
+}
+
+#[test]
+fn adding_a_field_and_replaying_work() {
+    check("docs/how-to/add-a-field.md", 0);
+    check("docs/how-to/replay.md", 0);
+}
+
+#[test]
+fn repairing_a_sink_works() {
+    check("docs/how-to/repair-a-sink.md", 0);
+}
+
+#[test]
 fn the_tutorial_works() {
     check("docs/tutorial.md", 0);
 }
