@@ -89,6 +89,22 @@ fn detail(topic: MetadataResponseTopic) -> TopicDetail {
     }
 }
 
+impl NewTopic {
+    /// A topic with one partition and the cluster's replication factor.
+    pub fn with_one_partition<'a>(
+        name: &str,
+        configs: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Self {
+        let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
+        Self {
+            name: name.to_owned(),
+            partitions: Some(1),
+            replication_factor: None,
+            configs: configs.into_iter().map(owned).collect(),
+        }
+    }
+}
+
 impl Cluster {
     /// Makes a topic.
     pub async fn create_topic(
@@ -120,6 +136,14 @@ impl Cluster {
         response.topics.first().map_or(Ok(()), |result| {
             check(&what, result.error_code, result.error_message.as_ref())
         })
+    }
+
+    /// Creates a topic unless it exists. Returns true if it is new.
+    pub async fn create_topic_if_missing(&self, topic: &NewTopic) -> Result<bool, ClientError> {
+        match self.create_topic(topic, false).await {
+            Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => Ok(false),
+            created => created.map(|()| true),
+        }
     }
 
     /// Deletes a topic.

@@ -148,21 +148,8 @@ impl LogTable {
         configs: &[(&str, &str)],
     ) -> Result<Self, TableError> {
         let policy = ("cleanup.policy", "compact");
-        let configs = configs.iter().chain([&policy]);
-        let new = NewTopic {
-            name: topic.to_owned(),
-            partitions: Some(1),
-            replication_factor: None,
-            configs: configs
-                .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
-                .collect(),
-        };
-        match cluster.create_topic(&new, false).await {
-            Err(error) if error.code() != Some(ErrorCode::TopicAlreadyExists) => {
-                return Err(error.into());
-            }
-            _ => {}
-        }
+        let new = NewTopic::with_one_partition(topic, configs.iter().copied().chain([policy]));
+        cluster.create_topic_if_missing(&new).await?;
         // Brokers of Apache Kafka learn of a new topic a moment later.
         cluster.partition_count(topic).await?;
         Self::open(cluster, topic).await

@@ -11,7 +11,7 @@ use mainstem_client::{
     Cluster, NewRecord, NewTopic, OffsetSpec, Outcome, Producer, ProducerOptions, Record,
     TransactionError, TransactionalWriter, WriterOptions,
 };
-use mainstem_protocol::{ErrorCode, Str};
+use mainstem_protocol::Str;
 use mainstem_stdx::Backoff;
 use serde_json::Value as Json;
 use tokio::sync::Mutex;
@@ -275,18 +275,11 @@ impl Topics {
 }
 
 async fn create(cluster: &Cluster, name: &Str) -> Result<(), RequestError> {
-    let configs = PROPERTIES.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    let topic = NewTopic {
-        name: name.to_string(),
-        partitions: Some(1),
-        replication_factor: None,
-        configs: configs.into(),
-    };
-    match cluster.create_topic(&topic, false).await {
-        Err(error) if error.code() != Some(ErrorCode::TopicAlreadyExists) => Err(error.into()),
-        // Brokers of Apache Kafka learn of a new topic a moment later.
-        _ => Ok(cluster.partition_count(name).await.map(drop)?),
-    }
+    let topic = NewTopic::with_one_partition(name, PROPERTIES);
+    cluster.create_topic_if_missing(&topic).await?;
+    // Brokers of Apache Kafka learn of a new topic a moment later.
+    cluster.partition_count(name).await?;
+    Ok(())
 }
 
 /// Fails if one of the topics exists, but could lose records or their order.

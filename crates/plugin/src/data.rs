@@ -39,6 +39,21 @@ impl Value {
         matches!(self, Self::Null)
     }
 
+    /// The memory of the value with all that it contains. Converters bound the depth.
+    pub fn memory_bytes(&self) -> usize {
+        let on_heap = match self {
+            Self::String(text) => text.len(),
+            Self::Bytes(bytes) => bytes.len(),
+            Self::Array(items) | Self::Struct(items) => items.iter().map(Self::memory_bytes).sum(),
+            Self::Map(entries) => entries
+                .iter()
+                .map(|(key, value)| key.memory_bytes() + value.memory_bytes())
+                .sum(),
+            _ => 0,
+        };
+        size_of::<Self>() + on_heap
+    }
+
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Self::String(text) => Some(text),

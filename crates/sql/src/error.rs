@@ -68,7 +68,7 @@ impl From<ClientError> for SqlError {
             ClientError::Connect { .. }
             | ClientError::Lost { .. }
             | ClientError::Timeout { .. } => Unavailable::Unreachable,
-            _ if is_denial(error.code()) => Unavailable::Denied,
+            _ if error.is_denied() => Unavailable::Denied,
             _ => Unavailable::Refused,
         };
         let is_missing = error.code() == Some(ErrorCode::UnknownTopicOrPartition);
@@ -78,16 +78,4 @@ impl From<ClientError> for SqlError {
             ..Self::new(error.to_string())
         }
     }
-}
-
-fn is_denial(code: Option<ErrorCode>) -> bool {
-    matches!(
-        code,
-        Some(
-            ErrorCode::TopicAuthorizationFailed
-                | ErrorCode::GroupAuthorizationFailed
-                | ErrorCode::ClusterAuthorizationFailed
-                | ErrorCode::TransactionalIdAuthorizationFailed
-        )
-    )
 }

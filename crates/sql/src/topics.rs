@@ -19,19 +19,8 @@ pub(crate) async fn create_topic(
     configs: &[(&str, &str)],
 ) -> Result<(), ClientError> {
     let size = ("max.message.bytes", RECORD_BYTES_MAX);
-    let configs = configs.iter().chain([&size]);
-    let topic = NewTopic {
-        name: name.to_owned(),
-        partitions: Some(1),
-        replication_factor: None,
-        configs: configs
-            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
-            .collect(),
-    };
-    match cluster.create_topic(&topic, false).await {
-        Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => Ok(()),
-        created => created,
-    }
+    let topic = NewTopic::with_one_partition(name, configs.iter().copied().chain([size]));
+    cluster.create_topic_if_missing(&topic).await.map(drop)
 }
 
 /// Finds an existing topic. On Apache Kafka, brokers learn about a new topic a moment after its creation is confirmed.

@@ -10,7 +10,7 @@ mod sender;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use mainstem_protocol::Str;
 use mainstem_protocol::compress::Codec;
@@ -84,11 +84,10 @@ pub struct NewRecord<'a> {
 impl<'a> NewRecord<'a> {
     /// A record with the current time and no headers.
     pub fn new(topic: &'a Str, key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> Self {
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         Self {
             topic,
             partition: None,
-            timestamp: i64::try_from(now.as_millis()).unwrap_or(i64::MAX),
+            timestamp: crate::when::now_ms(),
             key,
             value,
             headers: &[],

@@ -232,7 +232,7 @@ impl Translator<'_> {
             .and_then(|bytes| plan.read_all(&bytes).ok())
             .filter(|value| !value.is_null());
         self.expansion
-            .count_bytes(value.as_ref().map_or(0, memory))?;
+            .count_bytes(value.as_ref().map_or(0, Value::memory_bytes))?;
         Ok(value)
     }
 }
@@ -290,18 +290,4 @@ fn bytes(this: &avro::Type) -> (Schema, Plan) {
 
 fn property<'a>(this: &'a avro::Type, key: &str) -> &'a Json {
     this.properties.get(key).unwrap_or(&Json::Null)
-}
-
-fn memory(value: &Value) -> usize {
-    let on_heap = match value {
-        Value::String(text) => text.len(),
-        Value::Bytes(bytes) => bytes.len(),
-        Value::Array(values) | Value::Struct(values) => values.iter().map(memory).sum(),
-        Value::Map(entries) => entries
-            .iter()
-            .map(|(key, value)| memory(key) + memory(value))
-            .sum(),
-        _ => 0,
-    };
-    size_of::<Value>() + on_heap
 }

@@ -58,7 +58,7 @@ impl Reader {
     fn null(self, schema: &Schema, json: &mut Scanner) -> Result {
         match &schema.default {
             Some(default) if self.replaces_null || !schema.is_optional => {
-                json.expand(size(default)).map(|()| default.clone())
+                json.expand(default.memory_bytes()).map(|()| default.clone())
             }
             _ if schema.is_optional => Ok(Value::Null),
             _ => Err(JsonError::Required),
@@ -189,18 +189,4 @@ fn bytes(schema: &Schema, json: &mut Scanner) -> Result<Vec<u8>> {
     BASE64_STANDARD
         .decode(json.string()?.as_bytes())
         .map_err(|_| json.expected("Base64"))
-}
-
-pub fn size(value: &Value) -> usize {
-    let contents = match value {
-        Value::String(text) => text.len(),
-        Value::Bytes(bytes) => bytes.len(),
-        Value::Array(items) | Value::Struct(items) => items.iter().map(size).sum(),
-        Value::Map(entries) => entries
-            .iter()
-            .map(|(key, value)| size(key) + size(value))
-            .sum(),
-        _ => 0,
-    };
-    size_of::<Value>() + contents
 }

@@ -4,12 +4,11 @@
 
 use std::collections::BTreeSet;
 
-use mainstem_plugin::{Field, Kind, Schema};
+use mainstem_plugin::{Field, Kind, Schema, Value};
 use mainstem_schema::{Violation, json_schema};
 use serde_json::Value as Json;
 
 use super::{ANY, ENUM, JsonSchema, ONE_OF, SCALARS, is_named};
-use crate::json::read::size;
 use crate::json::scanner::Scanner;
 use crate::registry::Expansion;
 
@@ -204,7 +203,7 @@ impl<'a> Translator<'a> {
             })
             .ok();
             self.expansion
-                .count_bytes(text.len() + schema.default.as_ref().map_or(0, size))?;
+                .count_bytes(text.len() + schema.default.as_ref().map_or(0, Value::memory_bytes))?;
         }
         Ok(())
     }

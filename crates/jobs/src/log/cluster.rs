@@ -3,7 +3,7 @@
 //! Each claim opens new connections, so nothing is left of what failed before.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use mainstem_client::{
     ClientError, Cluster, ClusterOptions, Consumer, ConsumerOptions, Isolation, NewRecord,
@@ -116,8 +116,7 @@ impl ClusterLog {
 
 impl Log for ClusterLog {
     fn now(&self) -> i64 {
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
+        mainstem_client::when::now_ms()
     }
 
     async fn sleep(&mut self, time: Duration) {
@@ -193,13 +192,8 @@ impl Log for ClusterLog {
         if topic.configs.iter().all(|(name, _)| *name != size.0) {
             topic.configs.push(size);
         }
-        match self.claimed().cluster.create_topic(&topic, false).await {
-            Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => Ok(false),
-            created => {
-                created?;
-                Ok(true)
-            }
-        }
+        let cluster = &self.claimed().cluster;
+        Ok(cluster.create_topic_if_missing(&topic).await?)
     }
 
     async fn grow(&mut self, topic: &Str, partitions: usize) -> Result<(), LogError> {
