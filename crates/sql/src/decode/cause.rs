@@ -1,0 +1,53 @@
+//! What can be wrong with a record, in the words that users see.
+
+/// Why a record isn't a row.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+pub enum Cause {
+    #[error("the value isn't UTF-8 text")]
+    NotText,
+    #[error("the value isn't valid JSON")]
+    NotJson,
+    #[error("the value isn't a JSON object")]
+    NotObject,
+    #[error("the value isn't Debezium's event of a changed row")]
+    NotChange,
+    #[error("the value doesn't start with a schema id")]
+    NoSchemaId,
+    #[error("the value starts with a schema id; use a format with a schema, such as 'avro'")]
+    HasSchemaId,
+    #[error("the registry has no usable schema with id {id}")]
+    UnknownSchema { id: i32 },
+    #[error("the value doesn't fit schema id {id}: {violation}")]
+    Payload { id: i32, violation: String },
+    /// Debezium leaves out large values that an update didn't change.
+    #[error("Debezium didn't send \"{column}\"; set REPLICA IDENTITY FULL on its table")]
+    Unsent { column: String },
+    /// A CSV line has more or fewer fields than there are columns.
+    #[error("{found} fields instead of {wanted}")]
+    FieldCount { found: usize, wanted: usize },
+    #[error("the value has more than one line")]
+    SeveralLines,
+    /// Several fields match a column if case is ignored.
+    #[error("several fields match column \"{column}\"")]
+    Ambiguous { column: String },
+    #[error("\"{column}\" isn't {column_type}")]
+    Type {
+        column: String,
+        /// With an article: "an INT".
+        column_type: String,
+    },
+    /// The column is `NOT NULL` or part of the primary key.
+    #[error("\"{column}\" is missing")]
+    Missing { column: String },
+    /// The key of a deletion isn't the primary key.
+    #[error("the record deletes a row, but its key isn't the primary key ({columns})")]
+    OtherKey { columns: String },
+    /// Records without a value are only allowed in a TABLE, where they delete a row.
+    #[error("the record has no value")]
+    NoValue,
+    /// One such record would close every window.
+    #[error(
+        "event time out of range: before 1970, after 9998, or more than a day after the record's timestamp"
+    )]
+    EventTime,
+}
