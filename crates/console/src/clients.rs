@@ -9,7 +9,7 @@ use mainstem_monitor::connect::ConnectClient;
 use mainstem_schema::client::Client as Registry;
 use tokio::sync::OnceCell;
 
-use crate::http::ApiError;
+use crate::error::ApiError;
 use crate::limits::CALLERS_MAX;
 
 /// Each client starts with its first use. The registry's client caches schemas, so callers must not share it either.

@@ -19,7 +19,7 @@ use mainstem_sql::{Session, require_topic};
 use mainstem_web::Endpoint;
 
 use crate::clients::{ClientCache, Clients};
-use crate::http::ApiError;
+use crate::error::ApiError;
 use crate::limits::{CLUSTER_TIMEOUT, FIXED_SPAN_MS};
 use crate::tokens::Tokens;
 use crate::visible::Visible;

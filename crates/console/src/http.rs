@@ -2,14 +2,13 @@
 //!
 //! Invariant: a route can only use types that describe themselves, so `/api/openapi.json` can't drift from the handlers.
 
-mod error;
 mod extract;
 mod need;
 mod openapi;
 mod respond;
 mod routes;
 
-pub(crate) use error::ApiError;
+pub(crate) use crate::error::ApiError;
 pub(crate) use extract::{Json, Path, Query};
 pub(crate) use need::Need;
 pub(crate) use respond::{Download, Events, Lines, WithCookie, ndjson};

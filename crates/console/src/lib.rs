@@ -10,6 +10,7 @@ mod api;
 mod assets;
 mod clients;
 mod console;
+mod error;
 mod gateway;
 mod http;
 pub mod limits;

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use crate::record::ViewLimits;
-
 /// Requests that wait for the console's thread.
 pub const REQUESTS_AHEAD: usize = 64;
 /// Enough for the largest record that a topic accepts by default, as Base64.
@@ -114,6 +112,15 @@ pub const VOLUME_LOOKUPS_MAX: usize = 6000;
 /// Schema ids whose lookup may fail in one search, per `SCHEMA_RETRY`.
 pub const FAILED_SCHEMAS_MAX: usize = 32;
 pub const SCHEMA_RETRY: Duration = Duration::from_secs(30);
+
+/// Bounds the size of a record's view.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ViewLimits {
+    pub(crate) payload_bytes: usize,
+    pub(crate) header_bytes: usize,
+    pub(crate) headers: usize,
+}
+
 pub(crate) const LIST_VIEW: ViewLimits = ViewLimits {
     payload_bytes: 512,
     header_bytes: 64,

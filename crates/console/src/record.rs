@@ -11,6 +11,7 @@ use mainstem_schema::event::{Attribute, Fields};
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::limits::ViewLimits;
 pub(crate) use decoder::Decoder;
 pub(crate) use payload::{Decoded, Payload};
 
@@ -41,14 +42,6 @@ pub(crate) struct EventAttribute {
     /// For example `event_id`.
     pub(crate) name: &'static str,
     pub(crate) value: Payload,
-}
-
-/// Bounds the size of a view.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct ViewLimits {
-    pub(crate) payload_bytes: usize,
-    pub(crate) header_bytes: usize,
-    pub(crate) headers: usize,
 }
 
 /// A whole record with its key and value decoded.

@@ -8,7 +8,7 @@ mod merge;
 mod readers;
 mod spans;
 
-use crate::http::ApiError;
+use crate::error::ApiError;
 use crate::limits::LIST_VIEW;
 use crate::record::{Decoder, RecordView};
 use merge::{Merge, Window};

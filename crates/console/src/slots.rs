@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use mainstem_access::{Principal, Rights};
 use mainstem_sql::is_admin;
 
-use crate::http::ApiError;
+use crate::error::ApiError;
 
 /// One entry for each slot in use. It is `None` for an admin, and without logins.
 type Holders = Arc<Mutex<Vec<Option<Principal>>>>;

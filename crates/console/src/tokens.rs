@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::time::Instant;
 
-use crate::http::ApiError;
+use crate::error::ApiError;
 use crate::limits::{TOKEN_LIFETIME, TOKENS_MAX};
 
 struct Preview {

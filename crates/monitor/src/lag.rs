@@ -1,7 +1,7 @@
 //! Turns the positions of a group into trends and forecasts. Pure.
 
 use crate::limits::{FORECAST_BEHIND_SECONDS_MIN, RATE_WINDOW_MS, TREND_WINDOW_MS};
-use crate::model::{GroupPartition, GroupTopic, Lag, Topic};
+use crate::model::{GroupPartition, Lag, Topic};
 use crate::slope::Slope;
 
 /// The recent lag of one group on one topic.
@@ -109,34 +109,6 @@ fn lost_to_size(
         time_to_cover(capacity - unread, growth? * unread / lag.records? as f64)
     };
     partitions.iter().filter_map(of_partition).reduce(f64::min)
-}
-
-/// The lag of a whole group.
-pub(crate) fn total(topics: &[GroupTopic]) -> Lag {
-    let lags = || {
-        topics
-            .iter()
-            .map(|topic| topic.lag)
-            .filter(|lag| lag.records.is_some())
-    };
-    let age = |lag: &Lag| lag.behind_seconds.unwrap_or(-1.0);
-    let Some(worst) = lags().max_by(|a, b| age(a).total_cmp(&age(b))) else {
-        return Lag::default();
-    };
-    Lag {
-        records: lags()
-            .filter_map(|lag| lag.records)
-            .reduce(u64::saturating_add),
-        is_lower_bound: lags().any(|lag| lag.is_lower_bound),
-        lost: lags().map(|lag| lag.lost).fold(0, u64::saturating_add),
-        read_rate: lags().map(|lag| lag.read_rate).sum(),
-        catch_up_seconds: lags()
-            .try_fold(0.0, |longest, lag| Some(lag.catch_up_seconds?.max(longest))),
-        lost_in_seconds: lags()
-            .filter_map(|lag| lag.lost_in_seconds)
-            .reduce(f64::min),
-        ..worst
-    }
 }
 
 #[cfg(test)]

@@ -6,9 +6,9 @@ use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Value, json};
 
-use super::error::ErrorResponse;
 use super::{ApiError, Download, Events, Json, Lines, Path, Query, WithCookie};
 use crate::console::UserConsole;
+use crate::error::ErrorResponse;
 
 pub(super) struct Endpoint {
     pub(super) method: &'static str,

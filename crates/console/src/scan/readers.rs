@@ -16,7 +16,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 use super::Spans;
-use crate::http::ApiError;
+use crate::error::ApiError;
 use crate::limits::{
     CLUSTER_TIMEOUT, FETCH_BYTES, IDLE_READERS_MAX, READERS_MAX, UNPACK_BYTES_MAX,
 };

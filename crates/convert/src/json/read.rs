@@ -57,9 +57,9 @@ impl Reader {
 
     fn null(self, schema: &Schema, json: &mut Scanner) -> Result {
         match &schema.default {
-            Some(default) if self.replaces_null || !schema.is_optional => {
-                json.expand(default.memory_bytes()).map(|()| default.clone())
-            }
+            Some(default) if self.replaces_null || !schema.is_optional => json
+                .expand(default.memory_bytes())
+                .map(|()| default.clone()),
             _ if schema.is_optional => Ok(Value::Null),
             _ => Err(JsonError::Required),
         }

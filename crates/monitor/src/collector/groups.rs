@@ -8,7 +8,7 @@ use mainstem_protocol::Str;
 
 use super::Failures;
 use super::timestamps::Timestamps;
-use crate::lag::{self, LagHistory};
+use crate::lag::LagHistory;
 use crate::limits::REQUESTS_IN_FLIGHT;
 use crate::model::{
     Group, GroupMember, GroupPartition, GroupTopic, Int64, Lag, Part, Partition, Snapshot,
@@ -48,7 +48,7 @@ impl GroupCollector {
                 read.lag = history.add(snapshot.at_ms, &read.partitions, topic);
                 self.histories.insert(key, history);
             }
-            group.lag = lag::total(&group.topics);
+            group.lag = Lag::total(&group.topics);
         }
         groups
     }

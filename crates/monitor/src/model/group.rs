@@ -70,6 +70,36 @@ pub struct Lag {
     pub lost_in_seconds: Option<f64>,
 }
 
+impl Lag {
+    /// The lag of a whole group.
+    pub(crate) fn total(topics: &[GroupTopic]) -> Self {
+        let lags = || {
+            topics
+                .iter()
+                .map(|topic| topic.lag)
+                .filter(|lag| lag.records.is_some())
+        };
+        let age = |lag: &Self| lag.behind_seconds.unwrap_or(-1.0);
+        let Some(worst) = lags().max_by(|a, b| age(a).total_cmp(&age(b))) else {
+            return Self::default();
+        };
+        Self {
+            records: lags()
+                .filter_map(|lag| lag.records)
+                .reduce(u64::saturating_add),
+            is_lower_bound: lags().any(|lag| lag.is_lower_bound),
+            lost: lags().map(|lag| lag.lost).fold(0, u64::saturating_add),
+            read_rate: lags().map(|lag| lag.read_rate).sum(),
+            catch_up_seconds: lags()
+                .try_fold(0.0, |longest, lag| Some(lag.catch_up_seconds?.max(longest))),
+            lost_in_seconds: lags()
+                .filter_map(|lag| lag.lost_in_seconds)
+                .reduce(f64::min),
+            ..worst
+        }
+    }
+}
+
 impl Group {
     pub fn topic(&self, name: &str) -> Option<&GroupTopic> {
         self.topics.iter().find(|topic| topic.topic == name)
@@ -78,7 +108,7 @@ impl Group {
     /// Drops the other topics, and their share of the lag.
     pub fn retain_topics(&mut self, keeps: impl Fn(&str) -> bool) {
         self.topics.retain(|read| keeps(&read.topic));
-        self.lag = crate::lag::total(&self.topics);
+        self.lag = Lag::total(&self.topics);
     }
 
     pub(super) fn samples(&self) -> impl Iterator<Item = Sample<'_>> {

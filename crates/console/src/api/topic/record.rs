@@ -10,8 +10,8 @@ use serde::Deserialize;
 use super::{Budget, decoder};
 use crate::console::UserConsole;
 use crate::http::{ApiError, Download, Json, Path};
-use crate::limits::DETAIL_VIEW;
-use crate::record::{RecordView, ViewLimits};
+use crate::limits::{DETAIL_VIEW, ViewLimits};
+use crate::record::RecordView;
 use crate::slots::Slot;
 
 /// `key` and `value` are the stored bytes. `record` is JSON: decoded, and with all headers.

@@ -23,7 +23,7 @@ pub(crate) struct ApiError {
 }
 
 #[derive(Serialize, JsonSchema)]
-pub(super) struct ErrorResponse {
+pub(crate) struct ErrorResponse {
     error: ApiError,
 }
 
