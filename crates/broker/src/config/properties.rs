@@ -238,7 +238,27 @@ impl Properties {
             .cloned()
             .chain(idle)
             .chain(ignored)
+            .chain(self.missing_replicas())
             .collect()
+    }
+
+    /// The file of a cluster asks for three replicas. Its clients would then wait for a coordinator without an error.
+    fn missing_replicas(&self) -> impl Iterator<Item = String> {
+        let factors = [
+            ("default.replication.factor", "new topics"),
+            ("offsets.topic.replication.factor", "consumer groups"),
+            (
+                "transaction.state.log.replication.factor",
+                "transactions and SQL",
+            ),
+        ];
+        let above_one =
+            |(name, _): &(&str, &str)| self.given(name).is_some() && self.number(name) > 1;
+        factors.into_iter().filter(above_one).map(|(name, users)| {
+            format!(
+                "{name} is above 1, so {users} can't work on this single node; remove the property"
+            )
+        })
     }
 
     pub(crate) fn all_given(&self) -> impl Iterator<Item = (&str, &str)> {

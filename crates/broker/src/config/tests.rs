@@ -230,6 +230,16 @@ fn the_longest_prefix_wins() {
 }
 
 #[test]
+fn a_clusters_replication_factors_are_reported() {
+    for topics in ["default", "offsets.topic", "transaction.state.log"] {
+        let name = format!("{topics}.replication.factor");
+        assert!(given(&format!("{name}=1")).warnings().is_empty());
+        let warnings = given(&format!("{name}=3")).warnings();
+        assert!(warnings.concat().starts_with(&name), "{warnings:?}");
+    }
+}
+
+#[test]
 fn client_auth_without_a_prefix_is_reported_on_sasl_ssl() {
     let options = "listeners=SASL_SSL://:1 ssl.client.auth=required";
     let prefixed = "listener.name.sasl_ssl.ssl.client.auth";
