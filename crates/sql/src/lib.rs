@@ -60,7 +60,7 @@ pub use memory::batch_bytes;
 pub use owners::Owners;
 pub use permission::{Refusal, allows_topic, is_admin, require_topic};
 pub use plan::{ColumnLineage, Explained, Origin};
-pub use query::Rows;
+pub use query::{Lease, Rows};
 pub use registry::schema_fields;
 pub use report::{JobState, Report, TimeReport};
 pub use scanned::Scanned;

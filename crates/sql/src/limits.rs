@@ -55,10 +55,16 @@ pub const HOPS_MAX: usize = 360;
 /// Definitions that a user who isn't an admin may own, and the bytes of their statements. Every worker holds all definitions in memory.
 pub const OWNED_MAX: usize = 200;
 pub const OWNED_BYTES_MAX: usize = 1 << 20;
-/// Bytes that all calls of `repeat`, `lpad`, `rpad` and `replace` in one operator may add to the texts of one batch.
+/// Bytes that all calls of functions such as `repeat` in one operator may add to the texts of one batch.
 pub const TEXT_GROWTH_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// The same while a plan is optimized, which copies constants. Larger texts are computed when the plan runs.
 pub const FOLDED_GROWTH_BYTES_MAX: usize = 1024;
+/// Bytes of a pattern of `LIKE`, or of a regular expression.
+pub const PATTERN_BYTES_MAX: usize = 16 * 1024;
+/// Different regular expressions that one operator compiles for one batch. Each can take 10 MiB.
+pub const REGEXES_MAX: usize = 32;
+/// Centroids of `approx_percentile_cont`, which allocates all of them at once.
+pub const CENTROIDS_MAX: u64 = 10_000;
 /// All queries of a process together may use this share of the machine's memory for the batches between their operators.
 pub const BATCH_MEMORY_PERCENT: u64 = 10;
 /// An operator gets a batch in slices if it needs more memory than this for it.

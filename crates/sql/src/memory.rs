@@ -6,9 +6,10 @@ mod cost;
 mod demand;
 mod extent;
 mod frames;
-pub(crate) mod growth;
+mod growth;
 mod meter;
 mod optimize;
+mod patterns;
 
 use std::path::Path;
 use std::sync::{Arc, LazyLock};
@@ -17,6 +18,7 @@ use datafusion::common::Result;
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::memory_pool::{FairSpillPool, GreedyMemoryPool, MemoryPool};
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
+use datafusion::prelude::SessionContext;
 
 pub(crate) use cost::Cost;
 pub use extent::batch_bytes;
@@ -30,6 +32,12 @@ use crate::limits::{
 
 /// The memory of a machine that doesn't report it.
 const ASSUMED: u64 = 8 << 30;
+
+/// Limits the expressions whose memory depends on their values.
+pub(crate) fn install(context: &SessionContext) {
+    growth::install(context);
+    context.add_analyzer_rule(Arc::new(patterns::LimitPatterns));
+}
 
 /// For the plans of a view. They can't use the disk, because that needs tasks.
 pub(crate) fn for_view() -> Result<Arc<RuntimeEnv>> {

@@ -35,7 +35,7 @@ use crate::history::History;
 use crate::json;
 use crate::lake::LakeRows;
 use crate::limits::{BATCH_ROWS, BATCHES_AHEAD};
-use crate::memory::{self, Budget, growth};
+use crate::memory::{self, Budget};
 use crate::scanned::Scanned;
 use crate::schema::{SYSTEM_COLUMNS, TopicSchema};
 use crate::statement::Emit;
@@ -51,12 +51,16 @@ pub struct Rows {
     pub warnings: Vec<String>,
 }
 
+/// What a query keeps until its thread has ended. A cancelled query ends only when its current function returns, which can take long.
+pub type Lease = Arc<dyn Send + Sync>;
+
 /// Starts a query over these sources, tables and views, and over tables in lakes.
 pub(crate) async fn start(
     mut query: Box<ast::Query>,
     topics: &BTreeMap<String, TopicSchema>,
     lakes: Vec<(String, LakeTable)>,
     (cluster, rights): (&ClusterOptions, &Rights),
+    lease: Lease,
 ) -> Result<Rows> {
     if let Some(emit) = Emit::of(&query) {
         let error = SqlError::new(format!(
@@ -109,6 +113,7 @@ pub(crate) async fn start(
         if std::panic::catch_unwind(run).is_err() {
             let _ = sender.blocking_send(exec_err!("the query panicked"));
         }
+        drop(lease);
     })?;
     Ok(Rows {
         batches: batches.build(),
@@ -188,15 +193,21 @@ pub(crate) fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
     let mut config = SessionConfig::new()
         .with_target_partitions(1)
         .with_batch_size(BATCH_ROWS);
+    // It allocates room for as many groups as the LIMIT says, and tells no pool.
+    config.options_mut().optimizer.enable_topk_aggregation = false;
     let parser = &mut config.options_mut().sql_parser;
     parser.parse_float_as_decimal = true;
     parser.collect_spans = true;
     parser.map_string_types_to_utf8view = false;
     let mut context = SessionContext::new_with_config_rt(config, memory);
     exact::install(&context);
-    growth::install(&context);
+    memory::install(&context);
     // They parse a type from a text, without a limit on its depth or its size. A stack overflow would end the node.
     for name in ["arrow_cast", "arrow_try_cast"] {
+        context.deregister_udf(name);
+    }
+    // They copy names into every row. A name can be long, and no meter sees it.
+    for name in ["arrow_typeof", "arrow_field", "arrow_metadata"] {
         context.deregister_udf(name);
     }
     if let Err(error) = window::install(&context) {
@@ -270,6 +281,9 @@ mod tests {
         for (sql, wanted) in [
             ("SELECT * INTO t FROM range(9)", "SELECT INTO"),
             ("SELECT arrow_cast(1, 'List(Int8)')", "Invalid function"),
+            ("SELECT arrow_typeof(1)", "Invalid function"),
+            ("SELECT arrow_field(1)", "Invalid function"),
+            ("SELECT arrow_metadata(1)", "Invalid function"),
             ("SELECT arrow_try_cast(1, 'List(Int8)')", "Invalid function"),
         ] {
             let context = planner();
@@ -277,6 +291,23 @@ mod tests {
             let refusal = plan.and_then(|plan| frame_of(&context, plan)).unwrap_err();
             assert!(refusal.to_string().contains(wanted), "{sql}: {refusal}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_query_keeps_its_lease_until_its_thread_ends() {
+        let mut statements = crate::parse("SELECT * FROM range(1000000000)").unwrap();
+        let crate::Statement::Query(query) = statements.remove(0).statement else {
+            panic!("not a query");
+        };
+        let (lease, mut ended) = tokio::sync::mpsc::channel::<()>(1);
+        let (topics, cluster) = (BTreeMap::new(), ClusterOptions::default());
+        let user = (&cluster, &Rights::UNRESTRICTED);
+        let rows = start(query, &topics, Vec::new(), user, Arc::new(lease));
+        let mut rows = rows.await.unwrap();
+        rows.batches.next().await.unwrap().unwrap();
+        assert!(!ended.is_closed());
+        drop(rows);
+        assert_eq!(ended.recv().await, None);
     }
 
     #[tokio::test]

@@ -19,6 +19,9 @@ const EXPANDED: &str = "parts when its names are expanded";
 const PLAN: &str = "the plan of the query would have more than";
 const GROWTH: &str = "would add more than 64 MiB";
 const ROW: &str = "one row would need more than 256 MiB";
+const CENTROIDS: &str = "must be a constant of at most 10000";
+const PATTERN: &str = "a pattern has more than 16 KiB";
+const REGEXES: &str = "more than 32 different regular expressions";
 const POOL: &str = "that much isn't free";
 
 /// One row with a text of a megabyte, which the optimizer doesn't know.
@@ -274,6 +277,89 @@ fn a_value_is_copied_into_many_rows_only_within_the_limits() {
         (mixed("first_value(t) OVER ()"), Err(POOL)),
         (mixed("string_agg(t, '') OVER (ORDER BY value)"), Err(POOL)),
         (mixed("max(t), unnest(array_agg(value))"), Err(ROW)),
+    ]);
+}
+
+#[test]
+fn a_number_in_a_statement_reserves_no_memory() {
+    let select = |rest: &str| format!("SELECT {}", rest.replace('@', "1000000000000"));
+    let call = |call: &str| select(&format!("approx_percentile_cont{call} FROM range(3)"));
+    check(vec![
+        (call("(value, 0.5)"), Ok(1)),
+        (call("(value, 0.5, 100 * 100)"), Ok(1)),
+        (call("(value, 0.5, @)"), Err(CENTROIDS)),
+        (call("(value, 0.5, @) OVER ()"), Err(CENTROIDS)),
+        (call("(0.5, 50) WITHIN GROUP (ORDER BY value)"), Ok(1)),
+        (
+            call("(0.5, @) WITHIN GROUP (ORDER BY value)"),
+            Err(CENTROIDS),
+        ),
+        (call("_with_weight(value, 1, 0.5, @)"), Err(CENTROIDS)),
+        (
+            select(&format!("({})", call("(value, 0.5, @)"))),
+            Err(CENTROIDS),
+        ),
+        (
+            select("value % 2, max(value) FROM range(3) GROUP BY 1 ORDER BY 2 DESC LIMIT @"),
+            Ok(2),
+        ),
+        (
+            select("DISTINCT value % 2 FROM range(3) ORDER BY 1 LIMIT @"),
+            Ok(2),
+        ),
+        (select("DISTINCT value % 2 FROM range(3) LIMIT @"), Ok(2)),
+        (select("DISTINCT value FROM range(3) LIMIT @"), Ok(3)),
+        (select("value FROM range(3) ORDER BY -value LIMIT @"), Ok(3)),
+    ]);
+}
+
+#[test]
+fn separators_formats_and_patterns_have_limits() {
+    let wide = |item: &str| format!("SELECT {item} FROM {WIDE}");
+    let rows = |test: &str| format!("SELECT * FROM range(40) WHERE CAST(value AS TEXT) {test}");
+    let format = "(TIMESTAMP '2020-01-01 00:00:00', replace(t || t, 'x', '%c'))";
+    check(vec![
+        (wide("concat_ws(t, 'a', NULL, 1)"), Ok(1)),
+        (
+            wide(&format!("concat_ws(t, {})", list("'a'", 100))),
+            Err(GROWTH),
+        ),
+        (wide("to_char(now(), '%Y'), to_char(now(), NULL)"), Ok(1)),
+        (wide(&format!("to_char{format}")), Err(GROWTH)),
+        (wide(&format!("date_format{format}")), Err(GROWTH)),
+        (
+            wide("t LIKE NULL, t ILIKE 'X%', 'a' NOT LIKE left(t, 9)"),
+            Ok(1),
+        ),
+        (wide("'a' LIKE t"), Err(PATTERN)),
+        (wide("'a' SIMILAR TO t"), Err(PATTERN)),
+        (wide("'a' !~* t"), Err(PATTERN)),
+        (rows(&format!("~ '{}'", ".".repeat(20_000))), Err(PATTERN)),
+        (rows("~ '^1'"), Ok(11)),
+        (rows("LIKE CAST(value AS TEXT) || '%'"), Ok(40)),
+        (rows("~ CAST(value % 10 AS TEXT)"), Ok(40)),
+        (rows("~ CAST(value AS TEXT)"), Err(REGEXES)),
+    ]);
+}
+
+#[test]
+fn the_states_of_new_groups_and_partitions_count_before_they_exist() {
+    let sketches = |count| {
+        let (calls, sets) = (
+            list("approx_distinct(value | #)", count),
+            list("value | #", 7),
+        );
+        format!("SELECT {calls} FROM range(1) GROUP BY CUBE ({sets})")
+    };
+    let windows = |count| {
+        let call = "approx_distinct(value | #) OVER (PARTITION BY value ORDER BY value ROWS UNBOUNDED PRECEDING)";
+        format!("SELECT {} FROM range(400)", list(call, count))
+    };
+    check(vec![
+        (sketches(1), Ok(128)),
+        (sketches(150), Err(ROW)),
+        (windows(1), Ok(400)),
+        (windows(90), Err(POOL)),
     ]);
 }
 

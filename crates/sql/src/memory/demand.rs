@@ -38,6 +38,8 @@ enum Role {
     Group {
         sets: usize,
         separators: usize,
+        /// Bytes of the empty states of a new group. `approx_distinct` begins with 16 KiB.
+        states: usize,
     },
     /// Copies each row for each element of the lists in these columns.
     Unnest(Vec<usize>),
@@ -103,9 +105,12 @@ impl Demand {
         let arguments = || calls.iter().flat_map(|call| call.expressions());
         let literals = arguments()
             .filter_map(|argument| Some(heap_bytes(argument.downcast_ref::<Literal>()?.value())));
+        let states = calls.iter().filter(|_| !groups.is_empty());
+        let states = states.filter_map(|call| Some(call.create_accumulator().ok()?.size()));
         let role = Role::Group {
             sets: groups.groups().len().max(1),
             separators: literals.sum(),
+            states: states.sum(),
         };
         let orders = calls.iter().flat_map(|call| call.order_bys());
         let exprs = arguments()
@@ -146,7 +151,9 @@ impl Demand {
             // They store their input, and DataFusion would count the whole batch for each slice of it.
             Role::Sort | Role::Build(_) => computed,
             Role::Pass | Role::Probe { .. } | Role::Window(_) => with_input(),
-            Role::Group { sets, .. } => with_input().saturating_mul(*sets),
+            Role::Group { sets, states, .. } => with_input()
+                .saturating_add(states * batch.num_rows())
+                .saturating_mul(*sets),
             Role::Unnest(lists) => with_input().saturating_add(unnested(batch, lists)),
         })
     }

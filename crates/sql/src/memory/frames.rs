@@ -8,7 +8,7 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::common::ScalarValue;
 use datafusion::common::utils::get_row_at_idx;
-use datafusion::physical_expr::window::WindowExpr;
+use datafusion::physical_expr::window::{PlainAggregateWindowExpr, WindowExpr};
 
 use super::cost::Cost;
 use super::extent::Extent;
@@ -22,6 +22,8 @@ pub(super) struct Frames {
     wide: Vec<(Arc<dyn WindowExpr>, bool)>,
     /// The operator forgets a partition when the next begins.
     streams: bool,
+    /// Bytes of the empty states of a partition. An operator that streams has them for all partitions of a batch.
+    states: usize,
 }
 
 #[derive(Default)]
@@ -42,7 +44,20 @@ impl Frames {
             let is_fixed = result.is_primitive() || result == DataType::Boolean;
             (!is_fixed).then(|| (function.clone(), collects))
         });
+        let states = functions.iter().filter(|_| streams).filter_map(|function| {
+            let aggregate = function
+                .as_any()
+                .downcast_ref::<PlainAggregateWindowExpr>()?;
+            Some(
+                aggregate
+                    .get_aggregate_expr()
+                    .create_accumulator()
+                    .ok()?
+                    .size(),
+            )
+        });
         Self {
+            states: states.sum(),
             functions: functions.to_vec(),
             wide: wide.collect(),
             streams,
@@ -88,7 +103,7 @@ impl Frames {
         for range in ranges {
             if range.start > 0 || !continues {
                 seen.ended = seen.ended.saturating_add(self.current(seen));
-                seen.stored = 0;
+                seen.stored = self.states;
                 seen.arguments.clear();
             }
             seen.stored += work * range.len() / rows;

@@ -15,6 +15,9 @@ use datafusion::prelude::SessionContext;
 
 use crate::limits::{FOLDED_GROWTH_BYTES_MAX, TEXT_GROWTH_BYTES_MAX};
 
+/// The longest text for a field of a time's format: `%+`.
+const FIELD_BYTES: usize = 40;
+
 thread_local! {
     /// Bytes that calls may still add. An operator evaluates a batch on the thread that gave it the batch, without a pause.
     static ALLOWANCE: Cell<usize> = const { Cell::new(TEXT_GROWTH_BYTES_MAX) };
@@ -38,14 +41,18 @@ enum Growth {
     Repeat,
     Pad,
     Replace,
+    Separate,
+    Format,
 }
 
-pub(crate) fn install(context: &SessionContext) {
+pub(super) fn install(context: &SessionContext) {
     for (name, growth) in [
         ("repeat", Growth::Repeat),
         ("lpad", Growth::Pad),
         ("rpad", Growth::Pad),
         ("replace", Growth::Replace),
+        ("concat_ws", Growth::Separate),
+        ("to_char", Growth::Format),
     ] {
         if let Ok(usual) = context.udf(name) {
             context.register_udf(ScalarUDF::new_from_impl(Limited { usual, growth }));
@@ -54,8 +61,18 @@ pub(crate) fn install(context: &SessionContext) {
 }
 
 impl Growth {
+    /// The arguments that decide the size. They count from 0 in [`Self::of`].
+    fn deciding(self, all: &[ColumnarValue]) -> &[ColumnarValue] {
+        match self {
+            Self::Repeat | Self::Pad | Self::Replace => Some(all),
+            Self::Separate => all.get(..1),
+            Self::Format => all.get(1..),
+        }
+        .unwrap_or_default()
+    }
+
     /// About how many bytes a call adds to the text of one row.
-    fn of(self, arguments: &[Argument], row: usize) -> usize {
+    fn of(self, arguments: &[Argument], arity: usize, row: usize) -> usize {
         let text = |at: usize| arguments.get(at).map_or("", |it| it.text(row));
         let count = || arguments.get(1).map_or(0, |it| it.count(row));
         match self {
@@ -69,6 +86,8 @@ impl Growth {
                 0 => 0,
                 more => text(0).matches(text(1)).count().saturating_mul(more),
             },
+            Self::Separate => text(0).len().saturating_mul(arity.saturating_sub(3)),
+            Self::Format => text(0).matches('%').count() * FIELD_BYTES,
         }
     }
 }
@@ -119,6 +138,10 @@ impl ScalarUDFImpl for Limited {
         self.usual.name()
     }
 
+    fn aliases(&self) -> &[String] {
+        self.usual.aliases()
+    }
+
     fn signature(&self) -> &Signature {
         self.usual.signature()
     }
@@ -128,8 +151,9 @@ impl ScalarUDFImpl for Limited {
     }
 
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let arguments: Vec<_> = call.args.iter().map(Argument::new).collect::<Result<_>>()?;
-        let rows = (0..call.number_rows.max(1)).map(|row| self.growth.of(&arguments, row));
+        let (deciding, arity) = (self.growth.deciding(&call.args).iter(), call.args.len());
+        let arguments: Vec<_> = deciding.map(Argument::new).collect::<Result<_>>()?;
+        let rows = (0..call.number_rows.max(1)).map(|row| self.growth.of(&arguments, arity, row));
         let Some(left) = ALLOWANCE
             .get()
             .checked_sub(rows.fold(0, usize::saturating_add))

@@ -3,6 +3,7 @@
 //! The optimizer copies expressions. It replaces a column in a filter by its definition, and turns `x BETWEEN 1 AND 2` into two comparisons. Nested,
 //! each of these doubles the plan.
 
+use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue, plan_err};
 use datafusion::execution::SessionState;
@@ -10,11 +11,36 @@ use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 
 use super::cost::heap_bytes;
 use super::growth;
-use crate::limits::{PART_BYTES, PLAN_PARTS_MAX};
+use crate::limits::{CENTROIDS_MAX, PART_BYTES, PLAN_PARTS_MAX};
 
 pub(crate) fn optimize(state: &SessionState, plan: &LogicalPlan) -> Result<LogicalPlan> {
     Scales::default().plan(plan)?;
-    growth::folding(|| state.optimize(plan))
+    let plan = growth::folding(|| state.optimize(plan))?;
+    plan.apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(check_centroids)))?;
+    Ok(plan)
+}
+
+fn check_centroids(expr: &Expr) -> Result<TreeNodeRecursion> {
+    let (name, arguments) = match expr {
+        Expr::AggregateFunction(call) => (call.func.name(), &call.params.args),
+        Expr::WindowFunction(call) => (call.fun.name(), &call.params.args),
+        _ => return Ok(TreeNodeRecursion::Continue),
+    };
+    let centroids = match name {
+        "approx_percentile_cont" => arguments.get(2),
+        "approx_percentile_cont_with_weight" => arguments.get(3),
+        _ => None,
+    };
+    let fits = |centroids: &Expr| {
+        let count = centroids
+            .as_literal()
+            .map(|it| it.cast_to(&DataType::UInt64));
+        matches!(count, Some(Ok(ScalarValue::UInt64(Some(..=CENTROIDS_MAX)))))
+    };
+    match centroids.is_none_or(fits) {
+        true => Ok(TreeNodeRecursion::Continue),
+        false => plan_err!("the centroids of {name} must be a constant of at most {CENTROIDS_MAX}"),
+    }
 }
 
 /// The parts of an expression after all rewrites.

@@ -83,6 +83,8 @@ pub struct Session {
     pub waits: bool,
     /// Whether `CREATE` waits until a worker has started the job.
     pub awaits_start: bool,
+    /// Each query keeps a copy, which can outlive the session.
+    pub lease: query::Lease,
 }
 
 impl Session {
@@ -98,6 +100,7 @@ impl Session {
             may_work: true,
             waits: false,
             awaits_start: true,
+            lease: std::sync::Arc::new(()),
         }
     }
 
@@ -216,7 +219,8 @@ impl Session {
         topics.retain(|_, rows| allows_topic(&self.rights, Operation::Read, &rows.topic));
         let warnings = self.stale(&catalog, &jobs).await?;
         let lakes = lakes::open(&catalog, &query, &self.rights).await?;
-        let rows = query::start(query, &topics, lakes, (&self.options, &self.rights)).await;
+        let user = (&self.options, &self.rights);
+        let rows = query::start(query, &topics, lakes, user, self.lease.clone()).await;
         let names: Vec<&str> = topics.keys().map(String::as_str).collect();
         let rows = rows.map_err(|error| explain(&error, &names))?;
         Ok(Rows { warnings, ..rows })

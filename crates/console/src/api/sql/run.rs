@@ -1,6 +1,6 @@
 //! Runs the statements of one request. They get a thread, because planning blocks and needs a large stack.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use futures::{Stream, StreamExt, stream};
 use mainstem_sql::arrow::array::RecordBatch;
@@ -60,11 +60,12 @@ pub(super) fn start<Part: Send + 'static>(
     request: SqlRequest,
     format: Format<Part>,
 ) -> Result<impl Stream<Item = Part> + use<Part>, ApiError> {
-    let slot = THREADS.take(console.rights())?;
+    let slot = Arc::new(THREADS.take(console.rights())?);
     let mut session = console.sql_session();
     let (parts, mut receiver) = mpsc::channel(PARTS_AHEAD);
     let run = move || {
         session.waits = request.wait;
+        session.lease = slot.clone();
         let run = Run {
             session,
             format,

@@ -1,0 +1,106 @@
+//! Limits the patterns of `LIKE`, `SIMILAR TO` and `~`. A compiled pattern takes hundreds of times the memory of its text.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use datafusion::arrow::array::AsArray;
+use datafusion::arrow::compute::cast;
+use datafusion::arrow::datatypes::{DataType, FieldRef};
+use datafusion::common::config::ConfigOptions;
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::utils::take_function_args;
+use datafusion::common::{Result, exec_err};
+use datafusion::logical_expr::Operator::{RegexIMatch, RegexMatch, RegexNotIMatch, RegexNotMatch};
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::{
+    BinaryExpr, ColumnarValue, Expr, LogicalPlan, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF,
+    ScalarUDFImpl, Signature, Volatility,
+};
+use datafusion::optimizer::AnalyzerRule;
+
+use crate::limits::{PATTERN_BYTES_MAX, REGEXES_MAX};
+
+/// Passes each pattern through [`Checked`]. The optimizer removes that again from a constant that passes.
+#[derive(Debug)]
+pub(super) struct LimitPatterns;
+
+impl AnalyzerRule for LimitPatterns {
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        let limited = plan.transform_up_with_subqueries(|plan| {
+            let names = NamePreserver::new(&plan);
+            plan.map_expressions(|expr| {
+                let name = names.save(&expr);
+                let expr = expr.transform_up(|expr| Ok(limit(expr)))?;
+                Ok(expr.update_data(|expr| name.restore(expr)))
+            })
+        });
+        limited.map(|plan| plan.data)
+    }
+
+    fn name(&self) -> &str {
+        "limit_patterns"
+    }
+}
+
+fn limit(mut expr: Expr) -> Transformed<Expr> {
+    let (pattern, is_regex) = match &mut expr {
+        Expr::Like(like) => (&mut *like.pattern, false),
+        Expr::SimilarTo(like) => (&mut *like.pattern, true),
+        Expr::BinaryExpr(BinaryExpr {
+            op: RegexMatch | RegexIMatch | RegexNotMatch | RegexNotIMatch,
+            right,
+            ..
+        }) => (&mut **right, true),
+        _ => return Transformed::no(expr),
+    };
+    let checked = ScalarUDF::new_from_impl(Checked {
+        is_regex,
+        signature: Signature::any(1, Volatility::Immutable),
+    });
+    *pattern = checked.call(vec![std::mem::take(pattern)]);
+    Transformed::yes(expr)
+}
+
+/// Returns its argument, or fails.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Checked {
+    /// Arrow keeps all regular expressions of a batch compiled, but only one pattern of `LIKE`.
+    is_regex: bool,
+    signature: Signature,
+}
+
+impl ScalarUDFImpl for Checked {
+    fn name(&self) -> &str {
+        "pattern"
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
+        let [pattern] = take_function_args(self.name(), types)?;
+        Ok(pattern.clone())
+    }
+
+    fn return_field_from_args(&self, call: ReturnFieldArgs<'_>) -> Result<FieldRef> {
+        let [pattern] = take_function_args(self.name(), call.arg_fields)?;
+        Ok(Arc::clone(pattern))
+    }
+
+    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let [patterns] = take_function_args(self.name(), call.args)?;
+        let texts = cast(&patterns.to_array(1)?, &DataType::Utf8)?;
+        let texts = || texts.as_string::<i32>().iter().flatten();
+        if texts().any(|text| text.len() > PATTERN_BYTES_MAX) {
+            let limit = PATTERN_BYTES_MAX >> 10;
+            return exec_err!("a pattern has more than {limit} KiB; make it shorter");
+        }
+        if self.is_regex && texts().collect::<HashSet<_>>().len() > REGEXES_MAX {
+            return exec_err!(
+                "one batch of rows has more than {REGEXES_MAX} different regular expressions; use a constant, or LIKE"
+            );
+        }
+        Ok(patterns)
+    }
+}
