@@ -24,7 +24,7 @@ pub(crate) enum Need {
     Group(Operation),
     /// WRITE on this topic.
     Write(&'static str),
-    /// WRITE on this transactional id.
+    /// WRITE on this transactional id, and DESCRIBE on the cluster. Applications often have the first on `*`.
     Transaction(&'static str),
 }
 
@@ -54,7 +54,8 @@ pub(super) async fn check(
         Need::Group(operation) => rights.require(operation, Resource::group(named("group")?))?,
         Need::Write(topic) => require_topic(rights, Operation::Write, topic)?,
         Need::Transaction(id) => {
-            rights.require(Operation::Write, Resource::transactional_id(id))?
+            rights.require(Operation::Write, Resource::transactional_id(id))?;
+            rights.require(Operation::Describe, Resource::CLUSTER)?;
         }
     }
     Ok(next.run(Request::from_parts(parts, body)).await)

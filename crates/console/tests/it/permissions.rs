@@ -269,10 +269,20 @@ async fn an_operator_changes_alert_rules_only_through_the_check_of_the_console()
     let vic = site
         .user("vic", &Role::Viewer.acls(&Principal::user("vic")))
         .await;
+    let ids = Pattern::literal(mainstem_access::ResourceType::TransactionalId, "*");
+    let transactions = Acl::allow(
+        &Principal::user("app"),
+        mainstem_access::Operation::Write,
+        ids,
+    );
+    let app = site
+        .user("app", &[transactions, on_topic("app", Read, "orders")])
+        .await;
     let rule = |topic| json!({"name": "leak", "topic": topic, "summary": "{salary}"});
     let record = json!({"key": {"text": "rule/leak"}, "value": {"text": rule(SECRET).to_string()}});
     for (user, path, body, expected) in [
         (&vic, "/api/alerts/rules", rule("orders"), 403),
+        (&app, "/api/alerts/rules", rule("orders"), 403),
         (&olga, "/api/alerts/rules", rule("orders"), 200),
         (&olga, "/api/alerts/rules", rule(SECRET), 403),
         (&olga, "/api/topics/__mainstem_alerts/messages", record, 403),
