@@ -1,4 +1,4 @@
-//! Development tasks: code generation, tidy, interop tests, test suites of other projects, benchmarks and the flights example.
+//! Development tasks: code generation, tidy, interop tests, test suites of other projects, benchmarks, the flights example and packages.
 //!
 //! Doesn't depend on the product's crates, because it tests them from outside.
 
@@ -16,6 +16,7 @@ mod demo;
 mod flights;
 mod interop;
 mod judges;
+mod package;
 mod tidy;
 
 use std::path::PathBuf;
@@ -46,6 +47,8 @@ enum Task {
     Demo(demo::Options),
     /// Run the flights example (docs/flights.md).
     Flights(flights::Options),
+    /// Make the archive, the Debian package and the container image (docs/install.md).
+    Package(package::Options),
 }
 
 fn main() -> Result<()> {
@@ -59,6 +62,7 @@ fn main() -> Result<()> {
         Task::Bench(options) => bench::run(&options),
         Task::Demo(options) => demo::run(&options),
         Task::Flights(options) => flights::run(&options),
+        Task::Package(options) => package::run(&options),
     }
 }
 
