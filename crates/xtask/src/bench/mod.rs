@@ -1,7 +1,7 @@
 //! `cargo xtask bench`: compares Mainstem with Apache Kafka, and prints a table of medians, spreads and ratios. `beside` covers plain
 //! producing and consuming, `transactions` covers exactly-once producing, and `load` covers the offsets of groups after a start. `sql`
 //! compares views with Flink, and `connect` compares connectors with Apache Kafka Connect. `console` measures what the
-//! console costs producers, and `security` what TLS, logins and ACLs cost.
+//! console costs producers, `security` what TLS, logins and ACLs cost, and `idle` what an unused node costs.
 //!
 //! All contenders run at the same time and take turns with each load. Compare CPU seconds: on shared cores they vary by less than a
 //! tenth, but wall-clock times vary more. `docs/performance.md` says how to read the table.
@@ -9,6 +9,7 @@
 mod apache;
 mod connect;
 mod console;
+mod idle;
 mod lean;
 mod load;
 mod loads;
@@ -54,6 +55,8 @@ enum Bench {
     Connect(connect::Options),
     /// Compare the latency of producers with and without the console in use.
     Console(console::Options),
+    /// Measure the start, the memory and the wake-ups of a node that nobody uses.
+    Idle(idle::Options),
 }
 
 /// Options of a comparison.
@@ -155,6 +158,7 @@ pub fn run(options: &Options) -> Result<()> {
         Bench::Security(beside) => run = security::run(beside)?,
         Bench::Connect(options) => return connect::run(options),
         Bench::Console(options) => return console::run(options),
+        Bench::Idle(options) => return idle::run(options),
         Bench::Sql(options) => return sql::run(options),
     }
     run.print_table();

@@ -1,8 +1,9 @@
-//! CPU time and memory of processes and kernel threads, from `/proc`.
+//! CPU time, wake-ups, memory and sockets of processes and kernel threads, from `/proc`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 /// Ticks per second of `/proc/PID/stat`; Linux has reported 100 to user space on every architecture for decades.
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -59,6 +60,66 @@ pub fn kernel_threads() -> Result<BTreeMap<u32, f64>> {
     Ok(threads)
 }
 
+/// The work of each thread of a process so far. A thread that has ended is missing.
+pub struct Activity(BTreeMap<PathBuf, Work>);
+
+#[derive(Clone, Copy, Default)]
+pub struct Work {
+    pub cpu_ns: u64,
+    /// Voluntary context switches.
+    pub wake_ups: u64,
+}
+
+impl Work {
+    fn of(thread: &Path) -> Option<Self> {
+        let read = |file| std::fs::read_to_string(thread.join(file)).ok();
+        let (times, status) = (read("schedstat")?, read("status")?);
+        let switches = status
+            .lines()
+            .find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
+        Some(Self {
+            cpu_ns: times.split(' ').next()?.parse().ok()?,
+            wake_ups: switches?.trim().parse().ok()?,
+        })
+    }
+}
+
+impl Activity {
+    pub fn of(process: u32) -> Result<Self> {
+        let threads = std::fs::read_dir(format!("/proc/{process}/task"))?.flatten();
+        let threads = threads.filter_map(|thread| Some((thread.path(), Work::of(&thread.path())?)));
+        let activity = Self(threads.collect());
+        ensure!(
+            activity.threads() > 0,
+            "/proc has no schedstat for the threads of process {process}"
+        );
+        Ok(activity)
+    }
+
+    pub fn threads(&self) -> usize {
+        self.0.len()
+    }
+
+    /// The work of all threads since an earlier look.
+    pub fn since(&self, earlier: &Self) -> Work {
+        let mut sum = Work::default();
+        for (thread, now) in &self.0 {
+            let before = earlier.0.get(thread).copied().unwrap_or_default();
+            sum.cpu_ns += now.cpu_ns.saturating_sub(before.cpu_ns);
+            sum.wake_ups += now.wake_ups.saturating_sub(before.wake_ups);
+        }
+        sum
+    }
+}
+
+/// The open sockets of a process. Several descriptors of one socket count once.
+pub fn sockets(process: u32) -> Result<usize> {
+    let files = std::fs::read_dir(format!("/proc/{process}/fd"))?.flatten();
+    let targets = files.filter_map(|file| std::fs::read_link(file.path()).ok());
+    let sockets = targets.filter(|target| target.to_string_lossy().starts_with("socket:"));
+    Ok(sockets.collect::<BTreeSet<_>>().len())
+}
+
 /// Reads a line with a number of KiB from a file in `/proc`. Returns it in MiB.
 fn mib(file: &str, name: &str) -> Result<f64> {
     let text = std::fs::read_to_string(file)?;
@@ -71,6 +132,16 @@ fn mib(file: &str, name: &str) -> Result<f64> {
 /// Resident memory of a process in MiB.
 pub fn resident_mib(process: u32) -> Result<f64> {
     mib(&format!("/proc/{process}/status"), "VmRSS:")
+}
+
+/// The part of the resident memory that only this process can use: heap and stacks.
+pub fn anonymous_mib(process: u32) -> Result<f64> {
+    mib(&format!("/proc/{process}/status"), "RssAnon:")
+}
+
+/// The part that is mapped from files, mostly code. Processes share it, and the kernel can take it back.
+pub fn mapped_mib(process: u32) -> Result<f64> {
+    mib(&format!("/proc/{process}/status"), "RssFile:")
 }
 
 /// The most memory that a process ever had, in MiB.

@@ -149,6 +149,26 @@ impl Report {
         })
     }
 
+    /// A table with only the median of each contender.
+    pub fn medians(&self, contenders: &[&'static str]) -> String {
+        let (names, columns) = (contenders.join(" | "), "--:|".repeat(contenders.len()));
+        let mut table = format!("| what | {names} |\n|---|{columns}\n");
+        for row in &self.rows {
+            let cell = |contender: &&str| {
+                row.spread(contender)
+                    .map_or("–".to_owned(), |(_, median, _)| plain(median))
+            };
+            let cells: Vec<String> = contenders.iter().map(cell).collect();
+            table.push_str(&format!(
+                "| {}, {} | {} |\n",
+                row.what,
+                row.unit,
+                cells.join(" | ")
+            ));
+        }
+        table
+    }
+
     /// The table: median [lowest–highest] of each contender, and how many times better each is than the last one.
     pub fn table(&self, contenders: &[&'static str]) -> String {
         let Some((reference, ours)) = contenders.split_last() else {
@@ -209,6 +229,8 @@ mod tests {
                         | in, MB/s | 8.00 [4.00–16.0] | 2.00 [1.00–4.00] | 4.00 |\n\
                         | idle, MiB | – | 7.00 [7.00–7.00] | – |\n";
         assert_eq!(report.table(&["ours", "theirs"]), expected);
+        let expected = "| what | ours |\n|---|--:|\n| in, CPU-s | 2.00 |\n| in, MB/s | 8.00 |\n| idle, MiB | – |\n";
+        assert_eq!(report.medians(&["ours"]), expected);
     }
 
     #[test]
