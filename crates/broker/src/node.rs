@@ -12,7 +12,7 @@ use arc_swap::ArcSwap;
 use mainstem_metadata::control::{BrokerConfigError, TopicDefaults, allocate_producer_ids};
 use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::{ErrorCode, Str};
-use tokio::sync::SetOnce;
+use tokio::sync::{SetOnce, watch};
 
 use crate::audit::Audit;
 use crate::authorization::Authorizer;
@@ -47,6 +47,8 @@ pub(crate) struct Node {
     pub(crate) passwords: Arc<Passwords>,
     pub(crate) log_dirs: Arc<LogDirs>,
     pub(crate) metadata: Arc<ArcSwap<MetadataImage>>,
+    /// Gets a value after each new image.
+    pub(crate) published: watch::Sender<()>,
     pub(crate) partitions: Arc<Partitions>,
     pub(crate) sync: Arc<SyncQueue>,
     /// `None` if ACLs are off.

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use mainstem_access::{Rights, Surface};
 use mainstem_client::{Cluster, ClusterOptions, OffsetSpec};
+use mainstem_jobs::TopicWatch;
 use mainstem_jobs::workers::Worker as Member;
 use mainstem_plugin::{Connector, Files};
 use mainstem_stdx::Secret;
@@ -39,8 +40,8 @@ pub struct ConnectOptions {
     pub is_on_node: bool,
     /// The schema registry for converters that name none. They call it with the rights of the connector's owner.
     pub registry: Option<Endpoint>,
-    /// False if a topic certainly doesn't exist. A node can tell without a request.
-    pub may_exist: Box<dyn Fn(&str) -> bool + Send + Sync>,
+    /// On a node, the worker sleeps until the topic of configurations exists.
+    pub topics: TopicWatch,
     /// Applies levels for the log, such as `info,mainstem_connect=debug`.
     pub set_log_filter: fn(&str),
 }
@@ -133,7 +134,7 @@ impl Service {
 
     /// `None` before the first connector.
     pub(crate) async fn topics(&self) -> Result<Option<Arc<Topics>>, RequestError> {
-        if !(self.options.may_exist)(&self.names.configs) {
+        if !self.options.topics.may_exist(&self.names.configs) {
             *self.topics.lock().await = None;
             return Ok(None);
         }

@@ -90,6 +90,9 @@ impl Worker {
     /// Works as long as the topics exist and are ours.
     async fn work(&mut self) -> Result<(), Lost> {
         let Some(topics) = self.service.topics().await? else {
+            self.leave().await;
+            let Service { options, names, .. } = &*self.service;
+            options.topics.until_it_may_exist(&names.configs).await;
             return Ok(());
         };
         if self.topics.as_ptr() != Arc::as_ptr(&topics) {

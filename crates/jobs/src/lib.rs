@@ -26,6 +26,7 @@ mod sink;
 mod state;
 mod status;
 mod task;
+mod topic_watch;
 mod upstream;
 pub mod workers;
 
@@ -41,4 +42,5 @@ pub use running::RunningJob;
 pub use sink::{Refused, Sink, report_if_slow, run_sink};
 pub use state::State;
 pub use status::Status;
+pub use topic_watch::TopicWatch;
 pub use upstream::Relay;

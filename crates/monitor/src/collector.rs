@@ -33,6 +33,7 @@ pub struct Collector {
     /// With the id of the topic of definitions that it follows.
     jobs: Option<(String, JobCollector)>,
     connectors: Option<Result<ConnectorCollector, ConnectError>>,
+    connect_configs: Option<String>,
     scraper: Option<Scraper>,
     free_bytes: HashMap<i32, Slope<DISK_WINDOW_MS>>,
 }
@@ -73,6 +74,7 @@ impl Collector {
             groups: GroupCollector::default(),
             jobs: None,
             connectors: options.connect_url.as_deref().map(connectors),
+            connect_configs: options.connect_configs.clone(),
             scraper: options.metrics_url.clone().map(scraper),
             free_bytes: HashMap::new(),
             cluster,
@@ -108,7 +110,10 @@ impl Collector {
                 .await
                 .unwrap_or_default();
         }
-        if let Some(connectors) = &mut self.connectors {
+        let configs = self.connect_configs.as_ref();
+        if let Some(connectors) = &mut self.connectors
+            && configs.is_none_or(|topic| snapshot.topic(topic).is_some())
+        {
             let found = async {
                 connectors
                     .as_mut()

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime};
 use mainstem_access::Rights;
 use mainstem_client::{ClientError, Cluster, ClusterOptions, GroupError, LogTable, TableError};
 use mainstem_jobs::workers::{Seat, Team, WORKERS, Worker as Member};
-use mainstem_jobs::{JobError, RunningJob, Status, background};
+use mainstem_jobs::{JobError, RunningJob, Status, TopicWatch, background};
 use mainstem_stdx::Backoff;
 use tokio::sync::Notify;
 
@@ -55,8 +55,8 @@ pub struct WorkerOptions {
     pub name: String,
     /// The newest reports of this worker's jobs.
     pub reports: Reports,
-    /// False as long as there can't be a definition. Asking must be cheap, because an idle worker does nothing else.
-    pub may_have_work: Box<dyn Fn() -> bool + Send>,
+    /// On a node, the worker sleeps until the topic of definitions exists.
+    pub topics: TopicWatch,
 }
 
 impl WorkerOptions {
@@ -79,7 +79,7 @@ impl WorkerOptions {
             id: format!("process-{process}-{}", since.as_nanos()),
             name: format!("process {process}"),
             reports: Reports::default(),
-            may_have_work: Box::new(|| true),
+            topics: TopicWatch::default(),
         }
     }
 }
@@ -149,9 +149,7 @@ enum Lost {
 async fn follow(options: &WorkerOptions, jobs: &mut Jobs, seat: &mut Option<Seat>) {
     let mut backoff = Backoff::new(RETRY.0, RETRY.1);
     loop {
-        while !(options.may_have_work)() {
-            tokio::time::sleep(GLANCE).await;
-        }
+        options.topics.until_it_may_exist(DEFINITIONS).await;
         let began = Instant::now();
         if let Err(error) = work(options, jobs, seat).await {
             tracing::warn!(%error, "the worker lost touch with the cluster; its jobs go on when they can");
@@ -215,7 +213,7 @@ async fn work(
         tokio::select! {
             next = seat.next() => team = Some(next?),
             changed = definitions.changed(position) => position = changed?,
-            () = tokio::time::sleep(GLANCE) => {}
+            () = tokio::time::sleep(GLANCE), if !jobs.is_empty() => {}
         }
     }
 }
@@ -267,6 +265,10 @@ impl Running {
 }
 
 impl Jobs {
+    fn is_empty(&self) -> bool {
+        self.running.is_empty() && self.stopping.is_empty()
+    }
+
     /// Ends the jobs whose owners have lost a right, or have got it back. [`Self::adapt`] then starts them, or reports why not.
     fn check_owners(&mut self, catalog: &Catalog) {
         let changed = self.running.extract_if(.., |name, running| {

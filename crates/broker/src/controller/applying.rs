@@ -29,6 +29,7 @@ pub(crate) struct Applier {
     pub(crate) properties: Properties,
     /// The published image. Only [`Self::apply`] replaces it.
     pub(crate) metadata: Arc<ArcSwap<MetadataImage>>,
+    pub(crate) published: tokio::sync::watch::Sender<()>,
     pub(crate) partitions: Arc<Partitions>,
     pub(crate) log_dirs: Arc<LogDirs>,
     pub(crate) sync: Arc<SyncQueue>,
@@ -70,6 +71,7 @@ impl Applier {
             self.quotas.configure(image);
         }
         self.metadata.store(Arc::new(image.clone()));
+        self.published.send_replace(());
         if changed
             .configs
             .iter()

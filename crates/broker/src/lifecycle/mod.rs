@@ -186,6 +186,7 @@ fn start_on(
         fetch_sessions: fetch_sessions(&config),
         connections,
         metadata,
+        published: watch::Sender::new(()),
         partitions,
         sync: Arc::new(SyncQueue::new(wakes.clone())),
         controller,
@@ -295,6 +296,11 @@ impl RunningNode {
     pub fn topic_check(&self) -> impl Fn(&str) -> bool + Send + Sync + use<> {
         let metadata = self.node.metadata.clone();
         move |topic| metadata.load().topic(topic).is_some()
+    }
+
+    /// Gets a value after each change of the metadata, such as a new topic.
+    pub fn metadata_changes(&self) -> watch::Receiver<()> {
+        self.node.published.subscribe()
     }
 
     /// Provides the checker for contracts. Until then, batches for topics with a contract wait.

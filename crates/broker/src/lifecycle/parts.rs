@@ -19,6 +19,7 @@ pub(super) fn applier(node: &Node) -> Applier {
         node_id: node.node_id,
         properties: node.config.properties.clone(),
         metadata: node.metadata.clone(),
+        published: node.published.clone(),
         partitions: node.partitions.clone(),
         log_dirs: node.log_dirs.clone(),
         sync: node.sync.clone(),

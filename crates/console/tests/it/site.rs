@@ -9,7 +9,7 @@ use mainstem_connect::{Connect, ConnectOptions};
 use mainstem_console::{Console, ConsoleOptions};
 use mainstem_monitor::{Monitor, MonitorOptions};
 use mainstem_registry::Registry;
-use mainstem_sql::{DEFINITIONS, Files, Owners, Worker, WorkerOptions};
+use mainstem_sql::{Files, Owners, TopicWatch, Worker, WorkerOptions};
 use mainstem_web::Endpoint;
 use reqwest::{Method, RequestBuilder, Response};
 use serde_json::{Value, json};
@@ -91,9 +91,8 @@ impl Site {
         let watching = monitor.clone();
         tokio::spawn(async move { watching.run(std::future::pending::<()>()).await });
         tokio::spawn(requests.serve(Console::new(options.clone(), monitor.clone())));
-        let exists = node.topic_check();
         let worker = WorkerOptions {
-            may_have_work: Box::new(move || exists(DEFINITIONS)),
+            topics: TopicWatch::on_node(node.topic_check(), node.metadata_changes()),
             owners: Owners::OfNode(node.authority()),
             ..WorkerOptions::of_process(cluster.clone(), Files::Anywhere)
         };
@@ -243,7 +242,7 @@ async fn start_services(node: &RunningNode, cluster: ClusterOptions) -> ConsoleO
         gate: node.gate.clone(),
         is_on_node: true,
         registry: Some(endpoint.clone()),
-        may_exist: Box::new(node.topic_check()),
+        topics: TopicWatch::on_node(node.topic_check(), node.metadata_changes()),
         set_log_filter: |_| (),
     });
     tokio::spawn(async move { connect.serve(listener, std::future::pending()).await });

@@ -149,7 +149,6 @@ impl Sockets {
         // A node that serves other machines shares no directory by default. Anybody there may be able to write a configuration.
         let is_private = !gate.has_logins()
             && !matches!(&worker.files, Files::Below(shared) if shared.is_empty());
-        let exists = node.map(RunningNode::topic_check);
         let connect = Connect::new(ConnectOptions {
             cluster: worker.cluster.clone(),
             topic_prefix: self.topic_prefix,
@@ -168,7 +167,7 @@ impl Sockets {
             gate,
             is_on_node: node.is_some(),
             registry: services.registry_api.clone(),
-            may_exist: Box::new(move |topic| exists.as_ref().is_none_or(|exists| exists(topic))),
+            topics: worker.topics.clone(),
             set_log_filter: crate::logging::set_filter,
         });
         services.connect = Some(connect.clone());

@@ -24,6 +24,8 @@ mod help;
 #[cfg(feature = "products")]
 mod http_rights;
 mod http_sql;
+#[cfg(feature = "products")]
+mod idle;
 mod invalid_arguments;
 mod jobs;
 mod kill;

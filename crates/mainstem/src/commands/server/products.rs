@@ -10,7 +10,7 @@ use mainstem_console::{ConsoleOptions, Requests};
 use mainstem_monitor::alerts::AlertOptions;
 use mainstem_monitor::{Monitor, MonitorOptions};
 use mainstem_sql::{
-    DEFINITIONS, Files, JobState, Owners, Report, Reports, TimeReport, Worker, WorkerOptions,
+    Files, JobState, Owners, Report, Reports, TimeReport, TopicWatch, Worker, WorkerOptions,
 };
 
 use super::banner::Apis;
@@ -96,7 +96,6 @@ impl Products {
             },
         };
         let node_id = node.report.node_id;
-        let exists = node.topic_check();
         let worker = WorkerOptions {
             cluster,
             files: self.files,
@@ -107,7 +106,7 @@ impl Products {
             id: format!("node-{node_id}"),
             name: format!("node {node_id}"),
             reports: self.reports.clone(),
-            may_have_work: Box::new(move || exists(DEFINITIONS)),
+            topics: TopicWatch::on_node(node.topic_check(), node.metadata_changes()),
         };
         // Only now, because the user may have given one of their ports to the node.
         let warnings = self.sockets.bind_defaults();
@@ -135,6 +134,7 @@ impl Products {
                 .connect_api
                 .as_ref()
                 .map(|api| api.url_for_node().reveal().to_owned()),
+            connect_configs: Some(services.connect_configs.clone()),
             metrics_url: http.map(|api| format!("{}/metrics", api.url_for_node().reveal())),
             alerts: self.alerts,
             ..MonitorOptions::default()

@@ -1,0 +1,55 @@
+//! What isn't used costs nothing.
+
+use std::collections::BTreeMap;
+
+use crate::node::Node;
+
+/// The threads of the products that the test doesn't use.
+const UNUSED: [&str; 3] = ["connect", "jobs", "registry"];
+/// The threads may still be starting during the first attempts. A thread that polls fails all of them.
+const ATTEMPTS: usize = 10;
+/// Seconds in an attempt.
+const TICKS: usize = 3;
+
+/// How often each of these threads has gone to sleep.
+fn wake_ups(node: &Node) -> BTreeMap<String, u64> {
+    let threads = std::fs::read_dir(format!("/proc/{}/task", node.status("Pid:"))).unwrap();
+    let count = |status: String| {
+        let value = |name| status.lines().find_map(|line| line.strip_prefix(name));
+        let name = value("Name:")?.trim();
+        let count = value("voluntary_ctxt_switches:")?.trim().parse().ok()?;
+        UNUSED.contains(&name).then(|| (name.to_owned(), count))
+    };
+    threads
+        .flatten()
+        .filter_map(|thread| std::fs::read_to_string(thread.path().join("status")).ok())
+        .filter_map(count)
+        .collect()
+}
+
+#[tokio::test]
+async fn unused_products_never_wake_up_while_the_monitor_works() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let console = node.url("console").unwrap();
+    let http = reqwest::Client::builder().no_proxy().build().unwrap();
+    let get = async |path| {
+        let response = http.get(format!("{console}{path}")).send().await;
+        response.unwrap().error_for_status().unwrap()
+    };
+    // The node's own clock: an event every second.
+    let mut live = get("/api/live").await;
+    let mut seen = Vec::new();
+    for _ in 0..ATTEMPTS {
+        let before = wake_ups(&node);
+        for _ in 0..TICKS {
+            get("/api/topics").await;
+            live.chunk().await.unwrap().unwrap();
+        }
+        if before.len() == UNUSED.len() && wake_ups(&node) == before {
+            return;
+        }
+        seen.push(before);
+    }
+    panic!("a thread polls: {seen:?}");
+}
