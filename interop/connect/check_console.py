@@ -80,6 +80,10 @@ def group():
     doctor = subprocess.run([MAINSTEM, "doctor", "--json", "--bootstrap", cluster.bootstrap], capture_output=True, text=True)
     findings = {finding["check"]: finding["subject"] for finding in map(json.loads, doctor.stdout.splitlines())}
     check("doctor runs every check, and names the group", (doctor.returncode, findings.get("unchecked"), findings.get("group-behind")), (1, None, "billing"))
+    status = subprocess.run([MAINSTEM, "status", "--json", "--bootstrap", cluster.bootstrap], capture_output=True, text=True)
+    seen = json.loads(status.stdout)
+    lags, checks = {part["name"]: part["lag"] for part in seen["parts"]}, [finding["check"] for finding in seen["findings"]]
+    check("status shows the group and its problem", (status.returncode, lags["billing"], "group-behind" in checks), (1, 31, True))
     console.call("/alerts/rules", {"name": "group-behind", "for": "0s"})
     check("the alert fires", wait("the alert", lambda: alerts("/alerts", "firing")), ["billing"])
 

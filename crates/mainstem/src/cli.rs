@@ -33,7 +33,7 @@ use crate::complete;
 use crate::profile::{CA_VARIABLE, CONFIG_VARIABLE, Profile, USER_VARIABLE};
 
 #[cfg(feature = "products")]
-pub(crate) use alert::{AlertCommand, AlertOptions, DoctorOptions};
+pub(crate) use alert::{AlertCommand, AlertOptions, DoctorOptions, StatusOptions};
 #[cfg(feature = "products")]
 pub(crate) use connector::{
     ConnectorCommand, ConnectorConfig, ConnectorOptions, Named, ServiceOptions,
@@ -159,6 +159,9 @@ impl Global {
 pub(crate) enum Command {
     /// Run a node.
     Server(ServerOptions),
+    #[cfg(feature = "products")]
+    /// Show what runs, and what is wrong now.
+    Status(StatusOptions),
     /// Create, list, describe, change and delete topics.
     #[command(subcommand)]
     Topic(TopicCommand),
@@ -217,7 +220,7 @@ pub(crate) enum Command {
   mainstem cluster --bootstrap 127.0.0.1:9092 --json")]
     Cluster,
     #[cfg(feature = "products")]
-    /// Say what is wrong with a cluster, and what to do.
+    /// Find the causes of problems: measure trends, and check addresses, settings and transactions.
     Doctor(DoctorOptions),
     #[cfg(feature = "products")]
     /// Show alerts and their rules, and check rules files.
@@ -267,13 +270,13 @@ pub(crate) struct ServerOptions {
     #[cfg(feature = "products")]
     #[command(flatten)]
     pub(crate) alerts: AlertSources,
-    /// Where sinks and connectors may use files; may be repeated. By default anywhere, but nowhere if the node serves other machines.
+    /// Where sinks and connectors may use files. Can be repeated. By default anywhere, but nowhere if the node serves other machines.
     #[cfg(feature = "products")]
     #[arg(long, value_name = "DIR")]
     pub(crate) files: Vec<PathBuf>,
-    /// Memory for the state of all views. If they need more, the largest fails [default: half of the machine's]
+    /// Memory for the state of all views, such as 4GiB. If they need more, the largest fails [default: half of the machine's]
     #[cfg(feature = "products")]
-    #[arg(long, value_name = "MIB", value_parser = sql::mebibytes)]
+    #[arg(long, value_name = "SIZE", value_parser = sql::memory)]
     pub(crate) state_memory: Option<u64>,
     /// Serve all addresses with TLS, logins and ACLs. The first start creates the certificates and the user admin.
     #[arg(long, conflicts_with = "insecure")]

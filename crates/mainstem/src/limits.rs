@@ -33,3 +33,8 @@ pub(crate) const RENEWAL_INTERVAL: Duration = Duration::from_secs(10 * 60);
 /// One line of a console's response to `mainstem sql`. It holds at least one row.
 #[cfg(feature = "products")]
 pub(crate) const SQL_LINE_BYTES_MAX: usize = 1 << 30;
+/// What `status` shows on a terminal: rows of each kind, and findings.
+#[cfg(feature = "products")]
+pub(crate) const STATUS_ROWS_SHOWN: usize = 5;
+#[cfg(feature = "products")]
+pub(crate) const STATUS_FINDINGS_SHOWN: usize = 8;

@@ -56,6 +56,11 @@ pub(crate) fn bytes(global: &Global, count: i64) -> Value {
     Value::from(indicatif::HumanBytes(count).to_string())
 }
 
+/// Makes text from a cluster safe for one line. Any client can put escape sequences into a group's name.
+pub(crate) fn printable(text: &str) -> String {
+    text.replace(char::is_control, "\u{fffd}")
+}
+
 fn plain(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),

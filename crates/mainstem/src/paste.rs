@@ -5,32 +5,44 @@ use crate::cli::{BOOTSTRAP, BOOTSTRAP_VARIABLE, Global};
 /// Separates the parts of a hint. A command is always at the end of its part.
 const SEPARATOR: &str = "   ";
 
-/// Commands that talk to a cluster.
-const TO_CLUSTER: [&str; 12] = [
-    "mainstem user ",
-    "mainstem acl ",
-    "mainstem quota ",
-    "mainstem topic ",
-    "mainstem group ",
-    "mainstem txn ",
-    "mainstem config list",
-    "mainstem config get",
-    "mainstem config set",
-    "mainstem cluster",
-    "mainstem produce ",
-    "mainstem consume ",
+const CLUSTER: &[&str] = &["--bootstrap"];
+
+/// The commands that connect to something, and their options for addresses.
+const COMMANDS: [(&str, &[&str]); 17] = [
+    ("mainstem user ", CLUSTER),
+    ("mainstem acl ", CLUSTER),
+    ("mainstem quota ", CLUSTER),
+    ("mainstem topic ", CLUSTER),
+    ("mainstem group ", CLUSTER),
+    ("mainstem txn ", CLUSTER),
+    ("mainstem config list", CLUSTER),
+    ("mainstem config get", CLUSTER),
+    ("mainstem config set", CLUSTER),
+    ("mainstem cluster", CLUSTER),
+    ("mainstem produce ", CLUSTER),
+    ("mainstem consume ", CLUSTER),
+    ("mainstem sql ", CLUSTER),
+    ("mainstem doctor", &["--bootstrap", "--connect-url"]),
+    (
+        "mainstem pipeline status",
+        &["--bootstrap", "--registry-url", "--connect-url"],
+    ),
+    ("mainstem connector ", &["--connect-url"]),
+    ("mainstem schema ", &["--registry-url"]),
 ];
+const LOGIN: [&str; 3] = ["--command-config", "--user", "--ca"];
 
 /// Adds the connection options to each command in a hint, if the user gave them on the command line.
 pub(crate) fn for_user(global: &Global, hint: &str) -> String {
     let is_default =
         global.bootstrap == BOOTSTRAP && std::env::var_os(BOOTSTRAP_VARIABLE).is_none();
     let is_default = is_default && global.command_config.is_none();
-    let options = ["--bootstrap", "--command-config", "--user", "--ca"].into_iter();
-    let options = options.filter(|option| !(is_default && *option == "--bootstrap"));
-    let typed =
-        options.filter_map(|option| Some(format!(" {option} {}", quoted(global.typed(option)?))));
-    with_options(hint, &typed.collect::<String>())
+    with_options(hint, |option| {
+        let value = global.typed(option)?;
+        let has_password = option.ends_with("-url") && value.contains('@');
+        let is_needless = is_default && option == "--bootstrap";
+        (!has_password && !is_needless).then(|| quoted(value))
+    })
 }
 
 /// A word as a shell needs it.
@@ -46,16 +58,19 @@ pub(crate) fn quoted(word: &str) -> String {
 
 /// Adds `--bootstrap` to each command in a hint.
 pub(crate) fn with_bootstrap(hint: &str, bootstrap: &str) -> String {
-    with_options(hint, &format!(" --bootstrap {bootstrap}"))
+    with_options(hint, |option| {
+        (option == "--bootstrap").then(|| bootstrap.to_owned())
+    })
 }
 
-fn with_options(hint: &str, options: &str) -> String {
+fn with_options(hint: &str, value: impl Fn(&str) -> Option<String>) -> String {
     let parts = hint.split(SEPARATOR).map(|part| {
-        let is_command = TO_CLUSTER.iter().any(|command| part.contains(command));
-        match is_command {
-            true => format!("{part}{options}"),
-            false => part.to_owned(),
-        }
+        let command = COMMANDS.iter().find(|(command, _)| part.contains(command));
+        let options = command
+            .into_iter()
+            .flat_map(|(_, addresses)| addresses.iter().chain(&LOGIN));
+        let options = options.filter_map(|option| Some(format!(" {option} {}", value(option)?)));
+        format!("{part}{}", options.collect::<String>())
     });
     parts.collect::<Vec<_>>().join(SEPARATOR)
 }
@@ -80,5 +95,20 @@ mod tests {
             "see all: mainstem config docs",
         );
         check("add --yes to confirm", "add --yes to confirm");
+    }
+
+    #[cfg(feature = "products")]
+    #[test]
+    fn a_command_gets_the_url_of_its_service_but_no_password() {
+        for (url, expected) in [
+            ("http://a:1", " --connect-url http://a:1"),
+            ("http://me:secret@a:1", ""),
+        ] {
+            let line = ["mainstem", "connector", "list", "--connect-url", url];
+            let global = crate::cli::parsed_from(line).unwrap().global;
+            let (own, other) = ("mainstem connector list", "mainstem topic list");
+            assert_eq!(for_user(&global, own), format!("{own}{expected}"));
+            assert_eq!(for_user(&global, other), other);
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! The grammar of `mainstem alert` and `mainstem doctor`.
+//! The grammar of `mainstem alert`, `mainstem status` and `mainstem doctor`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use clap::{Args, Subcommand};
   mainstem alert check alerts.yaml")]
 pub(crate) struct AlertOptions {
     /// The address of the console, which evaluates the rules [default: http://127.0.0.1:8080]
-    #[arg(long, global = true, value_name = "URL", env = "MAINSTEM_CONSOLE_URL", help_heading = super::CONNECTION)]
+    #[arg(long, global = true, value_name = "URL", env = "MAINSTEM_CONSOLE_URL", hide_env_values = true, help_heading = super::CONNECTION)]
     pub(crate) console_url: Option<reqwest::Url>,
     #[command(subcommand)]
     pub(crate) command: AlertCommand,
@@ -36,17 +36,30 @@ pub(crate) enum AlertCommand {
 
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
+  mainstem status
+  mainstem status --command-config mainstem-data/admin.properties
+  mainstem status --bootstrap kafka-1:9092 --connect-url http://connect:8083 --json")]
+pub(crate) struct StatusOptions {
+    #[command(flatten)]
+    pub(crate) target: super::pipeline::deploy::TargetOptions,
+    /// The address of the console, which evaluates the alert rules [default: http://127.0.0.1:8080]
+    #[arg(long, value_name = "URL", env = "MAINSTEM_CONSOLE_URL", hide_env_values = true, help_heading = super::CONNECTION)]
+    pub(crate) console_url: Option<String>,
+}
+
+#[derive(Debug, Args)]
+#[command(before_help = "Examples:
   mainstem doctor
   mainstem doctor --bootstrap kafka-1:9092 --json")]
 pub(crate) struct DoctorOptions {
     /// A rules file that adds to the default alert rules, or changes them.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", env = "MAINSTEM_ALERTS")]
     pub(crate) alerts: Option<PathBuf>,
     /// How long to measure rates and trends.
     #[arg(long, value_name = "TIME", default_value = "3s", value_parser = mainstem_client::when::duration)]
     pub(crate) watch: Duration,
     /// The address of Kafka Connect's API, to check connectors.
-    #[arg(long, value_name = "URL", env = "MAINSTEM_CONNECT_URL", help_heading = super::CONNECTION)]
+    #[arg(long, value_name = "URL", env = "MAINSTEM_CONNECT_URL", hide_env_values = true, help_heading = super::CONNECTION)]
     pub(crate) connect_url: Option<String>,
     /// The /metrics of a Mainstem node, to check errors and contracts.
     #[arg(long, value_name = "URL", help_heading = super::CONNECTION)]

@@ -30,7 +30,7 @@ pub(crate) struct ServiceOptions {
   mainstem connector status orders")]
 pub(crate) struct ConnectorOptions {
     /// The address of Kafka Connect's API: Mainstem's, or Apache's [default: http://127.0.0.1:8083]
-    #[arg(long, global = true, value_name = "URL", env = "MAINSTEM_CONNECT_URL", help_heading = super::CONNECTION)]
+    #[arg(long, global = true, value_name = "URL", env = "MAINSTEM_CONNECT_URL", hide_env_values = true, help_heading = super::CONNECTION)]
     pub(crate) connect_url: Option<String>,
     #[command(subcommand)]
     pub(crate) command: ConnectorCommand,
@@ -49,8 +49,10 @@ pub(crate) enum ConnectorCommand {
         replace: bool,
     },
     /// Check a configuration without running it.
-    Validate(ConnectorConfig),
+    #[command(alias = "validate")]
+    Check(ConnectorConfig),
     /// Show the tasks of a connector, and their problems. Fails if a task has failed.
+    #[command(alias = "describe")]
     Status {
         #[command(flatten)]
         connector: Named,
@@ -79,7 +81,7 @@ pub(crate) enum ConnectorCommand {
         /// Remove all offsets, so that the connector starts from the beginning.
         #[arg(long, conflicts_with = "set")]
         reset: bool,
-        /// Set an offset, in the form that --json prints; may be repeated.
+        /// Set an offset, in the form that --json prints. Can be repeated.
         #[arg(long, value_name = "JSON", value_parser = |text: &str| text.parse::<serde_json::Value>())]
         set: Vec<serde_json::Value>,
     },

@@ -12,7 +12,7 @@ pub(crate) struct AlertSources {
     /// A YAML file with more alert rules.
     #[arg(long, value_name = "FILE", env = "MAINSTEM_ALERTS")]
     pub(crate) alerts: Option<PathBuf>,
-    /// Send alerts to this URL, in Alertmanager's webhook format; may be repeated.
+    /// Send alerts to this URL, in Alertmanager's webhook format. Can be repeated.
     #[arg(
         long,
         value_name = "URL",

@@ -34,7 +34,7 @@ fn used(path: &str) -> &'static [&'static str] {
         "config docs" | "log" | "log dump" | "storage random-uuid" => &["json"],
         "storage" | "storage info" | "storage format" => &["json", "quiet"],
         "topic" | "topic delete" | "group" | "group delete" | "group reset" | "txn"
-        | "txn abort" | "user" | "user delete" | "acl" | "acl remove" | "config where" => {
+        | "txn abort" | "user" | "user delete" | "acl" | "acl delete" | "config where" => {
             &["bootstrap", "timeout", "json", "quiet", "yes"]
         }
         "connector" | "connector delete" | "connector offsets" | "connector redrive" => {

@@ -28,9 +28,25 @@ pub(crate) fn parsed_from(
     let mut cli = Cli::from_arg_matches(&matches)?;
     cli.global.origins = origins(&matches);
     let commands = std::iter::successors(matches.subcommand(), |(_, below)| below.subcommand());
-    let path: Vec<&str> = commands.map(|(name, _)| name).collect();
+    let (path, levels): (Vec<&str>, Vec<&ArgMatches>) = commands.unzip();
+    let urls = levels.last().into_iter().flat_map(|last| typed_urls(last));
+    cli.global.origins.extend(urls);
     cli.global.connects = connects(&path.join(" "));
     Ok(cli)
+}
+
+/// The addresses of services on the command line. Hints repeat them.
+fn typed_urls(matches: &ArgMatches) -> impl Iterator<Item = Origin> {
+    ["registry_url", "connect_url"]
+        .into_iter()
+        .filter_map(|id| {
+            let value = matches.try_get_raw(id).ok()??.next()?;
+            (matches.value_source(id) == Some(ValueSource::CommandLine)).then(|| Origin {
+                option: format!("--{}", id.replace('_', "-")),
+                value: value.to_string_lossy().into_owned(),
+                from: "command line".to_owned(),
+            })
+        })
 }
 
 fn origins(matches: &ArgMatches) -> Vec<Origin> {

@@ -53,7 +53,7 @@ pub(crate) struct FolderOptions {
     /// The folder with pipeline.yaml.
     #[arg(default_value = ".")]
     pub(crate) folder: PathBuf,
-    /// Set a variable of the pipeline; may be repeated.
+    /// Set a variable of the pipeline. Can be repeated.
     #[arg(long = "var", value_name = "NAME=VALUE", value_parser = variable)]
     pub(crate) vars: Vec<(String, String)>,
 }

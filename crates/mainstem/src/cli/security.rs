@@ -84,14 +84,15 @@ pub(crate) enum AclCommand {
         #[command(flatten)]
         rule: RuleOptions,
     },
-    /// Remove all ACLs of a user, or those for some operations and one resource.
-    Remove {
+    /// Delete all ACLs of a user, or those for some operations and one resource.
+    #[command(alias = "remove")]
+    Delete {
         /// A user's name, a principal such as User:CN=billing, or * for everybody.
         #[arg(value_parser = principal, add = ArgValueCandidates::new(complete::users))]
         who: Principal,
         #[command(flatten)]
         rule: RuleOptions,
-        /// Only list the ACLs that would be removed.
+        /// Only list the ACLs that would be deleted.
         #[arg(long)]
         dry_run: bool,
     },
@@ -149,7 +150,7 @@ pub(crate) struct CheckOptions {
   mainstem quota set user:alice producer_byte_rate=10MiB
   mainstem quota set user:alice,client-id:batch consumer_byte_rate=1MiB
   mainstem quota set ip connection_creation_rate=50
-  mainstem quota remove user:alice")]
+  mainstem quota delete user:alice")]
 pub(crate) enum QuotaCommand {
     /// Set quotas.
     Set {
@@ -161,8 +162,9 @@ pub(crate) enum QuotaCommand {
     },
     /// List all quotas.
     List,
-    /// Remove quotas.
-    Remove {
+    /// Delete quotas.
+    #[command(alias = "remove")]
+    Delete {
         /// user:NAME, client-id:NAME, both with a comma, or ip:ADDRESS. Without a name, the default for all.
         who: String,
         /// The quotas [default: all]

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use mainstem_monitor::Unit;
+use mainstem_monitor::alerts::parse_quantity;
 
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
@@ -36,23 +38,25 @@ pub(crate) struct WorkerOptions {
     pub(crate) name: Option<String>,
     #[command(flatten)]
     pub(crate) services: super::ServiceOptions,
-    /// Where sinks and connectors may use files; may be repeated [default: the current directory]
+    /// Where sinks and connectors may use files. Can be repeated [default: the current directory]
     #[arg(long, value_name = "DIR")]
     pub(crate) files: Vec<PathBuf>,
-    /// Memory for the state of all views. If they need more, the largest fails [default: half of the machine's]
-    #[arg(long, value_name = "MIB", value_parser = mebibytes)]
+    /// Memory for the state of all views, such as 4GiB. If they need more, the largest fails [default: half of the machine's]
+    #[arg(long, value_name = "SIZE", value_parser = memory)]
     pub(crate) state_memory: Option<u64>,
     /// Stop when the process that started the worker ends.
     #[arg(long, hide = true)]
     pub(crate) with_parent: bool,
 }
 
-/// Parses a number of MiB. Returns bytes.
-pub(super) fn mebibytes(text: &str) -> Result<u64, &'static str> {
-    match text.parse::<u32>() {
-        Ok(count @ 1..) => Ok(u64::from(count) << 20),
-        _ => Err("expected a positive number of MiB, such as 4096"),
-    }
+/// Parses a size, with the units of alert rules. A bare number counts MiB.
+pub(super) fn memory(text: &str) -> Result<u64, &'static str> {
+    let bytes = match text.parse::<u32>() {
+        Ok(count) => Ok(u64::from(count) << 20),
+        Err(_) => parse_quantity(text, Unit::Bytes).map(|bytes| bytes as u64),
+    };
+    let bytes = bytes.ok().filter(|bytes| *bytes >= 1 << 20);
+    bytes.ok_or("expected a size of at least 1MiB, such as 512MiB or 4GiB")
 }
 
 /// The name becomes part of a group instance id or of a topic, so it follows the rules for those.

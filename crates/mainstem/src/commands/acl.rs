@@ -31,7 +31,7 @@ pub(crate) async fn run(global: &Global, command: AclCommand) -> Result<(), Fail
         AclCommand::Deny { who, rule } => {
             add(global, &cluster, &rule.acls(&who, Permission::Deny)?).await
         }
-        AclCommand::Remove { who, rule, dry_run } => {
+        AclCommand::Delete { who, rule, dry_run } => {
             remove(global, &cluster, &who, &rule, dry_run).await
         }
         AclCommand::List { who, on } => {
@@ -176,7 +176,7 @@ async fn remove(
     if dry_run {
         return Ok(());
     }
-    confirm(global, &format!("remove {}", counted(&acls))).await?;
+    confirm(global, &format!("delete {}", counted(&acls))).await?;
     delete(global, cluster, &acls).await
 }
 
@@ -188,7 +188,7 @@ pub(super) async fn delete(
     // Ask first: the user may be about to lose the right to.
     let warnings = Settings::of(cluster).await?.opening(cluster, acls).await?;
     cluster.delete_acls(acls).await?;
-    say(global, &format!("removed {}", counted(acls)));
+    say(global, &format!("deleted {}", counted(acls)));
     warnings.iter().for_each(|warning| output::warn(warning));
     Ok(())
 }

@@ -47,14 +47,7 @@ pub(crate) async fn run(global: &Global, options: AlertOptions) -> Result<(), Fa
         Service::Console,
         options.console_url.as_ref().map(Url::as_str),
     );
-    let mut url = Url::parse(&url).map_err(|error| {
-        Failure::usage(
-            format!("the console's URL is invalid: {error}"),
-            "check mainstem.console.url",
-        )
-    })?;
-    url.set_path(path);
-    let body = get(global, &http.security, url).await.map_err(unreadable)?;
+    let body = read(global, &http.security, &url, path).await?;
     let items = body[key].as_array().map_or(&[][..], Vec::as_slice);
     if global.json {
         return items
@@ -62,7 +55,7 @@ pub(crate) async fn run(global: &Global, options: AlertOptions) -> Result<(), Fa
             .try_for_each(|item| print(&format!("{item}\n")));
     }
     if items.is_empty() {
-        say(global, &format!("no {key}"));
+        say(global, &format!("there are no {key}"));
     }
     let row = |item| columns.iter().map(|column| cell(item, column.1)).collect();
     Ok(rows(
@@ -70,6 +63,23 @@ pub(crate) async fn run(global: &Global, options: AlertOptions) -> Result<(), Fa
         columns,
         &items.iter().map(row).collect::<Vec<_>>(),
     )?)
+}
+
+/// Reads a path of the console's API.
+pub(super) async fn read(
+    global: &Global,
+    security: &HttpSecurity,
+    url: &str,
+    path: &str,
+) -> Result<Value, Failure> {
+    let mut url = Url::parse(url).map_err(|error| {
+        Failure::usage(
+            format!("the console's URL is invalid: {error}"),
+            "check --console-url and mainstem.console.url",
+        )
+    })?;
+    url.set_path(path);
+    get(global, security, url).await.map_err(unreadable)
 }
 
 fn unreadable(error: reqwest::Error) -> Failure {

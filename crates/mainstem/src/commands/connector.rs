@@ -29,7 +29,7 @@ pub(crate) async fn run(global: &Global, options: ConnectorOptions) -> Result<()
     match options.command {
         ConnectorCommand::List => list(global, api).await,
         ConnectorCommand::Create { config, replace } => create(global, api, &config, replace).await,
-        ConnectorCommand::Validate(given) => {
+        ConnectorCommand::Check(given) => {
             config::validate(api, &config::read(&given)?).await?;
             say(global, "the configuration is valid");
             Ok(())
@@ -116,7 +116,10 @@ async fn list(global: &Global, api: &ConnectClient) -> Result<(), Failure> {
     };
     let table: Vec<_> = all.as_object().into_iter().flatten().map(row).collect();
     if table.is_empty() && !global.json {
-        say(global, "there are no connectors yet");
+        say(
+            global,
+            "there are no connectors yet   ·   create one: mainstem connector create --file FILE",
+        );
     }
     let columns = [
         Column("NAME", "name", false),

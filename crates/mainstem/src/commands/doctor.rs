@@ -1,4 +1,4 @@
-//! `mainstem doctor`: says what is wrong with a cluster, and what to do. It only reads.
+//! `mainstem doctor`: measures and probes a cluster to find the causes of problems. It only reads. `status` shows what runs.
 
 mod rules;
 mod settings;
@@ -10,25 +10,16 @@ use mainstem_client::{Cluster, ClusterDetail, ClusterOptions};
 use mainstem_monitor::alerts::{RuleSet, Severity};
 use serde_json::json;
 
+use super::findings::{Finding, verdict};
 use super::{connect, txn};
 use crate::cli::{DoctorOptions, Global, HangingOptions};
 use crate::failure::Failure;
-use crate::output::{counted, print, say};
+use crate::output::{print, say};
 
 /// How long an advertised address may take to respond.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The default of `transaction.max.timeout.ms`.
 const TRANSACTION_IDLE: Duration = Duration::from_secs(15 * 60);
-
-struct Finding {
-    severity: Severity,
-    /// The name of the check or alert rule.
-    check: String,
-    subject: String,
-    summary: String,
-    /// Commands are in backticks.
-    remedy: String,
-}
 
 pub(crate) async fn run(global: &Global, options: &DoctorOptions) -> Result<(), Failure> {
     let rules = RuleSet::load(options.alerts.as_deref()).map_err(failed)?;
@@ -44,7 +35,8 @@ pub(crate) async fn run(global: &Global, options: &DoctorOptions) -> Result<(), 
             ("settings", settings::check(&cluster, &detail).await),
             ("transactions", transactions(&cluster).await),
         ] {
-            findings.extend(result.unwrap_or_else(|failure| vec![unchecked(check, failure)]));
+            findings
+                .extend(result.unwrap_or_else(|failure| vec![Finding::unchecked(check, failure)]));
         }
     } else {
         say(
@@ -53,23 +45,17 @@ pub(crate) async fn run(global: &Global, options: &DoctorOptions) -> Result<(), 
         );
     }
     findings.sort_by_key(|finding| Reverse(finding.severity));
+    let findings: Vec<_> = findings
+        .into_iter()
+        .map(|one| one.for_user(global))
+        .collect();
     for finding in &findings {
-        print(&finding.text(global))?;
-    }
-    match findings
-        .iter()
-        .filter(|finding| finding.severity > Severity::Info)
-        .count()
-    {
-        0 => {
-            say(global, "found no problems");
-            Ok(())
+        match global.json {
+            true => print(&format!("{}\n", json!(finding)))?,
+            false => print(&finding.text())?,
         }
-        count => Err(Failure::no(format!(
-            "found {}",
-            counted(i64::try_from(count).unwrap_or(i64::MAX), "problem")
-        ))),
     }
+    verdict(global, &findings)
 }
 
 /// Clients use the bootstrap address only once. Then they connect to the addresses that the nodes advertise.
@@ -122,48 +108,6 @@ async fn transactions(cluster: &Cluster) -> Result<Vec<Finding>, Failure> {
     Ok(findings.collect())
 }
 
-/// A check that fails must not hide the findings of the others.
-fn unchecked(check: &str, failure: Failure) -> Finding {
-    let (message, hint, _) = failure.parts();
-    Finding {
-        severity: Severity::Warning,
-        check: "unchecked".to_owned(),
-        subject: check.to_owned(),
-        summary: format!(
-            "The {check} can't be checked: {}.",
-            message.unwrap_or_default()
-        ),
-        remedy: hint.unwrap_or_default(),
-    }
-}
-
 fn failed(error: impl std::error::Error) -> Failure {
     Failure::no(error.to_string())
-}
-
-impl Finding {
-    fn text(&self, global: &Global) -> String {
-        let Self {
-            check,
-            subject,
-            summary,
-            ..
-        } = self;
-        let severity = self.severity.name();
-        let parts: Vec<_> = self
-            .remedy
-            .split('`')
-            .map(|part| crate::paste::for_user(global, part))
-            .collect();
-        let remedy = parts.join("`");
-        if global.json {
-            let object = json!({"severity": severity, "check": check, "subject": subject, "summary": summary, "remedy": remedy});
-            return format!("{object}\n");
-        }
-        // A group's name may contain escape sequences.
-        let [summary, remedy] =
-            [summary, &remedy].map(|text| text.replace(char::is_control, "\u{fffd}"));
-        let lines = format!("{severity:<9} {summary} [{check}]\n{:<9} {remedy}", "");
-        format!("{}\n", lines.trim_end())
-    }
 }

@@ -14,6 +14,8 @@ mod consume;
 mod demo;
 #[cfg(feature = "products")]
 mod doctor;
+#[cfg(feature = "products")]
+mod findings;
 mod group;
 mod log;
 mod man;
@@ -33,6 +35,8 @@ mod service_thread;
 mod services;
 #[cfg(feature = "products")]
 mod sql;
+#[cfg(feature = "products")]
+mod status;
 mod storage;
 mod topic;
 mod txn;
@@ -77,6 +81,8 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Failure
         Command::Acl(command) => acl::run(global, command).await,
         Command::Quota(command) => quota::run(global, command).await,
         Command::Config(command) => config::run(global, command).await,
+        #[cfg(feature = "products")]
+        Command::Status(options) => status::run(global, &options).await,
         Command::Cluster => cluster::run(global).await,
         #[cfg(feature = "products")]
         Command::Doctor(options) => doctor::run(global, &options).await,

@@ -7,7 +7,7 @@ mod lineage;
 mod lint;
 mod plan;
 mod status;
-mod target;
+pub(super) mod target;
 mod test;
 
 use mainstem_pipeline::{Diagnostics, Folder, FolderError, Level, Pipeline};

@@ -29,7 +29,7 @@ pub(crate) async fn run(global: &Global, command: QuotaCommand) -> Result<(), Fa
             Ok(())
         }
         QuotaCommand::List => list(global).await,
-        QuotaCommand::Remove { who, keys } => {
+        QuotaCommand::Delete { who, keys } => {
             let (entity, cluster) = (entity(&who)?, connect(global).await?);
             let mut quotas = cluster.quotas().await?;
             quotas
@@ -40,7 +40,7 @@ pub(crate) async fn run(global: &Global, command: QuotaCommand) -> Result<(), Fa
             }
             let changes: Vec<_> = quotas.into_iter().map(|one| (one.key, None)).collect();
             cluster.alter_quotas(&entity, &changes).await?;
-            say(global, &format!("quotas of {who} removed"));
+            say(global, &format!("quotas of {who} deleted"));
             Ok(())
         }
     }
@@ -49,7 +49,10 @@ pub(crate) async fn run(global: &Global, command: QuotaCommand) -> Result<(), Fa
 async fn list(global: &Global) -> Result<(), Failure> {
     let quotas = connect(global).await?.quotas().await?;
     if quotas.is_empty() {
-        say(global, "there are no quotas");
+        say(
+            global,
+            "there are no quotas yet   ·   set one: mainstem quota set user:NAME producer_byte_rate=10MiB",
+        );
     }
     let columns = [
         Column("WHO", "entity", false),

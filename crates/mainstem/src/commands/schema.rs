@@ -170,7 +170,7 @@ async fn list(global: &Global, client: &Client, subject: Option<&str>) -> Result
     if listed.is_empty() {
         say(
             global,
-            "no schemas   ·   add one: mainstem schema register SUBJECT FILE",
+            "there are no schemas yet   ·   add one: mainstem schema register SUBJECT FILE",
         );
     }
     let columns = [

@@ -33,7 +33,10 @@ pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Fai
     session.waits = options.wait;
     let scripts = scripts(options)?;
     if options.console_url.is_some() || is_kept_out(global, &mut session).await {
-        let remote = Remote::new(global, options.console_url.as_deref(), options.wait)?;
+        // The variable only says where the console is. The option also chooses to use it.
+        let url = options.console_url.clone();
+        let url = url.or_else(|| std::env::var("MAINSTEM_CONSOLE_URL").ok());
+        let remote = Remote::new(global, url.as_deref(), options.wait)?;
         if scripts.is_empty() {
             return shell::run(global, async |text| remote.execute(global, text).await).await;
         }

@@ -179,7 +179,7 @@ async fn delete(
     } else if !acls.is_empty() {
         say(
             global,
-            &format!("its ACLs stay; remove them: mainstem acl remove {name}"),
+            &format!("its ACLs stay; delete them: mainstem acl delete {name}"),
         );
     }
     Ok(())

@@ -4,7 +4,7 @@
 
 use serde_json::Value;
 
-use super::{Column, plain, thousands};
+use super::{Column, plain, printable, thousands};
 
 /// Spaces between two columns.
 const GAP: usize = 2;
@@ -54,7 +54,10 @@ pub(crate) fn aligned(names: &[String], rows: &[Vec<String>], numbers: &[bool]) 
 fn text(value: &Value) -> String {
     match value.as_i64() {
         Some(number) => thousands(number),
-        None => plain(value),
+        None => {
+            let text = plain(value).replace('\t', " ");
+            text.lines().map(printable).collect::<Vec<_>>().join("\n")
+        }
     }
 }
 
@@ -124,6 +127,12 @@ mod tests {
             drawn(&COLUMNS, &rows, 80),
             "PROPERTY     SIZE\norders    104,221\na               7"
         );
+    }
+
+    #[test]
+    fn escape_sequences_do_not_reach_the_terminal() {
+        let rows = [vec![json!("\x1b[2J")]];
+        assert_eq!(drawn(&COLUMNS, &rows, 80), "PROPERTY\n\u{fffd}[2J");
     }
 
     #[test]

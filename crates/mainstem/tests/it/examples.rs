@@ -360,7 +360,7 @@ fn the_pages_about_logins_and_quotas_work() {
 #[test]
 fn the_pages_about_the_console_and_alerts_work() {
     check("docs/console.md", 0);
-    check("docs/monitoring.md", 0);
+    check("docs/monitoring.md", 1);
 }
 
 #[test]

@@ -59,6 +59,8 @@ mod sql;
 #[cfg(feature = "products")]
 mod sql_jobs;
 mod sql_time;
+#[cfg(feature = "products")]
+mod status;
 mod storage;
 #[cfg(feature = "products")]
 mod templates;

@@ -105,11 +105,11 @@ fn check_agrees_with_the_node() {
         "no: DENY User:alice WRITE on topics that start with eu.",
     );
     check(
-        "acl remove alice write eu. --prefix --dry-run",
+        "acl delete alice write eu. --prefix --dry-run",
         "no: DENY User:alice WRITE on topics that start with eu.",
     );
     check(
-        "acl remove alice write eu. --prefix --yes",
+        "acl delete alice write eu. --prefix --yes",
         "yes: ALLOW User:alice WRITE on topic eu.orders",
     );
     assert_eq!(

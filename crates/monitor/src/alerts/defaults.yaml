@@ -38,7 +38,7 @@ rules:
     for: 5m
     severity: warning
     summary: "The disk of node {subject} is {value} full."
-    remedy: "Add space, or lower the retention of the largest topics."
+    remedy: "Add space, or lower the retention of the largest topics: `mainstem topic list`"
 
   - name: disk-full
     metric: disk_used
@@ -46,7 +46,7 @@ rules:
     for: 30s
     severity: critical
     summary: "Node {subject} is about to refuse writes: its disk is {value} full."
-    remedy: "Free space now, or lower the retention of the largest topics."
+    remedy: "Free space now, or lower the retention of the largest topics: `mainstem topic list`"
 
   - name: group-behind
     metric: behind_seconds
@@ -94,14 +94,14 @@ rules:
     for: 1m
     severity: critical
     summary: "Job {subject} isn't running."
-    remedy: "Read its error in the worker's log, and fix the cause."
+    remedy: "Read its error: `mainstem sql -e 'SHOW JOBS'`"
 
   - name: job-dead-letters
     metric: job_dead_letters
     above: 0
     severity: warning
     summary: "Job {subject} writes dead letters at {value}."
-    remedy: "Read the dead letters, and fix their cause."
+    remedy: "Fix their cause. By default, you find them with `mainstem consume dlq.{subject} --last 10`"
 
   - name: connector-down
     metric: connector_up

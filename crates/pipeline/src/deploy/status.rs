@@ -31,6 +31,16 @@ pub enum Health {
     Broken,
 }
 
+impl Health {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Healthy => "healthy",
+            Self::Degraded => "degraded",
+            Self::Broken => "broken",
+        }
+    }
+}
+
 /// A topic, job, connector, group or quality rule. A figure is `None` if it doesn't apply or isn't known.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct PartStatus {

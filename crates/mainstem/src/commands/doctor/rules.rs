@@ -1,12 +1,13 @@
 //! Watches the cluster for a moment, and applies the alert rules to what it sees.
 
 use mainstem_client::{Cluster, ClusterOptions};
-use mainstem_monitor::alerts::{Alert, Observation, RuleSet, RuleStore, Severity};
+use mainstem_monitor::alerts::RuleSet;
 use mainstem_monitor::model::Part;
 use mainstem_monitor::{Collector, MonitorOptions, Snapshot};
 
-use super::{Finding, failed, unchecked};
+use super::failed;
 use crate::cli::{DoctorOptions, Global};
+use crate::commands::findings::{Finding, alerts};
 use crate::failure::Failure;
 use crate::output::say;
 use crate::profile::http::Service;
@@ -17,18 +18,17 @@ pub(super) async fn check(
     cluster: &Cluster,
     rules: RuleSet,
 ) -> Result<Vec<Finding>, Failure> {
-    let store = RuleStore::open(cluster).await.map_err(failed)?;
-    let (stored, silences) = store
-        .map(|store| (store.rules(), store.silences()))
-        .unwrap_or_default();
     let snapshot = watch(global, options).await?;
-    let seen = Observation::new(snapshot.at_ms, snapshot.samples());
-    let alerts = rules.with_stored(stored).check(&seen, &silences);
+    let alerts = alerts(cluster, rules, &snapshot).await.map_err(failed)?;
     let failures = snapshot
         .failures
         .iter()
-        .map(|(part, cause)| unchecked(part.name(), Failure::no(cause.clone())));
-    Ok(alerts.into_iter().map(finding).chain(failures).collect())
+        .map(|(part, cause)| Finding::unchecked(part.name(), Failure::no(cause.clone())));
+    Ok(alerts
+        .into_iter()
+        .map(Finding::from)
+        .chain(failures)
+        .collect())
 }
 
 /// Rates and trends need two snapshots.
@@ -68,18 +68,4 @@ async fn watch(global: &Global, options: &DoctorOptions) -> Result<Snapshot, Fai
         }
     }
     Ok(snapshot)
-}
-
-fn finding(alert: Alert) -> Finding {
-    Finding {
-        severity: if alert.needs_attention() {
-            alert.severity
-        } else {
-            Severity::Info
-        },
-        check: alert.rule,
-        subject: alert.subject,
-        summary: alert.summary,
-        remedy: alert.remedy,
-    }
 }

@@ -28,7 +28,10 @@ pub(super) async fn run(global: &Global, options: &StatusOptions) -> Result<(), 
     };
     let statuses = target.status(name.as_deref()).await?;
     if statuses.is_empty() {
-        say(global, "no pipelines; start one: mainstem pipeline init");
+        say(
+            global,
+            "there are no pipelines yet   ·   start one: mainstem pipeline init",
+        );
     }
     let printed = statuses
         .iter()
@@ -50,11 +53,7 @@ pub(super) async fn run(global: &Global, options: &StatusOptions) -> Result<(), 
 }
 
 fn show(global: &Global, status: &Status, gap: &str) -> Result<(), Failure> {
-    let health = match status.health {
-        Health::Healthy => "healthy",
-        Health::Degraded => "degraded",
-        Health::Broken => "broken",
-    };
+    let health = status.health.name();
     print(&format!("{gap}pipeline {} is {health}\n", status.pipeline))?;
     rows(
         global,

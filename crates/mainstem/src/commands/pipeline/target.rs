@@ -14,7 +14,7 @@ use crate::failure::Failure;
 use crate::output::{print, say};
 use crate::profile::http::Service;
 
-pub(super) async fn connect(global: &Global, options: &TargetOptions) -> Result<Target, Failure> {
+pub(crate) async fn connect(global: &Global, options: &TargetOptions) -> Result<Target, Failure> {
     // The default registry may be absent or belong to another cluster. That matters only to pipelines with schemas.
     let has_registry = schema::is_named(global, &options.registry)
         || schema::client_for_cluster(global, &options.registry)

@@ -1,0 +1,104 @@
+//! What `status` and `doctor` share: a problem with its remedy, the alert rules, and the exit code.
+
+use mainstem_client::Cluster;
+use mainstem_monitor::Snapshot;
+use mainstem_monitor::alerts::{Alert, Observation, RuleSet, RuleStore, Severity, StoreError};
+use serde::Serialize;
+
+use crate::cli::Global;
+use crate::failure::Failure;
+use crate::output::{counted, printable, say};
+
+#[derive(Serialize)]
+pub(super) struct Finding {
+    pub(super) severity: Severity,
+    /// The name of the check or alert rule.
+    pub(super) check: String,
+    pub(super) subject: String,
+    pub(super) summary: String,
+    /// Commands are in backticks.
+    pub(super) remedy: String,
+}
+
+impl Finding {
+    /// A check that fails must not hide the findings of the others.
+    pub(super) fn unchecked(what: &str, failure: Failure) -> Self {
+        let (message, hint, _) = failure.parts();
+        let cause = message.unwrap_or_default();
+        Self {
+            severity: Severity::Warning,
+            check: "unchecked".to_owned(),
+            subject: what.to_owned(),
+            summary: format!("The {what} can't be checked: {cause}."),
+            remedy: hint.unwrap_or_default(),
+        }
+    }
+
+    pub(super) fn is_problem(&self) -> bool {
+        self.severity > Severity::Info
+    }
+
+    /// Adds the user's cluster to the commands in the remedy.
+    pub(super) fn for_user(self, global: &Global) -> Self {
+        let parts = self.remedy.split('`');
+        let parts: Vec<_> = parts
+            .map(|part| crate::paste::for_user(global, part))
+            .collect();
+        Self {
+            remedy: parts.join("`"),
+            ..self
+        }
+    }
+
+    /// The summary, and below it the remedy.
+    pub(super) fn text(&self) -> String {
+        let (severity, check) = (self.severity.name(), printable(&self.check));
+        let (summary, remedy) = (printable(&self.summary), printable(&self.remedy));
+        let lines = format!("{severity:<9} {summary} [{check}]\n{:<9} {remedy}", "");
+        format!("{}\n", lines.trim_end())
+    }
+}
+
+impl From<Alert> for Finding {
+    fn from(alert: Alert) -> Self {
+        Self {
+            severity: if alert.needs_attention() {
+                alert.severity
+            } else {
+                Severity::Info
+            },
+            check: alert.rule,
+            subject: alert.subject,
+            summary: alert.summary,
+            remedy: alert.remedy,
+        }
+    }
+}
+
+/// Applies `rules` to a snapshot, together with the rules and silences that the cluster stores.
+pub(super) async fn alerts(
+    cluster: &Cluster,
+    rules: RuleSet,
+    snapshot: &Snapshot,
+) -> Result<Vec<Alert>, StoreError> {
+    let (stored, silences) = RuleStore::open(cluster)
+        .await?
+        .map(|store| (store.rules(), store.silences()))
+        .unwrap_or_default();
+    let seen = Observation::new(snapshot.at_ms, snapshot.samples());
+    Ok(rules.with_stored(stored).check(&seen, &silences))
+}
+
+/// Fails if any finding is a problem.
+pub(super) fn verdict(global: &Global, findings: &[Finding]) -> Result<(), Failure> {
+    match findings.iter().filter(|one| one.is_problem()).count() {
+        0 => {
+            say(global, "found no problems");
+            Ok(())
+        }
+        count => Err(Failure::no(format!(
+            "found {}",
+            counted(i64::try_from(count).unwrap_or(i64::MAX), "problem")
+        ))),
+    }
+}

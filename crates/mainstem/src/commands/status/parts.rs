@@ -1,0 +1,260 @@
+//! The table of `mainstem status`: one row for each thing that runs.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::io::{self, IsTerminal};
+
+use indicatif::HumanBytes;
+use mainstem_client::when::span;
+use mainstem_monitor::alerts::Alert;
+use mainstem_monitor::model::{Connector, Group, Job, JobKind, Node, Topic};
+use mainstem_monitor::{Snapshot, SubjectKind};
+use mainstem_pipeline::deploy::{Health, Status};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::cli::Global;
+use crate::failure::Failure;
+use crate::limits::STATUS_ROWS_SHOWN;
+use crate::output::{Column, counted, printable, rows};
+
+const COLUMNS: &[Column] = &[
+    Column("KIND", "kind", false),
+    Column("NAME", "name", false),
+    Column("STATE", "state", false),
+    Column("LAG", "lag", true),
+    Column("TIME", "behind_ms", true),
+    Column("DEAD LETTERS", "dead_letters", true),
+    Column("DETAIL", "detail", false),
+];
+
+/// In the order of the table.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Kind {
+    Node,
+    Topic,
+    Group,
+    View,
+    Insert,
+    Sink,
+    Connector,
+    Pipeline,
+    Service,
+}
+
+/// A figure is `None` if it doesn't apply or isn't known.
+#[derive(Serialize)]
+pub(super) struct Row {
+    pub(super) kind: Kind,
+    pub(super) name: String,
+    pub(super) state: String,
+    pub(super) lag: Option<u64>,
+    pub(super) behind_ms: Option<i64>,
+    pub(super) dead_letters: Option<u64>,
+    pub(super) bytes: Option<u64>,
+    pub(super) detail: Option<String>,
+    pub(super) has_problem: bool,
+}
+
+impl Row {
+    pub(super) fn new(kind: Kind, name: &str, state: &str) -> Self {
+        Self {
+            kind,
+            name: name.to_owned(),
+            state: state.to_owned(),
+            lag: None,
+            behind_ms: None,
+            dead_letters: None,
+            bytes: None,
+            detail: None,
+            has_problem: false,
+        }
+    }
+}
+
+/// The rows by kind. Within a kind, problems come first, then the highest lag, then the largest size.
+pub(super) fn of(snapshot: &Snapshot, pipelines: &[Status], alerts: &[Alert]) -> Vec<Row> {
+    let alerts = alerts.iter().filter(|alert| alert.needs_attention());
+    let alerted: BTreeSet<_> = alerts
+        .map(|alert| (alert.kind.name(), alert.subject.as_str()))
+        .collect();
+    let marked = |kind: SubjectKind, mut row: Row| {
+        row.has_problem |= alerted.contains(&(kind.name(), row.name.as_str()));
+        row
+    };
+    // The row of a job or connector shows the lag of its group.
+    let owned = snapshot.jobs.iter().map(|job| &job.group);
+    let owned: BTreeSet<_> = owned
+        .chain(snapshot.connectors.iter().flat_map(|one| &one.group))
+        .collect();
+    let topics = snapshot.topics.iter().filter(|one| !one.is_internal);
+    let groups = snapshot.groups.iter();
+    let groups = groups.filter(|one| !owned.contains(&one.name));
+    let nodes = snapshot.nodes.iter().map(node);
+    let jobs = snapshot.jobs.iter().map(|one| job(one, snapshot));
+    let connectors = snapshot.connectors.iter();
+    let mut all: Vec<_> = nodes.map(|row| marked(SubjectKind::Node, row)).collect();
+    all.extend(topics.map(|one| marked(SubjectKind::Topic, topic(one))));
+    all.extend(groups.map(|one| marked(SubjectKind::Group, group(one))));
+    all.extend(jobs.map(|row| marked(SubjectKind::Job, row)));
+    all.extend(connectors.map(|one| marked(SubjectKind::Connector, connector(one, snapshot))));
+    all.extend(pipelines.iter().map(pipeline));
+    all.sort_by_key(|row| (row.kind, Reverse((row.has_problem, row.lag, row.bytes))));
+    all
+}
+
+fn node(node: &Node) -> Row {
+    let disk = node.disk.map_or_else(String::new, |disk| {
+        let (percent, free) = (disk.used * 100.0, HumanBytes(disk.free_bytes));
+        format!(" · disk {percent:.0}% full, {free} free")
+    });
+    Row {
+        detail: Some(format!("{}{disk}", node.address)),
+        ..Row::new(Kind::Node, &node.name, "running")
+    }
+}
+
+fn topic(topic: &Topic) -> Row {
+    let state = match (topic.offline(), topic.under_replicated()) {
+        (0, 0) => "online",
+        (0, _) => "under-replicated",
+        _ => "offline",
+    };
+    let words = [
+        Some(count(topic.partitions.len(), "partition")),
+        topic.records.map(|records| count(records, "record")),
+        topic.bytes.map(|bytes| HumanBytes(bytes).to_string()),
+    ];
+    Row {
+        bytes: topic.bytes,
+        detail: Some(words.into_iter().flatten().collect::<Vec<_>>().join(" · ")),
+        ..Row::new(Kind::Topic, &topic.name, state)
+    }
+}
+
+fn group(group: &Group) -> Row {
+    Row {
+        lag: group.lag.records,
+        behind_ms: behind_ms(group),
+        detail: Some(count(group.members.len(), "member")),
+        ..Row::new(Kind::Group, &group.name, &group.state)
+    }
+}
+
+fn job(job: &Job, snapshot: &Snapshot) -> Row {
+    let kind = match job.kind {
+        JobKind::View => Kind::View,
+        JobKind::Insert => Kind::Insert,
+        JobKind::Sink => Kind::Sink,
+    };
+    Row {
+        lag: job.lag,
+        behind_ms: snapshot.group(&job.group).and_then(behind_ms),
+        dead_letters: Some(job.dead_letters.by_cause.values().sum()),
+        detail: job.problem.clone(),
+        has_problem: job.problem.is_some(),
+        ..Row::new(kind, &job.name, &word(job.state))
+    }
+}
+
+fn connector(connector: &Connector, snapshot: &Snapshot) -> Row {
+    let group = connector.group.as_ref();
+    let group = group.and_then(|group| snapshot.group(group));
+    Row {
+        lag: connector.lag.or(group.and_then(|group| group.lag.records)),
+        behind_ms: group.and_then(behind_ms),
+        dead_letters: connector.dead_letters,
+        detail: Some(connector.error.as_ref().unwrap_or(&connector.class).clone()),
+        ..Row::new(Kind::Connector, &connector.name, &word(connector.state))
+    }
+}
+
+fn pipeline(status: &Status) -> Row {
+    let worst = status.parts.iter().max_by_key(|part| part.health);
+    let worst = worst.filter(|part| part.health > Health::Healthy);
+    let worst = worst.map(|part| format!("{} {}: {}", part.kind, part.name, part.state));
+    Row {
+        detail: worst.or_else(|| status.notes.first().cloned()),
+        has_problem: status.health > Health::Healthy,
+        ..Row::new(Kind::Pipeline, &status.pipeline, status.health.name())
+    }
+}
+
+fn behind_ms(group: &Group) -> Option<i64> {
+    Some((group.lag.behind_seconds? * 1000.0) as i64)
+}
+
+/// The name of a variant, as JSON has it.
+fn word(variant: impl Serialize) -> String {
+    json!(variant).as_str().unwrap_or_default().to_owned()
+}
+
+pub(super) fn count(number: impl TryInto<i64>, what: &str) -> String {
+    counted(number.try_into().unwrap_or(i64::MAX), what)
+}
+
+/// Example: `cluster Vp3k · 1 node · 12 topics · 2 views`.
+pub(super) fn headline(cluster_id: &str, parts: &[Row]) -> String {
+    let kinds = parts.chunk_by(|left, right| left.kind == right.kind);
+    let kinds = kinds.filter(|same| same[0].kind != Kind::Service);
+    let counts = kinds.map(|same| count(same.len(), &word(same[0].kind)));
+    let counts = counts.collect::<Vec<_>>().join(" · ");
+    format!("cluster {} · {counts}", printable(cluster_id))
+}
+
+/// A terminal gets the first rows of each kind. A pipe gets all.
+pub(super) fn show(global: &Global, parts: &[Row]) -> Result<(), Failure> {
+    let is_terminal = io::stdout().is_terminal();
+    let mut table = Vec::new();
+    for same in parts.chunk_by(|left, right| left.kind == right.kind) {
+        let fits = !is_terminal || same.len() <= STATUS_ROWS_SHOWN;
+        let (shown, rest) = same.split_at(if fits {
+            same.len()
+        } else {
+            STATUS_ROWS_SHOWN - 1
+        });
+        table.extend(shown.iter().map(|row| cells(row, is_terminal)));
+        if let Some(next) = rest.first() {
+            let more = Row {
+                detail: Some(crate::paste::for_user(global, listing(next.kind))),
+                ..Row::new(next.kind, &format!("({} more)", rest.len()), "")
+            };
+            table.push(cells(&more, is_terminal));
+        }
+    }
+    Ok(rows(global, COLUMNS, &table)?)
+}
+
+fn cells(row: &Row, is_terminal: bool) -> Vec<Value> {
+    // An error of Apache Kafka Connect is a whole stack trace.
+    let detail = row.detail.as_ref().and_then(|text| text.lines().next());
+    let (time, dead_letters) = match is_terminal {
+        true => (
+            json!(row.behind_ms.filter(|time| *time > 0).map(span)),
+            row.dead_letters.filter(|letters| *letters > 0),
+        ),
+        false => (json!(row.behind_ms), row.dead_letters),
+    };
+    vec![
+        json!(row.kind),
+        json!(printable(&row.name)),
+        json!(printable(&row.state)),
+        json!(row.lag),
+        time,
+        json!(dead_letters),
+        json!(detail.map(printable)),
+    ]
+}
+
+/// The command that lists everything of a kind.
+fn listing(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Node | Kind::Service => "mainstem cluster",
+        Kind::Topic => "mainstem topic list",
+        Kind::Group => "mainstem group list",
+        Kind::View | Kind::Insert | Kind::Sink => "mainstem sql -e 'SHOW JOBS'",
+        Kind::Connector => "mainstem connector list",
+        Kind::Pipeline => "mainstem pipeline status",
+    }
+}
