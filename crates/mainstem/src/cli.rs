@@ -14,6 +14,8 @@ mod origins;
 #[cfg(feature = "products")]
 pub(crate) mod pipeline;
 mod records;
+#[cfg(all(test, feature = "products"))]
+mod reference;
 #[cfg(feature = "products")]
 mod schema;
 mod security;

@@ -1,0 +1,180 @@
+//! Generates `docs/commands.md` from the grammar, and checks that the committed page is up to date.
+
+use std::path::Path;
+
+use clap::{Arg, ArgAction, Command};
+
+use super::proposed;
+
+const HEAD: &str = "\
+<!-- Generated from the code. `UPDATE=1 cargo test --release -p mainstem --bin mainstem reference` writes this page. -->
+<!-- No test runs these examples: they need topics and files. A test parses them. -->
+
+# Commands
+
+`mainstem COMMAND --help` shows the same in a terminal. Data goes to standard output, and everything else to standard error.
+
+| exit code | meaning |
+|--:|---|
+| 0 | success |
+| 1 | the command failed, or its result is no |
+| 2 | wrong usage |
+| 3 | the cluster can't be reached |
+| 130 | interrupted |
+";
+
+const SHARED: &str = "
+## Shared options
+
+Every command accepts these options, so that scripts can always pass them. Each command below names those that it uses.
+[Secure a node](security.md#options-of-every-command) has more about logins.
+";
+
+fn page() -> String {
+    let program = proposed();
+    let shared: Vec<&Arg> = program.get_arguments().collect();
+    let mut page = format!("{HEAD}\n| command | purpose |\n|---|---|\n");
+    for command in visible(&program) {
+        let (name, about) = (command.get_name(), about(command));
+        page += &format!("| [`{name}`](#mainstem-{name}) | {about} |\n");
+    }
+    page += SHARED;
+    page += &table(&shared);
+    for command in visible(&program) {
+        page += &section(command, "mainstem", &shared);
+    }
+    page
+}
+
+fn visible(command: &Command) -> impl Iterator<Item = &Command> {
+    command.get_subcommands().filter(|it| !it.is_hide_set())
+}
+
+/// Describes a command, and then its subcommands.
+fn section(command: &Command, parent: &str, shared: &[&Arg]) -> String {
+    let path = format!("{parent} {}", command.get_name());
+    let level = if parent.contains(' ') { "###" } else { "##" };
+    let mut text = format!("\n{level} {path}\n\n{}\n", about(command));
+    if let Some(examples) = command.get_before_help() {
+        let examples = examples.to_string();
+        let lines: Vec<&str> = examples.lines().skip(1).map(str::trim).collect();
+        text += &format!("\n```sh skip\n{}\n```\n", lines.join("\n"));
+    }
+    let arguments = command.get_arguments().filter(|arg| !arg.is_hide_set());
+    let (used, own): (Vec<&Arg>, Vec<&Arg>) =
+        arguments.partition(|arg| shared.iter().any(|it| it.get_id() == arg.get_id()));
+    if !own.is_empty() {
+        text += &table(&own);
+        if command.has_subcommands() {
+            text += "\nThese options apply to the commands below.\n";
+        }
+    }
+    if !used.is_empty() && !command.has_subcommands() {
+        let names = used.iter().filter_map(|arg| arg.get_long());
+        let names: Vec<String> = names.map(|name| format!("`--{name}`")).collect();
+        text += &format!("\nShared options: {}.\n", names.join(", "));
+    }
+    if let Some(details) = command.get_after_long_help() {
+        text += &format!("\n```text\n{details}\n```\n");
+    }
+    for below in visible(command) {
+        text += &section(below, &path, shared);
+    }
+    text
+}
+
+fn about(command: &Command) -> String {
+    let about = command.get_long_about().or(command.get_about());
+    sentence(&about.map(ToString::to_string).unwrap_or_default())
+}
+
+fn table(arguments: &[&Arg]) -> String {
+    let mut table = "\n| argument | meaning |\n|---|---|\n".to_owned();
+    for arg in arguments {
+        let cells = [format!("`{}`", spelling(arg)), meaning(arg)];
+        let [spelling, meaning] = cells.map(|cell| cell.replace('|', "\\|"));
+        table += &format!("| {spelling} | {meaning} |\n");
+    }
+    table
+}
+
+/// Examples: `-p, --partition NUMBER`, `[FOLDER]`, `FILE...`.
+fn spelling(arg: &Arg) -> String {
+    let mut value = match arg.get_value_names() {
+        Some([name, ..]) => name.to_string(),
+        _ => arg.get_id().as_str().to_uppercase(),
+    };
+    let is_optional = if arg.is_positional() {
+        !arg.is_required_set()
+    } else {
+        arg.get_num_args().is_some_and(|it| it.min_values() == 0)
+    };
+    if arg.is_positional() && matches!(arg.get_action(), ArgAction::Append) {
+        value += "...";
+    }
+    if is_optional {
+        value = format!("[{value}]");
+    }
+    let short = arg.get_short().map(|short| format!("-{short}"));
+    let long = arg.get_long().map(|long| format!("--{long}"));
+    let names: Vec<String> = short.into_iter().chain(long).collect();
+    if arg.get_action().takes_values() {
+        format!("{} {value}", names.join(", ")).trim().to_owned()
+    } else {
+        names.join(", ")
+    }
+}
+
+fn meaning(arg: &Arg) -> String {
+    let help = arg.get_long_help().or(arg.get_help());
+    let help = help.map(ToString::to_string).unwrap_or_default();
+    // A default that the command computes is part of the help text.
+    let mut parts = match help.split_once(" [default: ") {
+        Some((help, default)) => {
+            let default = format!("Default: {}", default.replacen(']', "", 1));
+            vec![sentence(help), sentence(&default)]
+        }
+        None => vec![sentence(&help)],
+    };
+    if arg.is_required_set() && !arg.is_positional() {
+        parts.push("Required.".to_owned());
+    }
+    if arg.get_action().takes_values() {
+        let values = arg.get_possible_values();
+        let values = values.iter().filter(|value| !value.is_hide_set());
+        let values: Vec<String> = values.map(|it| format!("`{}`", it.get_name())).collect();
+        if !values.is_empty() {
+            parts.push(format!("One of {}.", values.join(", ")));
+        }
+        let defaults = arg.get_default_values().iter();
+        parts.extend(defaults.map(|it| format!("Default: `{}`.", it.display())));
+    }
+    let variable = arg.get_env();
+    parts.extend(variable.map(|it| format!("Variable: `{}`.", it.display())));
+    parts.join(" ")
+}
+
+/// Converts help text to one line of Markdown that ends with a full stop.
+fn sentence(help: &str) -> String {
+    let help = help.split_whitespace().collect::<Vec<_>>().join(" ");
+    // Every second part is code, where a backslash would show.
+    let parts = help.split('`').enumerate().map(|(at, part)| match at % 2 {
+        0 => part.replace('*', "\\*").replace('<', "\\<"),
+        _ => part.to_owned(),
+    });
+    let text = parts.collect::<Vec<_>>().join("`");
+    format!("{}.", text.trim_end_matches('.'))
+}
+
+#[test]
+fn the_page_about_commands_is_up_to_date() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/commands.md");
+    let page = page();
+    if std::env::var_os("UPDATE").is_some() {
+        std::fs::write(&path, &page).unwrap();
+    }
+    assert!(
+        std::fs::read_to_string(path).unwrap() == page,
+        "docs/commands.md is out of date; UPDATE=1 cargo test --release -p mainstem --bin mainstem reference writes it"
+    );
+}
