@@ -7,12 +7,14 @@ use std::net::IpAddr;
 
 use mainstem_security::tls::ClientAuth;
 
+use super::properties::LISTENER_PREFIX;
 use super::{Properties, PropertyError};
 
 /// Used without `listeners`. Apache Kafka would listen on all addresses.
 const DEFAULT: &str = "PLAINTEXT://127.0.0.1:9092";
 const LISTENERS: &str = "listeners";
 const ADVERTISED: &str = "advertised.listeners";
+const CONTROLLERS: &str = "controller.listener.names";
 const PROTOCOLS: &str = "listener.security.protocol.map";
 const CLIENT_AUTH: &str = "ssl.client.auth";
 
@@ -188,6 +190,23 @@ pub(super) fn ignored_client_auth(properties: &Properties) -> Vec<String> {
     missing.map(warn).collect()
 }
 
+/// Warns about properties whose prefix names no listener. A typo there would turn off a check, such as a revocation list.
+pub(super) fn unknown_prefixes(properties: &Properties) -> Vec<String> {
+    let entries = words(properties.given(LISTENERS).unwrap_or(DEFAULT));
+    let own = entries.filter_map(|entry| entry.split_once("://").map(|(name, _)| name));
+    let controllers = words(properties.given(CONTROLLERS).unwrap_or_default());
+    let prefixes: Vec<_> = own
+        .chain(controllers)
+        .map(|name| Properties::listener_name(name, ""))
+        .collect();
+    let names = properties.all_given().map(|(name, _)| name);
+    names
+        .filter(|name| name.starts_with(LISTENER_PREFIX))
+        .filter(|name| !prefixes.iter().any(|prefix| name.starts_with(prefix)))
+        .map(|name| format!("{name} has no effect: its prefix must name a listener, in lower case"))
+        .collect()
+}
+
 fn invalid(name: &'static str, cause: ListenerError) -> PropertyError {
     PropertyError::Listeners { name, cause }
 }
@@ -207,9 +226,7 @@ fn addresses(
         }
         found.push((name, host, port));
     }
-    let controllers = properties
-        .given("controller.listener.names")
-        .unwrap_or_default();
+    let controllers = properties.given(CONTROLLERS).unwrap_or_default();
     found.retain(|(name, ..)| {
         !words(controllers).any(|controller| controller.eq_ignore_ascii_case(name))
     });

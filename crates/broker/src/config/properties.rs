@@ -25,7 +25,7 @@ const OWN: [(&str, &[&str]); 3] = [
     (DURABILITY, &["disk", "page-cache"]),
     (RECORD_VALIDATION, &["full", "uncompressed", "header"]),
 ];
-const LISTENER_PREFIX: &str = "listener.name.";
+pub(super) const LISTENER_PREFIX: &str = "listener.name.";
 const AUDIT: &str = "audit.enable";
 const DURABILITY: &str = "durability";
 const RECORD_VALIDATION: &str = "record.validation";
@@ -238,6 +238,7 @@ impl Properties {
             .cloned()
             .chain(idle)
             .chain(ignored)
+            .chain(listeners::unknown_prefixes(self))
             .chain(self.missing_replicas())
             .collect()
     }

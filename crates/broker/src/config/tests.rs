@@ -252,6 +252,16 @@ fn client_auth_without_a_prefix_is_reported_on_sasl_ssl() {
 }
 
 #[test]
+fn a_prefix_that_names_no_listener_is_reported() {
+    for (prefix, is_reported) in [("out", false), ("ou", true), ("OUT", true), ("ctl", false)] {
+        let name = format!("listener.name.{prefix}.ssl.crl.location");
+        let options = format!("listeners=OUT://:1 controller.listener.names=CTL {name}=/a");
+        let warnings = given(&options).warnings().concat();
+        assert_eq!(warnings.contains(&name), is_reported, "{warnings}");
+    }
+}
+
+#[test]
 fn no_message_contains_a_secret() {
     let mut properties = given(
         "ssl.key.password=HIDDEN ssl.key.pasword=HIDDEN listener.name.a.ssl.keystore.key=HIDDEN",
