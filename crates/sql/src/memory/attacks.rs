@@ -105,7 +105,6 @@ fn a_small_statement_cannot_become_a_huge_plan() {
     let (numbers, text) = ("SELECT (value) AS n FROM range(2)", "x".repeat(100_000));
     let union = "SELECT n FROM @ UNION ALL SELECT n FROM @";
     let double = "SELECT n / n AS n FROM @";
-    let large = format!("greatest({})", list("value", 1000));
     let select = |expr: String| format!("SELECT {expr} FROM range(2)");
     check(vec![
         (chain(numbers, union, 3) + " SELECT * FROM w", Ok(16)),
@@ -150,6 +149,15 @@ fn a_small_statement_cannot_become_a_huge_plan() {
             format!("SELECT * FROM range({})", nest("coalesce(@, 1)", 30, "1")),
             Err(EXPANDED),
         ),
+    ]);
+}
+
+#[test]
+fn groups_structs_and_references_cannot_multiply_a_statement() {
+    let numbers = "SELECT (value) AS n FROM range(2)";
+    let large = format!("greatest({})", list("value", 1000));
+    let select = |expr: String| format!("SELECT {expr} FROM range(2)");
+    check(vec![
         (select("1".into()) + " GROUP BY CUBE (value)", Ok(3)),
         (
             select("1".into()) + &format!(" GROUP BY CUBE ({})", list("value | #", 40)),

@@ -182,25 +182,7 @@ fn statement(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         return Ok(Statement::Query(input.query()?));
     }
     if input.take("SHOW") {
-        if input.take("TABLES") {
-            return Ok(Statement::ShowTables);
-        }
-        if input.take("TOPICS") {
-            return Ok(Statement::ShowTopics);
-        }
-        if input.take("JOBS") {
-            return Ok(Statement::ShowJobs);
-        }
-        if input.take("CREATE") {
-            // People also name the kind, as in other databases.
-            let kinds = ["SOURCE", "TABLE", "MATERIALIZED", "VIEW", "INSERT", "SINK"];
-            for kind in kinds {
-                input.take(kind);
-            }
-            return Ok(Statement::ShowCreate(input.name()?));
-        }
-        let error = input.unexpected("TABLES, TOPICS, JOBS or CREATE");
-        return Err(error.hint("SHOW TABLES also lists sources and views, SHOW JOBS lists sinks, and DESCRIBE lists columns"));
+        return show(input);
     }
     if input.take("DESCRIBE") {
         return Ok(Statement::Describe(input.name()?));
@@ -246,6 +228,28 @@ fn statement(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         });
     }
     Err(unknown(input))
+}
+
+fn show(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+    if input.take("TABLES") {
+        return Ok(Statement::ShowTables);
+    }
+    if input.take("TOPICS") {
+        return Ok(Statement::ShowTopics);
+    }
+    if input.take("JOBS") {
+        return Ok(Statement::ShowJobs);
+    }
+    if input.take("CREATE") {
+        // People also name the kind, as in other databases.
+        let kinds = ["SOURCE", "TABLE", "MATERIALIZED", "VIEW", "INSERT", "SINK"];
+        for kind in kinds {
+            input.take(kind);
+        }
+        return Ok(Statement::ShowCreate(input.name()?));
+    }
+    let error = input.unexpected("TABLES, TOPICS, JOBS or CREATE");
+    Err(error.hint("SHOW TABLES also lists sources and views, SHOW JOBS lists sinks, and DESCRIBE lists columns"))
 }
 
 fn kind(input: &mut Input<'_>) -> Result<Kind, SqlError> {

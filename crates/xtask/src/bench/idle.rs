@@ -96,7 +96,7 @@ fn note_work(nodes: &[Node], rest: Duration, report: &mut Report) -> Result<()> 
     let (after, requests_after) = (activities()?, requests()?);
     for (at, node) in nodes.iter().enumerate() {
         let mut note = |what, count: f64| {
-            report.note((what, "per second"), node.name, count / rest.as_secs_f64())
+            report.note((what, "per second"), node.name, count / rest.as_secs_f64());
         };
         let work = after[at].since(&before[at]);
         note("CPU-µs", work.cpu_ns as f64 / 1000.0);
