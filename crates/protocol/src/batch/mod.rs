@@ -44,8 +44,7 @@ pub use header::{
 pub use record::{HeaderRef, Headers, RecordRef, Records, records};
 pub use retain::retain_records;
 pub use rewrite::{
-    patch_append_time, patch_base_offset, patch_create_time, patch_leader_epoch, patch_producer,
-    recompress,
+    patch_append_time, patch_base_offset, patch_create_time, patch_leader_epoch, recompress,
 };
 pub use split::{Batches, batches, without_tail};
 

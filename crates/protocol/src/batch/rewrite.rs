@@ -37,14 +37,6 @@ pub fn patch_create_time(batch: &mut [u8], header: &BatchHeader, max_timestamp: 
     patch_crc(batch, header);
 }
 
-/// Sets producer id, epoch, sequence and CRC of a batch that wasn't sent yet.
-pub fn patch_producer(batch: &mut [u8], header: &BatchHeader, id: i64, epoch: i16, sequence: i32) {
-    put(batch, 43, &id.to_be_bytes());
-    put(batch, 51, &epoch.to_be_bytes());
-    put(batch, 53, &sequence.to_be_bytes());
-    patch_crc(batch, header);
-}
-
 fn patch_crc(batch: &mut [u8], header: &BatchHeader) {
     let crc = crc32c::crc32c(
         batch
