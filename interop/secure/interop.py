@@ -124,7 +124,7 @@ def manage(port):
     check("acl check knows of super users", admin("acl check admin read orders"), "super.users")
     admin("quota set user:carol producer_byte_rate=1MiB")
     eventually("quota list", lambda: admin("quota list"), "user:carol\tproducer_byte_rate\t1048576")
-    check("user delete", admin("user delete carol --yes"), "removed")
+    check("user delete", admin("user delete carol --yes"), "user carol deleted")
     eventually("its ACLs are gone", lambda: admin("acl list carol"), "no ACL matches")
     eventually("its login is gone", lambda: carol("cluster"), "the login of carol failed")
 
