@@ -177,8 +177,11 @@ def main():
     report("commit", total=sum(two.committed(TopicPartition(TOPIC, partition)) or 0 for partition in range(PARTITIONS)))
     two.close()
 
+    # An admin client that saw the node go down fails its calls while it waits to reconnect.
+    admin.close()
     print("RESTART", flush=True)
     sys.stdin.readline()
+    admin = KafkaAdminClient(bootstrap_servers=BOOT)
 
     again = consumer()
     early = []
