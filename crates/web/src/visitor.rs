@@ -108,7 +108,7 @@ impl Visitor {
     /// Issues a token with the visitor's rights. It ends after `lifetime`, with the user's password, or with the process.
     pub fn issue_token(&self, lifetime: Duration) -> Result<Secret, ApiError> {
         let logins = self.logins()?;
-        // Otherwise a stolen token could renew itself for ever, and a token would outlive a revoked certificate.
+        // Otherwise a stolen token could renew itself forever. A token would also outlive a revoked certificate.
         let Some(Proof::Password(login) | Proof::Session(Kind::Cookie, _, login)) = &self.proof
         else {
             let message = "A token or a certificate can't issue tokens. Log in with a password.";

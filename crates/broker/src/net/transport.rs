@@ -132,7 +132,7 @@ impl Transport {
         }
     }
 
-    /// Fails if the client's certificate has expired since the handshake, or its authority has left the truststore.
+    /// Fails if the client's certificate is no longer valid: it has expired, was revoked, or lost its authority.
     pub(super) fn check_certificate(&mut self) -> Result<(), TransportError> {
         if let Self::Tls(tls) = self
             && let Some(peer) = &mut tls.peer

@@ -165,7 +165,7 @@ impl TlsAcceptor {
         })
     }
 
-    /// Fails if the client's certificate has expired, or if a reload revoked it or removed its authority. This is cheap enough for every request.
+    /// Fails if the client's certificate has expired, was revoked, or lost its authority. The check is cheap enough for every request.
     pub fn recheck(&self, peer: &mut Peer, now: SystemTime) -> Result<(), HandshakeError> {
         let loaded = self.shared.loaded.load();
         if peer.generation == loaded.generation && seconds(now) <= peer.verified_until {

@@ -26,7 +26,7 @@ const POOL: &str = "that much isn't free";
 
 /// One row with a text of a megabyte, which the optimizer doesn't know.
 const WIDE: &str = "(SELECT repeat('x', 1000000 + value) AS t FROM range(1)) AS wide";
-/// Many rows, of which the first has such a text.
+/// 8,000 rows. Only the first has a text of a megabyte.
 const MIXED: &str = "(SELECT repeat('x', CASE WHEN value = 0 THEN 1000000 ELSE 1 END) AS t, value FROM range(8000)) AS mixed";
 
 fn query(sql: &str) -> Result<Box<ast::Query>, SqlError> {

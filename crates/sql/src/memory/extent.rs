@@ -1,4 +1,4 @@
-//! How many bytes rows take when they are copied. Only the rows of a slice count, not the buffers behind it.
+//! How many bytes rows take when they are copied. Only the rows of a slice count, not its underlying buffers.
 
 use datafusion::arrow::array::{Array, ArrayRef, AsArray, OffsetSizeTrait, RecordBatch};
 use datafusion::arrow::datatypes::DataType;
