@@ -162,11 +162,10 @@ async fn respond(
     };
     let may_describe = cx.access.to(Describe);
     let all = asked(cx.version, &image, request, may_describe);
-    // A list that grows leaves its smaller copies with the allocator, and no budget counts those.
+    // Refuse first. A list that grows to the limit leaves its smaller copies with the allocator, and no budget counts those.
     if !cx.budget.allows(all.iter().map(Asked::entry_bytes).sum()) {
         return response;
     }
-    response.topics.reserve_exact(all.len());
     for asked in all {
         if !cx.budget.take(asked.entry_bytes()).await {
             return response;
