@@ -18,24 +18,25 @@ const JUDGE: &str = "interop/java-oracle/CodecOracle.java";
 /// Writes claims about every message and checks them.
 pub fn run(root: &Path, libs: &Path) -> Result<()> {
     let claims = cache_dir()?.join("codec-claims.txt");
+    // Claims of an earlier run must not pass for new ones.
+    std::fs::write(&claims, "")?;
+    // The options of the README's test command, so nothing is built again.
     let status = crate::cargo()
         .args([
             "test",
-            "-q",
-            "-p",
-            "mainstem-protocol",
+            "--quiet",
+            "--release",
+            "--workspace",
             "--test",
             "it",
-            "--",
-            "--exact",
-            TEST,
         ])
+        .args(["--", "--exact", TEST])
         .env("MAINSTEM_CODEC_CLAIMS", &claims)
         .current_dir(root)
         .status()
         .context("cargo didn't start")?;
-    if !status.success() {
-        bail!("{TEST} failed");
+    if !status.success() || std::fs::metadata(&claims)?.len() == 0 {
+        bail!("{TEST} failed, or wrote no claims");
     }
     let status = Command::new("java")
         .arg("-cp")
