@@ -45,6 +45,8 @@ use transcript::Transcript;
 
 /// Time limit per program. The slowest takes minutes.
 const PROGRAM: Duration = Duration::from_secs(600);
+/// A program restarts its node, so programs that run at the same time need a node each.
+const NODES_PER_SYSTEM: usize = 2;
 
 /// Options of `cargo xtask interop`.
 #[derive(Debug, clap::Args)]
@@ -182,19 +184,23 @@ fn compare(ours: &Answers, theirs: &Answers) -> Result<()> {
     Ok(())
 }
 
-/// Runs the programs on all systems at the same time, because they mostly wait.
+/// Runs the programs on all systems at the same time, because they mostly wait. Returns the answers of each system.
 fn judge_all(options: &Options, programs: &[Program]) -> Result<Vec<Answers>> {
+    let nodes = NODES_PER_SYSTEM.min(programs.len());
     // Everything is built first, so that no build replaces a program that runs.
     let mut prepared = Vec::new();
     for which in options.against.systems() {
-        let dir = TempDir::new(&format!("interop-{which:?}"))?;
-        let system = System::start(*which, dir.path().to_owned(), Settings::of(options.profile))?;
-        let commands = programs
-            .iter()
-            .map(|program| Ok((*program, program.command(&system.bootstrap())?)));
-        prepared.push((commands.collect::<Result<Vec<_>>>()?, system, dir));
+        for node in 0..nodes {
+            let dir = TempDir::new(&format!("interop-{which:?}-{node}"))?;
+            let settings = Settings::of(options.profile);
+            let system = System::start(*which, dir.path().to_owned(), settings)?;
+            let share = programs.iter().skip(node).step_by(nodes);
+            let commands =
+                share.map(|program| Ok((*program, program.command(&system.bootstrap())?)));
+            prepared.push((commands.collect::<Result<Vec<_>>>()?, system, dir));
+        }
     }
-    std::thread::scope(|scope| {
+    let per_node: Vec<Answers> = std::thread::scope(|scope| {
         let threads = prepared
             .into_iter()
             .map(|(commands, system, dir)| scope.spawn(move || judge(commands, system, &dir)));
@@ -202,8 +208,9 @@ fn judge_all(options: &Options, programs: &[Program]) -> Result<Vec<Answers>> {
         threads
             .into_iter()
             .map(|thread| thread.join().ok().context("a test panicked")?)
-            .collect()
-    })
+            .collect::<Result<_>>()
+    })?;
+    Ok(per_node.chunks(nodes).map(<[_]>::concat).collect())
 }
 
 fn judge(commands: Vec<(Program, Command)>, mut system: System, dir: &TempDir) -> Result<Answers> {
