@@ -83,6 +83,9 @@ pub enum JobError {
     /// The watermark moved without a record, and the result doesn't fit into a transaction.
     #[error("too much closes at once: {cause}; use shorter windows or fewer groups")]
     ClosesTooMuch { cause: String },
+    /// The job was stopped in a step, which is dropped. [`crate::run`] reports this as a normal end.
+    #[error("the job was stopped")]
+    Stopped,
     /// Another worker runs the job now.
     #[error("another worker has taken over {job}")]
     TakenOver { job: Str },

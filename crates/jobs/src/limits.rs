@@ -4,6 +4,8 @@ use std::time::Duration;
 
 /// Memory for the records of one step.
 pub const STEP_BYTES: usize = 16 * 1024 * 1024;
+/// The same while steps wait for memory.
+pub const SCARCE_STEP_BYTES: usize = 2 * 1024 * 1024;
 /// Output of one step. If there is more, the step is repeated with fewer records.
 pub const OUTPUT_BYTES: usize = 64 * 1024 * 1024;
 /// Output of a step with a single record. If there is more, the job fails.

@@ -8,12 +8,12 @@ use mainstem_protocol::Str;
 use crate::body::Body;
 use crate::clock::{Clock, Timing};
 use crate::job::{Job, JobError};
-use crate::ledger::Ledger;
 use crate::limits::{OUTPUT_BYTES, RECORD_OUTPUT_BYTES};
 use crate::log::{Log, Topic};
 use crate::output::Output;
 use crate::progress::Position;
 use crate::session::Session;
+use crate::share::Reserved;
 use crate::status::Status;
 use crate::task::{self, Claimed, Work};
 
@@ -36,6 +36,9 @@ pub async fn run<L: Log, B: Body>(
     )
     .await
 }
+
+/// The result of a step, and the memory that it keeps until it is committed.
+type Computed = (Output, Reserved);
 
 struct Query<B> {
     body: B,
@@ -63,21 +66,31 @@ impl<B: Body> Query<B> {
     }
 
     /// Computes a step. `None` if its result is too large, and fewer records may have a smaller one.
-    fn compute(
+    async fn compute(
         &mut self,
         records: &[Record],
-        ledger: &mut Ledger,
-    ) -> Result<Option<Output>, JobError> {
+        session: &mut Session<'_>,
+    ) -> Result<Option<Computed>, JobError> {
+        let mut reserved = session.status.reserve().await?;
+        let ledger = &mut session.ledger;
         let room = match records.len() {
             ..=1 => RECORD_OUTPUT_BYTES,
             _ => OUTPUT_BYTES,
         };
         let mut output = Output::with_room(room);
         let (mut clock, state) = (ledger.clock.clone(), &mut ledger.state);
-        let cause = match self.body.step(records, &mut clock, state, &mut output) {
+        let stepped = self.body.step(records, &mut clock, state, &mut output);
+        // The body may have cut the step short.
+        if session.status.is_stopped() {
+            return Err(JobError::Stopped);
+        }
+        let cause = match stepped {
             Ok(()) if !output.is_full() => {
+                let causes: usize = output.rejected().iter().map(|it| it.cause().len()).sum();
+                // The writer copies the result.
+                reserved.shrink_to(2 * (room - output.room() + causes + state.changed_bytes()));
                 ledger.clock = clock;
-                return Ok(Some(output));
+                return Ok(Some((output, reserved)));
             }
             Ok(()) => format!("its result has more than {} MB", room >> 20),
             Err(error) if B::is_too_large(&error) => error.to_string(),
@@ -101,15 +114,17 @@ impl<B: Body> Query<B> {
         &mut self,
         log: &mut impl Log,
         session: &mut Session<'_>,
-        output: Output,
+        computed: Computed,
         (records, unprocessed): (&[Record], &[Record]),
     ) -> Result<(), JobError> {
-        let mut next = Some(output);
-        while let Some(output) = next.take() {
+        let mut next = Some(computed);
+        while let Some((output, reserved)) = next.take() {
             session.commit(log, &output, unprocessed).await?;
             report(session, records, &output);
             if output.asks_for_step() {
-                next = self.compute(&[], &mut session.ledger)?;
+                // To wait for more while it holds this could deadlock.
+                drop((output, reserved));
+                next = self.compute(&[], session).await?;
             }
         }
         Ok(())
@@ -130,9 +145,9 @@ impl<B: Body> Query<B> {
         if !is_due && !has_no_input {
             return Ok(());
         }
-        match self.compute(&[], &mut session.ledger)? {
-            Some(output) if is_due || !output.records().is_empty() => {
-                self.commit(log, session, output, (&[], &[])).await?;
+        match self.compute(&[], session).await? {
+            Some(computed) if is_due || !computed.0.records().is_empty() => {
+                self.commit(log, session, computed, (&[], &[])).await?;
             }
             _ => session.ledger.state.abort(),
         }
@@ -177,11 +192,11 @@ impl<B: Body> Work for Query<B> {
             let (part, after) = left.split_at(count.min(left.len()));
             session.survey(log.now(), after);
             let watermark = session.ledger.clock.watermark();
-            let Some(output) = self.compute(part, &mut session.ledger)? else {
+            let Some(computed) = self.compute(part, session).await? else {
                 count = part.len() / 2;
                 continue;
             };
-            self.commit(log, session, output, (part, after)).await?;
+            self.commit(log, session, computed, (part, after)).await?;
             // If a closing window made the step too large, the next ones are small again.
             if session.ledger.clock.watermark() > watermark {
                 count = count.saturating_mul(2);

@@ -110,6 +110,14 @@ impl State {
         }
     }
 
+    /// About the memory that the changes of this step use.
+    pub(crate) fn changed_bytes(&self) -> usize {
+        let size = |(key, value): (&Bytes, &Option<Bytes>)| {
+            2 * size_of::<Bytes>() + key.len() + value.as_ref().map_or(0, Bytes::len)
+        };
+        self.changes.iter().map(size).sum()
+    }
+
     /// The bytes of memory that the committed entries use.
     pub(crate) fn memory(&self) -> usize {
         self.committed.memory()

@@ -4,12 +4,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::watch;
 
 use crate::clock::EventTime;
+use crate::job::JobError;
+use crate::share::{Reserved, Share};
 
 /// The request to process all existing records and then to end.
 const LAST: u64 = u64::MAX;
@@ -53,6 +55,8 @@ pub struct Status {
     committed_ms: AtomicI64,
     skipped: AtomicU64,
     state_bytes: AtomicU64,
+    record_bytes: AtomicU64,
+    share: OnceLock<Share>,
     has_started: AtomicBool,
     dead_letters: Mutex<BTreeMap<String, u64>>,
     event_time: Mutex<Option<EventTime>>,
@@ -73,6 +77,8 @@ impl Default for Status {
             committed_ms: AtomicI64::new(0),
             skipped: AtomicU64::new(0),
             state_bytes: AtomicU64::new(0),
+            record_bytes: AtomicU64::new(0),
+            share: OnceLock::new(),
             has_started: AtomicBool::new(false),
             dead_letters: Mutex::default(),
             event_time: Mutex::default(),
@@ -135,6 +141,16 @@ impl Status {
     /// The memory that the job's state uses.
     pub fn state_bytes(&self) -> u64 {
         self.state_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The memory of the records that the job has read and not yet committed.
+    pub fn record_bytes(&self) -> u64 {
+        self.record_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Makes the job's steps wait for memory that they share with others. The first call wins.
+    pub fn limit_steps(&self, share: Share) {
+        self.share.get_or_init(|| share);
     }
 
     /// Dead letters by cause, since the job was created.
@@ -246,6 +262,31 @@ impl Status {
         let _ = wanted.wait_for(|wanted| wanted.mode != Mode::Paused).await; // the sender is in `self`
     }
 
+    /// Waits for the memory of a step.
+    pub(crate) async fn reserve(&self) -> Result<Reserved, JobError> {
+        let Some(share) = self.share.get() else {
+            return Ok(Reserved::default());
+        };
+        tokio::select! {
+            biased;
+            () = self.stopped() => Err(JobError::Stopped),
+            reserved = share.reserve() => Ok(reserved),
+        }
+    }
+
+    pub(crate) fn is_memory_scarce(&self) -> bool {
+        self.share.get().is_some_and(Share::is_scarce)
+    }
+
+    pub(crate) fn note_held(&self, record_bytes: usize) {
+        self.record_bytes
+            .fetch_add(count(record_bytes), Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_released(&self) {
+        self.record_bytes.store(0, Ordering::Relaxed);
+    }
+
     pub fn is_stopped(&self) -> bool {
         self.wanted.borrow().mode == Mode::Stopped
     }
@@ -341,6 +382,7 @@ impl Status {
     /// Releases those that wait for the job.
     pub(crate) fn note_end(&self) {
         self.set_state_bytes(0);
+        self.note_released();
         self.note_reached(LAST);
     }
 }

@@ -16,7 +16,8 @@ use crate::inputs::Inputs;
 use crate::job::{Job, JobError};
 use crate::ledger::Ledger;
 use crate::limits::{
-    COMMIT_PAUSE, IDLE_WAIT, LOOK, OFFSETS_AGE, OFFSETS_PAUSE, RESTART, STEP_BYTES, STEP_TIME,
+    COMMIT_PAUSE, IDLE_WAIT, LOOK, OFFSETS_AGE, OFFSETS_PAUSE, RESTART, SCARCE_STEP_BYTES,
+    STEP_BYTES, STEP_TIME,
 };
 use crate::log::{Log, LogError, Place, Topic};
 use crate::progress::Position;
@@ -68,7 +69,10 @@ pub(crate) async fn run<L: Log, W: Work>(
     let mut fenced = None;
     loop {
         let before = status.committed_at();
-        match attempt(log, job, work(), status, &mut fenced).await {
+        let done = attempt(log, job, work(), status, &mut fenced).await;
+        status.note_released();
+        match done {
+            Err(JobError::Stopped) => return Ok(()),
             Err(error) if error.is_retriable() => {
                 status.interrupt(format!("{}: {error}; starting again", job.name));
             }
@@ -215,7 +219,9 @@ impl<'a, W: Work> Task<'a, W> {
             if status.lag() == 0 {
                 status.recover();
             }
+            drop(records);
             if pending == 0 {
+                status.note_released();
                 self.publish(log, is_awaited).await;
             }
             self.is_idle = pending == 0 && self.published.0 == *self.session.inputs.positions();
@@ -265,13 +271,18 @@ impl<'a, W: Work> Task<'a, W> {
                 begin = log.now();
             }
             let is_drained = more.is_empty();
-            bytes += more.iter().map(size).sum::<usize>();
+            let added = more.iter().map(size).sum::<usize>();
+            self.session.status.note_held(added);
+            bytes += added;
             match records.is_empty() {
                 true => records = more,
                 false => records.extend(more),
             }
             let is_old = (log.now() - begin).abs() >= ms(STEP_TIME);
-            if is_drained || is_old || bytes >= STEP_BYTES {
+            // A job that will wait for memory should hold few records meanwhile.
+            let is_large = bytes >= STEP_BYTES
+                || (bytes >= SCARCE_STEP_BYTES && self.session.status.is_memory_scarce());
+            if is_drained || is_old || is_large {
                 return Ok(records);
             }
         }

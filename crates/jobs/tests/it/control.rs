@@ -2,9 +2,13 @@
 
 use std::task::Poll;
 
+use futures::FutureExt;
 use futures::executor::block_on;
 use futures::future::{join, poll_fn};
-use mainstem_jobs::{Faults, Job, JobError, MemoryLog, Status, run};
+use mainstem_client::Record;
+use mainstem_jobs::{
+    Body, Clock, Faults, Job, JobError, MemoryLog, Output, State, Status, StepMemory, run,
+};
 
 use crate::totals::{self, Totals};
 
@@ -85,4 +89,82 @@ fn a_job_claims_its_id_again_after_it_expired() {
     block_on(join(start(&log, &status), script)).0.unwrap();
     assert!(status.problem().unwrap().contains("claimed"));
     totals::check(&log, "expired");
+}
+
+const STEP: usize = 1 << 20;
+
+#[test]
+fn a_job_waits_for_memory_and_can_be_stopped_meanwhile() {
+    let (log, memory) = (totals::log(10), StepMemory::new(0, STEP));
+    let share = memory.share(None);
+    let others = [(); 3].map(|()| block_on(share.reserve()));
+    let [first, second] = [(); 2].map(|()| Status::default());
+    first.limit_steps(share.clone());
+    second.limit_steps(share.clone());
+    let script = async {
+        pass().await;
+        assert!(first.record_bytes() > 0);
+        assert_eq!(first.committed_at(), None);
+        first.stop();
+    };
+    block_on(join(start(&log, &first), script)).0.unwrap();
+    assert_eq!(log.committed("mainstem.totals").values().sum::<i64>(), 0);
+    let script = async {
+        pass().await;
+        assert_eq!(second.written(), 0);
+        drop(others);
+        second.catch_up().await;
+        assert_eq!((second.written(), second.record_bytes()), (9, 0));
+        second.stop();
+    };
+    block_on(join(start(&log, &second), script)).0.unwrap();
+    totals::check(&log, "waited");
+    let again = [(); 3].map(|()| share.reserve().now_or_never());
+    assert!(again.iter().all(Option::is_some));
+}
+
+#[test]
+fn the_steps_of_one_owner_leave_memory_for_others() {
+    let memory = StepMemory::new(0, STEP);
+    let [eve, again, ann] = ["eve", "eve", "ann"].map(|owner| memory.share(Some(owner)));
+    let mut computing = block_on(eve.reserve());
+    let mut waiting = Box::pin(again.reserve());
+    assert!(waiting.as_mut().now_or_never().is_none());
+    assert!(ann.reserve().now_or_never().is_some());
+    computing.shrink_to(STEP * 3 / 4);
+    assert!(waiting.as_mut().now_or_never().is_none());
+    computing.shrink_to(STEP / 4);
+    assert!(waiting.now_or_never().is_some());
+}
+
+/// Is stopped in its step, and then gives up on its records, as a cancelled view does.
+struct CutShort<'a>(&'a Status);
+
+impl Body for CutShort<'_> {
+    type Error = std::convert::Infallible;
+
+    fn step(
+        &mut self,
+        records: &[Record],
+        _: &mut Clock,
+        _: &mut State,
+        output: &mut Output,
+    ) -> Result<(), Self::Error> {
+        self.0.stop();
+        records
+            .iter()
+            .for_each(|record| output.reject(record, "cancelled"));
+        Ok(())
+    }
+}
+
+#[test]
+fn a_step_that_is_stopped_is_not_committed() {
+    let (log, status) = (totals::log(10), Status::default());
+    let (job, mut client) = (Job::new("totals", &["numbers"]), log.client(Faults::None));
+    block_on(run(&mut client, &job, || CutShort(&status), &status)).unwrap();
+    let successor = Status::default();
+    successor.finish();
+    block_on(start(&log, &successor)).unwrap();
+    assert_eq!(successor.written(), 9);
 }

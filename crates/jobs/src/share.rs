@@ -1,0 +1,89 @@
+//! The memory that the steps of many jobs share.
+//!
+//! A step reserves its whole limit before it computes, and keeps only the size of its result while it commits. It never waits for more while it
+//! holds some, so nothing deadlocks, and no result depends on other jobs.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// A permit stands for so many bytes.
+const UNIT: usize = 1024;
+
+/// The memory for the steps of all jobs of a process.
+#[derive(Debug)]
+pub struct StepMemory {
+    all: Arc<Semaphore>,
+    owners: Mutex<BTreeMap<String, Weak<Semaphore>>>,
+    total: usize,
+    step: u32,
+}
+
+impl StepMemory {
+    /// `step` is the limit of one step. There is room for at least three, so that one owner can't keep the others waiting.
+    pub fn new(total: usize, step: usize) -> Self {
+        let total = total.max(step.saturating_mul(3)).div_ceil(UNIT);
+        Self {
+            all: Arc::new(Semaphore::new(total)),
+            owners: Mutex::default(),
+            total,
+            step: u32::try_from(step / UNIT).unwrap_or(u32::MAX),
+        }
+    }
+
+    /// The jobs of one owner get at most half. Jobs without an owner may use all.
+    pub fn share(&self, owner: Option<&str>) -> Share {
+        let mut owners = self.owners.lock().unwrap_or_else(PoisonError::into_inner);
+        owners.retain(|_, half| half.strong_count() > 0);
+        let half = owner.map(|owner| {
+            let known = owners.get(owner).and_then(Weak::upgrade);
+            let half = known.unwrap_or_else(|| Arc::new(Semaphore::new(self.total / 2)));
+            owners.insert(owner.to_owned(), Arc::downgrade(&half));
+            half
+        });
+        Share {
+            pools: half.into_iter().chain([self.all.clone()]).collect(),
+            step: self.step,
+        }
+    }
+}
+
+/// Where a job reserves memory. The default has no limit.
+#[derive(Clone, Debug, Default)]
+pub struct Share {
+    /// The owner's pool is first, so that its waiting jobs don't stand in the queue of all.
+    pools: Vec<Arc<Semaphore>>,
+    step: u32,
+}
+
+impl Share {
+    /// Waits for the memory of one step. Jobs get it in the order in which they asked.
+    pub async fn reserve(&self) -> Reserved {
+        let mut permits = Vec::new();
+        for pool in &self.pools {
+            permits.extend(pool.clone().acquire_many_owned(self.step).await); // nobody closes a pool
+        }
+        Reserved(permits)
+    }
+
+    /// True if a step would have to wait now.
+    pub(crate) fn is_scarce(&self) -> bool {
+        let step = usize::try_from(self.step).unwrap_or(usize::MAX);
+        let mut pools = self.pools.iter();
+        pools.any(|pool| pool.available_permits() < step)
+    }
+}
+
+/// Memory that is free again when this is dropped.
+#[derive(Debug, Default)]
+pub struct Reserved(Vec<OwnedSemaphorePermit>);
+
+impl Reserved {
+    /// Frees all but `bytes`.
+    pub fn shrink_to(&mut self, bytes: usize) {
+        for permits in &mut self.0 {
+            drop(permits.split(permits.num_permits().saturating_sub(bytes.div_ceil(UNIT))));
+        }
+    }
+}
