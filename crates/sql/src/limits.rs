@@ -6,6 +6,8 @@ pub const BATCH_ROWS: usize = 8192;
 pub const BATCHES_AHEAD: usize = 2;
 /// Causes of broken records that a statement counts separately.
 pub const CAUSES_MAX: usize = 100;
+/// Bytes of the message that says why a row can't be computed.
+pub const CAUSE_BYTES_MAX: usize = 1024;
 /// Places of broken records that are stored for each cause.
 pub const PLACES_MAX: usize = 3;
 /// Bytes of the result of one key of a view, or of one row that looks up tables.
@@ -16,6 +18,11 @@ pub const VIEW_MEMORY: usize = 1024 * 1024 * 1024;
 pub const QUERY_MEMORY_PERCENT: u64 = 20;
 /// By default, the states of a worker's jobs together may use this share of the machine's memory.
 pub const STATE_MEMORY_PERCENT: u64 = 50;
+/// The steps of all views of a process may reserve this share of the machine's memory, but at least three times [`VIEW_MEMORY`].
+pub const STEP_MEMORY_PERCENT: u64 = 20;
+/// Records that the jobs of a worker have read and not yet committed may use this share of the machine's memory, but at least so many bytes.
+pub const RECORD_MEMORY_PERCENT: u64 = 10;
+pub const RECORD_MEMORY_MIN: u64 = 1024 * 1024 * 1024;
 /// A view that computes so many rows for each change of a key reports the key.
 pub const KEY_ROWS: usize = 10_000;
 /// Rows of a stream that a frame or `lag` may look back.
@@ -59,6 +66,14 @@ pub const OWNED_BYTES_MAX: usize = 1 << 20;
 pub const TEXT_GROWTH_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// The same while a plan is optimized, which copies constants. Larger texts are computed when the plan runs.
 pub const FOLDED_GROWTH_BYTES_MAX: usize = 1024;
+/// Comparisons of characters that all calls of functions such as `levenshtein` in one operator may need for one batch.
+pub const COMPARISONS_MAX: u64 = 4_000_000_000;
+/// The same while a plan is optimized. Larger calls are computed when the plan runs.
+pub const FOLDED_COMPARISONS_MAX: u64 = 10_000_000;
+/// A search for a constant pattern with so few states counts as linear.
+pub const CHEAP_PATTERN_STATES: u64 = 32;
+/// About the most states that fit into a compiled regular expression.
+pub const REGEX_STATES_MAX: u64 = 500_000;
 /// Bytes of a pattern of `LIKE`, or of a regular expression.
 pub const PATTERN_BYTES_MAX: usize = 16 * 1024;
 /// Different regular expressions that one operator compiles for one batch. Each can take 10 MiB.

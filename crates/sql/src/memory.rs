@@ -10,6 +10,7 @@ mod growth;
 mod meter;
 mod optimize;
 mod patterns;
+mod work;
 
 use std::path::Path;
 use std::sync::{Arc, LazyLock};
@@ -19,15 +20,18 @@ use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::memory_pool::{FairSpillPool, GreedyMemoryPool, MemoryPool};
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::prelude::SessionContext;
+use mainstem_access::Principal;
+use mainstem_jobs::{Share, StepMemory};
 
 pub(crate) use cost::Cost;
 pub use extent::batch_bytes;
 pub(crate) use meter::Budget;
 pub(crate) use optimize::optimize;
+pub(crate) use work::{cancel_when, check_cancelled};
 
 use crate::limits::{
-    BATCH_MEMORY_PERCENT, BATCH_ROWS, JOIN_ROWS, QUERY_MEMORY_PERCENT, STATE_MEMORY_PERCENT,
-    VIEW_MEMORY,
+    BATCH_MEMORY_PERCENT, BATCH_ROWS, JOIN_ROWS, QUERY_MEMORY_PERCENT, RECORD_MEMORY_MIN,
+    RECORD_MEMORY_PERCENT, STATE_MEMORY_PERCENT, STEP_MEMORY_PERCENT, VIEW_MEMORY,
 };
 
 /// The memory of a machine that doesn't report it.
@@ -84,6 +88,20 @@ impl Budget {
 /// The default limit for the states of a worker's jobs, in bytes.
 pub(crate) fn for_states() -> u64 {
     share(STATE_MEMORY_PERCENT)
+}
+
+/// The limit for the records that a worker's jobs have read and not yet committed, in bytes.
+pub(crate) fn for_records() -> u64 {
+    share(RECORD_MEMORY_PERCENT).max(RECORD_MEMORY_MIN)
+}
+
+/// Where the steps of an owner's views reserve their [`VIEW_MEMORY`].
+pub(crate) fn for_steps(owner: Option<&Principal>) -> Share {
+    static ALL: LazyLock<StepMemory> = LazyLock::new(|| {
+        let bytes = usize::try_from(share(STEP_MEMORY_PERCENT)).unwrap_or(usize::MAX);
+        StepMemory::new(bytes, VIEW_MEMORY)
+    });
+    ALL.share(owner.map(Principal::as_str))
 }
 
 fn share(percent: u64) -> u64 {

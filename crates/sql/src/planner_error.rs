@@ -8,6 +8,7 @@ use datafusion::sql::sqlparser;
 use mainstem_client::ClientError;
 
 use crate::error::{Place, SqlError};
+use crate::limits::CAUSE_BYTES_MAX;
 
 /// `tables` are the names to suggest if a table doesn't exist.
 pub(crate) fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
@@ -24,18 +25,29 @@ pub(crate) fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
             None => cause
                 .downcast_ref()
                 .cloned()
-                .unwrap_or_else(|| SqlError::new(cause.to_string())),
+                .unwrap_or_else(|| shortened(&cause.to_string())),
         },
         DataFusionError::Plan(message) => plan(message, tables),
         DataFusionError::NotImplemented(message) => {
             SqlError::new(format!("not supported yet: {message}"))
         }
-        DataFusionError::ArrowError(cause, _) => SqlError::new(cause.to_string()),
+        DataFusionError::ArrowError(cause, _) => shortened(&cause.to_string()),
         DataFusionError::Execution(message) | DataFusionError::ResourcesExhausted(message) => {
-            SqlError::new(message.clone())
+            shortened(message)
         }
-        other => SqlError::new(other.strip_backtrace()),
+        other => shortened(&other.strip_backtrace()),
     }
+}
+
+/// Leaves out the middle of a long message. It can quote a huge value, and a step of a view holds a message for each row that failed.
+fn shortened(message: &str) -> SqlError {
+    if message.len() <= CAUSE_BYTES_MAX {
+        return SqlError::new(message);
+    }
+    let half = CAUSE_BYTES_MAX / 2;
+    let start = &message[..message.floor_char_boundary(half)];
+    let end = &message[message.ceil_char_boundary(message.len() - half)..];
+    SqlError::new(format!("{start} ... {end}"))
 }
 
 fn place(span: Span) -> Option<Place> {

@@ -51,7 +51,7 @@ pub struct Rows {
     pub warnings: Vec<String>,
 }
 
-/// What a query keeps until its thread has ended. A cancelled query ends only when its current function returns, which can take long.
+/// What a query keeps until its thread has ended. A cancelled query ends only when its current function returns.
 pub type Lease = Arc<dyn Send + Sync>;
 
 /// Starts a query over these sources, tables and views, and over tables in lakes.
@@ -135,6 +135,9 @@ fn frame_of(context: &SessionContext, plan: LogicalPlan) -> Result<DataFrame> {
 
 /// Runs a query on its own thread, so that the caller can stop waiting at any time. The query ends when its result is dropped.
 fn run(frame: DataFrame, sender: &Sender<Result<RecordBatch>>) {
+    // A strong sender would keep the result open.
+    let result = sender.downgrade();
+    memory::cancel_when(move || result.upgrade().is_none_or(|sender| sender.is_closed()));
     let send_all = async {
         let mut batches = match execute(frame, &Budget::of_queries()).await {
             Ok(batches) => batches,

@@ -14,6 +14,7 @@ use mainstem_registry::Registry;
 use crate::body::{Input, ViewBody};
 use crate::error::SqlError;
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
+use crate::memory;
 use crate::owners::view_grants;
 use crate::schema::{Column, Format, TopicSchema};
 use crate::statement::{Name, Options, span};
@@ -173,12 +174,16 @@ impl View {
     }
 
     /// Keeps the result up to date until the job is stopped. It decodes only with schemas that its owner may read.
+    ///
+    /// It needs a thread of its own.
     pub(crate) async fn run(
         self,
         cluster: ClusterOptions,
         owner: Rights,
         status: Arc<Status>,
     ) -> Result<(), JobError> {
+        let watched = status.clone();
+        memory::cancel_when(move || watched.is_stopped());
         let planned = self.plan();
         let (first, _) = planned.map_err(|error| JobError::Body(Box::new(error)))?;
         let job = self.job(&first);

@@ -3,18 +3,21 @@
 //! A worker follows the definitions, and runs those that belong to it in the [team](mainstem_jobs::workers) of all workers. If the cluster
 //! can't be reached, its jobs wait and continue by themselves.
 
+mod excess;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime};
 
-use mainstem_access::Rights;
+use mainstem_access::{Caller, Principal, Rights};
 use mainstem_client::{ClientError, Cluster, ClusterOptions, GroupError, LogTable, TableError};
 use mainstem_jobs::workers::{Seat, Team, WORKERS, Worker as Member};
 use mainstem_jobs::{JobError, RunningJob, Status, TopicWatch, background};
 use mainstem_stdx::Backoff;
 use tokio::sync::Notify;
 
+use self::excess::{Held, excess};
 use crate::abilities::{self, Abilities, Files};
 use crate::definitions::{Catalog, DEFINITIONS, Definition};
 use crate::error::SqlError;
@@ -194,6 +197,7 @@ async fn work(
     let mut position = definitions.position()?;
     let mut counted = Instant::now();
     let state_memory = options.state_memory.unwrap_or_else(memory::for_states);
+    let record_memory = memory::for_records();
     loop {
         let catalog = Catalog::read(&definitions);
         jobs.check_owners(&catalog);
@@ -201,6 +205,7 @@ async fn work(
             jobs.adapt(&catalog, team);
         }
         jobs.limit_states(state_memory);
+        jobs.limit_records(record_memory);
         let with_counters = counted.elapsed() >= COUNTERS;
         let reports = jobs.reports();
         jobs.log_failures(&reports);
@@ -247,6 +252,8 @@ enum Setback {
     TakenOver,
     /// The cluster has refused the owner. The right may be back before the worker checks it.
     Denied,
+    /// The jobs together held too many records.
+    Crowded,
 }
 
 impl Running {
@@ -324,19 +331,45 @@ impl Jobs {
         }
     }
 
-    /// Fails the job with the largest state if all states together exceed `limit`. Otherwise the system would kill the whole process.
+    /// The jobs that must end, so that what the others hold fits into `limit`.
+    fn excess(&self, bytes: fn(&Status) -> u64, limit: u64) -> Vec<Held<(&Running, &Status)>> {
+        let held = self.running.values().filter_map(|running| {
+            let status: &Status = running.job.as_ref().ok()?.status();
+            status.failure().is_none().then(|| Held {
+                job: (running, status),
+                owner: principal(&running.definition),
+                bytes: bytes(status),
+            })
+        });
+        excess(held.collect(), limit)
+    }
+
+    /// Fails jobs if all states together exceed `limit`. Otherwise the system would kill the whole process.
     fn limit_states(&self, limit: u64) {
-        let jobs = self.running.values().flat_map(|running| &running.job);
-        let statuses = jobs.map(RunningJob::status);
-        let alive = statuses.filter(|status| status.failure().is_none());
-        let used: u64 = alive.clone().map(|status| status.state_bytes()).sum();
-        if used > limit
-            && let Some(largest) = alive.max_by_key(|status| status.state_bytes())
-        {
-            let (own, limit, worker) = (largest.state_bytes() >> 20, limit >> 20, &self.worker.1);
-            largest.fail(format!(
+        for Held { job, bytes, .. } in self.excess(Status::state_bytes, limit) {
+            let (own, limit, worker) = (bytes >> 20, limit >> 20, &self.worker.1);
+            job.1.fail(format!(
                 "its state has reached {own} MiB, and {worker} has {limit} MiB for all jobs; \
                  nothing is lost: raise --state-memory or add a worker, then RESTART the job"
+            ));
+        }
+    }
+
+    /// Ends jobs if all together hold more records than `limit`. They start again later, unless they wouldn't fit alone.
+    fn limit_records(&self, limit: u64) {
+        for Held { job, bytes, .. } in self.excess(Status::record_bytes, limit) {
+            let (running, status) = job;
+            let remedy = if bytes <= limit {
+                running
+                    .setback
+                    .get_or_init(|| (Setback::Crowded, Instant::now()));
+                "it starts again by itself"
+            } else {
+                "run it on a machine with more memory, then RESTART the job"
+            };
+            let (own, limit, worker) = (bytes >> 20, limit >> 20, &self.worker.1);
+            status.fail(format!(
+                "it holds {own} MiB of records, and {worker} has {limit} MiB for those of all jobs; nothing is lost: {remedy}"
             ));
         }
     }
@@ -399,6 +432,11 @@ impl Drop for Jobs {
     }
 }
 
+/// The owner of a job, without the address that it came from.
+fn principal(definition: &Definition) -> Option<Principal> {
+    Some(Caller::parse(definition.owner.as_deref()?)?.principal)
+}
+
 /// A job's last step may take a while. If the job starts again meanwhile, that fences it.
 fn stop((name, running): (String, Running)) -> (String, JoinHandle<()>) {
     (name, std::thread::spawn(move || drop(running)))
@@ -425,6 +463,7 @@ fn start(
         setback.get_or_init(|| (cause, Instant::now()));
         ended
     };
+    let share = memory::for_steps(owner.caller().map(|it| &it.principal));
     let started = match statement {
         Some(Statement::CreateView {
             name: view,
@@ -433,6 +472,7 @@ fn start(
         }) => {
             let view = View::new(&view, query, options, catalog.topics()).map_err(explain)?;
             RunningJob::start(name, move |status| async move {
+                status.limit_steps(share);
                 noted(view.run(cluster, owner, status).await)
             })
         }
@@ -444,6 +484,7 @@ fn start(
             let view = View::insert(name, &into, query, options, catalog.topics());
             let view = view.map_err(explain)?;
             RunningJob::start(name, move |status| async move {
+                status.limit_steps(share);
                 noted(view.run(cluster, owner, status).await)
             })
         }

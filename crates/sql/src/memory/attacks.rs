@@ -22,6 +22,7 @@ const ROW: &str = "one row would need more than 256 MiB";
 const CENTROIDS: &str = "must be a constant of at most 10000";
 const PATTERN: &str = "a pattern has more than 16 KiB";
 const REGEXES: &str = "more than 32 different regular expressions";
+const WORK: &str = "million comparisons for one batch";
 const POOL: &str = "that much isn't free";
 
 /// One row with a text of a megabyte, which the optimizer doesn't know.
@@ -348,6 +349,80 @@ fn separators_formats_and_patterns_have_limits() {
         (rows("~ CAST(value % 10 AS TEXT)"), Ok(40)),
         (rows("~ CAST(value AS TEXT)"), Err(REGEXES)),
     ]);
+}
+
+#[test]
+fn a_call_that_would_run_for_hours_fails_before_it_starts() {
+    let wide = |item: &str| format!("SELECT {item} FROM {WIDE}");
+    let many = |item: &str| {
+        format!("SELECT {item} FROM (SELECT repeat('x', 2000 + value % 2) AS t FROM range(4000))")
+    };
+    check(vec![
+        (
+            wide("levenshtein(t, 'abc'), levenshtein(NULL, t), levenshtein('a', 'b')"),
+            Ok(1),
+        ),
+        (wide("levenshtein(t, upper(t))"), Err(WORK)),
+        (
+            wide("levenshtein(repeat('a', 900000), repeat('b', 900000))"),
+            Err(WORK),
+        ),
+        (many("levenshtein(t, upper(t))"), Err(WORK)),
+        (
+            wide("trim(t), ltrim(t, 'ab'), strpos(t, 'y'), position('z' IN t)"),
+            Ok(1),
+        ),
+        (wide("ltrim(t, upper(t) || 'x')"), Err(WORK)),
+        (wide("rtrim(t, upper(t) || 'x')"), Err(WORK)),
+        (wide("trim(BOTH upper(t) || 'x' FROM t)"), Err(WORK)),
+        (wide("position(t || 'y' IN t || t)"), Err(WORK)),
+        (wide("instr(t || t, t || 'y')"), Err(WORK)),
+        (
+            wide("t LIKE '%' || repeat('y', 9000) || '%', t ~ '^[a-z]{200}'"),
+            Ok(1),
+        ),
+        (wide("t LIKE '%' || repeat('x_', 8000) || 'y%'"), Err(WORK)),
+        (wide("t ~ '(x{1,200}){200}y'"), Err(WORK)),
+        (wide("t SIMILAR TO '(x{1,200}){200}y'"), Err(WORK)),
+        (wide("'a' LIKE (SELECT 'a%')"), Ok(1)),
+        (
+            wide(&nest("CAST('true' LIKE @ AS TEXT)", 4, "left(t, 1)")),
+            Ok(1),
+        ),
+        (
+            wide(&nest("CAST('true' LIKE @ AS TEXT)", 20, "left(t, 1)")),
+            Err(PLAN),
+        ),
+    ]);
+}
+
+#[test]
+fn an_error_does_not_keep_the_huge_value_that_it_quotes() {
+    let failed = || {
+        let sql = format!("SELECT CAST(replace(t, 'x', 'é') AS INT) FROM {WIDE}");
+        let runtime = tokio::runtime::Builder::new_current_thread().build();
+        runtime.unwrap().block_on(run(&sql)).unwrap_err().message
+    };
+    let message = background::spawn("query", failed).unwrap().join().unwrap();
+    assert!(message.len() < 2000, "{}", message.len());
+    assert!(message.contains("Cannot cast") && message.contains("Int32"));
+}
+
+#[test]
+fn a_cancelled_plan_ends_at_its_next_batch() {
+    let cancelled = || {
+        let batches = std::cell::Cell::new(0);
+        super::cancel_when(move || batches.replace(batches.get() + 1) > 3);
+        let runtime = tokio::runtime::Builder::new_current_thread().build();
+        runtime
+            .unwrap()
+            .block_on(run("SELECT max(value % 7) FROM range(100000)"))
+    };
+    let ended = background::spawn("query", cancelled)
+        .unwrap()
+        .join()
+        .unwrap();
+    assert!(ended.unwrap_err().message.contains("cancelled"));
 }
 
 #[test]

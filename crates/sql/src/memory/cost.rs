@@ -12,7 +12,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, InListExpr, Literal};
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 
-use super::{extent, growth};
+use super::{extent, growth, work};
 use crate::limits::ROW_BYTES_MAX;
 
 /// What any operation may add to a row: a decimal, or a number as text.
@@ -86,6 +86,7 @@ impl Cost {
 
     /// For expressions that run outside a plan. Call it before each evaluation.
     pub(crate) fn admit(&self, batch: &RecordBatch) -> Result<()> {
+        work::check_cancelled()?;
         growth::refill();
         check_row(self.bytes(batch)?)
     }

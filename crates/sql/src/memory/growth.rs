@@ -13,7 +13,10 @@ use datafusion::logical_expr::{
 };
 use datafusion::prelude::SessionContext;
 
-use crate::limits::{FOLDED_GROWTH_BYTES_MAX, TEXT_GROWTH_BYTES_MAX};
+use super::work;
+use crate::limits::{
+    COMPARISONS_MAX, FOLDED_COMPARISONS_MAX, FOLDED_GROWTH_BYTES_MAX, TEXT_GROWTH_BYTES_MAX,
+};
 
 /// The longest text for a field of a time's format: `%+`.
 const FIELD_BYTES: usize = 40;
@@ -26,11 +29,13 @@ thread_local! {
 /// Starts the next batch.
 pub(super) fn refill() {
     ALLOWANCE.set(TEXT_GROWTH_BYTES_MAX);
+    work::ALLOWANCE.set(COMPARISONS_MAX);
 }
 
 /// Runs the optimizer. It leaves a call in the plan if the call fails.
 pub(super) fn folding<T>(optimize: impl FnOnce() -> T) -> T {
     ALLOWANCE.set(FOLDED_GROWTH_BYTES_MAX);
+    work::ALLOWANCE.set(FOLDED_COMPARISONS_MAX);
     let optimized = optimize();
     refill();
     optimized
@@ -93,10 +98,10 @@ impl Growth {
 }
 
 /// A column of texts or numbers. A constant has one row, so that it isn't copied.
-struct Argument(ArrayRef);
+pub(super) struct Argument(ArrayRef);
 
 impl Argument {
-    fn new(value: &ColumnarValue) -> Result<Self> {
+    pub(super) fn new(value: &ColumnarValue) -> Result<Self> {
         let array = value.to_array(match value {
             ColumnarValue::Array(array) => array.len(),
             ColumnarValue::Scalar(_) => 1,
@@ -114,7 +119,7 @@ impl Argument {
         self.0.is_valid(place).then_some(place)
     }
 
-    fn text(&self, row: usize) -> &str {
+    pub(super) fn text(&self, row: usize) -> &str {
         let texts = self.0.as_string_opt::<i32>().zip(self.place(row));
         texts.map_or("", |(texts, place)| texts.value(place))
     }

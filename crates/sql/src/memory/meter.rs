@@ -16,7 +16,7 @@ use futures::StreamExt;
 
 use super::cost::check_row;
 use super::demand::{Demand, Tally};
-use super::growth;
+use super::{growth, work};
 use crate::limits::{BATCH_ROWS, SLICE_BYTES};
 
 type Plan = Arc<dyn ExecutionPlan>;
@@ -159,6 +159,7 @@ impl Run {
 
     /// Returns the first rows of a batch, and keeps the others for later.
     fn admit(&mut self, mut batch: RecordBatch) -> Result<RecordBatch> {
+        work::check_cancelled()?;
         let work = loop {
             let (work, rows) = (self.demand.work(&batch)?, batch.num_rows());
             let is_long = self.demand.is_probe() && rows > self.join_rows;

@@ -185,6 +185,9 @@ fn weigh(
 fn copies(expr: &Expr, child: usize) -> usize {
     match expr {
         Expr::Between(_) if child == 0 => 2,
+        // The check of a search gets a copy of the pattern.
+        Expr::Like(_) | Expr::SimilarTo(_) if child == 1 => 2,
+        Expr::BinaryExpr(binary) if child == 1 && super::patterns::is_regex(binary.op) => 2,
         // Only a short list becomes comparisons.
         Expr::InList(list) if child == 0 => list.list.len().clamp(1, 3),
         // They become CASE, such as `coalesce`.

@@ -10,7 +10,9 @@ use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::utils::take_function_args;
 use datafusion::common::{Result, exec_err};
-use datafusion::logical_expr::Operator::{RegexIMatch, RegexMatch, RegexNotIMatch, RegexNotMatch};
+use datafusion::logical_expr::Operator::{
+    self, RegexIMatch, RegexMatch, RegexNotIMatch, RegexNotMatch,
+};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{
     BinaryExpr, ColumnarValue, Expr, LogicalPlan, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF,
@@ -18,9 +20,10 @@ use datafusion::logical_expr::{
 };
 use datafusion::optimizer::AnalyzerRule;
 
+use super::work::{self, Syntax};
 use crate::limits::{PATTERN_BYTES_MAX, REGEXES_MAX};
 
-/// Passes each pattern through [`Checked`]. The optimizer removes that again from a constant that passes.
+/// Passes each pattern through [`Checked`]. The optimizer removes that again from a constant that passes. Also adds the limits of [`work`].
 #[derive(Debug)]
 pub(super) struct LimitPatterns;
 
@@ -30,7 +33,7 @@ impl AnalyzerRule for LimitPatterns {
             let names = NamePreserver::new(&plan);
             plan.map_expressions(|expr| {
                 let name = names.save(&expr);
-                let expr = expr.transform_up(|expr| Ok(limit(expr)))?;
+                let expr = expr.transform_up(limit)?;
                 Ok(expr.update_data(|expr| name.restore(expr)))
             })
         });
@@ -42,23 +45,36 @@ impl AnalyzerRule for LimitPatterns {
     }
 }
 
-fn limit(mut expr: Expr) -> Transformed<Expr> {
-    let (pattern, is_regex) = match &mut expr {
-        Expr::Like(like) => (&mut *like.pattern, false),
-        Expr::SimilarTo(like) => (&mut *like.pattern, true),
-        Expr::BinaryExpr(BinaryExpr {
-            op: RegexMatch | RegexIMatch | RegexNotMatch | RegexNotIMatch,
-            right,
-            ..
-        }) => (&mut **right, true),
-        _ => return Transformed::no(expr),
+pub(super) fn is_regex(operator: Operator) -> bool {
+    matches!(
+        operator,
+        RegexMatch | RegexIMatch | RegexNotMatch | RegexNotIMatch
+    )
+}
+
+fn limit(mut expr: Expr) -> Result<Transformed<Expr>> {
+    let (text, pattern, syntax) = match &mut expr {
+        Expr::Like(like) if like.case_insensitive => {
+            (&mut *like.expr, &mut *like.pattern, Syntax::ILike)
+        }
+        Expr::Like(like) => (&mut *like.expr, &mut *like.pattern, Syntax::Like),
+        Expr::SimilarTo(like) => (&mut *like.expr, &mut *like.pattern, Syntax::Regex),
+        Expr::BinaryExpr(BinaryExpr { left, op, right }) if is_regex(*op) => {
+            (&mut **left, &mut **right, Syntax::Regex)
+        }
+        Expr::ScalarFunction(call) => {
+            let is_limited = work::limit_call(call);
+            return Ok(Transformed::new_transformed(expr, is_limited));
+        }
+        _ => return Ok(Transformed::no(expr)),
     };
+    work::limit_search(text, pattern, syntax)?;
     let checked = ScalarUDF::new_from_impl(Checked {
-        is_regex,
+        is_regex: syntax == Syntax::Regex,
         signature: Signature::any(1, Volatility::Immutable),
     });
     *pattern = checked.call(vec![std::mem::take(pattern)]);
-    Transformed::yes(expr)
+    Ok(Transformed::yes(expr))
 }
 
 /// Returns its argument, or fails.

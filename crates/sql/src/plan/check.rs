@@ -109,6 +109,8 @@ pub(super) fn is_fallible(expr: &Expr) -> bool {
     ];
     let is_safe = |expr: &Expr| match expr {
         Expr::BinaryExpr(binary) => !binary.op.is_numerical_operators(),
+        // A set of characters makes it quadratic, so it has a limit.
+        Expr::ScalarFunction(call) if call.name() == "btrim" && call.args.len() > 1 => false,
         Expr::ScalarFunction(call) => SAFE.contains(&call.func.name()),
         Expr::Cast(_) | Expr::Negative(_) => false,
         _ => true,

@@ -15,7 +15,7 @@ use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 use futures::StreamExt;
 
 use crate::limits::RESULT_BYTES;
-use crate::memory::Budget;
+use crate::memory::{Budget, check_cancelled};
 use crate::now::run_now;
 
 /// True if a plan failed because of its limits, not because of a row.
@@ -97,9 +97,20 @@ impl Runner {
 
     /// Runs the plan over one batch for each leaf. Fails if the result has more than [`RESULT_BYTES`].
     pub(crate) fn run(&self, inputs: Vec<RecordBatch>) -> Result<RecordBatch> {
+        // A stage halves a failed run, so after a stop there are many more.
+        check_cancelled()?;
         for (leaf, batch) in self.leaves.iter().zip(inputs) {
             leaf.set(batch);
         }
+        let result = self.collect();
+        // No limit counts what a view holds between its steps, except for its state.
+        for leaf in &self.leaves {
+            leaf.set(RecordBatch::new_empty(leaf.schema.clone()));
+        }
+        result
+    }
+
+    fn collect(&self) -> Result<RecordBatch> {
         // Without the reset, a join would reuse the hash table of the previous run, and rows would be missing without an error.
         let plan = reset_plan_states(self.plan.clone())?;
         let (mut batches, mut bytes) = (Vec::new(), 0);
