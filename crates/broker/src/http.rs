@@ -78,7 +78,7 @@ pub(crate) async fn serve(
         http_connections_max(descriptor_limit()),
         HTTP_TIMEOUT,
     )
-    .with_gate(gate)
+    .with_gate(gate, Surface::Console)
     .serve(router)
     .await
 }

@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use axum::extract::connect_info::Connected;
 use axum::serve::IncomingStream;
+use mainstem_access::Surface;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -38,6 +39,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 pub struct LimitedListener {
     listener: TcpListener,
     gate: Gate,
+    surface: Surface,
     /// One permit for each connection that may still be accepted.
     free: Arc<Semaphore>,
     shares: Shares,
@@ -116,15 +118,20 @@ impl LimitedListener {
         Self {
             listener,
             gate: Gate::default(),
+            surface: Surface::Console,
             free: Arc::new(Semaphore::new(connections_max)),
             shares: Shares::new(connections_max),
             timeout,
         }
     }
 
-    /// Sets the gate that [`crate::admit`] uses for this listener's requests.
-    pub fn with_gate(self, gate: Gate) -> Self {
-        Self { gate, ..self }
+    /// Sets the gate that [`crate::admit`] uses for this listener's requests. `surface` names its failed handshakes in the audit log.
+    pub fn with_gate(self, gate: Gate, surface: Surface) -> Self {
+        Self {
+            gate,
+            surface,
+            ..self
+        }
     }
 
     /// Serves a router until the runtime ends.
@@ -160,7 +167,7 @@ impl LimitedListener {
         // The parts of a stream must not wait for each other. Without this, they are only later.
         let _ = stream.set_nodelay(true);
         Some(TimedConnection {
-            transport: Transport::new(stream, &self.gate, connection.encryption.clone()),
+            transport: Transport::new(stream, &connection, self.surface),
             timeout: self.timeout,
             deadline: Box::pin(sleep(self.timeout)),
             connection,

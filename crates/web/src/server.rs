@@ -62,7 +62,7 @@ pub async fn serve(
         .layer(DefaultBodyLimit::disable())
         .layer(map_request(move |request| admit(request, door)));
     LimitedListener::new(listener, limits.connections_max, limits.timeout)
-        .with_gate(gate)
+        .with_gate(gate, surface)
         .serve(service)
         .await
 }

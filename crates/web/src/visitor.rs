@@ -10,7 +10,7 @@ use mainstem_access::{AuditAction, Caller, Login, Principal, Rights, Surface};
 use mainstem_stdx::Secret;
 
 use crate::gate::Peer;
-use crate::gate::certificate::ClientCertificate;
+use crate::gate::certificate::{CERTIFICATE, ClientCertificate};
 use crate::gate::logins::{LoginError, Logins};
 use crate::gate::sessions::{Digest, Kind};
 use crate::limits::{AUTHORIZATION_BYTES_MAX, SESSION_CHECK, SESSION_LIFETIME, TOKEN_LIFETIME_MAX};
@@ -19,9 +19,8 @@ use crate::{ApiError, Gate, guard};
 /// With this prefix, browsers accept the cookie only from this very host, and only if it is `Secure`.
 const COOKIE_NAME: &str = "__Host-mainstem";
 
-/// The names of two logins in the audit log.
+/// The name of this login in the audit log.
 const PASSWORD: &str = "password";
-const CERTIFICATE: &str = "certificate";
 
 /// The sender of a request. [`crate::admit`] puts it into the request's extensions.
 #[derive(Clone)]

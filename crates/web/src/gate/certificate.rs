@@ -9,6 +9,9 @@ use std::time::SystemTime;
 use mainstem_access::Principal;
 use mainstem_security::tls::{MappingRules, Peer, TlsAcceptor};
 
+/// The name of this login in the audit log.
+pub(crate) const CERTIFICATE: &str = "certificate";
+
 pub(crate) struct ClientCertificate {
     /// If no mapping rule matches, the error has the subject.
     pub(crate) principal: Result<Principal, Principal>,

@@ -9,12 +9,13 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use futures::future::BoxFuture;
-use mainstem_security::tls::{MappingRules, TlsAcceptor};
+use mainstem_access::{AuditAction, Caller, Principal, Surface};
+use mainstem_security::tls::{HandshakeError, TlsAcceptor};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
-use crate::Gate;
-use crate::gate::certificate::ClientCertificate;
+use super::Connection;
+use crate::gate::certificate::{CERTIFICATE, ClientCertificate};
 
 /// The first byte of every TLS handshake. No HTTP method starts with it.
 const HANDSHAKE: u8 = 0x16;
@@ -33,14 +34,9 @@ pub(super) enum Transport {
 }
 
 impl Transport {
-    pub(super) fn new(stream: TcpStream, gate: &Gate, encryption: Encryption) -> Self {
-        match gate.tls.clone() {
-            Some(tls) => Self::Opening(Box::pin(open(
-                stream,
-                tls,
-                gate.mapping.clone(),
-                encryption,
-            ))),
+    pub(super) fn new(stream: TcpStream, connection: &Connection, surface: Surface) -> Self {
+        match connection.gate.tls.clone() {
+            Some(tls) => Self::Opening(Box::pin(open(stream, tls, connection.clone(), surface))),
             None => Self::Open(Box::new(stream)),
         }
     }
@@ -65,18 +61,30 @@ impl Transport {
 async fn open(
     stream: TcpStream,
     tls: TlsAcceptor,
-    mapping: Option<Arc<MappingRules>>,
-    encryption: Encryption,
+    connection: Connection,
+    surface: Surface,
 ) -> io::Result<Box<dyn Stream>> {
     let mut first = [0];
     stream.peek(&mut first).await?;
     if first != [HANDSHAKE] {
         return Ok(Box::new(stream));
     }
-    let accepted = tls.accept(stream).await.map_err(io::Error::other)?;
-    let login = accepted.peer.zip(mapping);
-    encryption.get_or_init(|| {
-        login.map(|(peer, rules)| Arc::new(ClientCertificate::new(peer, tls, &rules)))
+    let accepted = tls.accept(stream).await;
+    // As on a Kafka listener: port scanners aren't logins, a rejected certificate names nobody, and the audit log sums up repeats.
+    if accepted
+        .as_ref()
+        .is_err_and(HandshakeError::is_about_certificate)
+    {
+        let caller = Caller::new(Principal::anonymous(), connection.peer().address);
+        let failed = AuditAction::LoginFailed {
+            mechanism: CERTIFICATE,
+        };
+        connection.gate.rights_of(caller, surface).audit(failed);
+    }
+    let accepted = accepted.map_err(io::Error::other)?;
+    let login = accepted.peer.zip(connection.gate.mapping.as_ref());
+    connection.encryption.get_or_init(|| {
+        login.map(|(peer, rules)| Arc::new(ClientCertificate::new(peer, tls, rules)))
     });
     Ok(Box::new(accepted.stream))
 }

@@ -146,3 +146,37 @@ async fn a_certificate_logs_in_while_it_is_valid_but_not_for_other_sites() {
     assert!(!visitor.is_current());
     assert_eq!(ask(&mut open, "GET").await, "");
 }
+
+#[tokio::test]
+async fn a_rejected_certificate_is_audited_and_other_failed_handshakes_are_not() {
+    let (users, ca, other) = (Site::new().users, Issuer::new(), Issuer::new());
+    let tls = TlsAcceptor::new(ca.settings("node", &ca), ClientAuth::Required).unwrap();
+    let gate = Gate::new(Some(users.clone()), Some(tls.for_http()));
+    let rules = MappingRules::parse("DEFAULT").unwrap();
+    let (address, _) = start(gate.with_certificate_logins(rules), 128).await;
+
+    let mut scanner = TcpStream::connect(address).await.unwrap();
+    scanner.write_all(b"\x16 isn't TLS").await.unwrap();
+    scanner.shutdown().await.unwrap();
+    let _ = scanner.read_to_end(&mut Vec::new()).await;
+
+    let client = TlsConnector::new(&other.settings("ann", &ca)).unwrap();
+    let socket = TcpStream::connect(address).await.unwrap();
+    let mut stream = client.connect("localhost", socket).await.unwrap();
+    assert_eq!(ask(&mut stream, "GET").await, "");
+    drop(stream);
+    let recorded = async {
+        while users.events.lock().unwrap().is_empty() {
+            tokio::task::yield_now().await;
+        }
+    };
+    timeout(PATIENCE, recorded).await.expect("no event");
+    let expected = AuditEvent {
+        caller: Caller::new(Principal::anonymous(), address.ip()),
+        surface: Surface::Registry,
+        action: AuditAction::LoginFailed {
+            mechanism: "certificate",
+        },
+    };
+    assert_eq!(*users.events.lock().unwrap(), [expected]);
+}
