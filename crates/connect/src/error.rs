@@ -5,6 +5,8 @@ use mainstem_access::Denied;
 use mainstem_client::{ClientError, ReadError, SendError, TransactionError};
 use mainstem_plugin::Problem;
 
+use crate::limits::REDRIVES_PER_USER;
+
 /// Why a request fails.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RequestError {
@@ -52,6 +54,10 @@ pub(crate) enum RequestError {
     )]
     NoLetters(String),
     #[error(
+        "You already have {REDRIVES_PER_USER} redrives that run or wait for your quota. Try again when one has ended"
+    )]
+    TooManyRedrives,
+    #[error(
         "Apache Kafka Connect wrote topic {topic} last, and its group {group} is still running. Stop it to move its connectors here, or start Mainstem with --connect-topics PREFIX"
     )]
     Foreign { topic: String, group: String },
@@ -87,6 +93,7 @@ impl RequestError {
             | Self::NoLogger(_)
             | Self::NoLevel(_) => StatusCode::NOT_FOUND,
             Self::Exists(_) | Self::Foreign { .. } | Self::Conflict => StatusCode::CONFLICT,
+            Self::TooManyRedrives => StatusCode::TOO_MANY_REQUESTS,
             Self::Invalid(_)
             | Self::OtherName { .. }
             | Self::OtherClass { .. }

@@ -11,6 +11,7 @@ mod limits;
 mod loggers;
 mod ownership;
 mod plan;
+mod redrives;
 mod rest;
 mod service;
 mod task;

@@ -38,3 +38,5 @@ pub(crate) const FOLLOW_WAIT: Duration = Duration::from_secs(10);
 pub(crate) const REQUEST_TIME: Duration = Duration::from_secs(60);
 /// How often a change is tried while other workers write, too.
 pub(crate) const WRITE_ATTEMPTS: usize = 20;
+/// Redrives of one user at a time. One that waits for its quota keeps its connections, even after its client has gone.
+pub(crate) const REDRIVES_PER_USER: usize = 8;

@@ -17,6 +17,7 @@ use crate::loggers::Loggers;
 use crate::ownership::CHECKS_OWNERS;
 use crate::plan::Environment;
 use crate::plan::secrets::Variables;
+use crate::redrives::Redrives;
 use crate::task::lock;
 use crate::topics::{Names, Topics};
 use crate::worker::{TaskMetrics, Worker};
@@ -53,6 +54,7 @@ pub(crate) struct Service {
     pub(crate) names: Names,
     pub(crate) loggers: Mutex<Loggers>,
     pub(crate) metrics: Mutex<Vec<TaskMetrics>>,
+    pub(crate) redrives: Redrives,
     /// Wakes the worker when a request has created the topics.
     pub(crate) created: Notify,
     cluster: OnceCell<Cluster>,
@@ -78,6 +80,7 @@ impl Connect {
             names: Names::new(&options.topic_prefix),
             loggers: Mutex::new(Loggers::new(options.set_log_filter)),
             metrics: Mutex::default(),
+            redrives: Redrives::default(),
             created: Notify::new(),
             cluster: OnceCell::new(),
             topics: tokio::sync::Mutex::default(),

@@ -69,7 +69,15 @@ async fn copy<P: Progress>(
     writer: &mut TransactionalWriter,
 ) -> Result<Redriven, P::Error> {
     let (mut reading, mut done) = (mailbox.read(&progress.read().await?), Redriven::default());
+    if mailbox.paces_itself && !reading.has_ended() {
+        // Only a response tells what is left of earlier throttle times. Without it, each new redrive would get a transaction for free.
+        commit(&reading, progress, writer).await?;
+    }
     while let Some(letters) = reading.next().await? {
+        if mailbox.paces_itself && !letters.is_empty() {
+            // No transaction is open now. One that waited would time out.
+            mailbox.cluster.wait_for_quota().await;
+        }
         for letter in letters {
             let envelope = Envelope::of(&letter);
             let Some(place) = mailbox
@@ -82,25 +90,34 @@ async fn copy<P: Progress>(
             put_back(writer, &letter, place).await?;
             done.records += 1;
         }
-        for (partition, next) in reading.reached() {
-            let (key, value) = progress.entry(partition, next);
-            drop(
-                writer
-                    .append(NewRecord::new(
-                        progress.topic(),
-                        Some(key.as_bytes()),
-                        Some(value.as_bytes()),
-                    ))
-                    .await?,
-            );
-        }
-        match writer.commit().await {
-            Outcome::Committed => {}
-            Outcome::Aborted(error) => return Err(error.into()),
-            Outcome::Unknown(error) => return Err(error.into()),
-        }
+        commit(&reading, progress, writer).await?;
     }
     Ok(done)
+}
+
+/// Adds the progress to the transaction, and commits it.
+async fn commit<P: Progress>(
+    reading: &Reading<'_>,
+    progress: &P,
+    writer: &mut TransactionalWriter,
+) -> Result<(), P::Error> {
+    for (partition, next) in reading.reached() {
+        let (key, value) = progress.entry(partition, next);
+        drop(
+            writer
+                .append(NewRecord::new(
+                    progress.topic(),
+                    Some(key.as_bytes()),
+                    Some(value.as_bytes()),
+                ))
+                .await?,
+        );
+    }
+    match writer.commit().await {
+        Outcome::Committed => Ok(()),
+        Outcome::Aborted(error) => Err(error.into()),
+        Outcome::Unknown(error) => Err(error.into()),
+    }
 }
 
 async fn put_back(

@@ -1,8 +1,8 @@
 //! `/connectors/{name}/redrive` puts the dead letters of a sink back. Its progress is in the topic of offsets.
 
 use axum::body::Bytes;
-use mainstem_access::{Operation, Resource};
-use mainstem_client::OffsetSpec;
+use mainstem_access::{Grant, Operation, Resource};
+use mainstem_client::{Cluster, OffsetSpec};
 use mainstem_jobs::redrive::{Mailbox, Marks, Owner, Progress, Redriven, redrive};
 use mainstem_plugin::SourceOffset;
 use mainstem_protocol::Str;
@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::{Call, Reply, find, kind, plan};
 use crate::error::RequestError;
 use crate::plan::Plan;
+use crate::redrives::Ticket;
 use crate::topics::Follower;
 use crate::topics::offsets::{Object, Offsets};
 
@@ -36,14 +37,17 @@ pub(super) async fn run(call: Call, Path(name): Path<String>, body: Bytes) -> Re
     let mut done = Redriven::default();
     if let Some((mut mailbox, stored, plan)) = open(&call, &name).await? {
         permit(&call, &plan, &mut mailbox)?;
+        let ticket = charge_caller(&call, &stored, &mut mailbox).await?;
         call.audit("connector.redrive", &name);
         if let Some(until) = &bounds.until {
             mailbox.end_at(until);
         }
         let interrupted = RequestError::Interrupted(stored.topic.to_string());
         // The task goes on if the client disconnects.
-        let task =
-            tokio::spawn(async move { redrive(&mailbox, Owner::Connector(&name), &stored).await });
+        let task = tokio::spawn(async move {
+            let _ticket = ticket;
+            redrive(&mailbox, Owner::Connector(&name), &stored).await
+        });
         done = task.await.unwrap_or(Err(interrupted))?;
     }
     Ok(Json(
@@ -51,7 +55,31 @@ pub(super) async fn run(call: Call, Path(name): Path<String>, body: Bytes) -> Re
     ))
 }
 
-/// A redrive uses the worker's login. So it may do only what the caller could do by hand, and a forged letter reaches no other topic.
+/// Connects as the caller, whose ACLs and quotas then apply. The node lends it the rights to store the progress.
+async fn charge_caller(
+    call: &Call,
+    stored: &Stored,
+    mailbox: &mut Mailbox,
+) -> Reply<Option<Ticket>> {
+    let Some(caller) = call.rights.caller() else {
+        return Ok(None);
+    };
+    let ticket = call.service.redrives.admit(&caller.principal)?;
+    let own = [
+        Resource::topic(&stored.topic),
+        Resource::transactional_id(&stored.name),
+    ];
+    let grants = own.map(|resource| Grant::new(Operation::All, resource));
+    let options = call
+        .service
+        .options
+        .cluster
+        .working_for(&call.rights, grants.into());
+    mailbox.charge_to(Cluster::connect(options).await?);
+    Ok(Some(ticket))
+}
+
+/// Names a missing right before anything moves. A forged letter reaches no other topic than the sink's, and never the granted one.
 fn permit(call: &Call, plan: &Plan, mailbox: &mut Mailbox) -> Reply<()> {
     let (rights, Some(letters)) = (&call.rights, plan.dead_letters()) else {
         return Ok(());

@@ -22,6 +22,8 @@ pub struct Mailbox {
     pub starts: Marks,
     pub ends: Marks,
     pub(super) cluster: Cluster,
+    /// True if the node reports throttle times, but doesn't enforce them.
+    pub(super) paces_itself: bool,
     topic: Str,
     existing: BTreeMap<String, TopicDetail>,
 }
@@ -44,9 +46,15 @@ impl Mailbox {
             starts: marks(&cluster.offsets(&places, OffsetSpec::Earliest).await?),
             ends: marks(&cluster.offsets(&places, OffsetSpec::LastStable).await?),
             cluster: cluster.clone(),
+            paces_itself: false,
             topic: topic.into(),
             existing,
         }))
+    }
+
+    /// Reads and redrives through a client that works for a caller with grants, so within that caller's quotas.
+    pub fn charge_to(&mut self, cluster: Cluster) {
+        (self.cluster, self.paces_itself) = (cluster, true);
     }
 
     /// Leaves out the letters from these offsets on, and the partitions without an offset.

@@ -150,6 +150,39 @@ fn worker(mut command: Command, dir: &Path) -> Worker {
 }
 
 #[test]
+fn a_redrive_has_the_quota_of_its_caller() {
+    let dir = tempfile::tempdir().unwrap();
+    let secured = scene(dir.path());
+    let broken = "x".repeat(200_000) + "\n";
+    succeeded(run(secured.admin("produce orders"), &broken));
+    let config = r#"{"connector.class":"file-sink","file":"files/out.txt","topics":"orders","value.converter":"JsonConverter","value.converter.schemas.enable":"false","errors.tolerance":"all","errors.deadletterqueue.topic.name":"letters"}"#;
+    let created = ask(
+        &secured,
+        &format!("root connect PUT /connectors/out/config {config}"),
+    );
+    assert!(created.ends_with(" 201"), "{created}");
+    until("the letter", || count(&secured, "letters") == 1);
+
+    // The letter costs a quarter of an hour of this quota, but its transaction must not time out.
+    secured.must("quota set user:olga producer_byte_rate=200");
+    let done = ask(&secured, "olga connect POST /connectors/out/redrive");
+    assert_eq!(done, r#"{"records":1,"skipped":0} 200"#);
+    assert!(is_throttled(&secured, "producer_byte_rate"));
+
+    // The record fails again. Her next redrive stores its progress, and learns from the response that it must wait.
+    until("the next letter", || count(&secured, "letters") == 2);
+    let entries = count(&secured, "connect-offsets");
+    let _waiting = worker(
+        secured.user("olga", "connector redrive out --yes"),
+        dir.path(),
+    );
+    until("its progress", || {
+        count(&secured, "connect-offsets") > entries
+    });
+    assert_eq!(count(&secured, "orders"), 3);
+}
+
+#[test]
 fn a_worker_beside_the_node_runs_only_work_without_an_owner() {
     let dir = tempfile::tempdir().unwrap();
     let secured = scene(dir.path());
