@@ -3,6 +3,7 @@
 //! A [`RuleSet`] has the rules. The tracker is the pure state machine. [`Alerts`] feeds it, saves it and notifies the receivers.
 
 mod alert;
+mod authors;
 mod definition;
 mod driver;
 mod feed;

@@ -16,9 +16,10 @@ use crate::definitions::{Catalog, Definition};
 use crate::permission::check_job;
 
 /// What a worker knows about the users who own jobs.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub enum Owners {
     /// The worker runs beside the cluster. It leaves jobs with an owner to the node.
+    #[default]
     Unknown,
     /// The worker runs in a node. `None` if the node has no logins, so everybody may do everything.
     OfNode(Option<Arc<dyn Authority>>),

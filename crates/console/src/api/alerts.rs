@@ -133,9 +133,8 @@ async fn put_rule(
             .rules()
             .into_iter()
             .find(|rule| rule.name == change.name);
-        store
-            .put_rule(&change.over(stored.unwrap_or_default()))
-            .await
+        let rule = change.over(stored.unwrap_or_default());
+        store.put_rule(&rule, console.rights().caller()).await
     })
     .await?;
     console.audit("alert.rule.put", &name, after);

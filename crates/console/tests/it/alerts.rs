@@ -1,5 +1,7 @@
 //! Rules, silences, and their effect on the overview.
 
+use mainstem_access::{Acl, Operation, Pattern, Principal, ResourceType, Role};
+use mainstem_monitor::alerts::RuleStore;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -78,6 +80,54 @@ async fn the_rows_of_a_view_raise_an_alert() {
         })
         .await;
     assert_eq!(found["alerts"][0]["state"], "firing");
+}
+
+/// The summary of a rule's first alert in a list.
+fn summary<'a>(list: &'a Value, rule: &str) -> Option<&'a str> {
+    let mut alerts = list["alerts"].as_array()?.iter();
+    alerts.find(|alert| alert["rule"] == rule)?["summary"].as_str()
+}
+
+#[tokio::test]
+async fn a_rule_on_records_runs_only_while_its_author_may_read_them() {
+    let site = Site::with_logins().await;
+    site.create_topic("orders", 1).await;
+    let principal = Principal::user("olga");
+    let olga = site.user("olga", &Role::Operator.acls(&principal)).await;
+    let rule = |name| json!({"name": name, "topic": "orders", "summary": "{amount}"});
+    let put = |body| olga.request(Method::POST, RULES).json(&body).send();
+    assert_eq!(put(rule("hers")).await.unwrap().status(), 200);
+    let forged = json!({"name": "hers", "author": "User:root@127.0.0.1"});
+    assert!(put(forged).await.unwrap().status().is_client_error());
+    let store = RuleStore::create(&site.cluster).await.unwrap();
+    let authorless = serde_json::from_value(rule("old")).unwrap();
+    store.put_rule(&authorless, None).await.unwrap();
+    // Returns what her rule says once the rule without an author has quoted a new record.
+    let hers_after = async |amount: &str| {
+        order(&site, &json!({ "amount": amount }).to_string()).await;
+        let has_arrived = |list: &Value| summary(list, "old") == Some(amount);
+        let list = site.until("/api/alerts", has_arrived).await;
+        summary(&list, "hers").map(str::to_owned)
+    };
+    assert_eq!(hers_after("one").await.as_deref(), Some("one"));
+
+    let orders = Pattern::literal(ResourceType::Topic, "orders");
+    let denial = [Acl::deny(&principal, Operation::Read, orders)];
+    site.cluster.create_acls(&denial).await.unwrap();
+    assert_eq!(hers_after("two").await, None);
+    let cause = "User:olga lacks the permission READ on topic orders";
+    let history = site.get("/api/alerts/history").await;
+    assert!(summary(&history, "hers").unwrap().contains(cause));
+    assert!(site.get(RULES).await.to_string().contains(cause));
+
+    site.cluster.delete_acls(&denial).await.unwrap();
+    assert_eq!(hers_after("three").await.as_deref(), Some("three"));
+    assert!(!site.get(RULES).await.to_string().contains(cause));
+
+    // Whoever saves the rule becomes its author.
+    site.cluster.create_acls(&denial).await.unwrap();
+    site.post(RULES, json!({"name": "hers"})).await;
+    assert_eq!(hers_after("four").await.as_deref(), Some("four"));
 }
 
 #[tokio::test]

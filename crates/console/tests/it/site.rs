@@ -7,6 +7,7 @@ use mainstem_broker::{NodeConfig, Pages, RunningNode};
 use mainstem_client::{Cluster, ClusterOptions, NewTopic};
 use mainstem_connect::{Connect, ConnectOptions};
 use mainstem_console::{Console, ConsoleOptions};
+use mainstem_monitor::alerts::AlertOptions;
 use mainstem_monitor::{Monitor, MonitorOptions};
 use mainstem_registry::Registry;
 use mainstem_sql::{Files, Owners, TopicWatch, Worker, WorkerOptions};
@@ -82,7 +83,10 @@ impl Site {
         let as_node = |api: &Endpoint| api.url_for_node().reveal().to_owned();
         let http = Endpoint::own(&node.gate, node.http_address.unwrap());
         let options = start_services(&node, cluster.clone()).await;
+        let mut alerts = AlertOptions::default();
+        alerts.owners = Owners::OfNode(node.authority());
         let monitor = Monitor::new(MonitorOptions {
+            alerts,
             cluster: cluster.clone(),
             connect_url: options.connect.as_ref().map(as_node),
             metrics_url: Some(format!("{}/metrics", as_node(&http))),

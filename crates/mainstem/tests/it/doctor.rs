@@ -72,7 +72,7 @@ async fn doctor_applies_stored_rules_and_silences() {
 
     let store = RuleStore::create(&cluster).await.unwrap();
     let rule = mainstem_monitor::yaml::parse("{name: always, metric: cluster_up, above: 0}");
-    store.put_rule(&rule.unwrap()).await.unwrap();
+    store.put_rule(&rule.unwrap(), None).await.unwrap();
     for (until_ms, code) in [(i64::MAX, 0), (0, 1)] {
         let silence = Silence {
             rule: "always".into(),

@@ -1,5 +1,6 @@
 //! Drives the tracker: reads the stored rules, notifies the receivers and saves the state.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::{fs, io};
@@ -10,6 +11,7 @@ use mainstem_stdx::Backoff;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+use super::authors::Authors;
 use super::feed::Feeds;
 use super::limits::{RETRY_FIRST, RETRY_LONGEST, STORE_TIMEOUT};
 use super::observation::Observation;
@@ -45,6 +47,8 @@ struct State {
 struct Saved {
     tracker: Tracker,
     rules: Vec<RuleDefinition>,
+    #[serde(default)]
+    authors: Authors,
     silences: Vec<Silence>,
     #[serde(default)]
     feeds: Feeds,
@@ -83,7 +87,7 @@ impl Alerts {
 
     /// The rules in effect.
     pub fn rules(&self) -> RuleSet {
-        self.state().rules.clone()
+        self.state().rules.clone().explained()
     }
 
     /// The silences that haven't ended.
@@ -119,14 +123,17 @@ impl Alerts {
             Some(store) => store.refresh().await.map(|()| Some(store))?,
             None => RuleStore::open(cluster).await?,
         };
-        let (rules, silences) = store
+        let ((rules, authors), silences) = store
             .as_ref()
-            .map(|store| (store.rules(), store.silences()))
+            .map(|store| (store.rules_and_authors(), store.silences()))
             .unwrap_or_default();
         let mut state = self.state();
-        if (&rules, &silences) != (&state.saved.rules, &state.saved.silences) {
+        let saved = &state.saved;
+        if (&rules, &authors, &silences) != (&saved.rules, &saved.authors, &saved.silences) {
             state.rules = self.options.rules.clone().with_stored(rules.clone());
+            state.rules.check_authors(&self.options.owners, &authors);
             (state.saved.rules, state.saved.silences) = (rules, silences);
+            state.saved.authors = authors;
             state.saved.tracker.is_unsaved = true;
         }
         state.store = store;
@@ -149,7 +156,10 @@ impl Alerts {
                 })
                 .collect()
         };
-        let reads = stream::iter(feeds.clone()).map(|(name, feed)| async move {
+        // The feed of a stopped rule keeps its positions, so the rule misses nothing.
+        let (mut due, running) = (feeds.clone(), self.topics_of_running_rules());
+        due.retain(|topic, _| running.contains(topic));
+        let reads = stream::iter(due).map(|(name, feed)| async move {
             let topic = snapshot.topic(&name).filter(|topic| !topic.is_internal)?;
             let read = feed.read(cluster, topic, snapshot.at_ms).await;
             let read = read.inspect_err(
@@ -167,10 +177,19 @@ impl Alerts {
         feeds
     }
 
-    /// Applies the rules to new values.
+    fn topics_of_running_rules(&self) -> BTreeSet<String> {
+        let state = self.state();
+        let running = state.rules.enabled().filter(|rule| rule.stop.is_none());
+        running
+            .filter_map(|rule| rule.definition.topic.clone())
+            .collect()
+    }
+
+    /// Applies the rules to new values. It checks the authors only now, so no record that arrived after a revocation reaches an alert.
     pub fn evaluate(&self, seen: &Observation) {
         {
             let State { saved, rules, .. } = &mut *self.state();
+            rules.check_authors(&self.options.owners, &saved.authors);
             saved.tracker.step(rules, &saved.silences, seen);
             log(&mut saved.tracker, seen.at_ms);
         }

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use mainstem_sql::Owners;
+
 use super::webhook::Webhook;
 use super::{RuleSet, RulesFileError};
 
@@ -23,6 +25,8 @@ pub struct AlertOptions {
     pub(super) webhooks: Vec<Webhook>,
     /// The console's address, for links in notifications.
     pub console_url: Option<String>,
+    /// Knows the rights of those who wrote the rules on records.
+    pub owners: Owners,
 }
 
 impl AlertOptions {
@@ -39,6 +43,7 @@ impl AlertOptions {
             rules: RuleSet::load(rules_file)?,
             webhooks: webhooks.collect::<Result<_, _>>()?,
             console_url,
+            owners: Owners::Unknown,
         })
     }
 }

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::authors::Stop;
 use super::limits::NAME_BYTES;
 use super::pattern::matches;
 use super::{Alert, AlertState, Observation, RuleDefinition, Severity, quantity};
@@ -78,7 +79,7 @@ pub struct Rule {
     pub severity: Severity,
     /// Whether it is evaluated.
     pub enabled: bool,
-    /// The condition in words, such as `above 5m for 2m`.
+    /// The condition in words, such as `above 5m for 2m`. If the rule has stopped, it also says why.
     pub condition: String,
     /// Where it was written, and then changed.
     pub origins: Vec<RuleOrigin>,
@@ -90,6 +91,8 @@ pub struct Rule {
     pub(super) for_ms: i64,
     #[serde(skip)]
     pub(super) regular_only: bool,
+    #[serde(skip)]
+    pub(super) stop: Option<Stop>,
 }
 
 impl Rule {
@@ -132,6 +135,7 @@ impl Rule {
             threshold: quantity::parse(threshold, metric.unit())?,
             for_ms,
             regular_only,
+            stop: None,
             definition,
         })
     }

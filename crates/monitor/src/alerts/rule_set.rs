@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use mainstem_sql::Owners;
 use mainstem_stdx::nearest;
 use serde::Deserialize;
 use serde_saphyr::Spanned;
 
+use super::authors::{Authors, admit};
 use super::observation::Observation;
 use super::{Alert, Rule, RuleDefinition, RuleError, RuleOrigin, Silence, silence};
 use crate::yaml::{self, YamlError};
@@ -117,6 +119,33 @@ impl RuleSet {
 
     pub(super) fn enabled(&self) -> impl Iterator<Item = &Rule> {
         self.0.iter().filter(|rule| rule.enabled)
+    }
+
+    /// Stops the rules on records whose authors may not read them, and lets the others continue.
+    pub(super) fn check_authors(&mut self, owners: &Owners, authors: &Authors) {
+        for rule in self.0.iter_mut().filter(|rule| rule.enabled) {
+            let reading = authors.get(&rule.name).zip(rule.definition.topic.as_ref());
+            let stop = reading.and_then(|(author, topic)| admit(owners, author, topic).err());
+            match &stop {
+                _ if stop == rule.stop => {}
+                Some(stop) => {
+                    let cause = stop.to_string();
+                    tracing::warn!(rule = rule.name, cause, "an alert rule has stopped");
+                }
+                None => tracing::info!(rule = rule.name, "an alert rule continues"),
+            }
+            rule.stop = stop;
+        }
+    }
+
+    /// For people: the condition of a stopped rule says why it doesn't fire.
+    pub(super) fn explained(mut self) -> Self {
+        for rule in &mut self.0 {
+            if let Some(stop) = &rule.stop {
+                rule.condition = format!("{} (stopped: {stop})", rule.condition);
+            }
+        }
+        self
     }
 
     /// The conditions that hold at one moment, worst first. Without a past, it ignores `for` and skips rules with `regular_only`.

@@ -1,9 +1,12 @@
 //! Rules and silences that all monitors of a cluster share, in a compacted topic. Only a write creates the topic.
 
+use mainstem_access::Caller;
 use mainstem_client::{Cluster, LogTable, TableError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::{Map, Value, json};
 
+use super::authors::Authors;
 use super::limits::{ENTRY_BYTES, STORED};
 use super::{RuleDefinition, Silence};
 
@@ -12,6 +15,8 @@ pub const RULES_TOPIC: &str = "__mainstem_alerts";
 
 const RULE: &str = "rule/";
 const SILENCE: &str = "silence/";
+/// A key beside those of the definition. It isn't one of them, so no request can set it.
+const AUTHOR: &str = "author";
 
 /// Why a rule or silence can't be stored.
 #[derive(Debug, thiserror::Error)]
@@ -57,7 +62,17 @@ impl RuleStore {
 
     /// The rules, by name.
     pub fn rules(&self) -> Vec<RuleDefinition> {
-        self.entries(RULE)
+        self.rules_and_authors().0
+    }
+
+    /// Reads both at the same moment, so that no rule appears without its author.
+    pub(super) fn rules_and_authors(&self) -> (Vec<RuleDefinition>, Authors) {
+        let (mut rules, mut authors) = (Vec::new(), Authors::new());
+        for (rule, author) in self.entries(RULE).into_iter().filter_map(split_author) {
+            authors.extend(author.map(|author| (rule.name.clone(), author)));
+            rules.push(rule);
+        }
+        (rules, authors)
     }
 
     /// The silences. Some may have ended.
@@ -66,13 +81,23 @@ impl RuleStore {
     }
 
     /// Adds or replaces a rule. Monitors skip a rule that [`super::RuleSet::add`] rejects, so try that first.
-    pub async fn put_rule(&self, rule: &RuleDefinition) -> Result<(), StoreError> {
+    ///
+    /// A rule on records runs only while its author may read them. Without an author, it always runs.
+    pub async fn put_rule(
+        &self,
+        rule: &RuleDefinition,
+        author: Option<&Caller>,
+    ) -> Result<(), StoreError> {
+        let mut entry = json!(rule);
+        if let Some(author) = author {
+            entry[AUTHOR] = author.to_string().into();
+        }
         let others = self
             .rules()
             .iter()
             .filter(|other| other.name != rule.name)
             .count();
-        let (key, value) = (format!("{RULE}{}", rule.name), encode(rule, others)?);
+        let (key, value) = (format!("{RULE}{}", rule.name), encode(&entry, others)?);
         let mut writer = self.0.claim(RULES_TOPIC).await?;
         Ok(writer.write(&[(key.as_bytes(), Some(&value))]).await?)
     }
@@ -117,6 +142,11 @@ impl RuleStore {
                 .collect()
         })
     }
+}
+
+fn split_author(mut entry: Map<String, Value>) -> Option<(RuleDefinition, Option<String>)> {
+    let author = serde_json::from_value(entry.remove(AUTHOR).unwrap_or_default()).ok()?;
+    Some((serde_json::from_value(entry.into()).ok()?, author))
 }
 
 fn encode(entry: &impl Serialize, others: usize) -> Result<Vec<u8>, StoreError> {

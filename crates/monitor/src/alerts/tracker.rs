@@ -44,6 +44,14 @@ impl Tracker {
         for rule in rules.enabled() {
             let mut kept = BTreeMap::new();
             let mut subjects = before.remove(&rule.name).unwrap_or_default();
+            if let Some(stop) = &rule.stop {
+                // The last summary may quote a record that no receiver has got yet.
+                for Tracked { mut alert, .. } in subjects.into_values() {
+                    alert.summary = format!("The rule has stopped: {stop}.");
+                    self.end(alert, seen.at_ms);
+                }
+                continue;
+            }
             for (subject, value) in seen.breaches(rule) {
                 let is_admitted = room > 0
                     && subjects.len() < ALERTS_PER_RULE

@@ -127,6 +127,7 @@ impl Products {
         };
         let services = self.sockets.start(&worker, Some(node))?;
         node.check_contracts_with(Arc::new(RegistryChecker(services.registry.clone())));
+        self.alerts.owners = worker.owners.clone();
         let watched = MonitorOptions {
             cluster: worker.cluster.clone(),
             directory: Some(node.report.data_dir.clone()),

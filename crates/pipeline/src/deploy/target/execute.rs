@@ -58,7 +58,12 @@ impl Target {
                     .send(Method::DELETE, &["connectors", name], "", None)
                     .await?;
             }
-            Operation::PutAlert(rule) => RuleStore::create(cluster).await?.put_rule(rule).await?,
+            Operation::PutAlert(rule) => {
+                RuleStore::create(cluster)
+                    .await?
+                    .put_rule(rule, None)
+                    .await?
+            }
             Operation::DeleteAlert => RuleStore::create(cluster).await?.delete_rule(name).await?,
         }
         Ok(())
