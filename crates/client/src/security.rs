@@ -71,7 +71,8 @@ impl Security {
         Some((&login.user, &login.password))
     }
 
-    pub(crate) fn tls(&self) -> Option<&TlsConnector> {
+    /// How connections are encrypted. HTTPS clients take their certificate from it.
+    pub fn tls(&self) -> Option<&TlsConnector> {
         self.tls.as_ref()
     }
 

@@ -17,7 +17,7 @@ use crate::statement::Kind;
 /// The topic with all definitions. It is also the transactional id of those who change it.
 pub const DEFINITIONS: &str = "mainstem.definitions";
 
-const ONLY_ADMINS: &str = "only admins may read the definitions; others log in with a password and let the node run their SQL: mainstem sql --console-url URL";
+const ONLY_ADMINS: &str = "only admins may read the definitions; others log in and let the node run their SQL: mainstem sql --console-url URL";
 
 /// The pause after somebody else has changed the definitions.
 const RETRY: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));

@@ -90,11 +90,10 @@ fn scripts(options: &SqlOptions) -> Result<Vec<String>, Failure> {
     Ok(scripts)
 }
 
-/// True if the user has a password, and may not read the definitions. The first statement reports any other error.
+/// True if the user can log in at the console, and may not read the definitions. The first statement reports any other error.
 async fn is_kept_out(global: &Global, session: &mut Session) -> bool {
     let is_denied = |error: SqlError| error.cluster == Some(Unavailable::Denied);
-    global.profile.security.user_and_password().is_some()
-        && session.defined().await.is_err_and(is_denied)
+    global.profile.has_http_login() && session.defined().await.is_err_and(is_denied)
 }
 
 /// Runs the shell, and reports the problems of its jobs after each input.

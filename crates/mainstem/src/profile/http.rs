@@ -48,10 +48,20 @@ pub(crate) struct Http<'a> {
 }
 
 impl Profile {
+    /// True with a password or a client certificate.
+    pub(crate) fn has_http_login(&self) -> bool {
+        let tls = self.security.tls();
+        self.security.user_and_password().is_some()
+            || tls.is_some_and(|tls| tls.config().client_auth_cert_resolver.has_certs())
+    }
+
     pub(crate) fn http(&self) -> Http<'_> {
         let mut security = HttpSecurity::default();
         for authority in self.security.authorities() {
             security.trust(authority);
+        }
+        if let Some(tls) = self.security.tls() {
+            security.present(tls.config().client_auth_cert_resolver);
         }
         Http {
             profile: self,

@@ -7,6 +7,8 @@ mod administration;
 mod alerts;
 #[cfg(feature = "products")]
 mod charts;
+#[cfg(feature = "products")]
+mod client_certificates;
 mod committed;
 mod completions;
 #[cfg(feature = "products")]

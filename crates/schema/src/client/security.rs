@@ -3,25 +3,35 @@
 //! Invariant: a password goes only to the servers that it was given for, and never unencrypted to another machine.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use reqwest::{Certificate, ClientBuilder, Url, redirect};
+use rustls::client::ResolvesClientCert;
+use rustls::pki_types::CertificateDer;
+use rustls::{ClientConfig, RootCertStore};
 
 /// By default, a client trusts the system's certificate authorities and doesn't log in.
 #[derive(Clone, Debug, Default)]
 pub struct HttpSecurity {
     /// Trusted in addition to those of the system.
-    authorities: Vec<Certificate>,
+    authorities: Vec<CertificateDer<'static>>,
     /// Servers with their `Authorization` headers.
     logins: Vec<(Url, HeaderValue)>,
+    /// The client certificate and its key.
+    keystore: Option<Arc<dyn ResolvesClientCert>>,
 }
 
 impl HttpSecurity {
     /// Also trusts a certificate authority, given as DER.
     pub fn trust(&mut self, der: &[u8]) {
-        // With rustls, this only copies the bytes. A damaged certificate fails when the client is built.
-        self.authorities.extend(Certificate::from_der(der).ok());
+        self.authorities.push(der.to_vec().into());
+    }
+
+    /// Logs in with a client certificate, if the keystore has one, at servers that get no password.
+    pub fn present(&mut self, keystore: Arc<dyn ResolvesClientCert>) {
+        self.keystore = keystore.has_certs().then_some(keystore);
     }
 
     /// Logs in at these servers with `user:password`. `urls` has one URL, or several with commas. The first login for a server counts.
@@ -39,8 +49,19 @@ impl HttpSecurity {
             // Loading the system's certificates takes longer than a request.
             .tls_built_in_root_certs(urls.iter().any(|url| url.scheme() == "https"))
             .no_proxy();
-        for authority in &self.authorities {
-            builder = builder.add_root_certificate(authority.clone());
+        if let Some(keystore) = self.keystore_for(urls) {
+            let tls = self.tls_with(keystore.clone());
+            return builder
+                .use_preconfigured_tls(tls)
+                .redirect(redirect::Policy::none());
+        }
+        // With rustls, this only copies the bytes. A damaged certificate fails when the client is built.
+        for authority in self
+            .authorities
+            .iter()
+            .flat_map(|der| Certificate::from_der(der))
+        {
+            builder = builder.add_root_certificate(authority);
         }
         match self.login_for(urls) {
             Some(login) => builder
@@ -48,6 +69,26 @@ impl HttpSecurity {
                 .redirect(redirect::Policy::none()),
             None => builder,
         }
+    }
+
+    /// A server with passwords may not know the certificate's authority, and would then fail the handshake.
+    fn keystore_for(&self, urls: &[Url]) -> Option<&Arc<dyn ResolvesClientCert>> {
+        let has_password =
+            self.login_for(urls).is_some() || urls.iter().any(|url| url.password().is_some());
+        let has_tls = urls.iter().any(|url| url.scheme() == "https");
+        self.keystore.as_ref().filter(|_| has_tls && !has_password)
+    }
+
+    /// Trusts the same servers as a client without a certificate. reqwest's own identities can't use a key that is already loaded.
+    fn tls_with(&self, keystore: Arc<dyn ResolvesClientCert>) -> ClientConfig {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        roots.add_parsable_certificates(self.authorities.iter().cloned());
+        ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .expect("the default provider has the default versions")
+            .with_root_certificates(roots)
+            .with_client_cert_resolver(keystore)
     }
 
     /// The login, if all URLs have the same one.
