@@ -38,7 +38,7 @@ pub enum BodyError {
     Arrow(#[from] ArrowError),
     /// The query, or the way in which this version runs it, isn't the one that wrote the state.
     #[error(
-        "the state was written by another query or version; drop the view with its state, and create it again"
+        "the state was written by another query or version; go back to that version, or drop the view, delete its topic and create it again"
     )]
     OtherLayout,
     /// The result of a step doesn't fit into its output.
@@ -206,7 +206,7 @@ impl ViewBody {
 
     fn check_layout(&self, state: &mut State) -> Result<(), BodyError> {
         match state.get(&LAYOUT) {
-            Some(layout) if layout != self.pipeline.layout.as_bytes() => {
+            Some(layout) if !self.pipeline.can_read(&String::from_utf8_lossy(layout)) => {
                 return Err(BodyError::OtherLayout);
             }
             Some(_) => {}

@@ -27,7 +27,7 @@ pub(crate) use cost::Cost;
 pub use extent::batch_bytes;
 pub(crate) use meter::Budget;
 pub(crate) use optimize::optimize;
-pub(crate) use work::{cancel_when, check_cancelled};
+pub(crate) use work::{cancel_when, check_cancelled, is_search};
 
 use crate::limits::{
     BATCH_MEMORY_PERCENT, BATCH_ROWS, JOIN_ROWS, QUERY_MEMORY_PERCENT, RECORD_MEMORY_MIN,

@@ -23,6 +23,7 @@ mod chains;
 mod duplicates;
 mod groups;
 mod hostile;
+mod layouts;
 mod replay;
 
 const TOPICS: &str = "

@@ -177,7 +177,7 @@ pub(super) fn limit_search(text: &mut Expr, pattern: &Expr, syntax: Syntax) -> R
     // Copies of nested searches would double with each level, and a copy of `random()` has another value.
     let is_nested = pattern.exists(|part| {
         Ok(match part {
-            Expr::ScalarFunction(call) => call.func.inner().is::<Searched>(),
+            Expr::ScalarFunction(call) => is_search(call),
             Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_) => true,
             _ => false,
         })
@@ -195,6 +195,11 @@ pub(super) fn limit_search(text: &mut Expr, pattern: &Expr, syntax: Syntax) -> R
     });
     *text = searched.call(vec![std::mem::take(text), pattern]);
     Ok(())
+}
+
+/// True for the call that [`limit_search`] adds.
+pub(crate) fn is_search(call: &ScalarFunction) -> bool {
+    call.func.inner().is::<Searched>()
 }
 
 /// Returns its first argument, or fails if a search for the second could take too long.

@@ -66,11 +66,16 @@ pub(crate) struct Pipeline {
     result: (usize, Vec<usize>),
     /// For each relation, the columns that identify a row.
     identities: Vec<Vec<usize>>,
-    /// Says how the state is laid out. Another layout can't read it.
+    /// Says how the state is laid out. Another layout can't read it. The state has a copy, so `crates/sql/testdata/layouts.txt` pins this text.
     pub(crate) layout: String,
 }
 
 impl Pipeline {
+    /// True if a state with this layout means the same here. The numbers of stages don't count: a stage without a store shifts them.
+    pub(crate) fn can_read(&self, stored: &str) -> bool {
+        stored == self.layout || stored.lines().map(unnumbered).eq(self.layout.lines().map(unnumbered))
+    }
+
     /// True if a stage needs watermarks.
     pub(crate) fn uses_time(&self) -> bool {
         self.stages.iter().any(Stage::uses_time)
@@ -162,6 +167,16 @@ impl Pipeline {
             .project(&self.identities[relation])?;
         let place = Place::Key(Cells::new(&key)?.json(0)?);
         Ok(Failed { place, ..failed })
+    }
+}
+
+/// Turns the line `3 stage 2: k Int64` into `3` and `: k Int64`.
+fn unnumbered(line: &str) -> (&str, &str) {
+    match line.split_once(" stage ") {
+        Some((store, rest)) if store.parse::<u16>().is_ok() => {
+            (store, rest.trim_start_matches(|it: char| it.is_ascii_digit()))
+        }
+        _ => (line, ""),
     }
 }
 

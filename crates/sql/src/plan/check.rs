@@ -7,6 +7,7 @@ use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Volatility};
 
 use super::unsupported;
 use crate::error::SqlError;
+use crate::memory;
 use crate::schema::TopicSchema;
 use crate::window::Bound;
 
@@ -92,10 +93,19 @@ fn is_per_window(aggregate: &Aggregate) -> bool {
 
 /// True if some rows may not be computable, such as after a division by zero.
 pub(super) fn may_fail(plan: &LogicalPlan) -> bool {
-    let found = plan.exists(|node| Ok(node.expressions().iter().any(is_fallible)));
+    let can_fail = |expr: &Expr| {
+        is_fallible(expr) || expr.exists(|part| Ok(only_runs_out(part))).unwrap_or(true)
+    };
+    let found = plan.exists(|node| Ok(node.expressions().iter().any(can_fail)));
     found.unwrap_or(true)
 }
 
+/// True for a call that can fail only at the limit of comparisons.
+fn only_runs_out(expr: &Expr) -> bool {
+    matches!(expr, Expr::ScalarFunction(call) if memory::is_search(call) || (call.name() == "btrim" && call.args.len() > 1))
+}
+
+/// True if an ordinary value can make it fail. This decides where stages begin, so another answer changes what existing views store.
 pub(super) fn is_fallible(expr: &Expr) -> bool {
     const SAFE: [&str; 8] = [
         "coalesce",
@@ -109,9 +119,7 @@ pub(super) fn is_fallible(expr: &Expr) -> bool {
     ];
     let is_safe = |expr: &Expr| match expr {
         Expr::BinaryExpr(binary) => !binary.op.is_numerical_operators(),
-        // A set of characters makes it quadratic, so it has a limit.
-        Expr::ScalarFunction(call) if call.name() == "btrim" && call.args.len() > 1 => false,
-        Expr::ScalarFunction(call) => SAFE.contains(&call.func.name()),
+        Expr::ScalarFunction(call) => SAFE.contains(&call.func.name()) || only_runs_out(expr),
         Expr::Cast(_) | Expr::Negative(_) => false,
         _ => true,
     };

@@ -200,7 +200,7 @@ fn the_state_of_another_query_is_refused() {
     assert_eq!(step("SELECT k, count(*) AS n FROM a GROUP BY k"), Ok(()));
     assert_eq!(
         step("SELECT k, sum(id) AS n FROM a GROUP BY k").expect_err("another query"),
-        "the state was written by another query or version; drop the view with its state, and create it again"
+        "the state was written by another query or version; go back to that version, or drop the view, delete its topic and create it again"
     );
 }
 

@@ -1,0 +1,51 @@
+//! Pins the layouts of states. A view whose layout changes refuses its state after an upgrade.
+
+use super::*;
+
+const HINT: &str = "existing views with this query would stop after an upgrade";
+
+/// `UPDATE=1` fills in the layout of a new query. It never changes one.
+#[test]
+fn every_view_reads_the_state_of_earlier_versions() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/layouts.txt");
+    let text = std::fs::read_to_string(path).expect("readable");
+    let (script, cases) = text.trim_end().split_once("\n\n").expect("has cases");
+    let (topics, mut filled) = (topics_of(script), format!("{script}\n"));
+    let is_update = std::env::var_os("UPDATE").is_some();
+    for case in cases.split("\n\n") {
+        let (sql, stored) = case.split_once('\n').unwrap_or((case, ""));
+        let Statement::Query(query) = parse(sql).expect("valid").remove(0).statement else {
+            panic!("{sql} isn't a query");
+        };
+        let planned = ViewBody::new(&query, &topics, "v");
+        let (body, _) = planned.unwrap_or_else(|error| panic!("{sql}: {error:?}"));
+        let layout = &body.pipeline.layout;
+        // The file has no spaces at the ends of lines.
+        let stored = match stored.is_empty() && is_update {
+            true => layout.clone(),
+            false => format!("{stored}\n").replace("->\n", "-> \n"),
+        };
+        assert!(body.pipeline.can_read(&stored), "{HINT}: {sql}\nstored:\n{stored}now:\n{layout}");
+        filled += &format!("\n{sql}\n{}", stored.replace(" \n", "\n"));
+    }
+    if is_update {
+        std::fs::write(path, filled).expect("writable");
+    }
+}
+
+#[test]
+fn only_the_numbers_of_stages_may_differ() {
+    let query = "SELECT a.id, t.n FROM a JOIN (SELECT k, count(*) AS n FROM b GROUP BY k) t ON a.id = t.k";
+    let pipeline = view(query).expect("plans").0.pipeline;
+    for (from, to, can_read) in [
+        (" stage ", " stage 1", true),
+        (" stage ", "0 stage ", false),
+        ("Int64", "Int32", false),
+        ("Count", "Sum", false),
+        ("\n", "\n9 a: k Int64 -> count\n", false),
+    ] {
+        let stored = pipeline.layout.replace(from, to);
+        assert_ne!(stored, pipeline.layout);
+        assert_eq!(pipeline.can_read(&stored), can_read, "{stored}");
+    }
+}
