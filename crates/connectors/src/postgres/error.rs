@@ -50,7 +50,7 @@ pub enum CaptureError {
     #[error("wal_level is {0}. Run ALTER SYSTEM SET wal_level = logical, and restart PostgreSQL")]
     WalLevel(String),
     #[error(
-        "no table matches. Check table.include.list and the publication: a pattern must match all of schema.table"
+        "no table matches. Check table.include.list and the publication: a pattern must match all of schema.table. A partitioned table needs publish.via.partition.root=true"
     )]
     NoTables,
     #[error(

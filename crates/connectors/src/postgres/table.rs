@@ -41,6 +41,8 @@ struct Column {
     unchanged: Value,
     /// What stands for [`Cell::NotSent`].
     not_sent: Value,
+    /// True until the status says that the converter replaces its NULL.
+    must_warn_of_null: bool,
 }
 
 impl Table {
@@ -155,10 +157,17 @@ impl Column {
                 true => schema.default.as_ref().unwrap_or(&mapping.zero).clone(),
                 false => Value::Null,
             },
+            must_warn_of_null: schema.default.is_some() && !has_rule_for_nulls(config),
             field: Field::new(name, schema),
             mapping,
         }
     }
+}
+
+/// Converters replace a null by the default of its field, unless one of these options says otherwise.
+fn has_rule_for_nulls(config: &Config) -> bool {
+    let options = config.with_prefix("value.converter.");
+    ["replace.null.with.default", "ignore.default.for.nullables"].iter().any(|name| options.contains_key(*name))
 }
 
 impl Projection {
@@ -170,7 +179,7 @@ impl Projection {
     }
 
     fn convert(
-        &self,
+        &mut self,
         relation: &Relation,
         row: &[Cell],
         warnings: &mut Vec<String>,
@@ -182,7 +191,8 @@ impl Projection {
             field,
             unchanged,
             not_sent,
-        } in &self.columns
+            must_warn_of_null,
+        } in &mut self.columns
         {
             values.push(match row.get(*index) {
                 Some(Cell::Text(text)) => mapping.parse(text).ok_or_else(|| CaptureError::BadValue {
@@ -190,7 +200,17 @@ impl Projection {
                     column: relation.columns[*index].name.clone(),
                 })?,
                 Some(Cell::NotSent) => not_sent.clone(),
-                Some(Cell::Null) => Value::Null,
+                Some(Cell::Null) => {
+                    if std::mem::take(must_warn_of_null) {
+                        let (table, name) = (relation.full_name(), &field.name);
+                        warnings.push(format!(
+                            "the converter turns NULL in {table}.{name} into the column's default. To keep NULL, set \
+                             value.converter.replace.null.with.default=false here and on the sinks; \
+                             with a registry, value.converter.ignore.default.for.nullables=true"
+                        ));
+                    }
+                    Value::Null
+                }
                 Some(Cell::Unchanged) => {
                     if unchanged.is_null() {
                         let (table, name) = (relation.full_name(), &field.name);

@@ -5,10 +5,10 @@ use mainstem_plugin::{Config, Record, Schema, Value};
 use pgwire_replication::Lsn;
 use serde_json::json;
 
-use super::catalog::ColumnEntry;
+use super::catalog::{ColumnEntry, TypeEntry};
 use super::error::Gap;
 use super::events::Events;
-use super::pgoutput::decode;
+use super::pgoutput::{Cell, decode};
 use super::position::{Available, Copied, LastRow, Position, ServerId};
 use super::settings::Settings;
 use super::stream::Follower;
@@ -311,5 +311,32 @@ fn a_refusal_names_its_option() {
     ] {
         let problem = Settings::new(&config(options)).err().expect(options);
         assert_eq!(Some(problem.option.as_str()), options.split('=').next());
+    }
+}
+
+#[test]
+fn the_status_warns_once_if_a_null_becomes_the_default() {
+    for (options, default, warnings) in [
+        ("", Some("'G'::text"), 1),
+        ("", None, 0),
+        ("value.converter.replace.null.with.default=false", Some("'G'::text"), 0),
+        ("value.converter.ignore.default.for.nullables=true", Some("'G'::text"), 0),
+    ] {
+        let column = ColumnEntry {
+            name: "v".to_owned(),
+            type_oid: 25,
+            default: default.map(str::to_owned),
+            ..ColumnEntry::default()
+        };
+        let settings = Settings::new(&config(options)).unwrap();
+        let (mut position, mut events) = (Position::default(), Events::new(&settings));
+        let relation = Follower::default().apply(decode(&encode("R")).unwrap(), &mut position, &mut events);
+        let relation = relation.unwrap().unwrap();
+        let text = TypeEntry { oid: 25, name: "text".to_owned(), is_scalar: true, ..TypeEntry::default() };
+        let mut table = Table::new(&settings, relation, &[column], &[text]).unwrap();
+        for _ in 0..2 {
+            table.value(&[Cell::Null, Cell::Null]).unwrap();
+        }
+        assert_eq!(table.warnings.len(), warnings, "{options} {default:?}");
     }
 }
