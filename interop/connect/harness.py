@@ -136,7 +136,7 @@ class Server:
 class Cluster(Server):
     """One node of Mainstem or Apache Kafka. It runs no connectors: start a `Worker`."""
 
-    def __init__(self, properties=None):
+    def __init__(self, properties=None, binary=MAINSTEM):
         port = free_port()
         self.bootstrap = f"127.0.0.1:{port}"
         properties = {"log.dirs": DIR / f"data-{port}", "listeners": f"PLAINTEXT://{self.bootstrap}", "group.initial.rebalance.delay.ms": 0, **(properties or {})}
@@ -164,7 +164,7 @@ class Cluster(Server):
             subprocess.run([*java, "kafka.tools.StorageTool", "format", "-t", "bWFpbnN0ZW0tY29ubmVjdA", "-c", file], check=True, stdout=subprocess.DEVNULL)
             command = [*java, "kafka.Kafka", file]
         else:
-            command = [MAINSTEM, "server", "--config", file, "--http", "off", "--registry", "off", "--connect", "off"]
+            command = [binary, "server", "--config", file, "--http", "off", "--registry", "off", "--connect", "off"]
         super().__init__("node", command, port)
 
     def run(self, *arguments, input=None):
