@@ -10,7 +10,14 @@ use crate::interop::{Against, Profile, Which, binary, must, python_with};
 
 const FOLDER: &str = "interop/connect";
 /// These check something that Apache Kafka doesn't have, or that doesn't depend on the log.
-const MAINSTEM_ONLY: [&str; 6] = ["avro", "contracts", "full_disk", "openapi", "transforms", "upgrade"];
+const MAINSTEM_ONLY: [&str; 6] = [
+    "avro",
+    "contracts",
+    "full_disk",
+    "openapi",
+    "transforms",
+    "upgrade",
+];
 
 /// Options of `cargo xtask connect`.
 #[derive(Debug, clap::Args)]

@@ -167,7 +167,9 @@ impl Column {
 /// Converters replace a null by the default of its field, unless one of these options says otherwise.
 fn has_rule_for_nulls(config: &Config) -> bool {
     let options = config.with_prefix("value.converter.");
-    ["replace.null.with.default", "ignore.default.for.nullables"].iter().any(|name| options.contains_key(*name))
+    ["replace.null.with.default", "ignore.default.for.nullables"]
+        .iter()
+        .any(|name| options.contains_key(*name))
 }
 
 impl Projection {

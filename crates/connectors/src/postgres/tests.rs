@@ -319,8 +319,16 @@ fn the_status_warns_once_if_a_null_becomes_the_default() {
     for (options, default, warnings) in [
         ("", Some("'G'::text"), 1),
         ("", None, 0),
-        ("value.converter.replace.null.with.default=false", Some("'G'::text"), 0),
-        ("value.converter.ignore.default.for.nullables=true", Some("'G'::text"), 0),
+        (
+            "value.converter.replace.null.with.default=false",
+            Some("'G'::text"),
+            0,
+        ),
+        (
+            "value.converter.ignore.default.for.nullables=true",
+            Some("'G'::text"),
+            0,
+        ),
     ] {
         let column = ColumnEntry {
             name: "v".to_owned(),
@@ -330,9 +338,15 @@ fn the_status_warns_once_if_a_null_becomes_the_default() {
         };
         let settings = Settings::new(&config(options)).unwrap();
         let (mut position, mut events) = (Position::default(), Events::new(&settings));
-        let relation = Follower::default().apply(decode(&encode("R")).unwrap(), &mut position, &mut events);
+        let relation =
+            Follower::default().apply(decode(&encode("R")).unwrap(), &mut position, &mut events);
         let relation = relation.unwrap().unwrap();
-        let text = TypeEntry { oid: 25, name: "text".to_owned(), is_scalar: true, ..TypeEntry::default() };
+        let text = TypeEntry {
+            oid: 25,
+            name: "text".to_owned(),
+            is_scalar: true,
+            ..TypeEntry::default()
+        };
         let mut table = Table::new(&settings, relation, &[column], &[text]).unwrap();
         for _ in 0..2 {
             table.value(&[Cell::Null, Cell::Null]).unwrap();

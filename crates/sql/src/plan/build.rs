@@ -73,7 +73,11 @@ pub(crate) struct Pipeline {
 impl Pipeline {
     /// True if a state with this layout means the same here. The numbers of stages don't count: a stage without a store shifts them.
     pub(crate) fn can_read(&self, stored: &str) -> bool {
-        stored == self.layout || stored.lines().map(unnumbered).eq(self.layout.lines().map(unnumbered))
+        stored == self.layout
+            || stored
+                .lines()
+                .map(unnumbered)
+                .eq(self.layout.lines().map(unnumbered))
     }
 
     /// True if a stage needs watermarks.
@@ -173,9 +177,10 @@ impl Pipeline {
 /// Turns the line `3 stage 2: k Int64` into `3` and `: k Int64`.
 fn unnumbered(line: &str) -> (&str, &str) {
     match line.split_once(" stage ") {
-        Some((store, rest)) if store.parse::<u16>().is_ok() => {
-            (store, rest.trim_start_matches(|it: char| it.is_ascii_digit()))
-        }
+        Some((store, rest)) if store.parse::<u16>().is_ok() => (
+            store,
+            rest.trim_start_matches(|it: char| it.is_ascii_digit()),
+        ),
         _ => (line, ""),
     }
 }

@@ -25,7 +25,10 @@ fn every_view_reads_the_state_of_earlier_versions() {
             true => layout.clone(),
             false => format!("{stored}\n").replace("->\n", "-> \n"),
         };
-        assert!(body.pipeline.can_read(&stored), "{HINT}: {sql}\nstored:\n{stored}now:\n{layout}");
+        assert!(
+            body.pipeline.can_read(&stored),
+            "{HINT}: {sql}\nstored:\n{stored}now:\n{layout}"
+        );
         filled += &format!("\n{sql}\n{}", stored.replace(" \n", "\n"));
     }
     if is_update {
@@ -35,7 +38,8 @@ fn every_view_reads_the_state_of_earlier_versions() {
 
 #[test]
 fn only_the_numbers_of_stages_may_differ() {
-    let query = "SELECT a.id, t.n FROM a JOIN (SELECT k, count(*) AS n FROM b GROUP BY k) t ON a.id = t.k";
+    let query =
+        "SELECT a.id, t.n FROM a JOIN (SELECT k, count(*) AS n FROM b GROUP BY k) t ON a.id = t.k";
     let pipeline = view(query).expect("plans").0.pipeline;
     for (from, to, can_read) in [
         (" stage ", " stage 1", true),
