@@ -3,6 +3,7 @@
 use clap::builder::UnknownArgumentValueParser;
 use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCandidates;
+use mainstem_client::when;
 
 use crate::complete;
 
@@ -13,9 +14,20 @@ pub(crate) struct ForeignOptions {
     config: Option<String>,
 }
 
+/// It needs a unit: `--retention 7` must not mean seven seconds.
+fn retention_ms(text: &str) -> Result<i64, String> {
+    if text == "forever" {
+        return Ok(-1);
+    }
+    let has_unit = text.ends_with(char::is_alphabetic);
+    let time = when::duration(text).ok().filter(|_| has_unit);
+    time.and_then(|time| time.as_millis().try_into().ok())
+        .ok_or_else(|| "write a time with its unit, such as 12h or 7d, or forever".to_owned())
+}
+
 #[derive(Debug, Subcommand)]
 #[command(before_help = "Examples:
-  mainstem topic create orders --partitions 6 --set retention.ms=86400000
+  mainstem topic create orders --partitions 6 --retention 7d --set max.message.bytes=2000000
   mainstem topic list
   mainstem topic describe orders
   mainstem topic alter orders --partitions 12
@@ -31,6 +43,9 @@ pub(crate) enum TopicCommand {
         /// The number of replicas [default: default.replication.factor of the node]
         #[arg(long)]
         replication_factor: Option<i16>,
+        /// How long to keep records, such as 12h, 7d or forever. It sets retention.ms.
+        #[arg(long, value_name = "TIME", value_parser = retention_ms)]
+        retention: Option<i64>,
         /// Set a property of the topic. Can be repeated.
         #[arg(long = "set", short = 'o', value_name = "KEY=VALUE")]
         configs: Vec<String>,
@@ -60,6 +75,9 @@ pub(crate) enum TopicCommand {
         /// The new number of partitions. It can only grow.
         #[arg(long)]
         partitions: Option<i32>,
+        /// How long to keep records, such as 12h, 7d or forever. It sets retention.ms.
+        #[arg(long, value_name = "TIME", value_parser = retention_ms)]
+        retention: Option<i64>,
         /// Set a property of the topic. Can be repeated.
         #[arg(long = "set", short = 'o', value_name = "KEY=VALUE")]
         set: Vec<String>,

@@ -20,14 +20,12 @@ pub(crate) async fn run(global: &Global, command: TopicCommand) -> Result<(), Fa
             name,
             partitions,
             replication_factor,
+            retention,
             configs,
             dry_run,
             ..
         } => {
-            let configs = configs
-                .iter()
-                .map(|config| split("--set ", config))
-                .collect::<Result<_, _>>()?;
+            let configs = properties(&configs, &[], retention)?.into_iter().collect();
             let topic = NewTopic {
                 name,
                 partitions,
@@ -48,12 +46,36 @@ pub(crate) async fn run(global: &Global, command: TopicCommand) -> Result<(), Fa
         TopicCommand::Alter {
             name,
             partitions,
+            retention,
             set,
             unset,
             ..
-        } => alter(global, &cluster, &name, partitions, (&set, unset)).await,
+        } => {
+            let set = properties(&set, &unset, retention)?;
+            alter(global, &cluster, &name, partitions, (set, unset)).await
+        }
         TopicCommand::Delete { name } => delete(global, &cluster, &name).await,
     }
+}
+
+/// The properties that `--set` and `--retention` ask for.
+fn properties(
+    set: &[String],
+    unset: &[String],
+    retention: Option<i64>,
+) -> Result<Vec<(String, String)>, Failure> {
+    const RETENTION: &str = "retention.ms";
+    let all = set.iter().map(|config| split("--set ", config));
+    let mut all = all.collect::<Result<Vec<_>, _>>()?;
+    if let Some(ms) = retention {
+        let mut names = all.iter().map(|(name, _)| name).chain(unset);
+        if names.any(|name| name == RETENTION) {
+            let message = format!("--retention and another option both change {RETENTION}");
+            return Err(Failure::usage(message, "remove one of them"));
+        }
+        all.push((RETENTION.to_owned(), ms.to_string()));
+    }
+    Ok(all)
 }
 
 /// The properties that are set, without those that are reset.
@@ -222,7 +244,7 @@ async fn alter(
     cluster: &Cluster,
     name: &str,
     partitions: Option<i32>,
-    (set, unset): (&[String], Vec<String>),
+    (set, unset): (Vec<(String, String)>, Vec<String>),
 ) -> Result<(), Failure> {
     if partitions.is_none() && set.is_empty() && unset.is_empty() {
         return Err(Failure::usage(
@@ -231,11 +253,10 @@ async fn alter(
         ));
     }
     existing_topic(cluster, name).await?;
-    let mut changes = Vec::new();
-    for config in set {
-        let (name, value) = split("--set ", config)?;
-        changes.push(ConfigChange::Set(name, value));
-    }
+    let set = set.into_iter();
+    let mut changes: Vec<_> = set
+        .map(|(name, value)| ConfigChange::Set(name, value))
+        .collect();
     changes.extend(unset.into_iter().map(ConfigChange::Delete));
     let asked = Asked::topic(name).with_properties(values_of(&changes));
     let failed = |error| Failure::of_request(&error, &asked);

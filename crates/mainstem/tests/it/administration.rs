@@ -9,6 +9,25 @@ pub(crate) fn json(line: &str) -> Value {
 }
 
 #[test]
+fn retention_is_a_time_with_a_unit() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    for (command, code, ms) in [
+        ("create t --retention 12h", 0, "43200000\n"),
+        ("alter t --retention forever", 0, "-1\n"),
+        ("alter t --retention 7", 2, "-1\n"),
+        ("alter t --retention 1d --set retention.ms=1", 2, "-1\n"),
+        ("alter t --retention 1d --unset retention.ms", 2, "-1\n"),
+        ("alter t --retention 1d", 0, "86400000\n"),
+    ] {
+        let done = node.run(&format!("topic {command}"));
+        assert_eq!(done.code, Some(code), "{command}: {done:?}");
+        let found = node.must("config get --topic t retention.ms");
+        assert_eq!(found.out, ms, "{command}");
+    }
+}
+
+#[test]
 fn topic_configuration_can_be_set_shown_and_reset() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
