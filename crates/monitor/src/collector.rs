@@ -20,7 +20,7 @@ use crate::connect::{ConnectClient, ConnectError, ConnectorCollector};
 use crate::jobs::JobCollector;
 use crate::lag::time_to_cover;
 use crate::limits::{DISK_WINDOW_MS, PART_TIMEOUT, REQUEST_TIMEOUT};
-use crate::model::{Disk, Job, Node, Part, Snapshot};
+use crate::model::{Disk, Job, JobState, Node, Part, Snapshot};
 use crate::scrape::Scraper;
 use crate::slope::Slope;
 use groups::GroupCollector;
@@ -230,6 +230,14 @@ fn add_lag_of_jobs(snapshot: &mut Snapshot) {
                 );
             }
         }
+        // A job that doesn't read doesn't know what it has missed. Its group does.
+        let lags = job.inputs.iter().filter_map(|input| input.lag);
+        let of_group = lags.reduce(u64::saturating_add);
+        job.lag = match (job.state, &job.problem) {
+            (JobState::Running, None) => job.lag,
+            (JobState::Running, Some(_)) => job.lag.max(of_group),
+            _ => of_group,
+        };
     }
     snapshot.jobs = jobs;
 }

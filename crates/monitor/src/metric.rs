@@ -92,6 +92,7 @@ metrics! {
     DescriptorsUsed "descriptors_used" Cluster Share "Open file descriptors, as a share of their limit.";
     Connections "connections" Cluster Count "Open connections.";
     DiskUsed "disk_used" Node Share "How full the disk is.";
+    DiskFreeBytes "disk_free_bytes" Node Bytes "The free space. It is 0 while the node refuses writes.";
     DiskFullInSeconds "disk_full_in_seconds" Node Seconds "The time until the disk is full.";
     RecordsIn "records_in" Topic PerSecond "Records that arrive.";
     RecordsOut "records_out" Topic PerSecond "Records that are read.";

@@ -57,6 +57,8 @@ async fn described(
     let topics = topics.collect();
     let log_dirs = &cx.node.log_dirs;
     let (total_bytes, usable_bytes, code) = match log_dirs.space() {
+        // The rest is the node's reserve. Monitors learn in this way that producers are refused.
+        Ok((total, _)) if cx.node.space.is_full() => (total, 0, ErrorCode::None),
         Ok((total, usable)) => (total, usable, ErrorCode::None),
         Err(error) => {
             tracing::warn!(%error, "can't read how full the disk is");

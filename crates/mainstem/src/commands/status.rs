@@ -88,12 +88,15 @@ fn is_spike(alert: &Alert) -> bool {
     alert.state == AlertState::Pending && alert.metric.unit() == Unit::PerSecond
 }
 
-/// Adds the jobs and connectors that are down. The console's snapshot may be older, or lack the connectors.
+/// Adds the jobs and connectors that are down, and the nodes that refuse writes. The console's snapshot may be older, or lack the connectors.
 fn with_outages(mut alerts: Vec<Alert>, snapshot: &Snapshot) -> Vec<Alert> {
     let mut outages = by_default_rules(snapshot);
     outages.retain(|outage| {
         let is_same = |old: &Alert| old.metric == outage.metric && old.subject == outage.subject;
-        matches!(outage.metric, Metric::JobUp | Metric::ConnectorUp) && !alerts.iter().any(is_same)
+        matches!(
+            outage.metric,
+            Metric::JobUp | Metric::ConnectorUp | Metric::DiskFreeBytes
+        ) && !alerts.iter().any(is_same)
     });
     alerts.extend(outages);
     alerts

@@ -214,6 +214,11 @@ fn a_full_disk_serves_reads_and_accepts_records_once_there_is_room() {
     while wire.ask(3, &coordinator).error_code != 0 {}
     let records = fill(&mut wire, "orders", 200_000);
     check_full(&node, "orders", records);
+    for command in ["status", "doctor --watch 0s"] {
+        let done = node.run(command);
+        let refusal = "critical  Node 1 refuses writes, because its disk is full";
+        assert!(done.out.contains(refusal), "{done:?}");
+    }
     for offset in 0..100 {
         assert_eq!(commit(&mut wire, offset), ErrorCode::None);
     }
@@ -232,6 +237,7 @@ fn a_full_disk_serves_reads_and_accepts_records_once_there_is_room() {
     {}
     node.must("topic delete orders --yes");
     produce_patiently(&mut wire, "others", 200_000);
+    assert!(!node.run("doctor --watch 0s").out.contains("refuses writes"));
     node.kill();
     let said = said.join().unwrap();
     let warnings = said.matches("the disk is full: producers are refused");

@@ -125,7 +125,7 @@ fn doctor_finds_lag_loss_a_full_disk_and_failed_jobs_and_connectors() {
         "critical  Retention overtakes group overtaken",
         "critical  Job large isn't running",
         "critical  Connector denied isn't running",
-        "is about to refuse writes",
+        "has little or no room for writes",
         "warning   Group slow is",
         "warning   The node's metrics can't be checked",
     ] {

@@ -32,6 +32,13 @@ rules:
     summary: "Topic {subject} has replicas out of sync in {value} of its partitions."
     remedy: "Find the slow or stopped node: `mainstem topic describe {subject}`"
 
+  - name: writes-refused
+    metric: disk_free_bytes
+    below: 1
+    severity: critical
+    summary: "Node {subject} refuses writes, because its disk is full."
+    remedy: "Add space, or delete a topic or shorten its retention. Writes go on without a restart. Find the largest: `mainstem topic list`"
+
   - name: disk-filling
     metric: disk_used
     above: 85%
@@ -45,7 +52,7 @@ rules:
     above: 95%
     for: 30s
     severity: critical
-    summary: "Node {subject} is about to refuse writes: its disk is {value} full."
+    summary: "Node {subject} has little or no room for writes: its disk is {value} full."
     remedy: "Free space now, or lower the retention of the largest topics: `mainstem topic list`"
 
   - name: group-behind

@@ -35,6 +35,10 @@ impl Node {
             [
                 (Metric::DiskUsed, self.disk.map(|disk| disk.used)),
                 (
+                    Metric::DiskFreeBytes,
+                    self.disk.map(|disk| disk.free_bytes as f64),
+                ),
+                (
                     Metric::DiskFullInSeconds,
                     self.disk.and_then(|disk| disk.full_in_seconds),
                 ),
