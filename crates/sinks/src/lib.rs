@@ -86,7 +86,7 @@ pub enum SinkError {
     Fenced { job: String },
     /// The stored positions belong to another topic, or to a deleted one with the same name.
     #[error(
-        "{job} copied another topic before, or an earlier {topic}; drop its table, or choose another: WITH (table = '...')"
+        "{job} copied another topic before, or an earlier {topic}; its table may be the last copy of those rows, so rename or drop it, then RESTART {job}; or choose another: WITH (table = '...')"
     )]
     TopicReplaced { job: String, topic: String },
     /// A column has a type that the sink can't store.

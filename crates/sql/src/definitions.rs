@@ -54,6 +54,9 @@ pub(crate) struct Definition {
     /// True if the job may write to its topic for late records.
     #[serde(default)]
     pub(crate) has_late_topic: bool,
+    /// The id of the only topic that a sink with `refill` may empty its table for: the one that it had when it was created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) refills_from: Option<String>,
 }
 
 impl Definition {
@@ -74,6 +77,7 @@ impl Definition {
             restarts: 0,
             owner: None,
             has_late_topic: false,
+            refills_from: None,
         }
     }
 

@@ -56,6 +56,8 @@ pub(crate) struct SinkJob {
     /// How often rows are committed.
     interval: Duration,
     refills: bool,
+    /// See [`Definition::refills_from`].
+    refills_from: Option<String>,
     pub(crate) dead_letters: String,
 }
 
@@ -135,6 +137,7 @@ impl SinkJob {
             target,
             interval: Duration::from_millis(interval),
             refills: refills.unwrap_or(false),
+            refills_from: None,
             dead_letters,
         })
     }
@@ -152,7 +155,10 @@ impl SinkJob {
         };
         let source = catalog.topics().remove(&from.text);
         let source = source.ok_or_else(|| SqlError::new(format!("{} doesn't exist", from.text)))?;
-        Self::new(&name, source, options, definition.directory.as_ref())
+        Ok(Self {
+            refills_from: definition.refills_from.clone(),
+            ..Self::new(&name, source, options, definition.directory.as_ref())?
+        })
     }
 
     /// True if another sink writes to the same table.
@@ -199,8 +205,8 @@ impl SinkJob {
         let job = Job {
             name: self.name.clone(),
             topic: self.from.topic.clone(),
+            refills: self.refills && self.refills_from.as_ref() == Some(&topic_id),
             topic_id,
-            refills: self.refills,
         };
         Ok(match &self.target {
             Target::Sqlite(options) => Box::new(SqliteSink::open(options, job, self.layout())?),

@@ -9,6 +9,7 @@ use tempfile::TempDir;
 
 use crate::connect::{start, until};
 use crate::node::{Done, Node, run};
+use crate::sql_jobs::await_jobs;
 
 const YAML: &str = "name: shop
 vars: {least: 0, segment: 1000000, class: FileStreamSink}
@@ -150,6 +151,63 @@ fn a_pipeline_is_planned_changed_repaired_and_deleted() {
         "delete topic dlq.contract.orders",
     );
     assert!(!node.must("topic list --internal").out.contains("orders"));
+}
+
+/// A pipeline whose sink has copied the ids 1 and 2.
+fn copy_of_orders() -> (TempDir, Node) {
+    let (dir, node) = shop();
+    let yaml = "name: copy\ntopics: {orders: {}}
+sinks: {live: {from: orders, connector: sqlite, path: live.db, refill: true}}";
+    std::fs::write(dir.path().join("pipeline.yaml"), yaml).unwrap();
+    std::fs::write(dir.path().join("a.sql"), "CREATE SOURCE orders (id INT)").unwrap();
+    check(pipeline(&node, dir.path(), "apply"), 0, "is applied");
+    node.run_with(&["produce", "orders"], "{\"id\":1}\n{\"id\":2}\n");
+    await_rows(dir.path(), "1,2");
+    (dir, node)
+}
+
+#[test]
+fn a_replaced_topic_empties_no_table_without_consent() {
+    let (dir, node) = copy_of_orders();
+    let run = |arguments| pipeline(&node, dir.path(), arguments);
+    let sql = |statement| node.run_with(&["sql"], statement);
+    node.must("topic delete orders --yes");
+    node.run_with(&["produce", "orders"], "{\"id\":3}\n");
+    await_jobs(&node, "may be the last copy");
+    await_rows(dir.path(), "1,2");
+    check(sql("DROP SINK live"), 0, "dropped");
+    run("apply");
+    await_jobs(&node, "may be the last copy");
+    await_rows(dir.path(), "1,2");
+    check(sql("DROP SINK live"), 0, "dropped");
+    check(run("apply --allow-data-loss"), 0, "create sink live");
+    await_rows(dir.path(), "3");
+    node.must("topic delete orders --yes");
+    check(run("apply"), 1, "would empty its table");
+    check(run("apply --allow-data-loss"), 0, "create sink live");
+    node.run_with(&["produce", "orders"], "{\"id\":4}\n");
+    await_rows(dir.path(), "4");
+}
+
+#[test]
+fn the_lag_of_a_failed_sink_grows() {
+    let (dir, node) = copy_of_orders();
+    let database = rusqlite::Connection::open(dir.path().join("live.db")).unwrap();
+    until("the offsets", || {
+        let group = node.run("group describe mainstem.live --json");
+        group.out.contains("\"committed\":2")
+    });
+    database.execute_batch("DROP TABLE live").unwrap();
+    node.run_with(&["produce", "orders"], "{\"id\":3}\n");
+    await_jobs(&node, "failed");
+    node.run_with(&["produce", "orders"], "{\"id\":4}\n{\"id\":5}\n");
+    let status = pipeline(&node, dir.path(), "status --json");
+    let status = crate::administration::json(&status.out);
+    let sink = &status["parts"][1];
+    assert_eq!(
+        (&sink["state"], &sink["lag"]),
+        (&"failed".into(), &3.into())
+    );
 }
 
 #[test]

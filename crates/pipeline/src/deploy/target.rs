@@ -167,7 +167,8 @@ impl Target {
             lease.during(self.review(&mut plan)).await?;
             let plan = accepted(plan, consent)?;
             if goal != Goal::Apply || !plan.is_empty() {
-                self.run(goal, &plan, applied, &mut lease, report).await?;
+                self.run((goal, consent), &plan, applied, &mut lease, report)
+                    .await?;
             }
             Ok(plan)
         });
@@ -178,7 +179,7 @@ impl Target {
 
     async fn run(
         &self,
-        goal: Goal,
+        (goal, consent): (Goal, Consent),
         plan: &Plan,
         applied: Applied,
         lease: &mut Lease,
@@ -197,6 +198,8 @@ impl Target {
             .await
             .map_err(|cause| stopped(0, "record the intent".to_owned(), cause))?;
         let mut session = self.session(PathBuf::from(&intent.directory));
+        // A plan can't see that somebody has replaced a topic by hand.
+        session.may_refill = consent.data_loss;
         for (done, step) in plan.steps.iter().enumerate() {
             let executed = lease.during(self.execute(step, &mut session)).await;
             executed.map_err(|cause| stopped(done, step.to_string(), cause))?;

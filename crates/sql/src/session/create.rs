@@ -234,7 +234,18 @@ impl Session {
         let directory = self.directory.display().to_string();
         let same =
             |old: &Definition| same_text(&old.statement, &statement) && old.directory == directory;
-        let new = |draft: Draft<'_>| Ok((draft.sink(name, &from, options.clone())?.0, None));
+        let refills_from = match self.catalog().await?.topic_of(&from.text) {
+            Some(topic) if self.may_refill => {
+                let found = self.connected().await?.cluster.find_topic(topic).await?;
+                found.map(|topic| topic.id)
+            }
+            _ => None,
+        };
+        let new = |draft: Draft<'_>| {
+            let (mut definition, _) = draft.sink(name, &from, options.clone())?;
+            definition.refills_from.clone_from(&refills_from);
+            Ok((definition, None))
+        };
         let created = self.create(name, &statement, same, new).await?;
         let started = self.started(name, created).await?;
         Ok(match started {

@@ -79,6 +79,8 @@ pub struct Session {
     worker: Option<Worker>,
     /// Whether the session may run views and sinks itself if the cluster has no worker.
     pub may_work: bool,
+    /// Whether a new sink with `refill` may empty its table.
+    pub may_refill: bool,
     /// Whether queries wait until their views have processed everything.
     pub waits: bool,
     /// Whether `CREATE` waits until a worker has started the job.
@@ -98,6 +100,7 @@ impl Session {
             jobs: BTreeSet::new(),
             worker: None,
             may_work: true,
+            may_refill: true,
             waits: false,
             awaits_start: true,
             lease: std::sync::Arc::new(()),

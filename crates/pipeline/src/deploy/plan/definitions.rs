@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use mainstem_sql::{Defined, Kind, hide_passwords};
 
+use super::sinks::needs_refill;
 use super::{Planner, Risk};
 use crate::deploy::manifest::{Applied, Manifest, ResourceKind, find, label, noun, result_topic};
 use crate::deploy::observed::Observed;
@@ -45,7 +46,8 @@ pub(super) fn fresh<'a>(wanted: &'a Manifest, cluster: &Observed) -> BTreeSet<&'
         for new in &wanted.definitions {
             let is_intact = find(&cluster.definitions, &new.name)
                 .is_some_and(|old| old.is_same(new))
-                && result_topic(new).is_none_or(|topic| cluster.topics.contains_key(topic));
+                && result_topic(new).is_none_or(|topic| cluster.topics.contains_key(topic))
+                && !needs_refill(new, wanted, cluster);
             let has_fresh_input = new.uses().any(|name| names.contains(name))
                 || new.topic().is_some_and(|topic| topics.contains(topic));
             if !is_intact || has_fresh_input {
@@ -117,8 +119,6 @@ impl Planner<'_> {
                     &new.name,
                     Operation::Define(Box::new(new.clone())),
                 ) = details;
-            } else if new.kind == Kind::Sink {
-                self.check_running_sink(new);
             }
         }
     }

@@ -3,7 +3,8 @@
 use mainstem_sql::{Defined, Kind, TopicSchema};
 
 use super::{Planner, Risk};
-use crate::deploy::manifest::{ResourceKind, find, label};
+use crate::deploy::manifest::{Manifest, ResourceKind, find, label};
+use crate::deploy::observed::Observed;
 use crate::deploy::writer::{Output, Writer};
 
 const NEW_TABLE: &str = "give the sink a new \"table\"";
@@ -68,17 +69,6 @@ impl Planner<'_> {
         }
     }
 
-    /// If somebody has deleted its topic, the table may be the last copy. A new topic would start a refill.
-    pub(super) fn check_running_sink(&mut self, sink: &Defined) {
-        let gets_new_topic = self.earlier_rows(sink.reads.first()).is_some_and(|rows| {
-            self.wanted.topics.contains_key(&rows.topic)
-                && !self.cluster.topics.contains_key(&rows.topic)
-        });
-        if gets_new_topic && refills(sink) {
-            self.check_refill(sink);
-        }
-    }
-
     /// Only a worker reaches the database, so a plan can't know who wrote the rows of a table.
     fn check_refill(&mut self, sink: &Defined) {
         let name = label(sink);
@@ -112,6 +102,14 @@ impl Planner<'_> {
             self.plan.object(Risk::Conflict, cause, NEW_TABLE);
         }
     }
+}
+
+/// True if the plan creates the topic of a sink with `refill`. Only a new sink refills, so the plan must replace it.
+pub(super) fn needs_refill(sink: &Defined, wanted: &Manifest, cluster: &Observed) -> bool {
+    let mut topics =
+        (sink.reads.iter()).filter_map(|name| find(&wanted.definitions, name)?.topic());
+    topics.any(|topic| wanted.topics.contains_key(topic) && !cluster.topics.contains_key(topic))
+        && refills(sink)
 }
 
 fn refills(sink: &Defined) -> bool {
