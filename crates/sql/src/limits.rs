@@ -98,3 +98,10 @@ pub const ARGUMENT_PARTS_MAX: usize = 32;
 pub const PART_BYTES: usize = 64;
 /// A table counts as so many parts, because each read of it has a connection and buffers.
 pub const TABLE_PARTS: usize = 200;
+/// Records at the end of a topic that a proposed `CREATE SOURCE` comes from, their bytes, and the time to read them.
+pub const SAMPLE_RECORDS: usize = 200;
+pub const SAMPLE_BYTES_MAX: usize = 1 << 20;
+pub const SAMPLE_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(30);
+/// Columns of a proposed `CREATE SOURCE`, and the bytes of each name.
+pub const PROPOSED_COLUMNS_MAX: usize = 200;
+pub const PROPOSED_NAME_BYTES_MAX: usize = 128;

@@ -108,6 +108,13 @@ fn plan(message: &str, tables: &[&str]) -> SqlError {
         return SqlError::new("only tables have parts after a point")
             .hint("for a field of a JSON object: column ->> 'field'");
     }
+    if let Some(error) = foreign_function(message) {
+        return error;
+    }
+    if let Some(call) = unfit_call(message) {
+        return SqlError::new(format!("the arguments don't fit the function: {call}"))
+            .hint("check their number, or convert one: CAST(value AS TYPE)");
+    }
     if let Some(column) = ungrouped(message) {
         let message =
             format!("column \"{column}\" is neither in GROUP BY nor in an aggregate function");
@@ -140,4 +147,31 @@ fn plan(message: &str, tables: &[&str]) -> SqlError {
 fn ungrouped(message: &str) -> Option<&str> {
     let (before, _) = message.split_once("\" must appear in the GROUP BY clause")?;
     Some(before.rsplit_once("column \"")?.1)
+}
+
+/// The call with the types of its arguments. The rest of the message lists all signatures twice, in up to 20 lines.
+fn unfit_call(message: &str) -> Option<&str> {
+    let (_, rest) = message.split_once("matches the given name and argument types '")?;
+    Some(rest.split_once("'. ")?.0)
+}
+
+/// Explains a function of another dialect. The planner suggests the nearest spelling, such as `ln` for `len`.
+fn foreign_function(message: &str) -> Option<SqlError> {
+    let (name, _) = message
+        .strip_prefix("Invalid function '")?
+        .split_once('\'')?;
+    let hint = match name {
+        "len" => "use length(text)",
+        "getdate" | "sysdate" => "use now()",
+        "strftime" => "use to_char(time, '%Y-%m-%d')",
+        "strptime" => "use to_timestamp(text, '%Y-%m-%d')",
+        "dateadd" | "date_add" => "add an interval: time + INTERVAL '1' DAY",
+        "age" | "datediff" | "date_diff" => {
+            "for seconds: to_unixtime(later) - to_unixtime(earlier)"
+        }
+        "json_extract" | "json_value" | "get_json_object" => "use column ->> 'field'",
+        "sha1" | "sha2" | "sha512" | "digest" => "use sha256(text) or md5(text)",
+        _ => return None,
+    };
+    Some(SqlError::new(format!("there is no function {name}")).hint(hint))
 }

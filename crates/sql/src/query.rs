@@ -31,6 +31,7 @@ use tokio::sync::mpsc::Sender;
 use crate::broken::Broken;
 use crate::error::SqlError;
 use crate::exact;
+use crate::hash;
 use crate::history::History;
 use crate::json;
 use crate::lake::LakeRows;
@@ -39,6 +40,7 @@ use crate::memory::{self, Budget};
 use crate::scanned::Scanned;
 use crate::schema::{SYSTEM_COLUMNS, TopicSchema};
 use crate::statement::Emit;
+use crate::time_pattern;
 use crate::window;
 
 /// The result of a query, batch by batch.
@@ -205,6 +207,8 @@ pub(crate) fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
     let mut context = SessionContext::new_with_config_rt(config, memory);
     exact::install(&context);
     memory::install(&context);
+    hash::install(&context);
+    time_pattern::install(&context);
     // They parse a type from a text, without a limit on its depth or its size. A stack overflow would end the node.
     for name in ["arrow_cast", "arrow_try_cast"] {
         context.deregister_udf(name);

@@ -84,6 +84,17 @@ impl Reader {
         Ok(())
     }
 
+    /// Skips all but about `count` offsets. Each partition keeps a few, because the last ones may be markers.
+    pub(crate) fn skip_to_last(&mut self, count: usize) {
+        let share = (count / self.ends.len().max(1)).max(8);
+        for (place, end) in &self.ends {
+            let first = end.saturating_sub_unsigned(share as u64);
+            if self.consumer.positions().get(place) < Some(&first) {
+                self.consumer.seek(&place.0, place.1, first);
+            }
+        }
+    }
+
     /// Whether a record existed at that moment.
     pub(crate) fn is_old(&self, record: &Record) -> bool {
         let end = self.ends.get(&(record.topic.clone(), record.partition));

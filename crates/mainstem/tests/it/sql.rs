@@ -42,6 +42,60 @@ fn the_first_query_works_as_written() {
 }
 
 #[test]
+fn a_topic_without_a_source_gets_a_proposal() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let records = "{\"gone\":1}\n".to_owned() + &"{\"id\":1,\"day\":\"2026-01-31\"}\n".repeat(200);
+    node.run_with(&["produce", "o"], &records);
+    let proposed = "CREATE SOURCE o (id BIGINT, day DATE);";
+    for statement in [
+        "CREATE SOURCE o",
+        "CREATE SOURCE o;",
+        "DESCRIBE o",
+        "SELECT * FROM o",
+    ] {
+        check_error(&node, statement, proposed);
+    }
+    let renamed = "CREATE SOURCE p (id BIGINT, day DATE) WITH (topic = 'o');";
+    check_error(&node, "CREATE SOURCE p WITH (topic = 'o')", renamed);
+    check_error(&node, "CREATE SOURCE none", "topic none has no records");
+    let count = format!("{proposed} SELECT count(day) AS n FROM o");
+    check(&node, &count, &[r#"{"n":200}"#]);
+}
+
+#[test]
+fn hashes_and_patterns_of_times_work_in_queries_and_views() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    node.run_with(&["produce", "o"], "{\"t\":\"abc\"}\n{}\n");
+    let script = "CREATE SOURCE o (t TEXT, day DATE);
+        CREATE MATERIALIZED VIEW v AS SELECT md5(t) AS m, sha256(t) AS s FROM o;
+        SELECT * FROM v ORDER BY m; SELECT md5(1) AS one, md5(NULL) AS none";
+    let rows = [
+        r#"{"m":"900150983cd24fb0d6963f7d28e17f72","s":"ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"}"#,
+        r#"{"m":null,"s":null}"#,
+        r#"{"one":"c4ca4238a0b923820dcc509a6f75849b","none":null}"#,
+    ];
+    check(&node, script, &rows);
+    for statement in [
+        "SELECT to_char(now(), 'YYYY-MM-DD')",
+        "SELECT (SELECT max(date_format(day, 'YYYY-MM-DD')) FROM o)",
+        "SELECT to_date(t, 'YYYY-MM-DD') FROM o",
+        "CREATE MATERIALIZED VIEW w AS SELECT to_char(day, 'YYYY-MM-DD') AS d FROM o",
+    ] {
+        check_error(&node, statement, "write '%Y-%m-%d' instead of 'YYYY-MM-DD'");
+    }
+    let unfit = "error: the arguments don't fit the function: to_char(Int64, Utf8)\n";
+    check_error(&node, "SELECT to_char(1, '99')", unfit);
+    check_error(
+        &node,
+        "SELECT sum(t) FROM o",
+        "fit the function: sum(Utf8)\n",
+    );
+    check_error(&node, "SELECT len(t) FROM o", "use length(text)");
+}
+
+#[test]
 fn values_are_exact_or_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());

@@ -10,7 +10,7 @@ use super::Cause;
 use super::value::Scalar;
 
 /// The fields of an object, in order, with their values as written.
-struct Fields<'a>(Vec<(Cow<'a, str>, &'a RawValue)>);
+pub(super) struct Fields<'a>(pub(super) Vec<(Cow<'a, str>, &'a RawValue)>);
 
 /// A string that borrows from the input if it has no escapes.
 struct Text<'a>(Cow<'a, str>);

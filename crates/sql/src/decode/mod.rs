@@ -3,6 +3,7 @@
 mod cause;
 mod column;
 mod debezium;
+mod guess;
 mod json;
 mod mapping;
 mod meaning;
@@ -27,6 +28,7 @@ use crate::schema::{Column, ColumnType, Format, SYSTEM_COLUMNS, TopicSchema};
 pub use cause::Cause;
 use column::ColumnBuilder;
 use debezium::{Change, InlineSchemas};
+pub(crate) use guess::guess_fields;
 pub use mapping::named;
 use mapping::{Mapping, Origin};
 pub(crate) use mapping::{avro_row, without_null};

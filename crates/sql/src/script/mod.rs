@@ -159,6 +159,9 @@ impl Script {
                 draft.topic(run_now(derive(&self.registry, schema, key, watermark))?),
                 None,
             ),
+            Statement::CreateWithoutColumns { .. } => {
+                return Err(crate::statement::missing_columns(&name));
+            }
             Statement::CreateView { query, options, .. } => {
                 with_query(draft.view(&name, query, options)?)
             }

@@ -15,6 +15,7 @@ pub(super) fn created(statement: &Statement) -> Option<&Name> {
     match statement {
         Statement::CreateTopic { name, .. }
         | Statement::CreateFromRegistry { name, .. }
+        | Statement::CreateWithoutColumns { name, .. }
         | Statement::CreateView { name, .. }
         | Statement::CreateSink { name, .. } => Some(name),
         _ => None,

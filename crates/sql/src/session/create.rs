@@ -78,7 +78,7 @@ impl Session {
         self.create_topic_schema(name, schema, statement).await
     }
 
-    fn registry(&self) -> Registry {
+    pub(super) fn registry(&self) -> Registry {
         Registry::new(self.options.clone()).with_rights(&self.rights)
     }
 

@@ -6,6 +6,7 @@ mod create;
 mod declared;
 mod jobs;
 mod lakes;
+mod propose;
 mod show;
 
 use std::collections::BTreeSet;
@@ -132,6 +133,9 @@ impl Session {
                 self.create_from_registry(&name, (schema, key), watermark, text)
                     .await
             }
+            Statement::CreateWithoutColumns { name, topic } => {
+                Err(self.propose(&name, &topic).await?)
+            }
             Statement::CreateView {
                 name,
                 query,
@@ -222,11 +226,17 @@ impl Session {
         topics.retain(|_, rows| allows_topic(&self.rights, Operation::Read, &rows.topic));
         let warnings = self.stale(&catalog, &jobs).await?;
         let lakes = lakes::open(&catalog, &query, &self.rights).await?;
+        let undefined = undefined_table(&query, &catalog);
         let user = (&self.options, &self.rights);
         let rows = query::start(query, &topics, lakes, user, self.lease.clone()).await;
         let names: Vec<&str> = topics.keys().map(String::as_str).collect();
-        let rows = rows.map_err(|error| explain(&error, &names))?;
-        Ok(Rows { warnings, ..rows })
+        match (rows.map_err(|error| explain(&error, &names)), undefined) {
+            (Ok(rows), _) => Ok(Rows { warnings, ..rows }),
+            (Err(error), Some(name)) if name.place.is_some() && name.place == error.place => {
+                Err(self.propose_for_unknown(&name, error).await)
+            }
+            (Err(error), _) => Err(error),
+        }
     }
 
     /// Warnings about jobs that don't work, so their results are old.
@@ -282,4 +292,20 @@ fn names_table(query: &ast::Query, name: &str) -> bool {
         }
     });
     found.is_break()
+}
+
+/// The first table of a query that has no definition.
+fn undefined_table(query: &ast::Query, catalog: &Catalog) -> Option<Name> {
+    let found = ast::visit_relations(query, |relation| match &relation.0[..] {
+        [ast::ObjectNamePart::Identifier(ident)]
+            if catalog.get(&normal(ident.clone())).is_none() =>
+        {
+            ControlFlow::Break(Name {
+                text: normal(ident.clone()),
+                place: crate::statement::place(ident.span),
+            })
+        }
+        _ => ControlFlow::Continue(()),
+    });
+    found.break_value()
 }

@@ -147,7 +147,10 @@ impl Session {
         let found = catalog
             .get(&name.text)
             .and_then(|found| found.schema.as_ref());
-        let schema = found.ok_or_else(|| unknown(name, &catalog))?;
+        let Some(schema) = found else {
+            let error = unknown(name, &catalog);
+            return Err(self.propose_for_unknown(name, error).await);
+        };
         let declared = schema.columns.iter().enumerate().map(|(at, column)| {
             let note = match (schema.primary_key.contains(&at), column.nullable) {
                 (true, _) => "primary key",

@@ -86,7 +86,7 @@ fn sink(input: &mut Input<'_>) -> Result<Statement, SqlError> {
 
 fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
     let name = new_name(input)?;
-    let has_list = !input.is_next("WITH");
+    let has_list = !(input.is_next("WITH") || input.is_next(";") || input.is_at_end());
     let List {
         columns,
         key,
@@ -139,10 +139,7 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
         });
     }
     if !has_list {
-        let hint = "declare them, or use a format with a schema: avro, protobuf, json-schema";
-        return Err(SqlError::new("the columns are missing")
-            .hint(hint)
-            .at(name.place));
+        return without_columns(name, schema, is_table);
     }
     if is_table && key.is_empty() {
         let hint = "for example: CREATE TABLE t (id BIGINT PRIMARY KEY, ...); a topic without a key is a SOURCE";
@@ -155,6 +152,20 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
         watermark.apply(&mut schema)?;
     }
     Ok(Statement::CreateTopic { name, schema })
+}
+
+fn without_columns(name: Name, schema: TopicSchema, is_table: bool) -> Result<Statement, SqlError> {
+    if is_table || schema.format != Format::Json {
+        return Err(missing_columns(&name));
+    }
+    let topic = schema.topic;
+    Ok(Statement::CreateWithoutColumns { name, topic })
+}
+
+pub(crate) fn missing_columns(name: &Name) -> SqlError {
+    SqlError::new("the columns are missing")
+        .hint("declare them, or use a format with a schema: avro, protobuf, json-schema")
+        .at(name.place)
 }
 
 fn time_unit(options: &mut Options) -> Result<TimestampUnit, SqlError> {

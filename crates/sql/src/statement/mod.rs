@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Place, SqlError};
 use crate::schema::TopicSchema;
+pub(crate) use create::missing_columns;
 use input::Input;
 pub(crate) use input::{normal, place, same_text};
 pub use options::Options;
@@ -35,6 +36,11 @@ pub enum Statement {
         /// `None` for a SOURCE. Empty if the schema of the topic's keys has the primary key.
         key: Option<Vec<String>>,
         watermark: Option<WatermarkClause>,
+    },
+    /// `CREATE SOURCE` over JSON without columns. It always fails, but a session proposes the columns.
+    CreateWithoutColumns {
+        name: Name,
+        topic: String,
     },
     /// `CREATE MATERIALIZED VIEW`: a query that stays up to date and writes its changes to a topic.
     CreateView {

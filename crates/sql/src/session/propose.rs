@@ -1,0 +1,88 @@
+//! Proposes `CREATE SOURCE` from the newest records of a topic. It creates nothing, because a sample can miss fields and types.
+
+use std::time::Instant;
+
+use bytes::Bytes;
+use mainstem_access::{AuditAction, Operation};
+use mainstem_client::{ClientError, Cluster};
+use mainstem_schema::wire;
+
+use super::Session;
+use crate::error::SqlError;
+use crate::limits::{SAMPLE_BYTES_MAX, SAMPLE_RECORDS, SAMPLE_TIME_MAX};
+use crate::permission::{allows_topic, check_rows, require_topic};
+use crate::proposal;
+use crate::reader::Reader;
+use crate::statement::{Name, missing_columns};
+
+impl Session {
+    /// The error for a source without columns.
+    pub(super) async fn propose(&self, name: &Name, topic: &str) -> Result<SqlError, SqlError> {
+        require_topic(&self.rights, Operation::Read, topic)?;
+        let error = missing_columns(name);
+        Ok(match self.proposal(&name.text, topic).await? {
+            Some(hint) => error.hint(hint),
+            None => SqlError {
+                message: format!(
+                    "{}, and topic {topic} has no records that show them",
+                    error.message
+                ),
+                ..error
+            },
+        })
+    }
+
+    /// Adds a proposal to the error for an unknown name, if a topic has that name.
+    pub(super) async fn propose_for_unknown(&self, name: &Name, error: SqlError) -> SqlError {
+        if !allows_topic(&self.rights, Operation::Read, &name.text) {
+            return error;
+        }
+        match self.proposal(&name.text, &name.text).await {
+            Ok(Some(hint)) => error.hint(hint),
+            Ok(None) | Err(_) => error,
+        }
+    }
+
+    /// `None` if the topic has no records.
+    async fn proposal(&self, name: &str, topic: &str) -> Result<Option<String>, SqlError> {
+        check_rows(&self.rights, topic)?;
+        let user = Cluster::connect(self.options.with_rights(&self.rights)).await?;
+        let values = newest_values(user, topic).await?;
+        let Some(last) = values.last() else {
+            return Ok(None);
+        };
+        self.rights.audit(AuditAction::Viewed {
+            topic: topic.to_owned(),
+        });
+        let subject = match wire::split(last) {
+            Ok(_) => self.registry().latest(&format!("{topic}-value")).await.ok(),
+            Err(_) => None,
+        };
+        let statement = match subject {
+            Some(latest) => proposal::with_schema(name, topic, latest.schema.schema_type()),
+            None => proposal::for_values(name, topic, &values),
+        };
+        Ok(Some(format!("this fits the newest records: {statement}")))
+    }
+}
+
+async fn newest_values(cluster: Cluster, topic: &str) -> Result<Vec<Bytes>, ClientError> {
+    if cluster.find_topic(topic).await?.is_none() {
+        return Ok(Vec::new());
+    }
+    let mut reader = Reader::begin(cluster, &[topic]).await?;
+    reader.skip_to_last(SAMPLE_RECORDS);
+    let (began, mut values, mut bytes) = (Instant::now(), Vec::new(), 0);
+    while !reader.has_caught_up() && began.elapsed() < SAMPLE_TIME_MAX {
+        let records = reader.poll().await?.into_iter();
+        for value in records.filter_map(|record| record.value) {
+            bytes += value.len();
+            // A slice would keep its whole batch in memory.
+            values.push(Bytes::copy_from_slice(&value));
+            if values.len() >= SAMPLE_RECORDS || bytes >= SAMPLE_BYTES_MAX {
+                return Ok(values);
+            }
+        }
+    }
+    Ok(values)
+}
