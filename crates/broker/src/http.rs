@@ -17,12 +17,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::Router;
+use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, Request};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use mainstem_access::{Operation, Resource, Rights, Surface};
-use mainstem_web::{ApiError, Door, Gate, LimitedListener};
+use mainstem_web::{Door, Gate, LimitedListener, PageError};
 
 use crate::connection_limits::{descriptor_limit, http_connections_max};
 use crate::limits::HTTP_TIMEOUT;
@@ -45,7 +46,7 @@ pub(crate) async fn serve(
 ) -> std::io::Result<()> {
     // Without logins, an address for other machines has names that the node doesn't know.
     let is_guarded = gate.has_logins() || listener.local_addr()?.ip().is_loopback();
-    let metrics = move |Query(scope), request: Request| {
+    let metrics = move |scope: Result<Query<_>, QueryRejection>, request: Request| {
         let page = page.clone();
         async move {
             let rights = match is_guarded {
@@ -53,8 +54,15 @@ pub(crate) async fn serve(
                 false => Rights::UNRESTRICTED,
             };
             let kind = [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")];
-            let text = page.write(scope, rights).await;
-            Ok::<_, ApiError>((kind, text.ok_or(StatusCode::SERVICE_UNAVAILABLE)))
+            let Query(scope) =
+                scope.map_err(|error| PageError::new(error.status(), error.body_text()))?;
+            let missing = || {
+                PageError::new(
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    "The node has no metrics now. Try again.",
+                )
+            };
+            Ok::<_, PageError>((kind, page.write(scope, rights).await.ok_or_else(missing)?))
         }
     };
     let ready = move || {
@@ -67,11 +75,16 @@ pub(crate) async fn serve(
             }
         }
     };
-    let index = || Router::new().route("/", get(async || PATHS));
+    let index = || {
+        Router::new()
+            .route("/", get(async || PATHS))
+            .fallback(no_such_page)
+    };
     let router = Router::new()
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(ready))
         .route("/metrics", get(metrics))
+        .method_not_allowed_fallback(only_get)
         .merge(more.router.unwrap_or_else(index));
     LimitedListener::new(
         listener,
@@ -83,9 +96,18 @@ pub(crate) async fn serve(
     .await
 }
 
-async fn admit_scraper(request: Request) -> Result<Rights, ApiError> {
+async fn no_such_page() -> PageError {
+    let what = "There is no such page. This address serves only /healthz, /readyz and /metrics.";
+    PageError::new(StatusCode::NOT_FOUND, what)
+}
+
+async fn only_get() -> PageError {
+    PageError::new(StatusCode::METHOD_NOT_ALLOWED, "This page allows only GET.")
+}
+
+async fn admit_scraper(request: Request) -> Result<Rights, PageError> {
     let mut request = mainstem_web::admit(request, Door::private(Surface::Console, 0)).await?;
-    let missing = || ApiError::with_status(StatusCode::UNAUTHORIZED, "/metrics needs a login.");
+    let missing = || PageError::new(StatusCode::UNAUTHORIZED, "/metrics needs a login.");
     let rights: Rights = request.extensions_mut().remove().ok_or_else(missing)?;
     rights.require(Operation::Describe, Resource::CLUSTER)?;
     Ok(rights)

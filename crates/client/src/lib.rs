@@ -29,6 +29,7 @@ mod producer;
 mod quota_admin;
 mod reset;
 mod security;
+mod state;
 mod table;
 mod transaction;
 mod transaction_admin;
@@ -57,6 +58,7 @@ pub use producer::{
 pub use quota_admin::{Quota, QuotaEntity};
 pub use reset::{OffsetMove, ResetTo};
 pub use security::{Security, SecurityError, SettingsError};
+pub use state::state_word;
 pub use table::{LogTable, TableError, TableWriter};
 pub use transaction::{Outcome, TransactionError, TransactionalWriter, WriterOptions};
 pub use transaction_admin::{

@@ -24,15 +24,14 @@ pub(crate) struct ApiError {
 
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct ErrorResponse {
-    error: ApiError,
+    pub(crate) error: ApiError,
 }
 
 impl ApiError {
     pub(crate) fn new(status: StatusCode, what: impl Display) -> Self {
-        let reason = status.canonical_reason().unwrap_or_default();
         Self {
             status,
-            code: reason.to_uppercase().replace(' ', "_"),
+            code: mainstem_web::status_name(status),
             what: what.to_string(),
             why: None,
             remedy: None,

@@ -10,6 +10,8 @@ mod console;
 mod demo;
 mod group;
 mod help;
+#[cfg(test)]
+mod meanings;
 mod origins;
 #[cfg(feature = "products")]
 pub(crate) mod pipeline;
@@ -293,7 +295,7 @@ pub(crate) struct ServerOptions {
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// Set a property. Overrides the file.
-    #[arg(short = 'o', value_name = "KEY=VALUE")]
+    #[arg(short = 'o', long = "set", value_name = "KEY=VALUE")]
     pub(crate) options: Vec<String>,
     /// The format of the log. With json, the node prints nothing but JSON.
     #[arg(long, value_name = "FORMAT", default_value = "text")]
@@ -355,7 +357,7 @@ pub(crate) enum ConfigCommand {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Show the global options and where they come from. Needs no node.
+    /// Show the global options and the addresses of the services, and where they come from. Needs no node.
     #[command(before_help = "Examples:
   mainstem config where
   mainstem config where --bootstrap 127.0.0.1:9092 --json")]
@@ -409,11 +411,15 @@ pub(crate) enum StorageCommand {
     /// Show the cluster and node that a data directory belongs to.
     Info(PlaceOptions),
     /// Prepare a data directory for the first start of a node.
-    #[command(before_help = "Examples:
+    #[command(
+        before_help = "Examples:
   mainstem storage format --data-dir /var/lib/mainstem
   mainstem storage format --config server.properties --ignore-formatted
   mainstem storage format --data-dir /var/lib/mainstem --security-from /var/lib/kafka
-  mainstem storage format --data-dir /srv/mainstem -o node.id=2")]
+  mainstem storage format --data-dir /srv/mainstem -o node.id=2",
+        after_long_help = "From kafka-storage.sh:
+  -c is --config, and -f is --feature."
+    )]
     Format {
         #[command(flatten)]
         place: PlaceOptions,
@@ -427,7 +433,7 @@ pub(crate) enum StorageCommand {
         #[arg(long, short = 'r', value_name = "RELEASE")]
         release_version: Option<String>,
         /// A feature and its level, such as transaction.version=1. Features that Mainstem doesn't support can only have level 0.
-        #[arg(long, short = 'f', value_name = "NAME=LEVEL")]
+        #[arg(long, short_alias = 'f', value_name = "NAME=LEVEL")]
         feature: Vec<String>,
         /// Create a user, such as 'SCRAM-SHA-512=[name=admin,password=secret]'. With @FILE, each line of the file is such a value, which keeps
         /// passwords out of the process list.
@@ -450,10 +456,10 @@ pub(crate) struct PlaceOptions {
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
     /// A properties file, as for Apache Kafka.
-    #[arg(long, short = 'c', value_name = "FILE")]
+    #[arg(long, short_alias = 'c', value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// Set a property. Overrides the file.
-    #[arg(short = 'o', value_name = "KEY=VALUE")]
+    #[arg(short = 'o', long = "set", value_name = "KEY=VALUE")]
     pub(crate) options: Vec<String>,
 }
 

@@ -3,7 +3,7 @@
 mod table;
 
 #[cfg(feature = "products")]
-pub(crate) use table::aligned;
+pub(crate) use table::{aligned, heading};
 
 use std::io::{self, IsTerminal, Write};
 

@@ -160,6 +160,15 @@ pub(crate) fn layout(text: &str) -> Result<Layout, String> {
     Ok(Layout(parts))
 }
 
+/// Reads `--duration`: a time in whole seconds.
+pub(crate) fn seconds(text: &str) -> Result<u64, String> {
+    let time = mainstem_client::when::duration(text)?;
+    match time.as_secs() {
+        seconds if seconds > 0 && time.subsec_nanos() == 0 => Ok(seconds),
+        _ => Err("it needs whole seconds, at least one; write for example 30s or 10m".to_owned()),
+    }
+}
+
 impl Layout {
     /// A line for each record: its value, after its key if there is a separator.
     pub(crate) fn lines(key_separator: Option<&Separator>) -> Self {

@@ -1,10 +1,10 @@
-//! The error response of every REST API.
+//! Error responses: [`ApiError`] in the form of Kafka Connect and the schema registry, and [`PageError`] in Mainstem's own.
 
 use axum::http::StatusCode;
 use axum::http::header::WWW_AUTHENTICATE;
 use axum::response::{IntoResponse, Response};
 use mainstem_access::Denied;
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// An error response: `{"error_code":…,"message":"…"}`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,12 +42,47 @@ impl From<Denied> for ApiError {
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let body = json!({ "error_code": self.error_code, "message": self.message });
-        // Some clients send their password only after this challenge.
-        let challenge = [(
-            WWW_AUTHENTICATE,
-            r#"Basic realm="Mainstem", charset="UTF-8""#,
-        )];
-        let challenge = (self.status == StatusCode::UNAUTHORIZED).then_some(challenge);
-        (self.status, challenge, axum::Json(body)).into_response()
+        respond(self.status, body)
     }
+}
+
+/// An error of a page such as `/metrics`. It has the form of the console's errors: `{"error":{"code":…,"what":…,"why":…,"remedy":…}}`.
+#[derive(Debug)]
+pub struct PageError(ApiError);
+
+impl PageError {
+    /// `what` is a sentence.
+    pub fn new(status: StatusCode, what: impl Into<String>) -> Self {
+        Self(ApiError::with_status(status, what))
+    }
+}
+
+impl<E: Into<ApiError>> From<E> for PageError {
+    fn from(error: E) -> Self {
+        Self(error.into())
+    }
+}
+
+impl IntoResponse for PageError {
+    fn into_response(self) -> Response {
+        let code = status_name(self.0.status);
+        let error = json!({ "code": code, "what": self.0.message, "why": null, "remedy": null });
+        respond(self.0.status, json!({ "error": error }))
+    }
+}
+
+/// The `code` of an error that has only a status, such as `NOT_FOUND`.
+pub fn status_name(status: StatusCode) -> String {
+    let reason = status.canonical_reason().unwrap_or_default();
+    reason.to_uppercase().replace(' ', "_")
+}
+
+fn respond(status: StatusCode, body: Value) -> Response {
+    // Some clients send their password only after this challenge.
+    let challenge = [(
+        WWW_AUTHENTICATE,
+        r#"Basic realm="Mainstem", charset="UTF-8""#,
+    )];
+    let challenge = (status == StatusCode::UNAUTHORIZED).then_some(challenge);
+    (status, challenge, axum::Json(body)).into_response()
 }

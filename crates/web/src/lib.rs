@@ -19,7 +19,7 @@ mod server;
 mod visitor;
 
 pub use endpoint::Endpoint;
-pub use error::ApiError;
+pub use error::{ApiError, PageError, status_name};
 pub use extract::{Json, Path, Query};
 pub use gate::Gate;
 pub use guard::WRITE_HEADER;

@@ -56,7 +56,7 @@ pub(super) fn write(text: &mut Text, groups: &[GroupLag]) {
     let series = lags.clone().map(|lag| (lag.labels("group"), [lag.records]));
     text.families("gauge", [family], series);
     let family = (
-        "mainstem_group_lag_seconds",
+        "mainstem_group_behind_seconds",
         "Age of the oldest batch that a group hasn't committed.",
     );
     let series = lags.filter_map(|lag| Some((lag.labels("group"), [lag.seconds?])));

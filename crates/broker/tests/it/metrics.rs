@@ -147,7 +147,7 @@ fn deleted_records_count_as_lag() {
         assert_eq!(deleted.topics[0].partitions[0].error_code, 0);
         let page = samples(&get(node.http_address.unwrap(), "/metrics"));
         assert_eq!(page[&format!("mainstem_group_lag_records{lag}")], 4.0);
-        let seconds = page[&format!("mainstem_group_lag_seconds{lag}")];
+        let seconds = page[&format!("mainstem_group_behind_seconds{lag}")];
         assert_eq!(seconds > 0.0, has_age, "{seconds}");
     }
     node.stop().unwrap();
@@ -180,7 +180,7 @@ fn metrics_cover_requests_logs_and_lag() {
     assert!(at(&format!("mainstem_log_bytes{partition}")) > 500.0);
     let lag = "{group=\"billing\",topic=\"orders\",partition=\"0\"}";
     assert_eq!(at(&format!("mainstem_group_lag_records{lag}")), 3.0);
-    let behind_s = at(&format!("mainstem_group_lag_seconds{lag}"));
+    let behind_s = at(&format!("mainstem_group_behind_seconds{lag}"));
     assert!((3_600.0..3_700.0).contains(&behind_s), "{behind_s}");
     let produced = "mainstem_request_seconds_count{api=\"Produce\"}";
     assert_eq!(at(produced), 6.0);
@@ -202,7 +202,7 @@ fn metrics_cover_requests_logs_and_lag() {
     commit(&mut wire, 5);
     let undated = samples(&get(node.http_address.unwrap(), "/metrics"));
     let records = undated.get(&format!("mainstem_group_lag_records{lag}"));
-    let seconds = undated.get(&format!("mainstem_group_lag_seconds{lag}"));
+    let seconds = undated.get(&format!("mainstem_group_behind_seconds{lag}"));
     assert_eq!((records, seconds), (Some(&1.0), None));
     assert_eq!(at("mainstem_connections"), 1.0);
     assert!(at("mainstem_received_bytes_total") > 500.0);
@@ -218,7 +218,7 @@ fn metrics_cover_requests_logs_and_lag() {
         1.0
     );
     assert_eq!(after[&format!("mainstem_group_lag_records{lag}")], 0.0);
-    assert_eq!(after[&format!("mainstem_group_lag_seconds{lag}")], 0.0);
+    assert_eq!(after[&format!("mainstem_group_behind_seconds{lag}")], 0.0);
     node.stop().unwrap();
 }
 

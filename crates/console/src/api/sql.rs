@@ -29,6 +29,9 @@ enum SqlLine {
     /// Starts a result.
     Columns {
         columns: Vec<SqlColumn>,
+        /// True for the result of `SHOW`, `DESCRIBE` and `EXPLAIN`.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_listing: bool,
     },
     Rows {
         rows: Vec<Vec<Option<String>>>,
@@ -83,6 +86,7 @@ fn lines(step: Step) -> Result<Vec<SqlLine>, ArrowError> {
                 numeric: field.data_type().is_numeric(),
             });
             SqlLine::Columns {
+                is_listing: false,
                 columns: columns.collect(),
             }
         }
@@ -147,7 +151,10 @@ fn listing(names: &[&str], rows: Vec<Vec<Value>>) -> Vec<SqlLine> {
         .into_iter()
         .map(|row| row.into_iter().map(text).collect());
     vec![
-        SqlLine::Columns { columns },
+        SqlLine::Columns {
+            is_listing: true,
+            columns,
+        },
         SqlLine::Rows {
             rows: rows.collect(),
         },

@@ -103,6 +103,6 @@ pub(crate) struct ConnectorConfig {
     #[arg(value_name = "NAME|KEY=VALUE", required_unless_present = "file")]
     pub(crate) words: Vec<String>,
     /// A configuration: JSON as for Kafka Connect's API, or KEY=VALUE lines. With -, standard input.
-    #[arg(long, short = 'f', value_name = "FILE")]
+    #[arg(long, short_alias = 'f', value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
 }

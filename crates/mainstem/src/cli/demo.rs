@@ -6,9 +6,9 @@ use mainstem_pipeline::Template;
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem demo
-  mainstem demo --seconds 10 --rate 5000 --headless
+  mainstem demo --duration 10s --rate 5000 --headless
   mainstem demo --template anomaly-detection
-  mainstem demo --seconds 30 --chaos
+  mainstem demo --duration 30s --chaos
   mainstem demo --postgres postgres://user:password@localhost/shop
   mainstem demo --bootstrap 127.0.0.1:9092 --keep")]
 pub(crate) struct DemoOptions {
@@ -16,7 +16,7 @@ pub(crate) struct DemoOptions {
     #[arg(long, value_name = "NAME", value_parser = super::pipeline::template(|template| *template != Template::STARTER))]
     pub(crate) template: Option<Template>,
     /// How long events are sent.
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long = "duration", alias = "seconds", value_name = "TIME", default_value = "20s", value_parser = crate::spelling::seconds)]
     pub(crate) seconds: u64,
     /// Events a second. Clicks have their own pace.
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]

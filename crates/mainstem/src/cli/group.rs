@@ -39,7 +39,7 @@ pub(crate) struct ResetOptions {
     #[arg(add = ArgValueCandidates::new(complete::groups))]
     pub(crate) name: String,
     /// Reset only this topic. Without it, all topics of the group.
-    #[arg(long, add = ArgValueCandidates::new(complete::topics))]
+    #[arg(long, value_name = "NAME", add = ArgValueCandidates::new(complete::topics))]
     pub(crate) topic: Option<String>,
     #[command(flatten)]
     pub(crate) target: ResetTarget,

@@ -95,17 +95,20 @@ pub(crate) struct ProduceOptions {
 #[command(
     before_help = "Examples:
   mainstem consume greetings --from-beginning
-  mainstem consume orders --last 5 --format '%k:%s\\n'
+  mainstem consume orders --last 5 --layout '%k:%s\\n'
   mainstem consume orders --group billing",
     after_long_help = "Where it starts:
   Without --group at the end, so it prints new records. With --until-end at the beginning.
   A group continues where it stopped. A new group starts at the beginning, so that it
   misses nothing. Another start can be given for it, such as --offset end.
 
-Fields of --format:
+Fields of --layout:
   %t topic   %p partition   %o offset   %T timestamp in milliseconds   %h headers
   %k key     %K its length in bytes     %s value     %S its length     %% percent sign
-  \\n newline   \\t tab   \\r \\0 \\\\ \\xNN other bytes"
+  \\n newline   \\t tab   \\r \\0 \\\\ \\xNN other bytes
+
+From kcat:
+  -e is --until-end, and -Z is --show-null."
 )]
 pub(crate) struct ConsumeOptions {
     /// The topic.
@@ -147,19 +150,19 @@ pub(crate) struct ConsumeOptions {
     #[arg(long, short = 'c', value_name = "COUNT")]
     pub(crate) max: Option<u64>,
     /// Stop after the records that existed when the command started.
-    #[arg(long, short = 'e')]
+    #[arg(long, short_alias = 'e')]
     pub(crate) until_end: bool,
     /// Read only this partition.
     #[arg(long, short = 'p', value_name = "NUMBER")]
     pub(crate) partition: Option<i32>,
     /// How to print a record, such as '%t %p %o %k %h %s\n'. See --help for the fields.
-    #[arg(long, short = 'f', value_name = "TEXT", value_parser = spelling::layout)]
-    pub(crate) format: Option<Layout>,
+    #[arg(long, short = 'f', alias = "format", value_name = "TEXT", value_parser = spelling::layout)]
+    pub(crate) layout: Option<Layout>,
     /// Print the key before the value, with this text between them, such as : or \t.
-    #[arg(long, short = 'K', value_name = "TEXT", value_parser = spelling::separator, conflicts_with = "format")]
+    #[arg(long, short = 'K', value_name = "TEXT", value_parser = spelling::separator, conflicts_with = "layout")]
     pub(crate) key_separator: Option<Separator>,
     /// Print null keys and values as NULL. Without it, they look like empty ones.
-    #[arg(long, short = 'Z')]
+    #[arg(long, short_alias = 'Z')]
     pub(crate) show_null: bool,
     /// Leave out the records of open and aborted transactions. Connectors and views write in transactions.
     #[arg(long)]

@@ -10,7 +10,7 @@ use crate::complete;
 
 #[derive(Debug, Subcommand)]
 #[command(before_help = "Examples:
-  mainstem txn list --state Ongoing
+  mainstem txn list --state ongoing
   mainstem txn describe billing
   mainstem txn abort billing
   mainstem txn find-hanging --topic orders")]
@@ -46,16 +46,33 @@ pub(crate) struct ListOptions {
     pub(crate) pattern: Option<String>,
 }
 
-/// The states have Kafka's names, so that they can be copied from the output.
+/// The states as the output spells them. Kafka's spelling works too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-#[value(rename_all = "verbatim")]
 pub(crate) enum TransactionState {
     Empty,
     Ongoing,
+    #[value(alias = "PrepareCommit")]
     PrepareCommit,
+    #[value(alias = "PrepareAbort")]
     PrepareAbort,
+    #[value(alias = "CompleteCommit")]
     CompleteCommit,
+    #[value(alias = "CompleteAbort")]
     CompleteAbort,
+}
+
+impl TransactionState {
+    /// Its name in requests and responses.
+    pub(crate) fn in_kafka(self) -> &'static str {
+        match self {
+            Self::Empty => "Empty",
+            Self::Ongoing => "Ongoing",
+            Self::PrepareCommit => "PrepareCommit",
+            Self::PrepareAbort => "PrepareAbort",
+            Self::CompleteCommit => "CompleteCommit",
+            Self::CompleteAbort => "CompleteAbort",
+        }
+    }
 }
 
 #[derive(Debug, Args)]
@@ -82,7 +99,7 @@ pub(crate) struct HangingOptions {
     #[arg(long, value_name = "NAME", add = ArgValueCandidates::new(complete::topics))]
     pub(crate) topic: Option<String>,
     /// Search only this partition.
-    #[arg(long, value_name = "N", requires = "topic")]
+    #[arg(long, value_name = "NUMBER", requires = "topic")]
     pub(crate) partition: Option<i32>,
     /// Skip transactions whose last record is younger.
     #[arg(long, value_name = "TIME", default_value = "15m", value_parser = duration)]

@@ -241,9 +241,12 @@ fn origins(global: &Global) -> Result<(), Failure> {
     let columns = [
         Column("OPTION", "option", false),
         Column("VALUE", "value", false),
-        Column("FROM", "from", false),
+        Column("FROM", "source", false),
     ];
-    let table = global.origins.iter().map(|origin| {
+    let origins = global.origins.iter().cloned();
+    #[cfg(feature = "products")]
+    let origins = origins.chain(crate::profile::http::origins(global));
+    let table = origins.map(|origin| {
         vec![
             json!(origin.option),
             json!(origin.value),

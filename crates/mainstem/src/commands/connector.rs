@@ -5,6 +5,7 @@ mod config;
 
 use std::time::{Duration, Instant};
 
+use mainstem_client::state_word;
 use mainstem_monitor::connect::{ConnectClient, items, text};
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -79,8 +80,24 @@ fn failed(status: &Value) -> Option<&Value> {
 }
 
 /// In the API, a connector is RUNNING even if all its tasks have failed.
-fn state(status: &Value) -> &str {
-    text(&failed(status).unwrap_or(&status["connector"])["state"])
+fn state(status: &Value) -> String {
+    state_word(text(
+        &failed(status).unwrap_or(&status["connector"])["state"],
+    ))
+}
+
+/// A status of the API, with the states as all commands spell them.
+fn respelled(status: &Value) -> Value {
+    let mut status = status.clone();
+    let respell = |part: &mut Value| {
+        if let Some(Value::String(state)) = part.get_mut("state") {
+            *state = state_word(state);
+        }
+    };
+    status.get_mut("connector").into_iter().for_each(respell);
+    let tasks = status.get_mut("tasks").and_then(Value::as_array_mut);
+    tasks.into_iter().flatten().for_each(respell);
+    status
 }
 
 async fn list(global: &Global, api: &ConnectClient) -> Result<(), Failure> {
@@ -122,7 +139,7 @@ async fn list(global: &Global, api: &ConnectClient) -> Result<(), Failure> {
         );
     }
     let columns = [
-        Column("NAME", "name", false),
+        Column("CONNECTOR", "name", false),
         Column("TYPE", "type", false),
         Column("CLASS", "class", false),
         Column("STATE", "state", false),
@@ -193,7 +210,7 @@ async fn settle(
     })
     .await?;
     match global.json {
-        true => print(&format!("{status}\n"))?,
+        true => print(&format!("{}\n", respelled(&status)))?,
         false => say(global, &headline(&status)),
     }
     report_problems(&status)
@@ -238,7 +255,7 @@ fn headline(status: &Value) -> String {
     let words = [
         text(&status["name"]),
         class,
-        state(status),
+        &state(status),
         text(&status["guarantee"]),
     ];
     words
@@ -284,7 +301,7 @@ async fn status(
     };
     let status = watch(global, api, name, |status| !wait || has_caught_up(status)).await?;
     if global.json {
-        print(&format!("{status}\n"))?;
+        print(&format!("{}\n", respelled(&status)))?;
     } else {
         let lag = status["lag"]
             .as_i64()
@@ -305,7 +322,7 @@ async fn status(
             Column("STATE", "state", false),
             Column("WORKER", "worker_id", false),
         ];
-        let table: Vec<_> = items(&status["tasks"])
+        let table: Vec<_> = items(&respelled(&status)["tasks"])
             .map(|task| columns.map(|column| task[column.1].clone()).into())
             .collect();
         rows(global, &columns, &table)?;

@@ -6,7 +6,7 @@ use mainstem_access::Surface;
 use mainstem_broker::MetricsText;
 use mainstem_broker::limits::{HTTP_CONNECTIONS_MAX, HTTP_TIMEOUT};
 use mainstem_monitor::{Monitor, MonitorOptions};
-use mainstem_web::{ApiError, Door, Endpoint, LimitedListener};
+use mainstem_web::{Door, Endpoint, LimitedListener, PageError};
 
 use super::monitoring::{self, Monitoring};
 use crate::cli::{ConsoleOptions, Global, LogFormat};
@@ -77,7 +77,7 @@ pub(crate) async fn run(global: &Global, options: ConsoleOptions) -> Result<(), 
     )
 }
 
-async fn metrics(request: Request, monitor: &Monitor) -> Result<String, ApiError> {
+async fn metrics(request: Request, monitor: &Monitor) -> Result<String, PageError> {
     mainstem_web::admit(request, Door::private(Surface::Console, 0)).await?;
     let mut text = MetricsText::default();
     monitoring::write_metrics(&mut text, monitor);

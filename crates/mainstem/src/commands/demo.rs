@@ -146,7 +146,7 @@ impl Run {
             ),
         }
         println!(
-            "console http://{} until the demo ends   ·   more time to look: mainstem demo --seconds 600",
+            "console http://{} until the demo ends   ·   more time to look: mainstem demo --duration 10m",
             self.http
         );
     }

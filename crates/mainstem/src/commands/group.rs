@@ -6,7 +6,7 @@ use std::time::Duration;
 use mainstem_client::when::{now_ms, span};
 use mainstem_client::{
     ClientError, Cluster, Consumer, ConsumerOptions, GroupDetail, Member, OffsetMove, OffsetSpec,
-    ResetTo, Start,
+    ResetTo, Start, state_word,
 };
 use mainstem_protocol::Str;
 use mainstem_stdx::nearest;
@@ -77,7 +77,7 @@ async fn list(global: &Global, cluster: &Cluster) -> Result<(), Failure> {
         .map(|group| {
             vec![
                 json!(group.group),
-                json!(group.state),
+                json!(state_word(&group.state)),
                 json!(group.kind),
                 json!(group.protocol_type),
             ]
@@ -143,7 +143,7 @@ impl Line {
         let (lag, deleted) = (self.lag(), self.deleted());
         let behind = match self.behind_ms {
             Some(behind) if !json => json!(span(behind)),
-            behind => json!(behind),
+            behind => json!(behind.map(|behind| behind as f64 / 1000.0)),
         };
         let name = |member: &Member| format!("{} ({})", member.client_id, member.host);
         let mut row = vec![
@@ -217,7 +217,7 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
             global,
             &format!(
                 "{name} · classic, {} · coordinator {} · {} · lag {}, {}",
-                group.state.to_lowercase(),
+                state_word(&group.state),
                 group.coordinator,
                 counted(members, "member"),
                 counted(lag, "record"),
@@ -231,7 +231,7 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
         Column("COMMITTED", "committed", true),
         Column("END", "end", true),
         Column("LAG", "lag", true),
-        Column("TIME", "behind_ms", true),
+        Column("BEHIND", "behind_seconds", true),
         Column("MEMBER", "member", false),
     ];
     if global.json {

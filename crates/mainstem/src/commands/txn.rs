@@ -2,9 +2,8 @@
 
 pub(super) mod hanging;
 
-use clap::ValueEnum;
 use mainstem_client::when::{now_ms, rfc3339, span};
-use mainstem_client::{Cluster, TransactionDetail, TransactionFilter};
+use mainstem_client::{Cluster, TransactionDetail, TransactionFilter, state_word};
 use mainstem_stdx::nearest;
 use serde_json::{Value, json};
 
@@ -45,8 +44,8 @@ fn copied(global: &Global, number: i64) -> Value {
 }
 
 fn names(states: &[TransactionState]) -> Vec<String> {
-    let values = states.iter().filter_map(ValueEnum::to_possible_value);
-    values.map(|value| value.get_name().to_owned()).collect()
+    let names = states.iter().map(|state| state.in_kafka().to_owned());
+    names.collect()
 }
 
 async fn list(global: &Global, cluster: &Cluster, options: ListOptions) -> Result<(), Failure> {
@@ -84,7 +83,7 @@ async fn list(global: &Global, cluster: &Cluster, options: ListOptions) -> Resul
     let table = found.into_iter().map(|one| {
         vec![
             json!(one.id),
-            json!(one.state),
+            json!(state_word(&one.state)),
             copied(global, one.producer_id),
             json!(one.coordinator),
         ]
@@ -123,7 +122,7 @@ async fn describe(global: &Global, cluster: &Cluster, id: &str) -> Result<(), Fa
         global,
         &format!(
             "{id} · {}{began} · timeout {} · producer {} epoch {} · coordinator {}",
-            found.state,
+            state_word(&found.state),
             span(i64::from(found.timeout_ms)),
             found.producer_id,
             found.producer_epoch,
@@ -145,7 +144,7 @@ fn object(found: &TransactionDetail) -> Value {
         partitions.map(|(topic, partition)| json!({"topic": topic, "partition": partition}));
     json!({
         "id": found.id,
-        "state": found.state,
+        "state": state_word(&found.state),
         "began": found.start_ms.map(rfc3339),
         "timeout_ms": found.timeout_ms,
         "producer_id": found.producer_id,
@@ -158,7 +157,7 @@ fn object(found: &TransactionDetail) -> Value {
 /// Fences the producer of a transactional id. The coordinator then aborts its transaction in all partitions.
 async fn abort(global: &Global, cluster: &Cluster, id: &str) -> Result<(), Failure> {
     let found = existing(cluster, id).await?;
-    let what = if names(&[TransactionState::Ongoing]).contains(&found.state) {
+    let what = if found.state == TransactionState::Ongoing.in_kafka() {
         let partitions = i64::try_from(found.partitions.len()).unwrap_or(i64::MAX);
         format!(
             "abort the transaction of {id} in {}, and fence its producer",

@@ -22,8 +22,10 @@ pub(super) fn drawn(columns: &[Column], rows: &[Vec<Value>], width: usize) -> St
         }
     }
     let widths = widths(&shown, width);
+    let headings: Vec<String> = shown.iter().map(|(column, _)| heading(column.0)).collect();
+    let numbers = shown.iter().map(|(column, _)| column.2);
     let mut lines = vec![line(
-        shown.iter().map(|(column, _)| (column.0, column.2)),
+        headings.iter().map(String::as_str).zip(numbers),
         &widths,
     )];
     for at in 0..rows.len() {
@@ -33,6 +35,11 @@ pub(super) fn drawn(columns: &[Column], rows: &[Vec<Value>], width: usize) -> St
         lines.push(line(cells, &widths));
     }
     lines.join("\n")
+}
+
+/// The heading of a listing, be it of a command or of SQL's `SHOW`: `dead_letters` is `DEAD LETTERS`.
+pub(crate) fn heading(name: &str) -> String {
+    name.to_ascii_uppercase().replace('_', " ")
 }
 
 /// Draws all columns, each as wide as its longest cell.
@@ -127,6 +134,13 @@ mod tests {
             drawn(&COLUMNS, &rows, 80),
             "PROPERTY     SIZE\norders    104,221\na               7"
         );
+    }
+
+    #[test]
+    fn headings_have_one_style() {
+        let columns = [Column("dead_letters", "dead_letters", true)];
+        let table = drawn(&columns, &[vec![json!(2)]], 80);
+        assert_eq!(table, "DEAD LETTERS\n           2");
     }
 
     #[test]

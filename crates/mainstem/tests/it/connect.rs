@@ -130,7 +130,7 @@ fn workers_of(node: &Node, connector: &str) -> usize {
         .as_array()
         .unwrap()
         .iter()
-        .filter(|task| task["state"] == "RUNNING");
+        .filter(|task| task["state"] == "running");
     running
         .map(|task| task["worker_id"].as_str())
         .collect::<BTreeSet<_>>()

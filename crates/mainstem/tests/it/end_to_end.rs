@@ -277,7 +277,7 @@ fn a_group_can_be_described_reset_and_deleted() {
     let described = line(&node.must("group describe g --json").out);
     assert_eq!(described["committed"], 3);
     assert_eq!(described["lag"], 1);
-    let told = described["behind_ms"].as_i64().unwrap();
+    let told = (described["behind_seconds"].as_f64().unwrap() * 1000.0).round() as i64;
     assert!((behind_ms..behind_ms + 100_000).contains(&told), "{told}");
 
     let planned = node.must("group reset g --shift-by -2 --dry-run --json");
@@ -299,7 +299,7 @@ fn a_group_can_be_described_reset_and_deleted() {
         let read = node.must("consume t --group g --until-end");
         assert_eq!(read.lines(), lines, "{target}");
     }
-    assert_eq!(node.must("group list").out, "g\tEmpty\tclassic\tconsumer\n");
+    assert_eq!(node.must("group list").out, "g\tempty\tclassic\tconsumer\n");
     node.must("group delete g --yes");
     assert_eq!(node.must("group list").out, "");
 }
@@ -316,7 +316,7 @@ fn an_interrupted_member_leaves_its_group() {
     signal("INT", member.id());
     assert_eq!(member.wait().unwrap().code(), Some(130));
     // If the member hadn't left, the next one would have to wait for its session timeout.
-    assert_eq!(node.must("group list").out, "g\tEmpty\tclassic\tconsumer\n");
+    assert_eq!(node.must("group list").out, "g\tempty\tclassic\tconsumer\n");
     node.run_with(&["produce", "t"], "b\n");
     assert_eq!(
         node.must("consume t --group g --until-end").lines().last(),

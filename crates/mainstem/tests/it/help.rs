@@ -69,6 +69,7 @@ fn help_lists_only_the_options_that_a_command_uses() {
         "--reset-admin",
         "--insecure",
         "--config",
+        "--set",
         "--log-format",
     ];
     check("server", &of_server, &[], &[]);
@@ -137,6 +138,26 @@ fn config_where_shows_the_origin_of_options() {
     check("--timeout 3s", None, "--timeout\t3s\tcommand line");
     check("", None, "--quiet\tfalse\tdefault");
     check("--quiet", None, "--quiet\ttrue\tcommand line");
+}
+
+#[cfg(feature = "products")]
+#[test]
+fn config_where_shows_the_services_without_passwords() {
+    let dir = tempfile::tempdir().unwrap();
+    let text =
+        "schema.registry.url=https://ann:p@ss@registry:1\nmainstem.connect.url=http://file:2";
+    std::fs::write(dir.path().join("client"), text).unwrap();
+    let mut command = Command::new(BINARY);
+    command.args(["config", "where", "--command-config", "client"]);
+    command.current_dir(dir.path()).env_clear();
+    command.env("MAINSTEM_CONNECT_URL", "http://variable:3");
+    let done = run(command, "");
+    let expected = "--registry-url\thttps://***@registry:1\tclient
+--connect-url\thttp://variable:3\tenvironment, MAINSTEM_CONNECT_URL
+--console-url\thttp://127.0.0.1:8080\tdefault
+--metrics-url\thttp://127.0.0.1:8080/metrics\tdefault
+";
+    assert!(done.out.ends_with(expected), "{done:?}");
 }
 
 #[test]

@@ -81,6 +81,48 @@ fn rows_come_as_lines_of_json() {
     assert!(lines[1].starts_with(r#"{"warning":"1 record"#), "{lines:?}");
 }
 
+/// Checks the status of a response, and that its error has Mainstem's own form.
+#[track_caller]
+fn check_error(response: &str, status: u16, code: &str) {
+    assert!(
+        response.starts_with(&format!("HTTP/1.0 {status}")),
+        "{response}"
+    );
+    let (_, body) = response.split_once("\r\n\r\n").unwrap();
+    let body: serde_json::Value = serde_json::from_str(body).expect(response);
+    let fields = body["error"].as_object().expect(response).keys();
+    let mut fields: Vec<&String> = fields.collect();
+    fields.sort();
+    assert_eq!(fields, ["code", "remedy", "what", "why"], "{response}");
+    assert_eq!(body["error"]["code"], code, "{response}");
+}
+
+#[test]
+fn the_errors_of_the_port_have_one_form() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    for (request, host, body, status, code) in [
+        ("GET /api/nothing", "localhost", "", 404, "NOT_FOUND"),
+        ("POST /sql", "localhost", "{}", 400, "BAD_REQUEST"),
+        (
+            "POST /sql",
+            "localhost",
+            r#"{"sql": "SELECT x"}"#,
+            400,
+            "BAD_REQUEST",
+        ),
+        ("POST /sql", "evil.example", "{}", 403, "FORBIDDEN"),
+        ("GET /metrics", "evil.example", "", 403, "FORBIDDEN"),
+        ("PUT /metrics", "localhost", "", 405, "METHOD_NOT_ALLOWED"),
+    ] {
+        let length = body.len();
+        let headers =
+            format!("Host: {host}\r\nContent-Type: application/json\r\nContent-Length: {length}");
+        let request = format!("{request} HTTP/1.0\r\n{headers}\r\n\r\n{body}");
+        check_error(&send(&node, &request), status, code);
+    }
+}
+
 #[test]
 fn a_port_that_other_machines_reach_serves_only_metrics_and_health() {
     let dir = tempfile::tempdir().unwrap();
@@ -112,6 +154,6 @@ fn a_port_that_other_machines_reach_serves_only_metrics_and_health() {
         "POST /sql",
         "POST /api/sql",
     ] {
-        assert!(ask(request).starts_with("HTTP/1.0 404"), "{request}");
+        check_error(&ask(request), 404, "NOT_FOUND");
     }
 }

@@ -52,7 +52,7 @@ fn status_shows_what_runs_and_what_is_wrong() {
     let rows = [
         "node\t1\trunning\t",
         "topic\twords\tonline\t\t\t\t1 partition · 2 records",
-        "group\tslow\tEmpty\t2\t",
+        "group\tslow\tempty\t2\t",
         "pipeline\tshop\thealthy\t",
         "service\tregistry\trunning\t",
         "service\tconnect\trunning\t",

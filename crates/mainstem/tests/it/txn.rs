@@ -57,12 +57,13 @@ async fn a_transaction_can_be_listed_described_and_aborted() {
     let found = object(&listed(""));
     assert_eq!(
         (&found["id"], &found["state"]),
-        (&json!("transfers"), &json!("Ongoing"))
+        (&json!("transfers"), &json!("ongoing"))
     );
     assert_eq!(found["coordinator"], json!(node.address));
     for (filter, matches) in [
         ("--state ongoing", true),
         ("--state Empty --state PrepareCommit", false),
+        ("--state prepare-commit --state Ongoing", true),
         ("--pattern trans.*", true),
         ("--pattern trans", false),
         ("--longer-than 1h", false),
@@ -104,7 +105,7 @@ async fn a_transaction_can_be_listed_described_and_aborted() {
     let outcome = writer.commit().await;
     let is_fenced = matches!(outcome, Outcome::Aborted(TransactionError::Fenced { .. }));
     assert!(is_fenced, "{outcome:?}");
-    assert_eq!(object(&listed(""))["state"], "Empty");
+    assert_eq!(object(&listed(""))["state"], "empty");
     assert_eq!(listed("--longer-than 0s"), "");
     check_refused(
         &node,

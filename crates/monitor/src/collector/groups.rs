@@ -96,7 +96,7 @@ async fn read(
     };
     Ok(Group {
         name: listing.group,
-        state: listing.state,
+        state: mainstem_client::state_word(&listing.state),
         topics: positions(snapshot, &committed, &members),
         members: members.into_iter().map(member).collect(),
         lag: Lag::default(),

@@ -9,7 +9,7 @@ use crate::Metric;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]
 pub struct Group {
     pub name: String,
-    /// As Kafka names it, such as `Stable` or `Empty`.
+    /// Such as `stable`, `preparing-rebalance` or `empty`.
     pub state: String,
     pub members: Vec<GroupMember>,
     /// Over all topics: sums of records, and the worst of the times.

@@ -85,7 +85,7 @@ impl Session {
             let report = job.report.unwrap_or_default();
             let delay = Duration::from_millis(report.delay_ms).as_secs_f64();
             let state = match (&report.problem, report.worker.is_empty()) {
-                (_, true) => "waits for a worker".to_owned(),
+                (_, true) => "unassigned: waits for a worker".to_owned(),
                 (None, false) => report.state.to_string(),
                 (Some(problem), false) => format!("{}: {problem}", report.state),
             };

@@ -12,7 +12,7 @@ use crate::api::list::{COUNT, Field, Row, TIME, Tag};
 #[derive(Clone, Serialize, JsonSchema)]
 pub(super) struct GroupRow {
     name: String,
-    /// As Kafka names it, such as `Stable` or `Empty`.
+    /// Such as `stable`, `preparing-rebalance` or `empty`.
     state: String,
     /// Its worst alert.
     pub(super) problem: Option<Severity>,

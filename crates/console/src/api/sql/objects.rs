@@ -1,20 +1,20 @@
 //! SQL for programs: `POST /sql` sends each row as a JSON object on a line of its own.
 
-use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, stream};
+use mainstem_sql::Cells;
 use mainstem_sql::arrow::error::ArrowError;
-use mainstem_sql::{Cells, Unavailable};
 use serde_json::{Value, json};
 
 use super::run::{self, SqlRequest, Step};
 use crate::console::UserConsole;
+use crate::error::ErrorResponse;
 use crate::http::{ApiError, Json, ndjson};
 use crate::limits::KEEP_ALIVE;
 
-/// Lines of the result, or the status and the line of an error.
-type Part = Result<String, (StatusCode, String)>;
+/// Lines of the result, or an error.
+type Part = Result<String, ApiError>;
 
 pub(crate) async fn run(
     console: UserConsole,
@@ -22,34 +22,32 @@ pub(crate) async fn run(
 ) -> Response {
     let mut parts = match request.and_then(|Json(request)| run::start(&console, request, parts)) {
         Ok(parts) => parts,
-        Err(error) => return refuse(error.status, error_line(&error.what, error.remedy)),
+        Err(error) => return refuse(error),
     };
     // An error before the first row has a status code of its own.
     let first = match tokio::time::timeout(KEEP_ALIVE, parts.next()).await {
-        Ok(Some(Err((status, error)))) => return refuse(status, error),
+        Ok(Some(Err(error))) => return refuse(error),
         first => first.ok().flatten(),
     };
     ndjson(
         stream::iter(first)
             .chain(parts)
-            .map(|(Ok(text) | Err((_, text)))| text)
+            .map(|part| part.unwrap_or_else(error_line))
             .boxed(),
     )
 }
 
-fn refuse(status: StatusCode, line: String) -> Response {
-    (status, [(CONTENT_TYPE, "application/json")], line).into_response()
+fn refuse(error: ApiError) -> Response {
+    let kind = [(CONTENT_TYPE, "application/json")];
+    (error.status, kind, error_line(error)).into_response()
 }
 
 fn line(value: &Value) -> String {
     value.to_string() + "\n"
 }
 
-fn error_line(message: &str, hint: Option<String>) -> String {
-    match hint {
-        Some(hint) => line(&json!({ "error": message, "hint": hint })),
-        None => line(&json!({ "error": message })),
-    }
+fn error_line(error: ApiError) -> String {
+    serde_json::to_string(&ErrorResponse { error }).unwrap_or_default() + "\n"
 }
 
 fn parts(step: Step) -> Result<Vec<Part>, ArrowError> {
@@ -66,12 +64,6 @@ fn parts(step: Step) -> Result<Vec<Part>, ArrowError> {
         }
         Step::Warning(warning) => Ok(line(&json!({ "warning": warning }))),
         Step::Done(Some(done)) => Ok(line(&json!({ "done": done }))),
-        Step::Failed(error) => {
-            let status = match error.cluster {
-                Some(Unavailable::Denied) => StatusCode::FORBIDDEN,
-                _ => StatusCode::BAD_REQUEST,
-            };
-            Err((status, error_line(&error.message, error.hint)))
-        }
+        Step::Failed(error) => Err(error.into()),
     }])
 }

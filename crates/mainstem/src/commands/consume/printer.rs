@@ -30,14 +30,14 @@ fn text(bytes: Option<&bytes::Bytes>) -> Value {
 
 impl Printer {
     pub(super) fn new(global: &Global, options: &ConsumeOptions) -> Result<Self, Failure> {
-        let is_text = options.format.is_some() || options.key_separator.is_some();
+        let is_text = options.layout.is_some() || options.key_separator.is_some();
         if global.json && is_text {
             return Err(Failure::usage(
-                "--json can't be combined with --format or --key-separator",
+                "--json can't be combined with --layout or --key-separator",
                 "--json prints all parts of a record; leave out one of the two",
             ));
         }
-        let given = options.format.clone();
+        let given = options.layout.clone();
         let layout = given.unwrap_or_else(|| Layout::lines(options.key_separator.as_ref()));
         Ok(Self {
             layout: (!global.json).then_some(layout),

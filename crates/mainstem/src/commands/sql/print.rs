@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::cli::Global;
 use crate::failure::Failure;
-use crate::output::aligned;
+use crate::output::{aligned, heading};
 
 /// Rows per table on a terminal. A longer result continues in another table.
 const TABLE_ROWS_MAX: usize = 1000;
@@ -54,6 +54,13 @@ impl Printer {
             names,
             rows: Vec::new(),
             numbers,
+        }
+    }
+
+    /// The result of `SHOW` has the headings of a command's table. Those of a query stay as its author wrote them.
+    pub(super) fn use_headings(&mut self) {
+        if self.form == Form::Table {
+            self.names = self.names.iter().map(|name| heading(name)).collect();
         }
     }
 

@@ -105,11 +105,14 @@ fn show(
         "columns" => {
             let name = |column: &Value| column["name"].as_str().unwrap_or_default().to_owned();
             let numbers = items("columns").map(|column| column["numeric"] == true);
-            *printer = Some(Printer::of(
+            let printer = printer.insert(Printer::of(
                 global,
                 items("columns").map(name).collect(),
                 numbers.collect(),
             ));
+            if line["is_listing"] == true {
+                printer.use_headings();
+            }
         }
         "rows" => {
             if let Some(printer) = printer {

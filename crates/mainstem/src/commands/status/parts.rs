@@ -23,7 +23,7 @@ const COLUMNS: &[Column] = &[
     Column("NAME", "name", false),
     Column("STATE", "state", false),
     Column("LAG", "lag", true),
-    Column("TIME", "behind_ms", true),
+    Column("BEHIND", "behind_seconds", true),
     Column("DEAD LETTERS", "dead_letters", true),
     Column("DETAIL", "detail", false),
 ];
@@ -50,7 +50,7 @@ pub(super) struct Row {
     pub(super) name: String,
     pub(super) state: String,
     pub(super) lag: Option<u64>,
-    pub(super) behind_ms: Option<i64>,
+    pub(super) behind_seconds: Option<f64>,
     pub(super) dead_letters: Option<u64>,
     pub(super) bytes: Option<u64>,
     pub(super) detail: Option<String>,
@@ -64,7 +64,7 @@ impl Row {
             name: name.to_owned(),
             state: state.to_owned(),
             lag: None,
-            behind_ms: None,
+            behind_seconds: None,
             dead_letters: None,
             bytes: None,
             detail: None,
@@ -136,7 +136,7 @@ fn topic(topic: &Topic) -> Row {
 fn group(group: &Group) -> Row {
     Row {
         lag: group.lag.records,
-        behind_ms: behind_ms(group),
+        behind_seconds: group.lag.behind_seconds,
         detail: Some(count(group.members.len(), "member")),
         ..Row::new(Kind::Group, &group.name, &group.state)
     }
@@ -150,7 +150,9 @@ fn job(job: &Job, snapshot: &Snapshot) -> Row {
     };
     Row {
         lag: job.lag,
-        behind_ms: snapshot.group(&job.group).and_then(behind_ms),
+        behind_seconds: snapshot
+            .group(&job.group)
+            .and_then(|group| group.lag.behind_seconds),
         dead_letters: Some(job.dead_letters.by_cause.values().sum()),
         detail: job.problem.clone(),
         has_problem: job.problem.is_some(),
@@ -163,7 +165,7 @@ fn connector(connector: &Connector, snapshot: &Snapshot) -> Row {
     let group = group.and_then(|group| snapshot.group(group));
     Row {
         lag: connector.lag.or(group.and_then(|group| group.lag.records)),
-        behind_ms: group.and_then(behind_ms),
+        behind_seconds: group.and_then(|group| group.lag.behind_seconds),
         dead_letters: connector.dead_letters,
         detail: Some(connector.error.as_ref().unwrap_or(&connector.class).clone()),
         ..Row::new(Kind::Connector, &connector.name, &word(connector.state))
@@ -179,10 +181,6 @@ fn pipeline(status: &Status) -> Row {
         has_problem: status.health > Health::Healthy,
         ..Row::new(Kind::Pipeline, &status.pipeline, status.health.name())
     }
-}
-
-fn behind_ms(group: &Group) -> Option<i64> {
-    Some((group.lag.behind_seconds? * 1000.0) as i64)
 }
 
 /// The name of a variant, as JSON has it.
@@ -229,12 +227,13 @@ pub(super) fn show(global: &Global, parts: &[Row]) -> Result<(), Failure> {
 fn cells(row: &Row, is_terminal: bool) -> Vec<Value> {
     // An error of Apache Kafka Connect is a whole stack trace.
     let detail = row.detail.as_ref().and_then(|text| text.lines().next());
+    let behind_ms = row.behind_seconds.map(|seconds| (seconds * 1000.0) as i64);
     let (time, dead_letters) = match is_terminal {
         true => (
-            json!(row.behind_ms.filter(|time| *time > 0).map(span)),
+            json!(behind_ms.filter(|time| *time > 0).map(span)),
             row.dead_letters.filter(|letters| *letters > 0),
         ),
-        false => (json!(row.behind_ms), row.dead_letters),
+        false => (json!(row.behind_seconds), row.dead_letters),
     };
     vec![
         json!(row.kind),

@@ -30,7 +30,7 @@ impl Verdict {
         match self.report.findings.len() {
             0 if self.is_empty() => Err(Failure::with_hint(
                 "the cluster committed nothing, so this proves nothing",
-                "run it for longer: mainstem verify --seconds 60",
+                "run it for longer: mainstem verify --duration 1m",
             )),
             0 => Ok(()),
             broken => Err(Failure::with_hint(
