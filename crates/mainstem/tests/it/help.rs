@@ -144,8 +144,7 @@ fn config_where_shows_the_origin_of_options() {
 #[test]
 fn config_where_shows_the_services_without_passwords() {
     let dir = tempfile::tempdir().unwrap();
-    let text =
-        "schema.registry.url=https://ann:p@ss@registry:1\nmainstem.connect.url=http://file:2";
+    let text = "schema.registry.url=https://ann:p@ss@registry:1\nmainstem.connect.url=http://file:2\nmainstem.metrics.url=http://file:4";
     std::fs::write(dir.path().join("client"), text).unwrap();
     let mut command = Command::new(BINARY);
     command.args(["config", "where", "--command-config", "client"]);
@@ -154,10 +153,10 @@ fn config_where_shows_the_services_without_passwords() {
     let done = run(command, "");
     let expected = "--registry-url\thttps://***@registry:1\tclient
 --connect-url\thttp://variable:3\tenvironment, MAINSTEM_CONNECT_URL
---console-url\thttp://127.0.0.1:8080\tdefault
---metrics-url\thttp://127.0.0.1:8080/metrics\tdefault
-";
-    assert!(done.out.ends_with(expected), "{done:?}");
+--console-url\thttp://127.0.0.1:";
+    assert!(done.out.contains(expected), "{done:?}");
+    let last = "\tdefault\n--metrics-url\thttp://file:4\tclient\n";
+    assert!(done.out.ends_with(last), "{done:?}");
 }
 
 #[test]
