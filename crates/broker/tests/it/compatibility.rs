@@ -37,7 +37,7 @@ const DIFFERENCES: &str = "
 | a log that can't be compacted | is tried again once retention has removed the bad segment, or the topic has a new configuration | is tried again after a restart |
 | `delete.retention.ms` | begins once compaction has removed the records before the tombstone | can begin earlier, if a pass ends before it gets to the tombstone |
 | deleted segments | removes the files at once, in the background | removes the files after `file.delete.delay.ms` |
-| full disk | rejects producers until there is room; reads, groups and deletions go on | takes the directory offline, and stops if it has no other |
+| full disk | rejects producers until there is room, and reports 0 usable bytes meanwhile; reads, groups and deletions go on | takes the directory offline, and stops if it has no other |
 | `max.connections` | never exceeds the limit on open files | can exhaust open files |
 | `queued.max.request.bytes` below `socket.request.max.bytes` | accepted | rejected |
 | thread counts (except `log.cleaner.threads`) and `listeners`, changed while the node runs | checked and stored, without effect | take effect |
