@@ -62,7 +62,7 @@ impl Target {
                 RuleStore::create(cluster)
                     .await?
                     .put_rule(rule, None)
-                    .await?
+                    .await?;
             }
             Operation::DeleteAlert => RuleStore::create(cluster).await?.delete_rule(name).await?,
         }
