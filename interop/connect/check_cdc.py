@@ -253,6 +253,7 @@ def new_tables():
         capture.expect(f"{table}: the remedy works", "r", table)
     capture.expect("the first table isn't copied again", "rud")
     bare.reports("no_data copies no new table", "bare.new: captured without earlier rows", "RUNNING")
+    check("the summary calls that a warning", worker.call("GET", f"/connectors/{bare.name}/summary")["tasks"][0].get("is_warning"))
     bare.streaming().sql("DELETE FROM new")
     bare.expect("but streams it", "d", "new")
     with postgres.connect() as connection, connection.transaction():

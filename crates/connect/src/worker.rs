@@ -303,6 +303,7 @@ fn connector_news(configs: &Configs, stored: &Statuses, address: &str) -> Vec<En
         let report = Report {
             state: definition.target.into(),
             trace: None,
+            is_warning: false,
             worker_id: address.to_owned(),
             generation: definition.generation,
         };

@@ -133,6 +133,7 @@ pub(super) async fn reset_topics(call: Call, Path(name): Path<String>) -> Reply<
 pub(super) async fn summary(call: Call, Path(name): Path<String>) -> Reply {
     let (topics, definition) = find(&call, &name).await?;
     let mut summary = describe(&call, &topics, &name, &definition);
+    mark_warnings(&mut summary, &topics, &name, &definition);
     add_counters(&mut summary, &call.service, &name, definition.tasks());
     let checked = check(&call.service.environment, &definition.properties);
     if let Some(owner) = definition.runs_as.as_deref().and_then(Caller::parse) {
@@ -156,6 +157,19 @@ pub(super) async fn summary(call: Call, Path(name): Path<String>) -> Reply {
         }
     }
     Ok(Json(summary))
+}
+
+/// Tells warnings from retries. The standard status can't, because strict clients refuse unknown fields.
+fn mark_warnings(summary: &mut Value, topics: &Topics, name: &str, definition: &Definition) {
+    for index in 0..definition.tasks() {
+        let task = TaskId::new(name, index);
+        let report = topics
+            .statuses
+            .read(|statuses| statuses.current(&task, definition));
+        if report.is_warning {
+            summary["tasks"][index]["is_warning"] = true.into();
+        }
+    }
 }
 
 /// A worker has only the counters of its own tasks. It adds none if another worker runs a part of the connector.

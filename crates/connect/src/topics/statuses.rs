@@ -37,6 +37,9 @@ pub(crate) struct Report {
     pub(crate) state: State,
     /// Why it failed. A running task has one while it retries or warns.
     pub(crate) trace: Option<String>,
+    /// The trace is only a warning: the task works. Kafka Connect doesn't have this field, and ignores it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_warning: bool,
     pub(crate) worker_id: String,
     /// The [`Definition::position`] that the worker has acted on.
     pub(crate) generation: i64,
@@ -65,6 +68,7 @@ impl Statuses {
         Report {
             state,
             trace: None,
+            is_warning: false,
             ..report
         }
     }

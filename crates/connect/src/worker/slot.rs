@@ -152,18 +152,19 @@ impl Slot {
         match (status.failure(), status.open_problem()) {
             (Some(failure), _) => (State::Failed, Some(failure)),
             (None, Some(problem)) => (State::Running, Some(problem)),
-            (None, None) if status.has_started() => {
-                (State::Running, lock(&self.notes).warning.clone())
-            }
+            (None, None) if status.has_started() => (State::Running, None),
             (None, None) => (State::Unassigned, None),
         }
     }
 
     pub(super) fn report(&self, address: &str) -> Report {
-        let (state, trace) = self.state();
+        let (state, problem) = self.state();
+        let works = state == State::Running && problem.is_none();
+        let warning = lock(&self.notes).warning.clone().filter(|_| works);
         Report {
             state,
-            trace,
+            is_warning: warning.is_some(),
+            trace: problem.or(warning),
             worker_id: address.to_owned(),
             generation: self.position,
         }

@@ -84,7 +84,9 @@ fn task(status: &Value, config: &SecretConfig) -> ConnectorTask {
     ConnectorTask {
         id: status["id"].as_u64().unwrap_or_default(),
         state: match text(&status["state"]) {
-            "RUNNING" if error.is_some() => ConnectorState::Retrying,
+            "RUNNING" if error.is_some() && status["is_warning"] != true => {
+                ConnectorState::Retrying
+            }
             "RUNNING" => ConnectorState::Running,
             "RESTARTING" => ConnectorState::Restarting,
             "PAUSED" => ConnectorState::Paused,
@@ -130,5 +132,20 @@ mod tests {
             assert_eq!(found.error.as_deref(), Some("bad [hidden]"));
             assert_eq!(Vec::from_iter(found.samples().map(|sample| sample.2)), [up]);
         }
+    }
+
+    #[test]
+    fn a_task_with_a_warning_is_running_and_shows_the_warning() {
+        let tasks =
+            json!([{"state": "RUNNING", "trace": "a table is missing", "is_warning": true}]);
+        let status = json!({"connector": {"state": "RUNNING"}, "tasks": tasks});
+        let found = describe(
+            "a",
+            &SecretConfig::new(&json!({}), &[]),
+            &status,
+            &Value::Null,
+        );
+        assert_eq!(found.state, ConnectorState::Running);
+        assert_eq!(found.error.as_deref(), Some("a table is missing"));
     }
 }
