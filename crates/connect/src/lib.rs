@@ -5,10 +5,13 @@
 //!
 //! Invariant: workers share nothing but the topics. There is no leader, so any worker serves any request.
 
+mod connect;
 pub mod docs;
 mod error;
 mod limits;
 mod loggers;
+mod metrics;
+mod options;
 mod ownership;
 mod plan;
 mod redrives;
@@ -18,6 +21,7 @@ mod task;
 mod topics;
 mod worker;
 
+pub use connect::Connect;
+pub use metrics::TaskMetrics;
+pub use options::ConnectOptions;
 pub use plan::secrets::Variables;
-pub use service::{Connect, ConnectOptions};
-pub use worker::TaskMetrics;

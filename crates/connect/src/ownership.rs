@@ -8,7 +8,7 @@ use std::net::Ipv4Addr;
 
 use mainstem_access::{Caller, Denied, Grant, Operation, Principal, Resource, Rights, Surface};
 
-use crate::service::ConnectOptions;
+use crate::options::ConnectOptions;
 use crate::topics::configs::Definition;
 use crate::topics::{Names, TaskId, Topics};
 

@@ -1,53 +1,21 @@
-//! One worker with its REST API. It neither connects nor creates a topic before there is something to do.
+//! What the REST API and the worker share. It neither connects nor creates a topic before there is something to do.
 
 use std::sync::{Arc, Mutex};
 
-use mainstem_access::{Rights, Surface};
-use mainstem_client::{Cluster, ClusterOptions, OffsetSpec};
-use mainstem_jobs::TopicWatch;
+use mainstem_client::{Cluster, OffsetSpec};
 use mainstem_jobs::workers::Worker as Member;
-use mainstem_plugin::{Connector, Files};
 use mainstem_stdx::Secret;
-use mainstem_web::{Endpoint, Gate, Limits};
-use tokio::net::TcpListener;
 use tokio::sync::{Notify, OnceCell};
 
 use crate::error::RequestError;
 use crate::loggers::Loggers;
+use crate::metrics::TaskMetrics;
+use crate::options::ConnectOptions;
 use crate::ownership::CHECKS_OWNERS;
 use crate::plan::Environment;
-use crate::plan::secrets::Variables;
 use crate::redrives::Redrives;
-use crate::task::lock;
 use crate::topics::{Names, Topics};
-use crate::worker::{TaskMetrics, Worker};
 
-/// How a worker runs.
-pub struct ConnectOptions {
-    pub cluster: ClusterOptions,
-    /// The topics are `PREFIX-configs`, `PREFIX-offsets` and `PREFIX-status`. Workers with the same prefix share their connectors.
-    pub topic_prefix: String,
-    /// Unique among the workers.
-    pub id: String,
-    /// True if the id survives a restart. Then the worker gets its tasks back at once.
-    pub keeps_seat: bool,
-    /// The `worker_id` in statuses: the address of the REST API.
-    pub address: String,
-    pub connectors: &'static [&'static Connector],
-    pub files: Files,
-    pub variables: Variables,
-    pub gate: Gate,
-    /// False for a worker beside the cluster. Its gate doesn't know the cluster's users, so it leaves connectors with an owner to the node.
-    pub is_on_node: bool,
-    /// The schema registry for converters that name none. They call it with the rights of the connector's owner.
-    pub registry: Option<Endpoint>,
-    /// On a node, the worker sleeps until the topic of configurations exists.
-    pub topics: TopicWatch,
-    /// Applies levels for the log, such as `info,mainstem_connect=debug`.
-    pub set_log_filter: fn(&str),
-}
-
-/// What the REST API and the worker share.
 pub(crate) struct Service {
     pub(crate) options: ConnectOptions,
     pub(crate) environment: Environment,
@@ -61,13 +29,9 @@ pub(crate) struct Service {
     topics: tokio::sync::Mutex<Option<Arc<Topics>>>,
 }
 
-/// A worker of Connect. Clones share it.
-#[derive(Clone)]
-pub struct Connect(Arc<Service>);
-
-impl Connect {
-    pub fn new(options: ConnectOptions) -> Self {
-        Self(Arc::new(Service {
+impl Service {
+    pub(crate) fn new(options: ConnectOptions) -> Self {
+        Self {
             environment: Environment {
                 connectors: options.connectors,
                 files: options.files.clone(),
@@ -85,36 +49,9 @@ impl Connect {
             cluster: OnceCell::new(),
             topics: tokio::sync::Mutex::default(),
             options,
-        }))
+        }
     }
 
-    /// Serves the REST API and runs tasks until `stop` completes. Then it ends the tasks, so that other workers take over at once.
-    pub async fn serve(
-        &self,
-        listener: TcpListener,
-        stop: impl Future<Output = ()>,
-    ) -> std::io::Result<()> {
-        let mut worker = Worker::new(self.0.clone());
-        let router = crate::rest::router(self.0.clone());
-        let gate = self.0.options.gate.clone();
-        let served = tokio::select! {
-            served = mainstem_web::serve(listener, router, Limits::default(), gate, Surface::Connect) => served,
-            never = worker.run() => match never {},
-            () = stop => Ok(()),
-        };
-        worker.leave().await;
-        served
-    }
-
-    /// The figures of this worker's tasks, for the connectors that a caller may see.
-    pub fn metrics(&self, rights: &Rights) -> Vec<TaskMetrics> {
-        let mut tasks = lock(&self.0.metrics).clone();
-        tasks.retain(|task| task.is_visible(rights));
-        tasks
-    }
-}
-
-impl Service {
     pub(crate) fn member(&self) -> Member {
         Member {
             id: self.options.id.clone(),

@@ -22,7 +22,6 @@ use crate::topics::configs::{self, Configs};
 use crate::topics::statuses::{self, Report, Statuses};
 use crate::topics::{Entry, TaskId, Topics};
 use slot::Slot;
-pub use slot::TaskMetrics;
 pub(crate) use slot::spawn;
 
 /// Why a worker lost touch with the cluster.

@@ -26,6 +26,7 @@ use serde_json::Value;
 
 use crate::assets;
 use crate::http::{ApiError, Json, Routes};
+pub(crate) use login::LOGIN;
 
 const RESOURCES: &[fn(Routes) -> Routes] = &[
     alerts::routes,

@@ -22,8 +22,6 @@ use crate::http::{ApiError, call};
 use crate::limits::{BODY_BYTES_MAX, REQUESTS_AHEAD};
 use crate::{Console, api};
 
-pub(crate) const LOGIN: &str = "/api/login";
-
 const DOOR: Door = Door {
     surface: Surface::Console,
     body_bytes_max: BODY_BYTES_MAX,
@@ -85,7 +83,7 @@ async fn forward(console: &mpsc::Sender<Exchange>, request: Request) -> Result<R
 fn is_public(method: &Method, path: &str) -> bool {
     match method.is_safe() {
         true => !path.starts_with("/api"),
-        false => path == LOGIN,
+        false => path == api::LOGIN,
     }
 }
 

@@ -2,6 +2,8 @@
 
 #[cfg(feature = "products")]
 mod alert;
+mod complete;
+mod connection;
 #[cfg(feature = "products")]
 mod connector;
 #[cfg(feature = "products")]
@@ -33,8 +35,8 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use clap_complete::engine::ArgValueCandidates;
 
 use crate::address::Listen;
-use crate::complete;
-use crate::profile::{CA_VARIABLE, CONFIG_VARIABLE, Profile, USER_VARIABLE};
+use crate::defaults::{BOOTSTRAP, BOOTSTRAP_VARIABLE, CA_VARIABLE, CONFIG_VARIABLE, USER_VARIABLE};
+use crate::profile::Profile;
 
 #[cfg(feature = "products")]
 pub(crate) use alert::{AlertCommand, AlertOptions, DoctorOptions, StatusOptions};
@@ -82,10 +84,6 @@ pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: Command,
 }
-
-/// The default of `--bootstrap`, and the variable that changes it.
-pub(crate) const BOOTSTRAP: &str = "127.0.0.1:9092";
-pub(crate) const BOOTSTRAP_VARIABLE: &str = "MAINSTEM_BOOTSTRAP";
 
 /// Headings in the help.
 const CONNECTION: &str = "Connection";

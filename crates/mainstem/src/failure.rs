@@ -6,7 +6,7 @@ use mainstem_broker::StartError;
 use mainstem_client::ClientError;
 
 use crate::advice::{Asked, of_security};
-use crate::cli::{BOOTSTRAP, Global};
+use crate::defaults::BOOTSTRAP;
 
 /// Why a command failed.
 #[derive(Debug)]
@@ -106,19 +106,6 @@ impl Failure {
         }
     }
 
-    /// Adds the user's cluster to the commands in the hint.
-    pub(crate) fn for_user(mut self, global: &Global) -> Self {
-        let hint = match &mut self {
-            Self::No { hint, .. } | Self::Use { hint, .. } => hint.as_mut(),
-            Self::Unreachable { hint, .. } => Some(hint),
-            Self::Different | Self::Interrupted | Self::PipeClosed => None,
-        };
-        if let Some(hint) = hint {
-            *hint = crate::paste::for_user(global, hint);
-        }
-        self
-    }
-
     /// The message, the hint and the exit code. Without a message, nothing is printed.
     pub(crate) fn parts(self) -> (Option<String>, Option<String>, ExitCode) {
         match self {
@@ -146,7 +133,7 @@ impl Failure {
         let Some(message) = message else {
             return code;
         };
-        let label = if crate::output::colours(std::io::IsTerminal::is_terminal(&std::io::stderr()))
+        let label = if crate::colour::colours(std::io::IsTerminal::is_terminal(&std::io::stderr()))
         {
             "\x1b[1;31merror:\x1b[0m"
         } else {

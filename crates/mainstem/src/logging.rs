@@ -8,7 +8,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
 
 use crate::cli::LogFormat;
-use crate::output::colours;
+use crate::colour::colours;
 
 const VARIABLE: &str = "MAINSTEM_LOG";
 

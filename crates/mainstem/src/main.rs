@@ -12,9 +12,10 @@
 mod address;
 mod advice;
 mod cli;
+mod colour;
 mod commands;
-mod complete;
 mod confirm;
+mod defaults;
 mod failure;
 mod input;
 mod limits;
@@ -83,7 +84,7 @@ fn prepare(global: &mut cli::Global, command: &Command) -> Result<(), Failure> {
 /// Prints the help or the version. clap's own function would ignore a full disk.
 fn shown(asked: &clap::Error) -> std::process::ExitCode {
     let text = asked.render();
-    let printed = if output::colours(std::io::stdout().is_terminal()) {
+    let printed = if colour::colours(std::io::stdout().is_terminal()) {
         output::print(&text.ansi().to_string())
     } else {
         output::print(&text.to_string())

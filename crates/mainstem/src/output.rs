@@ -23,11 +23,6 @@ pub(crate) struct Column(
     pub(crate) bool,
 );
 
-/// Whether to use colours.
-pub(crate) fn colours(is_terminal: bool) -> bool {
-    is_terminal && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
-}
-
 /// Separates thousands: `104,221`.
 pub(crate) fn thousands(number: i64) -> String {
     let digits = number.unsigned_abs().to_string();

@@ -6,9 +6,9 @@ use std::io::{self, BufRead, IsTerminal, Read, Write};
 use mainstem_stdx::Secret;
 use rustix::termios::{OptionalActions, tcgetattr, tcsetattr};
 
+use crate::defaults::PASSWORD_VARIABLE;
 use crate::failure::Failure;
 use crate::limits::PASSWORD_BYTES_MAX;
-use crate::profile::PASSWORD_VARIABLE;
 
 /// The password for `--user`. Standard input may carry records, so the prompt uses the terminal itself.
 pub(crate) fn of_login(user: &str) -> Result<Secret, Failure> {

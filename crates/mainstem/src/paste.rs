@@ -1,6 +1,8 @@
 //! Adds the user's cluster to the commands in hints, so that they work when they are pasted.
 
-use crate::cli::{BOOTSTRAP, BOOTSTRAP_VARIABLE, Global};
+use crate::cli::Global;
+use crate::defaults::{BOOTSTRAP, BOOTSTRAP_VARIABLE};
+use crate::failure::Failure;
 
 /// Separates the parts of a hint. A command is always at the end of its part.
 const SEPARATOR: &str = "   ";
@@ -73,6 +75,21 @@ fn with_options(hint: &str, value: impl Fn(&str) -> Option<String>) -> String {
         format!("{part}{}", options.collect::<String>())
     });
     parts.collect::<Vec<_>>().join(SEPARATOR)
+}
+
+impl Failure {
+    /// Adds the user's cluster to the commands in the hint.
+    pub(crate) fn for_user(mut self, global: &Global) -> Self {
+        let hint = match &mut self {
+            Self::No { hint, .. } | Self::Use { hint, .. } => hint.as_mut(),
+            Self::Unreachable { hint, .. } => Some(hint),
+            Self::Different | Self::Interrupted | Self::PipeClosed => None,
+        };
+        if let Some(hint) = hint {
+            *hint = for_user(global, hint);
+        }
+        self
+    }
 }
 
 #[cfg(test)]

@@ -2,36 +2,20 @@
 //!
 //! Invariant: all readers share the snapshots. A hundred browser tabs cost the cluster as much as one.
 
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use mainstem_client::ClientError;
 use mainstem_client::when::now_ms;
-use mainstem_client::{ClientError, ClusterOptions};
 use mainstem_schema::client::HttpSecurity;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};
 
-use crate::alerts::{AlertOptions, Alerts, Observation, RULES_TOPIC};
+use crate::alerts::{Alerts, Observation, RULES_TOPIC};
 use crate::limits::{PAUSE_MAX, PAUSE_UNWATCHED, PAUSE_WATCHED, SAVE_INTERVAL, SNAPSHOT_GRACE};
 use crate::series::SeriesStore;
-use crate::{Collector, Snapshot};
-
-#[derive(Default)]
-pub struct MonitorOptions {
-    pub cluster: ClusterOptions,
-    /// Where time series and alert history are saved, as the files `monitor.*`.
-    pub directory: Option<PathBuf>,
-    pub connect_url: Option<String>,
-    /// The topic with that Connect's configurations, if it is known. The monitor doesn't call Connect before it exists.
-    pub connect_configs: Option<String>,
-    /// The `/metrics` page of a Mainstem node.
-    pub metrics_url: Option<String>,
-    /// For the two URLs.
-    pub http: HttpSecurity,
-    pub alerts: AlertOptions,
-}
+use crate::{Collector, MonitorOptions, Snapshot};
 
 type Outcome = Result<Arc<Snapshot>, ClientError>;
 

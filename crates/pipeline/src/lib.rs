@@ -11,6 +11,7 @@ pub mod model;
 mod secrets;
 mod template;
 pub mod testing;
+mod yaml;
 
 pub use diagnostic::{Diagnostic, Diagnostics, Level, Place};
 pub use folder::{Folder, FolderError, MANIFEST};

@@ -5,12 +5,11 @@
 mod alerts;
 mod connectors;
 mod quality;
-pub(crate) mod reader;
 mod statements;
+mod switches;
 #[cfg(test)]
 pub(crate) mod tests;
 mod topics;
-pub(crate) mod tree;
 mod vars;
 mod violations;
 mod wiring;
@@ -19,9 +18,10 @@ use crate::diagnostic::{Diagnostics, Place};
 use crate::folder::{Folder, MANIFEST};
 use crate::model::{Pipeline, Vars};
 use crate::secrets::{has_commented_secret, has_url_password};
-use reader::Reader;
+use crate::yaml::reader::Reader;
+use crate::yaml::tree::{self, Node, Value};
 use statements::Statements;
-use tree::{Node, Value};
+use switches::switches;
 use vars::Expander;
 
 const KEYS: &str = "name owner description vars topics sources sql sinks quality alerts tests lint";
@@ -82,7 +82,7 @@ fn read(reader: &mut Reader, mut root: Node, given: &Vars) -> Option<Pipeline> {
             .files(root, "tests", &["tests"], &[".yaml", ".yml"])
             .into_keys()
             .collect(),
-        lint: reader.switches(root),
+        lint: switches(reader, root),
         places: statements.places(script.as_ref()?),
         script: script?,
         folder: reader.folder.clone(),

@@ -11,7 +11,7 @@ use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
 use crate::schema::TopicSchema;
 use crate::sink::SinkJob;
-use crate::statement::{Kind, Name, Options, same_text};
+use crate::statement::{Kind, Name, Options, kind_of, same_text};
 use crate::view::View;
 
 /// A statement that is about to join a catalog.
@@ -125,13 +125,6 @@ impl Draft<'_> {
             directory: self.directory.display().to_string(),
             ..Definition::new(kind)
         }
-    }
-}
-
-pub(crate) fn kind_of(schema: &TopicSchema) -> Kind {
-    match schema.is_table() {
-        true => Kind::Table,
-        false => Kind::Source,
     }
 }
 

@@ -1,5 +1,8 @@
 //! The limits of this crate.
 
+/// A day in microseconds.
+pub(crate) const DAY: i64 = 86_400_000_000;
+
 /// Rows of a batch.
 pub const BATCH_ROWS: usize = 8192;
 /// Decoded batches that may wait for the query.
@@ -44,7 +47,7 @@ pub const INLINE_SCHEMAS_MAX: usize = 4;
 /// The longest delay of a watermark, and the longest time in an option.
 pub const SPAN_DAYS_MAX: u32 = 3650;
 /// How far an event time may be after the timestamp of its record, in microseconds: one day.
-pub const EVENT_AHEAD_MAX: i64 = crate::span::DAY;
+pub const EVENT_AHEAD_MAX: i64 = DAY;
 /// Event times end before the year 9999, whose dates often mean "never". In microseconds since 1970.
 pub const EVENT_TIME_END: i64 = 253_370_764_800_000_000;
 /// By default, a partition is idle after this time without an event.
@@ -56,7 +59,7 @@ pub const CLOSED_SHARE: usize = 16;
 /// Bytes of a join's rows that share one timer.
 pub const TIMER_BYTES: usize = 2048;
 /// By default, `DISTINCT ON` stores a key for this long, in microseconds.
-pub const DEDUPE_WITHIN: i64 = crate::span::DAY;
+pub const DEDUPE_WITHIN: i64 = DAY;
 /// Windows that HOP copies a row into.
 pub const HOPS_MAX: usize = 360;
 /// Definitions that a user who isn't an admin may own, and the bytes of their statements. Every worker holds all definitions in memory.

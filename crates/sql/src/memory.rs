@@ -127,7 +127,7 @@ fn usable(read: impl Fn(&Path) -> String) -> u64 {
 }
 
 #[cfg(test)]
-mod attacks;
+mod attack_tests;
 
 #[cfg(test)]
 mod tests {

@@ -5,12 +5,11 @@
 use mainstem_access::{Caller, Denied, Operation, Resource, Rights};
 use mainstem_jobs::Job;
 
-use crate::define::kind_of;
 use crate::definitions::{Catalog, DEFINITIONS, Definition};
 use crate::error::{SqlError, Unavailable};
 use crate::limits::{OWNED_BYTES_MAX, OWNED_MAX};
 use crate::schema::TopicSchema;
-use crate::statement::Kind;
+use crate::statement::{Kind, kind_of};
 
 /// A job with one of these transactional ids would fence everybody who changes a definition or applies a pipeline.
 const OWN_WRITERS: [&str; 2] = [DEFINITIONS, "mainstem.pipelines"];

@@ -1,7 +1,6 @@
 //! Finite queries: a `SELECT` over the records that topics have when it begins.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
@@ -34,12 +33,12 @@ use crate::exact;
 use crate::hash;
 use crate::history::History;
 use crate::json;
-use crate::lake::LakeRows;
+use crate::lake_rows::LakeRows;
 use crate::limits::{BATCH_ROWS, BATCHES_AHEAD};
 use crate::memory::{self, Budget};
 use crate::scanned::Scanned;
 use crate::schema::{SYSTEM_COLUMNS, TopicSchema};
-use crate::statement::Emit;
+use crate::statement::{Emit, names_column};
 use crate::time_pattern;
 use crate::window;
 
@@ -240,21 +239,6 @@ fn is_system_column(name: &ast::Ident) -> bool {
 /// Whether a query names a system column. Other queries don't have these columns, so that `SELECT *` leaves them out.
 pub(crate) fn names_system_column(query: &ast::Query) -> bool {
     names_column(query, is_system_column)
-}
-
-pub(crate) fn names_column(query: &ast::Query, is_wanted: fn(&ast::Ident) -> bool) -> bool {
-    let found = ast::visit_expressions(query, |expr| {
-        let name = match expr {
-            ast::Expr::Identifier(name) => Some(name),
-            ast::Expr::CompoundIdentifier(parts) => parts.last(),
-            _ => None,
-        };
-        match name.is_some_and(is_wanted) {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
-        }
-    });
-    found.is_break()
 }
 
 /// Leaves system columns out of `*`. Example: `SELECT *, _offset FROM o` returns the declared columns and `_offset`.

@@ -28,10 +28,16 @@ use crate::registry::job_error;
 use crate::schema::TopicSchema;
 use crate::secret::{Reference, SecretUrl};
 use crate::statement::{self, Name, Options, Statement};
-use crate::watch::Destination;
 
 /// How often a lake gets new files by default. A few large files are faster to read than many small ones.
 const LAKE_INTERVAL_MS: u64 = 10_000;
+
+/// Where a job writes.
+#[derive(Clone, Debug)]
+pub enum Destination {
+    Topic(String),
+    Table { system: &'static str, table: String },
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Target {

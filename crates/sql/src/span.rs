@@ -2,10 +2,9 @@
 
 use datafusion::common::ScalarValue;
 
-use crate::limits::SPAN_DAYS_MAX;
+use crate::limits::{DAY, SPAN_DAYS_MAX};
 
 const SECOND: i64 = 1_000_000;
-pub(crate) const DAY: i64 = 24 * 60 * 60 * SECOND;
 /// The longest window or time bound.
 pub(crate) const LONGEST: i64 = SPAN_DAYS_MAX as i64 * DAY;
 

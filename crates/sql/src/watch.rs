@@ -9,7 +9,7 @@ use crate::definitions::{Definition, Definitions};
 use crate::error::SqlError;
 use crate::report::{Report, read_reports};
 use crate::secret::hide_passwords;
-use crate::sink::SinkJob;
+use crate::sink::{Destination, SinkJob};
 use crate::statement::Kind;
 
 /// A job's definition and its current report, without passwords.
@@ -28,13 +28,6 @@ pub struct WatchedJob {
     pub report: Option<Report>,
     /// Dead letters by cause. They outlive the worker that reported them.
     pub causes: BTreeMap<String, u64>,
-}
-
-/// Where a job writes.
-#[derive(Clone, Debug)]
-pub enum Destination {
-    Topic(String),
-    Table { system: &'static str, table: String },
 }
 
 /// Keeps the definitions and reports in memory, and fetches only their changes.

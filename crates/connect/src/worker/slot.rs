@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use mainstem_access::{Operation, Rights};
 use mainstem_client::OffsetSpec;
 use mainstem_jobs::{ClusterLog, RunningJob, Status};
 use mainstem_protocol::Str;
 
 use crate::error::lines;
+use crate::metrics::TaskMetrics;
 use crate::ownership::{Audience, grants, rights_of};
 use crate::plan::{Environment, check};
 use crate::service::Service;
@@ -16,29 +16,6 @@ use crate::task::{Notes, Task, TaskError, lock};
 use crate::topics::configs::{Definition, Target};
 use crate::topics::statuses::{Report, State};
 use crate::topics::{TaskId, Topics};
-
-/// The figures of a task. Counters start at zero with the task.
-#[derive(Clone, Debug)]
-pub struct TaskMetrics {
-    pub connector: String,
-    pub task: usize,
-    /// False while it is paused, has failed, or retries.
-    pub is_up: bool,
-    pub read: u64,
-    pub written: u64,
-    pub bad_records: u64,
-    /// Records that a sink hasn't stored yet.
-    pub lag: u64,
-    /// The time of the last commit, in milliseconds since 1970.
-    pub committed_at: Option<i64>,
-    audience: Audience,
-}
-
-impl TaskMetrics {
-    pub(crate) fn is_visible(&self, rights: &Rights) -> bool {
-        self.audience.includes(rights, Operation::Describe)
-    }
-}
 
 enum Activity {
     Paused,

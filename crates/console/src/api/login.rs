@@ -9,9 +9,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::me::Identity;
-use crate::gateway::LOGIN;
 use crate::http::{ApiError, Json, Need, Routes, WithCookie};
 use crate::limits::BEARER_SECONDS;
+
+pub(crate) const LOGIN: &str = "/api/login";
 
 pub(super) fn routes(routes: Routes) -> Routes {
     routes

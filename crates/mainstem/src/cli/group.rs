@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCandidates;
 
-use crate::complete;
+use super::complete;
 
 #[derive(Debug, Subcommand)]
 #[command(before_help = "Examples:

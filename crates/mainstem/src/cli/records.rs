@@ -3,7 +3,7 @@
 use clap::{Args, ValueEnum};
 use clap_complete::engine::ArgValueCandidates;
 
-use crate::complete;
+use super::complete;
 use crate::limits::LAST_RECORDS_MAX;
 use crate::spelling::{self, Layout, Place, Separator};
 

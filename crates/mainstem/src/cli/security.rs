@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCandidates;
 use mainstem_access::{Host, Operation, Pattern, Principal, ResourceType, Role};
 
-use crate::complete;
+use super::complete;
 
 #[derive(Debug, Subcommand)]
 #[command(before_help = "Examples:

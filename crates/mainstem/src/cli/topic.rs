@@ -5,7 +5,7 @@ use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCandidates;
 use mainstem_client::when;
 
-use crate::complete;
+use super::complete;
 
 /// Options of Kafka's own tool. They give an error that names our option.
 #[derive(Debug, Args)]

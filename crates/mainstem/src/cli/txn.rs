@@ -6,7 +6,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use clap_complete::engine::ArgValueCandidates;
 use mainstem_client::when::duration;
 
-use crate::complete;
+use super::complete;
 
 #[derive(Debug, Subcommand)]
 #[command(before_help = "Examples:

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use mainstem_client::{Cluster, ClusterOptions};
 
+use crate::defaults::{CA_VARIABLE, CONFIG_VARIABLE, PASSWORD_VARIABLE, USER_VARIABLE};
 use crate::failure::Failure;
-use crate::profile::{CA_VARIABLE, CONFIG_VARIABLE, PASSWORD_VARIABLE, USER_VARIABLE};
 
 /// The variables with which a process logs in.
 pub(super) type Login = Vec<(&'static str, OsString)>;

@@ -9,8 +9,9 @@ use mainstem_schema::client::{Client, ClientError, Registered, Source};
 use mainstem_stdx::nearest;
 use serde_json::{Value, json};
 
-use crate::cli::{BOOTSTRAP, Global, RegistryOptions, SchemaCommand, SchemaOptions};
+use crate::cli::{Global, RegistryOptions, SchemaCommand, SchemaOptions};
 use crate::confirm::confirm;
+use crate::defaults::BOOTSTRAP;
 use crate::failure::Failure;
 use crate::output::{Column, print, rows, say};
 use crate::profile::http::{Service, advice};

@@ -5,11 +5,11 @@ use mainstem_monitor::alerts::{RuleDefinition, RuleOrigin, RuleSet, Severity};
 use mainstem_sql::{Format, Script};
 
 use super::quality;
-use super::reader::Reader;
 use super::statements::relation;
-use super::tree::Node;
 use crate::diagnostic::one_of;
 use crate::model::QualityRule;
+use crate::yaml::reader::Reader;
+use crate::yaml::tree::Node;
 
 pub(super) const KEYS: &str = "name view topic metric subject except above below for regular_only severity labels summary remedy enabled";
 

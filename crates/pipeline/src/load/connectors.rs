@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::reader::Reader;
 use super::statements::{Statements, identifier, literal};
-use super::tree::Node;
 use crate::model::{Connector, Direction, Topic};
+use crate::yaml::reader::Reader;
+use crate::yaml::tree::Node;
 
 const CLASS: &str = "connector.class";
 

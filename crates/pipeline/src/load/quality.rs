@@ -6,12 +6,12 @@ use mainstem_monitor::Metric;
 use mainstem_monitor::alerts::RuleDefinition;
 use mainstem_sql::{Column, ColumnType, Planned, Script};
 
-use super::reader::{Reader, duration};
 use super::statements::{Statements, literal, relation};
-use super::tree::{Node, Value};
 use super::violations;
 use crate::diagnostic::one_of;
 use crate::model::QualityRule;
+use crate::yaml::reader::{Reader, duration};
+use crate::yaml::tree::{Node, Value};
 
 /// Each kind of rule on a column, with its keys.
 pub(super) const KINDS: [(&str, &str); 4] = [

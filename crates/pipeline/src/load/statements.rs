@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use mainstem_sql::{Parsed, Planned, Script, SqlError, Statement};
 
-use super::reader::Reader;
-use super::tree::Node;
 use super::vars::Expander;
 use crate::diagnostic::{Place, suggest};
 use crate::folder::MANIFEST;
 use crate::model::Topic;
 use crate::secrets::{assigns_secret, has_url_password};
+use crate::yaml::reader::Reader;
+use crate::yaml::tree::Node;
 
 #[derive(Clone)]
 enum Origin {

@@ -9,10 +9,11 @@ use mainstem_monitor::Unit;
 use mainstem_monitor::alerts::parse_quantity;
 use mainstem_schema::{Schema, SchemaType};
 
-use super::reader::{Reader, duration};
-use super::tree::Node;
+use super::switches::switches;
 use crate::diagnostic::{one_of, suggest};
 use crate::model::{SchemaFile, Topic};
+use crate::yaml::reader::{Reader, duration};
+use crate::yaml::tree::Node;
 
 pub(super) const KEYS: &str = "partitions key retention cleanup config schema compatibility contract owner description events load consumers external lint";
 /// Only the owner of a topic sets these.
@@ -90,7 +91,7 @@ fn topic(reader: &mut Reader, node: &Node, owner: Option<&str>) -> Topic {
             reader.parsed(node, "bytes per second, such as 500kB/s or 2MB/s", rate)
         }),
         consumers: reader.texts(node.list("consumers")),
-        lint: reader.switches(node),
+        lint: switches(reader, node),
     }
 }
 

@@ -1,10 +1,10 @@
 //! Replaces `${name}` in YAML and SQL. `${env:NAME}` and `${file:/path}` stay, because the worker resolves them.
 
-use super::reader::Reader;
-use super::tree::{Node, Value};
 use crate::diagnostic::{Place, suggest};
 use crate::limits::FILE_BYTES;
 use crate::model::Vars;
+use crate::yaml::reader::Reader;
+use crate::yaml::tree::{Node, Value};
 
 /// Connectors and transforms replace these themselves.
 const CONNECT_PLACEHOLDERS: [&str; 3] = ["topic", "timestamp", "routedByValue"];

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use mainstem_schema::SchemaType;
 use mainstem_sql::{ColumnType, Disorder, Format, Kind, Planned, TopicSchema};
 
-use super::reader::Reader;
 use crate::diagnostic::{Place, suggest};
 use crate::model::{Direction, Pipeline, SchemaFile};
+use crate::yaml::reader::Reader;
 
 pub(super) fn check(reader: &mut Reader, pipeline: &Pipeline) {
     declared(reader, pipeline);

@@ -4,8 +4,8 @@ use super::Variant;
 use super::expected::{self, Expected};
 use super::given::{self, Step};
 use crate::limits::TEST_ROWS;
-use crate::load::reader::Reader;
-use crate::load::tree::{self, Node, Value};
+use crate::yaml::reader::Reader;
+use crate::yaml::tree::{self, Node, Value};
 use crate::{Diagnostic, MANIFEST, Pipeline, Place};
 
 /// Records to send, and what must come of them.

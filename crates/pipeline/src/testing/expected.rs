@@ -9,8 +9,8 @@ use super::compare::{Cell, Likeness, Pattern};
 use super::given::check_field;
 use super::topic::{Inlet, terms};
 use crate::diagnostic::one_of;
-use crate::load::reader::Reader;
-use crate::load::tree::{Node, Value};
+use crate::yaml::reader::Reader;
+use crate::yaml::tree::{Node, Value};
 use crate::{Pipeline, Place};
 
 #[derive(Debug)]

@@ -11,8 +11,8 @@ use super::topic::{Inlet, field, partitions};
 use crate::Pipeline;
 use crate::diagnostic::one_of;
 use crate::limits::TEST_WAIT;
-use crate::load::reader::{Reader, duration};
-use crate::load::tree::{Node, Value};
+use crate::yaml::reader::{Reader, duration};
+use crate::yaml::tree::{Node, Value};
 
 /// The keys of a row that aren't fields.
 const SPECIAL: [&str; 5] = ["_key", "_partition", "_time", "_delete", "_raw"];

@@ -12,7 +12,7 @@ use mainstem_sql::{Format, Planned, TopicSchema, named};
 use super::case::{json, object, plain};
 use crate::Pipeline;
 use crate::limits::{FOLDER_BYTES, TEST_PARTITIONS};
-use crate::load::tree::Node;
+use crate::yaml::tree::Node;
 
 /// The subject of a JSON Schema that accepts any row.
 const ANY_ROW: &str = "mainstem.test";

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::datasource::MemTable;
 use mainstem_client::Record;
-use mainstem_jobs::{Body, Clock, Faults, Job, MemoryLog, Output, Rejected, State, Status, run};
+use mainstem_jobs::{Faults, Job, MemoryLog, Status, run};
 use proptest::prelude::*;
 
 use super::ViewBody;
@@ -18,13 +18,17 @@ use crate::error::SqlError;
 use crate::query::planner;
 use crate::schema::TopicSchema;
 use crate::statement::{Statement, parse};
+use changes::{Change, change};
+use running::Running;
 
 mod chains;
+mod changes;
 mod duplicates;
 mod groups;
 mod hostile;
 mod layouts;
 mod replay;
+mod running;
 
 const TOPICS: &str = "
     CREATE TABLE a (id BIGINT PRIMARY KEY, k BIGINT, x TEXT);
@@ -56,91 +60,6 @@ fn view(query: &str) -> Result<(ViewBody, TopicSchema), SqlError> {
     ViewBody::new(&query, &topics(), "v")
 }
 
-/// A view with its state and everything that it wrote.
-struct Running {
-    body: ViewBody,
-    schema: TopicSchema,
-    state: State,
-    /// The latest value of each key.
-    rows: BTreeMap<String, String>,
-    /// Values without a key.
-    events: Vec<String>,
-    rejected: Vec<String>,
-    warnings: Vec<String>,
-    /// Records of the result with a key.
-    written: usize,
-    /// The clock of the job, in milliseconds.
-    now: i64,
-}
-
-impl Running {
-    fn new(query: &str) -> Self {
-        let (body, schema) = view(query).unwrap_or_else(|error| panic!("{query}: {error:?}"));
-        Self {
-            body,
-            schema,
-            state: State::default(),
-            rows: BTreeMap::new(),
-            events: Vec::new(),
-            rejected: Vec::new(),
-            warnings: Vec::new(),
-            written: 0,
-            now: i64::MAX,
-        }
-    }
-
-    /// Returns the keys and values that the step wrote.
-    fn step(&mut self, records: &[Record]) -> Vec<(String, Option<String>)> {
-        // The first transaction fails, so it must leave no trace.
-        let mut lost = Output::default();
-        self.body
-            .step(
-                records,
-                &mut Clock::at(self.now),
-                &mut self.state,
-                &mut lost,
-            )
-            .expect("computes");
-        self.state.abort();
-        self.warnings.extend_from_slice(lost.warnings());
-        let mut output = Output::default();
-        self.body
-            .step(
-                records,
-                &mut Clock::at(self.now),
-                &mut self.state,
-                &mut output,
-            )
-            .expect("computes");
-        self.state.commit();
-        assert_eq!(output.records(), lost.records());
-        let text = |bytes: &Bytes| String::from_utf8(bytes.to_vec()).expect("JSON");
-        let mut written = Vec::new();
-        for record in output.records() {
-            let value = record.value.as_ref().map(text);
-            let Some(key) = record.key.as_ref().map(text) else {
-                self.events.extend(value);
-                continue;
-            };
-            match &value {
-                Some(value) => drop(self.rows.insert(key.clone(), value.clone())),
-                None => assert!(
-                    self.rows.remove(&key).is_some(),
-                    "only written rows are removed"
-                ),
-            }
-            written.push((key, value));
-        }
-        self.written += written.len();
-        self.rejected
-            .extend(output.rejected().iter().map(|rejected| match rejected {
-                Rejected::Record { record, cause } => format!("{}: {cause}", record.offset),
-                Rejected::Row { key, cause } => format!("{}: {cause}", text(key)),
-            }));
-        written
-    }
-}
-
 fn record(topic: &str, key: &str, value: Option<String>) -> Record {
     Record {
         topic: topic.into(),
@@ -151,57 +70,6 @@ fn record(topic: &str, key: &str, value: Option<String>) -> Record {
         value: value.map(Bytes::from),
         headers: Vec::new(),
     }
-}
-
-/// A changed row: table, id, k, and the new text. Without one, the row is deleted.
-#[derive(Clone, Copy, Debug)]
-struct Change {
-    table: &'static str,
-    id: i64,
-    k: Option<i64>,
-    x: Option<&'static str>,
-}
-
-impl Change {
-    /// Both columns are the key of `c`.
-    fn key(self) -> String {
-        let Self { table, id, k, .. } = self;
-        match table {
-            "c" => format!(r#"{{"id":{id},"k":{}}}"#, k.unwrap_or(0)),
-            _ => format!(r#"{{"id":{id}}}"#),
-        }
-    }
-
-    fn record(self) -> Record {
-        let Self { table, id, k, x } = self;
-        let k = match (k, table) {
-            (None, "c") => "0".to_owned(),
-            (None, _) => "null".to_owned(),
-            (Some(k), _) => k.to_string(),
-        };
-        let x = x.map(|x| {
-            if x.is_empty() {
-                "null".to_owned()
-            } else {
-                format!("\"{x}\"")
-            }
-        });
-        let value = x.map(|x| format!(r#"{{"id":{id},"k":{k},"x":{x}}}"#));
-        record(table, &self.key(), value)
-    }
-}
-
-fn change() -> impl Strategy<Value = Change> {
-    let texts = vec![None, Some(""), Some("one"), Some("two")];
-    let ks = vec![None, Some(0), Some(1), Some(2)];
-    let table = prop::sample::select(vec!["a", "a", "b", "b", "c"]);
-    let change = (
-        table,
-        0..4_i64,
-        prop::sample::select(ks),
-        prop::sample::select(texts),
-    );
-    change.prop_map(|(table, id, k, x)| Change { table, id, k, x })
 }
 
 fn lines(batches: &[RecordBatch]) -> Vec<String> {

@@ -5,10 +5,9 @@ use std::borrow::Cow;
 use jiff::civil::{Date, DateTime};
 
 use super::number::Number;
+use crate::limits::DAY;
 use crate::schema::{ColumnType, TimestampUnit};
 
-/// Microseconds of a day.
-const DAY: i64 = 86_400_000_000;
 /// The years 1 to 9999, which every system can show.
 const TIMES: std::ops::Range<i64> = -719_162 * DAY..2_932_897 * DAY;
 

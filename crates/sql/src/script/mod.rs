@@ -19,9 +19,9 @@ use crate::now::run_now;
 use crate::plan::{ColumnLineage, Explained};
 use crate::registry::derive;
 use crate::schema::{Column, TopicSchema};
+use crate::sink::Destination;
 use crate::statement::{Kind, Name, Parsed, Statement};
 use crate::view::View;
-use crate::watch::Destination;
 pub use rehearsal::{Rehearsal, Scene, Trouble};
 pub use rows::{TextRow, text_row};
 

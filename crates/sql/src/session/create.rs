@@ -11,7 +11,7 @@ use mainstem_registry::Registry;
 
 use super::{GLANCE, Outcome, Session, places};
 use crate::abilities::is_lacking;
-use crate::define::{Draft, Query, check_dead_letters, free_insert_name, kind_of};
+use crate::define::{Draft, Query, check_dead_letters, free_insert_name};
 use crate::definitions::{Catalog, Change, Definition, Definitions};
 use crate::disorder::Disorder;
 use crate::error::SqlError;
@@ -20,7 +20,7 @@ use crate::registry::derive;
 use crate::report::{JobState, Report};
 use crate::schema::TopicSchema;
 use crate::secret::hide_passwords;
-use crate::statement::{Name, Options, WatermarkClause, same_text};
+use crate::statement::{Name, Options, WatermarkClause, kind_of, same_text};
 use crate::topics::{self, create_topic};
 
 /// How long a worker may take to start a new job. After that, the session starts a worker.

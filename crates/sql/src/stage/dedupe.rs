@@ -13,7 +13,7 @@ use datafusion::arrow::datatypes::SchemaRef;
 use super::store::PREFIX;
 use super::{Changes, Flow, StepError};
 use crate::codec::{self, Corrupt, RowWriter};
-use crate::span::DAY;
+use crate::limits::DAY;
 pub(crate) use by_event_time::DedupeTime;
 
 /// Keys are forgotten minute by minute.

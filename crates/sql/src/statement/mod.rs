@@ -1,5 +1,6 @@
 //! Parses statements. Queries are parsed by sqlparser, and everything around them here.
 
+mod columns;
 mod create;
 mod dialect;
 mod expansion;
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Place, SqlError};
 use crate::schema::TopicSchema;
+pub(crate) use columns::names_column;
 pub(crate) use create::missing_columns;
 use input::Input;
 pub(crate) use input::{normal, place, same_text};
@@ -103,6 +105,13 @@ pub enum Kind {
     Insert,
     /// A copy in another system.
     Sink,
+}
+
+pub(crate) fn kind_of(schema: &TopicSchema) -> Kind {
+    match schema.is_table() {
+        true => Kind::Table,
+        false => Kind::Source,
+    }
 }
 
 impl std::fmt::Display for Kind {

@@ -10,7 +10,7 @@ use datafusion::sql::sqlparser::ast::{
 };
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 
-use super::place;
+use super::{names_column, place};
 use crate::error::SqlError;
 
 /// When a view writes the rows of a window.
@@ -116,7 +116,7 @@ pub(super) fn prepare(tokens: &mut [TokenWithSpan]) {
 /// Replaces all calls of `TUMBLE` and `HOP` by their tables.
 pub(super) fn rewrite(query: &mut Query) -> Result<(), SqlError> {
     let has_window_time =
-        crate::query::names_column(query, |name| name.value.eq_ignore_ascii_case("window_time"));
+        names_column(query, |name| name.value.eq_ignore_ascii_case("window_time"));
     query
         .visit(&mut Calls { has_window_time })
         .break_value()

@@ -13,7 +13,7 @@ pub(super) type Imports = BTreeMap<String, BTreeMap<String, String>>;
 pub(super) fn add(imports: &mut Imports, file: &str, source: &str) {
     let module = file.split('/').next().unwrap_or(file);
     let module = module.trim_end_matches(".rs");
-    if matches!(module, "lib" | "main") || file.ends_with("tests.rs") {
+    if matches!(module, "lib" | "main") || file.ends_with("tests.rs") || file.contains("/tests/") {
         return;
     }
     let source = source.split("#[cfg(test)]\nmod tests {").next();

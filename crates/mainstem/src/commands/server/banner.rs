@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 
 use mainstem_broker::{Durability, Listener, Repair, RunningNode, StartReport};
 
-use crate::cli::{BOOTSTRAP, LogFormat};
+use crate::cli::LogFormat;
+use crate::defaults::BOOTSTRAP;
 use crate::failure::Failure;
 use crate::output::{counted, thousands};
 use crate::paste::with_bootstrap;

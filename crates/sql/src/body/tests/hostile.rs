@@ -1,4 +1,4 @@
-//! What hurts: broken records, nulls everywhere, values out of range, skewed keys, and records that change their form.
+//! Difficult input: broken records, nulls everywhere, values out of range, skewed keys, and records that change their form.
 
 use mainstem_client::Record;
 use mainstem_jobs::{Body, Clock, Output, State};

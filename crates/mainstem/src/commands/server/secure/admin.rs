@@ -14,9 +14,9 @@ use super::super::banner::Apis;
 use super::certificates::Certificates;
 use super::files::{self, AUTHORITY, JAVA, LIBRDKAFKA};
 use crate::cli::LogFormat;
+use crate::defaults::CONFIG_VARIABLE;
 use crate::failure::Failure;
 use crate::paste::quoted;
-use crate::profile::CONFIG_VARIABLE;
 
 pub(super) const ADMIN: &str = "admin";
 const MECHANISM: &str = "sasl.mechanism=SCRAM-SHA-512";

@@ -8,8 +8,8 @@ use clap_complete::engine::CompletionCandidate;
 use mainstem_broker::property_docs;
 use mainstem_client::{ClientError, Cluster, TransactionFilter};
 
-use crate::cli::{Global, parsed_from};
-use crate::profile::PASSWORD_VARIABLE;
+use super::{Global, parsed_from};
+use crate::defaults::PASSWORD_VARIABLE;
 
 /// The timeout for a request to the cluster.
 const ASK: Duration = Duration::from_secs(1);

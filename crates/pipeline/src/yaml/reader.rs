@@ -4,11 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::tree::{Node, Value};
-use crate::diagnostic::{Diagnostic, Level, Place, one_of};
+use crate::diagnostic::{Diagnostic, Place, one_of};
 use crate::folder::{Folder, FolderError, MANIFEST};
 use crate::limits::NAME_BYTES;
-use crate::lint::RULES;
-use crate::model::Switches;
 use crate::secrets;
 
 #[derive(Default)]
@@ -172,23 +170,6 @@ impl Reader {
                 remedy,
             );
         }
-    }
-
-    pub(crate) fn switches(&mut self, parent: &Node) -> Switches {
-        let mut switches = Switches::new();
-        for entry in self.entries(parent.get("lint")) {
-            if !RULES.iter().any(|rule| rule.name == entry.key) {
-                let remedy = one_of(&entry.key, RULES.iter().map(|rule| rule.name));
-                self.report(
-                    &entry.place(),
-                    format!("there is no lint rule {:?}", entry.key),
-                    remedy,
-                );
-            }
-            let level = self.choice(Some(entry), &Level::ALL.map(|level| (level.name(), level)));
-            switches.extend(level.map(|level| (entry.key.clone(), level)));
-        }
-        switches
     }
 
     /// Reads a file that `node` names. Returns its path and text.

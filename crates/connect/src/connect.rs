@@ -1,0 +1,48 @@
+//! One worker with its REST API.
+
+use std::sync::Arc;
+
+use mainstem_access::{Rights, Surface};
+use mainstem_web::Limits;
+use tokio::net::TcpListener;
+
+use crate::metrics::TaskMetrics;
+use crate::options::ConnectOptions;
+use crate::service::Service;
+use crate::task::lock;
+use crate::worker::Worker;
+
+/// A worker of Connect. Clones share it.
+#[derive(Clone)]
+pub struct Connect(Arc<Service>);
+
+impl Connect {
+    pub fn new(options: ConnectOptions) -> Self {
+        Self(Arc::new(Service::new(options)))
+    }
+
+    /// Serves the REST API and runs tasks until `stop` completes. Then it ends the tasks, so that other workers take over at once.
+    pub async fn serve(
+        &self,
+        listener: TcpListener,
+        stop: impl Future<Output = ()>,
+    ) -> std::io::Result<()> {
+        let mut worker = Worker::new(self.0.clone());
+        let router = crate::rest::router(self.0.clone());
+        let gate = self.0.options.gate.clone();
+        let served = tokio::select! {
+            served = mainstem_web::serve(listener, router, Limits::default(), gate, Surface::Connect) => served,
+            never = worker.run() => match never {},
+            () = stop => Ok(()),
+        };
+        worker.leave().await;
+        served
+    }
+
+    /// The figures of this worker's tasks, for the connectors that a caller may see.
+    pub fn metrics(&self, rights: &Rights) -> Vec<TaskMetrics> {
+        let mut tasks = lock(&self.0.metrics).clone();
+        tasks.retain(|task| task.is_visible(rights));
+        tasks
+    }
+}
