@@ -26,7 +26,7 @@ enum Chore {
     Stop,
 }
 
-/// Sends chores to the housekeeper. Each chore is the path of a renamed directory, so there are never more chores than such directories.
+/// Sends chores to the housekeeper.
 #[derive(Clone, Debug)]
 pub(crate) struct Housekeeping {
     chores: Sender<Chore>,
@@ -38,6 +38,7 @@ pub(crate) struct Housekeeping {
 pub(crate) struct Chores(Receiver<Chore>, Arc<AtomicBool>);
 
 pub(crate) fn mailbox() -> (Housekeeping, Chores) {
+    // Bound: one chore for each renamed directory on disk.
     let (chores, receiver) = channel();
     let stopping = Arc::new(AtomicBool::new(false));
     let chores = Housekeeping {

@@ -243,6 +243,8 @@ impl<M: Machine> Coordinator<M> {
         let partition = partitions
             .by_name(M::TOPIC, index)
             .ok_or(ErrorCode::NotCoordinator)?;
+        // Bound: `room` admits requests, and each running job sends one result. The controller adds at most two inputs for each batch that
+        // it has synced. They gather only while the shard loads.
         let (messages, receiver) = mpsc::unbounded_channel();
         let start = shard::Start {
             partition,

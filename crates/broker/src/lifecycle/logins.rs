@@ -46,7 +46,8 @@ impl RunningNode {
             records,
             response: (),
         };
-        let (controller, (sender, receiver)) = (self.node.controller.clone(), mpsc::channel());
+        let controller = self.node.controller.clone();
+        let (sender, receiver) = mpsc::sync_channel(1);
         let auditor = self
             .node
             .audit

@@ -216,6 +216,7 @@ impl Table {
     /// Queues a file for the cleaner. The cleaner's thread starts with the first file and ends with the disk.
     fn clean_soon(self: &Arc<Self>, shared: &Arc<Shared>) {
         let cleaner = self.cleaner.get_or_init(|| {
+            // Bound: `is_listed` keeps a file from waiting twice.
             let (sender, files) = channel();
             let table = Arc::downgrade(self);
             let thread = std::thread::Builder::new().name("clean-files".to_owned());

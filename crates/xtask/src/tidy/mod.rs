@@ -7,6 +7,7 @@
 //! | names | no file is called utils, common, helpers, impls, misc or types |
 //! | words | no unfinished code, no ignored tests, no fixed ports in tests |
 //! | sleeping | tests sleep on a simulated clock only |
+//! | queues | a channel has a capacity, or a comment says what else bounds it |
 //! | markup | the console's pages never turn text into markup |
 //! | layers | crates depend on lower layers only; core crates use no clock, files, threads or randomness |
 //! | cycles | modules of a crate import each other in one direction |
@@ -20,6 +21,7 @@ mod documents;
 mod examples;
 mod layers;
 mod markup;
+mod queues;
 mod reachable;
 mod sleeping;
 mod text;
@@ -66,6 +68,7 @@ fn check(root: &Path) -> Result<Vec<Finding>> {
         let source = std::fs::read_to_string(root.join(&path))?;
         let path = path.to_string_lossy().into_owned();
         found.extend(text::check(&path, &source));
+        found.extend(queues::check(&path, &source));
         read.push((path, source));
     }
     found.extend(sleeping::check(&read));

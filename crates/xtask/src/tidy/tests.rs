@@ -128,6 +128,23 @@ fn modules_that_import_each_other_are_found() {
 }
 
 #[test]
+fn a_channel_needs_a_capacity_or_a_comment() {
+    for (source, findings) in [
+        ("let (a, b) = mpsc::unbounded_channel();", 1),
+        ("let (a, b) = channel::<Vec<u8>>();", 1),
+        ("let (a, b) = mpsc::unbounded();", 1),
+        ("let (a, b) = mpsc::channel(AHEAD);", 0),
+        ("let (a, b) = oneshot::channel();", 0),
+        ("let (a, b) = watch::channel(());", 0),
+        ("// Bound: one per file.\n// More.\nchannel();", 0),
+        ("// Bound: one per file.\nchannel();\nchannel();", 1),
+    ] {
+        let found = super::queues::check("crates/x/src/a.rs", source);
+        assert_eq!(found.len(), findings, "{source}");
+    }
+}
+
+#[test]
 fn paths_in_documents_must_exist() {
     let found = paths(
         "README.md",
