@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use mainstem_access::{Rights, Surface};
+use mainstem_stdx::lock;
 use mainstem_web::Limits;
 use tokio::net::TcpListener;
 
 use crate::metrics::TaskMetrics;
 use crate::options::ConnectOptions;
 use crate::service::Service;
-use crate::task::lock;
 use crate::worker::Worker;
 
 /// A worker of Connect. Clones share it.

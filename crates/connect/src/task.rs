@@ -12,7 +12,7 @@ mod source;
 mod stages;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use mainstem_access::{Denied, Rights};
@@ -20,7 +20,7 @@ use mainstem_jobs::limits::IDLE_WAIT;
 use mainstem_jobs::{Log, LogError, Status};
 use mainstem_plugin::{Context, Direction, Error, Files};
 use mainstem_protocol::Str;
-use mainstem_stdx::Backoff;
+use mainstem_stdx::{Backoff, lock};
 
 use crate::error::RequestError;
 use crate::limits::{RETRY_FIRST, TOPICS_MAX};
@@ -78,10 +78,6 @@ pub(crate) struct Notes {
     pub(crate) topics: BTreeMap<Str, i64>,
     pub(crate) warning: Option<String>,
     pub(crate) bad_records: u64,
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// What stays the same between the starts of a task.

@@ -10,14 +10,13 @@ use std::sync::{Arc, Weak};
 
 use mainstem_client::{ClientError, GroupError};
 use mainstem_jobs::workers::{Seat, Team, Worker as Member};
-use mainstem_stdx::Backoff;
+use mainstem_stdx::{Backoff, lock};
 
 use crate::error::RequestError;
 use crate::limits::{IDLE_TICK, RECONNECT_MAX, RETRY_FIRST, TICK};
 use crate::loggers::Logger;
 use crate::ownership::{Audience, CHECKS_OWNERS};
 use crate::service::Service;
-use crate::task::lock;
 use crate::topics::configs::{self, Configs};
 use crate::topics::statuses::{self, Report, Statuses};
 use crate::topics::{Entry, TaskId, Topics};

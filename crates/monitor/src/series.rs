@@ -14,11 +14,12 @@ mod tier;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use crate::Metric;
 use history::History;
 pub use limits::{POINTS_MAX, QUERY_SERIES_MAX};
+use mainstem_stdx::lock;
 pub use query::{SeriesColumn, SeriesQuery, SeriesTable, Span};
 
 const FILE_NAME: &str = "monitor.series";
@@ -101,8 +102,4 @@ fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
         let _ = fs::remove_file(&temporary);
     }
     result
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

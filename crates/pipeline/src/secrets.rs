@@ -2,8 +2,9 @@
 //!
 //! The console hides a value when in doubt. Here a match refuses the pipeline, so the test is narrower: `token.url` is no secret.
 
-use mainstem_monitor::connect::secrets::{HIDDEN, SecretConfig};
+use mainstem_monitor::connect::secrets::SecretConfig;
 use mainstem_sql::hide_passwords;
+use mainstem_stdx::HIDDEN;
 use serde_json::Value;
 
 use crate::limits::SHOWN_PROBLEMS;

@@ -2,6 +2,7 @@
 
 mod backoff;
 mod dice;
+mod lock;
 mod nearest;
 mod offset_waiters;
 mod secret;
@@ -9,6 +10,7 @@ pub mod transcript;
 
 pub use backoff::Backoff;
 pub use dice::Dice;
+pub use lock::lock;
 pub use nearest::nearest;
 pub use offset_waiters::OffsetWaiters;
-pub use secret::Secret;
+pub use secret::{DISTINCT_SECRET_BYTES, HIDDEN, Secret, hide_secrets};

@@ -10,6 +10,7 @@ use mainstem_metadata::{Changed, ConfigResource, MetadataImage, QuotaEntity, Top
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::{ConfigRecord, MetadataRecord};
 use mainstem_security::sasl::ScramHash;
+use mainstem_stdx::HIDDEN;
 
 pub(super) fn describe(before: &MetadataImage, records: &[MetadataRecord]) -> Vec<AuditAction> {
     let (mut after, mut changed) = (before.clone(), Changed::default());
@@ -151,7 +152,7 @@ fn of_config(before: &MetadataImage, record: &ConfigRecord) -> Option<AuditActio
         Some(format!(
             "{}={}",
             record.name,
-            if is_shown { value } else { "[hidden]" }
+            if is_shown { value } else { HIDDEN }
         ))
     });
     let name = if resource.name.is_empty() {

@@ -11,10 +11,11 @@ mod traffic;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use mainstem_protocol::{ApiKey, Message, Str};
+use mainstem_stdx::lock;
 
 use crate::limits::API_KEYS_MAX;
 
@@ -72,10 +73,6 @@ pub(crate) struct Metrics {
     observers: CoreCounters,
     clients: Mutex<ClientTable>,
     pub(crate) started_at: Instant,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn add(counter: &AtomicU64, count: u64) {

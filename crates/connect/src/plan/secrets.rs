@@ -6,13 +6,10 @@ use std::path::PathBuf;
 
 use mainstem_plugin::{Files, Problem};
 use mainstem_security::providers::{Scope, Source, placeholders, substitute};
+pub(crate) use mainstem_stdx::HIDDEN;
+use mainstem_stdx::hide_secrets;
 
 use crate::limits::CAUSE_CHARS_MAX;
-
-/// What is shown for a password.
-pub(crate) const HIDDEN: &str = "[hidden]";
-/// A shorter secret is hidden only where it is a whole word. Otherwise the secret `1` would ruin every number.
-const DISTINCT_BYTES: usize = 6;
 
 /// The environment variables that a configuration may read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,22 +93,8 @@ impl Secrets {
 
     /// Returns the text without secrets, and cut to a length that fits into a status.
     pub(crate) fn hide(&self, text: &str) -> String {
-        let (mut shown, mut rest) = (String::new(), text);
-        for _ in 0..CAUSE_CHARS_MAX {
-            let found = self.0.iter().find_map(|(secret, instead)| {
-                let after = rest.strip_prefix(secret.as_str())?;
-                let is_word = !shown.ends_with(char::is_alphanumeric)
-                    && !after.starts_with(char::is_alphanumeric);
-                (is_word || secret.len() >= DISTINCT_BYTES).then_some((instead.as_str(), after))
-            });
-            let Some(first) = rest.chars().next() else {
-                break;
-            };
-            let (next, after) = found.unwrap_or(rest.split_at(first.len_utf8()));
-            shown.push_str(next);
-            rest = after;
-        }
-        shown
+        let secrets = self.0.iter().map(|(secret, shown)| (&**secret, &**shown));
+        hide_secrets(text, secrets, CAUSE_CHARS_MAX)
     }
 }
 

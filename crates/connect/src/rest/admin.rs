@@ -2,13 +2,13 @@
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use mainstem_stdx::lock;
 use mainstem_web::{Json, Path, Query};
 use serde_json::{Value, json};
 
 use super::{Call, Reply, VERSION};
 use crate::error::RequestError;
 use crate::loggers::Logger;
-use crate::task::lock;
 use crate::topics::configs;
 
 pub(super) async fn root(call: Call) -> Reply {

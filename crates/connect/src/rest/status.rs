@@ -5,6 +5,7 @@ use axum::response::{IntoResponse, Response};
 use mainstem_access::{Caller, Operation, Resource, Rights};
 use mainstem_client::OffsetSpec;
 use mainstem_plugin::Direction;
+use mainstem_stdx::lock;
 use mainstem_web::{Json, Path, Query};
 use serde_json::{Value, json};
 
@@ -13,7 +14,6 @@ use crate::error::RequestError;
 use crate::ownership::Audience;
 use crate::plan::{Plan, check};
 use crate::service::Service;
-use crate::task::lock;
 use crate::topics::configs::{self, Definition, Restart};
 use crate::topics::statuses::{self, Report};
 use crate::topics::{TaskId, Topics};

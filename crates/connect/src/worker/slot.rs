@@ -6,13 +6,14 @@ use std::sync::{Arc, Mutex};
 use mainstem_client::OffsetSpec;
 use mainstem_jobs::{ClusterLog, RunningJob, Status};
 use mainstem_protocol::Str;
+use mainstem_stdx::lock;
 
 use crate::error::lines;
 use crate::metrics::TaskMetrics;
 use crate::ownership::{Audience, grants, rights_of};
 use crate::plan::{Environment, check};
 use crate::service::Service;
-use crate::task::{Notes, Task, TaskError, lock};
+use crate::task::{Notes, Task, TaskError};
 use crate::topics::configs::{Definition, Target};
 use crate::topics::statuses::{Report, State};
 use crate::topics::{TaskId, Topics};

@@ -4,10 +4,11 @@ use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use mainstem_client::{Cluster, ClusterOptions};
+use mainstem_stdx::lock;
 
 use crate::defaults::{CA_VARIABLE, CONFIG_VARIABLE, PASSWORD_VARIABLE, USER_VARIABLE};
 use crate::failure::Failure;
@@ -124,10 +125,6 @@ impl OwnProcess {
     pub(super) fn restarts(&self) -> u64 {
         lock(&self.0).restarts
     }
-}
-
-fn lock(process: &Mutex<Process>) -> MutexGuard<'_, Process> {
-    process.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Process {

@@ -4,18 +4,16 @@
 
 use std::collections::BTreeMap;
 
+use mainstem_stdx::{DISTINCT_SECRET_BYTES, HIDDEN, hide_secrets};
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
-pub const HIDDEN: &str = "[hidden]";
 /// Parts of the names of secret options, and of secret parameters inside a value.
 const SECRET_WORDS: &str = "passw pwd passphrase secret token credential jaas user.info authorization apikey api.key api_key private accountkey keystore.key keyfile";
 /// Options with these beginnings can't send a secret elsewhere, or weaken its transport.
 const HARMLESS: &str = "tasks.max topic errors. transforms predicates batch. flush. linger. poll. rotate. retry. max. table. column. insert. pk. auto. delete. snapshot. behavior.";
 /// A longer segment in the path of an HTTP URL is taken for a token, as in Slack's webhooks.
 const SEGMENT_BYTES_MAX: usize = 19;
-/// A shorter secret is hidden only as a whole word. Otherwise the secret `1` would ruin every number.
-const DISTINCT_BYTES: usize = 6;
 
 pub type Properties = BTreeMap<String, String>;
 
@@ -53,7 +51,7 @@ impl SecretConfig {
                 // An error may quote only a part, such as the token of `Authorization: Bearer TOKEN`.
                 let parts = value
                     .split([' ', ':', '=', ';', ',', '"', '\''])
-                    .filter(|part| part.len() >= DISTINCT_BYTES && !has_secret_word(part));
+                    .filter(|part| part.len() >= DISTINCT_SECRET_BYTES && !has_secret_word(part));
                 this.secrets.extend(
                     parts
                         .filter(|_| !value.contains("://"))
@@ -88,19 +86,8 @@ impl SecretConfig {
 
     /// Removes the secrets from a message.
     pub fn hide(&self, text: &str) -> String {
-        let (mut shown, mut rest) = (String::new(), text);
-        while let Some(first) = rest.chars().next() {
-            let found = self.secrets.iter().find_map(|secret| {
-                let after = rest.strip_prefix(secret.as_str())?;
-                let is_word = !shown.ends_with(char::is_alphanumeric)
-                    && !after.starts_with(char::is_alphanumeric);
-                (is_word || secret.len() >= DISTINCT_BYTES).then_some((HIDDEN, after))
-            });
-            let (next, after) = found.unwrap_or(rest.split_at(first.len_utf8()));
-            shown.push_str(next);
-            rest = after;
-        }
-        shown
+        let secrets = self.secrets.iter().map(|secret| (secret.as_str(), HIDDEN));
+        hide_secrets(text, secrets, usize::MAX)
     }
 
     /// Puts the secrets back into an edited copy of [`Self::shown`].
@@ -193,7 +180,7 @@ fn mask_urls(value: &str, secrets: &mut Vec<String>) -> String {
         .skip(1)
         .filter_map(|parameter| parameter.split_once('='))
     {
-        if has_secret_word(name) || (name != "user" && value.len() >= DISTINCT_BYTES) {
+        if has_secret_word(name) || (name != "user" && value.len() >= DISTINCT_SECRET_BYTES) {
             collect(value);
         }
     }

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use mainstem_stdx::HIDDEN;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::limits::ERROR_CHARS_MAX;
-use super::secrets::{HIDDEN, SecretConfig};
+use super::secrets::SecretConfig;
 use super::{items, text};
 use crate::model::{Connector, ConnectorKind, ConnectorState, ConnectorTask};
 

@@ -12,9 +12,10 @@ use std::net::IpAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Condvar, Mutex, PoisonError, Weak};
 use std::task::{Context, Wake, Waker};
 
+use mainstem_stdx::lock;
 use rustix::process::{getpid, getpriority_process, setpriority_process};
 use tokio::sync::oneshot;
 
@@ -163,8 +164,4 @@ impl Wake for Task {
             self.workers.clone().push(self);
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

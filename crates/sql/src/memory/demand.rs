@@ -1,6 +1,6 @@
 //! What each kind of operator will allocate for the rows of one input, beyond what it reports to DataFusion's pool.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use datafusion::arrow::array::{Array, RecordBatch};
 use datafusion::common::Result;
@@ -15,6 +15,7 @@ use datafusion::physical_plan::sorts::partial_sort::PartialSortExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::unnest::UnnestExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
+use mainstem_stdx::lock;
 
 use super::cost::{Cost, heap_bytes};
 use super::extent::{self, Extent, batch_bytes};
@@ -185,10 +186,6 @@ impl Demand {
         };
         Ok(())
     }
-}
-
-fn lock(extent: &Mutex<Extent>) -> MutexGuard<'_, Extent> {
-    extent.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The bytes of the other columns, copied for each element of the lists.

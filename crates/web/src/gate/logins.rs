@@ -2,14 +2,14 @@
 //!
 //! Invariant: every use asks the authority whether the password is still the same. So a new password ends everything that the old one began.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use aws_lc_rs::{constant_time, hmac, rand};
 use axum::http::StatusCode;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64_URL, Engine};
 use mainstem_access::{AuditAction, AuditEvent, Authority, Caller, Login, Principal, Surface};
-use mainstem_stdx::Secret;
+use mainstem_stdx::{Secret, lock};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -227,8 +227,4 @@ fn random() -> [u8; 32] {
     let mut bytes = [0; 32];
     rand::fill(&mut bytes).expect("AWS-LC aborts instead of failing");
     bytes
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
