@@ -1,6 +1,6 @@
 //! Administration of topics: create, list, describe, alter, delete.
 //!
-//! Must not know of groups and offsets. Changes go to the controller; what a broker refuses comes back with its own words.
+//! Changes go to the controller. If a broker rejects one, the error has the broker's message.
 
 use mainstem_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -12,12 +12,12 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::{ErrorCode, Str};
 
 use crate::cluster::retry;
-use crate::{ClientError, Cluster, ConfigTarget};
+use crate::{ClientError, Cluster};
 
 /// Kind of a topic in configuration requests.
 const TOPIC: i8 = 2;
 
-/// A topic to be made.
+/// A topic to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewTopic {
     /// Its name.
@@ -237,15 +237,5 @@ impl Cluster {
             )
         });
         Ok(values.collect())
-    }
-
-    /// Changes a topic's configuration.
-    pub async fn alter_topic(
-        &self,
-        name: &str,
-        changes: &[ConfigChange],
-    ) -> Result<(), ClientError> {
-        let target = ConfigTarget::Topic(name.to_owned());
-        self.alter_configs(&target, changes, false).await
     }
 }

@@ -1,6 +1,6 @@
 //! Administration beyond topics: configuration with its sources, and the cluster itself.
 //!
-//! What a broker refuses comes back with its own words. A broker's own configuration is asked of that broker.
+//! If a broker rejects a request, the error has its message. Requests about one broker's configuration go to that broker.
 
 use std::collections::BTreeMap;
 
@@ -18,17 +18,17 @@ use mainstem_protocol::messages::{
 use crate::admin::{ConfigChange, check};
 use crate::{ClientError, Cluster};
 
-/// Where a value comes from, as the wire says it: the default that is built in.
+/// The protocol's code for a value that comes from the built-in default.
 const SOURCE_DEFAULT: i8 = 5;
 
-/// Whose configuration is meant.
+/// The topic or broker that a configuration belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConfigTarget {
-    /// A topic's.
+    /// One topic.
     Topic(String),
-    /// One broker's.
+    /// One broker.
     Broker(i32),
-    /// What every broker takes that says nothing else.
+    /// The defaults for all brokers.
     AllBrokers,
 }
 
@@ -279,5 +279,15 @@ impl Cluster {
             features: features.collect(),
             apis: versions.api_keys.len(),
         })
+    }
+
+    /// Changes a topic's configuration.
+    pub async fn alter_topic(
+        &self,
+        name: &str,
+        changes: &[ConfigChange],
+    ) -> Result<(), ClientError> {
+        let target = ConfigTarget::Topic(name.to_owned());
+        self.alter_configs(&target, changes, false).await
     }
 }

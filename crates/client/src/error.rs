@@ -172,3 +172,12 @@ pub(crate) fn reason(code: ErrorCode, message: Option<&str>) -> String {
     let name = || code.name().to_lowercase().replace('_', " ");
     message.map_or_else(name, str::to_owned)
 }
+
+impl SecurityError {
+    pub(crate) fn at(self, address: &str) -> ClientError {
+        ClientError::Security {
+            address: address.to_owned(),
+            cause: self,
+        }
+    }
+}

@@ -1,6 +1,6 @@
 //! Administration of groups: list, describe, committed offsets, delete.
 //!
-//! Must not know how a member joins. Invariant: a coordinator that is loading or has moved is asked again until the time is over.
+//! Invariant: if a coordinator is loading or has moved, the request is retried until its timeout.
 
 use std::collections::BTreeMap;
 

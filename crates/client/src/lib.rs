@@ -24,6 +24,7 @@ pub mod limits;
 mod log_dirs;
 mod membership;
 mod offsets;
+mod options;
 mod pool;
 mod producer;
 mod quota_admin;
@@ -39,7 +40,7 @@ pub mod when;
 
 pub use admin::{ConfigChange, NewTopic, PartitionDetail, TopicDetail};
 pub use assign::RangeAssignor;
-pub use cluster::{Cluster, ClusterOptions};
+pub use cluster::Cluster;
 pub use cluster_admin::{ClusterDetail, ConfigEntry, ConfigTarget, FeatureDetail, NodeDetail};
 pub use consumer::{Consumer, ConsumerOptions, Isolation, ReadError, Record, Start};
 pub use error::ClientError;
@@ -51,6 +52,7 @@ pub use membership::{
     GroupProtocol, MemberOptions, Membership,
 };
 pub use offsets::OffsetSpec;
+pub use options::ClusterOptions;
 pub use producer::{
     Delivered, Deliveries, Delivery, HeaderSlices, NewRecord, Producer, ProducerOptions,
     RejectedRecord, SendError,

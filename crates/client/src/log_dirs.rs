@@ -1,6 +1,6 @@
 //! What logs take on disk.
 //!
-//! Must not know what is in them. Every broker tells of its own replicas, so all are asked.
+//! Each broker reports only its own replicas, so the client asks all of them.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! Administration of transactions: list and describe them, find the producers of a partition, and end transactions by force.
 //!
-//! Must not know how a writer sends records. Invariant: a coordinator or leader that has moved is asked again until the time is over.
+//! Invariant: if a coordinator or leader has moved, the request is retried until its timeout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -13,5 +13,6 @@ pub mod transaction;
 pub use marker::Marker;
 pub use shard::{
     AppendError, Context, Decision, LostLeadership, Offset, Origin, Outcome, RecordAppender,
-    Released, RequestId, Shard, StateMachine, TimerChange, Timestamp, Unwritten,
+    Released, RequestId, Shard, StateMachine, TimerChange, Unwritten,
 };
+pub use timers::Timestamp;

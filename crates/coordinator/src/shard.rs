@@ -14,14 +14,11 @@ use std::collections::VecDeque;
 use mainstem_protocol::ErrorCode;
 
 use crate::limits::{PARKED_REPLIES_MAX, RETRIES_MAX, RETRY_MS};
-use crate::timers::Timers;
+use crate::timers::{Timers, Timestamp};
 
 /// An offset of the shard's partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Offset(pub i64);
-/// Milliseconds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Timestamp(pub i64);
 /// The driver's id of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RequestId(pub u64);

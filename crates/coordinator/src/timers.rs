@@ -4,7 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::Timestamp;
+/// Milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Timestamp(pub i64);
 
 pub(crate) struct Timers<K> {
     by_key: BTreeMap<K, Timestamp>,

@@ -8,8 +8,9 @@ use mainstem_protocol::batch::{BatchHeader, HEADER_BYTES, patch_base_offset, pat
 
 use crate::disk::DiskFile;
 use crate::log::{Log, LogError};
-use crate::producers::{ProducerError, SequenceCheck, TransactionStart, Verification};
+use crate::producers::{ProducerError, SequenceCheck};
 use crate::validate::ValidBatch;
+use crate::verification::{TransactionStart, Verification};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Appended {

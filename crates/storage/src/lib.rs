@@ -27,6 +27,7 @@ mod marker;
 mod offset_index;
 mod producers;
 mod read;
+mod read_committed;
 mod recovery;
 mod retention;
 mod scan;
@@ -40,6 +41,7 @@ mod time_span;
 mod transactions;
 mod unsynced;
 mod validate;
+mod verification;
 
 pub use append::{AppendError, Appended};
 pub use checkpoint::{read_offsets, write_offsets};
@@ -51,9 +53,7 @@ pub use config::{CompressionPolicy, LogConfig, RecordValidation};
 pub use file_batches::{FoundBatches, StoredBatches};
 pub use leader_epochs::LeaderEpochs;
 pub use log::{Failure, Log, LogError};
-pub use producers::{
-    ProducerEntry, ProducerError, TransactionStart, Verification, VerificationToken,
-};
+pub use producers::{ProducerEntry, ProducerError};
 pub use read::{InSegment, LogSlice, ReadError, TimestampedOffset, search_segments};
 pub use recovery::{OpenError, OpenMode, Repair};
 pub use retention::RemovedSegments;
@@ -65,3 +65,4 @@ pub use validate::{
     Invalid, Origin, ValidBatch, is_validation_costly, validate_internal, validate_produced,
     validate_within,
 };
+pub use verification::{TransactionStart, Verification, VerificationToken};

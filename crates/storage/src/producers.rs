@@ -5,12 +5,10 @@
 mod check;
 mod load;
 mod snapshot;
-mod verification;
 
 pub use check::ProducerError;
 pub(crate) use check::SequenceCheck;
 pub(crate) use load::remove_snapshots_after;
-pub use verification::{TransactionStart, Verification, VerificationToken};
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -18,8 +16,18 @@ use mainstem_protocol::batch::{BatchHeader, add_sequence};
 
 use crate::limits::PRODUCER_BATCHES;
 use crate::marker::Marker;
-use crate::transactions::EndedTransaction;
-use verification::Verifications;
+use crate::verification::Verifications;
+
+/// A transaction whose marker was appended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct EndedTransaction {
+    pub(crate) producer_id: i64,
+    pub(crate) first_offset: i64,
+    /// Offset of its marker.
+    pub(crate) last_offset: i64,
+    pub(crate) last_stable: i64,
+    pub(crate) is_aborted: bool,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SentBatch {

@@ -8,7 +8,6 @@ use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::BatchError;
 
 use crate::log::{Log, LogError};
-use crate::transactions::AbortedTransaction;
 
 /// Consecutive whole batches. The first may start before the requested offset.
 #[derive(Debug, Clone, Default)]
@@ -112,15 +111,6 @@ impl Log {
             bytes: Bytes::new(),
             next_offset: from,
         }))
-    }
-
-    /// The aborted transactions with records at or above `from` and below `upto`.
-    pub fn aborted_between(
-        &self,
-        from: i64,
-        upto: i64,
-    ) -> Result<Vec<AbortedTransaction>, ReadError> {
-        self.find_aborted(from, upto).read()
     }
 
     /// The first record below `limit` whose timestamp is `timestamp` or later.

@@ -19,19 +19,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::disk::{Disk, DiskFile, remove_if_there};
-use crate::log::Log;
+use crate::producers::EndedTransaction;
 use index::index_path;
-
-/// A transaction whose marker was appended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct EndedTransaction {
-    pub(crate) producer_id: i64,
-    pub(crate) first_offset: i64,
-    /// Offset of its marker.
-    pub(crate) last_offset: i64,
-    pub(crate) last_stable: i64,
-    pub(crate) is_aborted: bool,
-}
 
 /// The ended transactions of a log.
 #[derive(Debug, Default)]
@@ -56,6 +45,25 @@ impl Transactions {
                 last_offset: ended.last_offset,
                 last_stable: ended.last_stable,
             });
+        }
+    }
+
+    /// The first offset of the earliest transaction whose marker isn't committed.
+    pub(crate) fn first_uncommitted(&self) -> Option<i64> {
+        self.uncommitted.keys().next().copied()
+    }
+
+    pub(crate) fn on_committed(&mut self, high_watermark: i64) {
+        self.uncommitted
+            .retain(|_, marker| *marker >= high_watermark);
+    }
+
+    /// Adds the indexes to `span` that it needs, from the segment `first` on.
+    pub(crate) fn find_aborted(&self, first: i64, span: &mut AbortedSpan) {
+        for (segment, index) in self.aborted.range(first..) {
+            if index.add_to(*segment, span) {
+                break;
+            }
         }
     }
 
@@ -116,40 +124,6 @@ impl Transactions {
     /// Drops the indexes of the segments before `first`, which left the log.
     pub(crate) fn cut_start(&mut self, first: i64) {
         self.aborted = self.aborted.split_off(&first);
-    }
-}
-
-impl Log {
-    /// The last stable offset: every transaction with a record below it has ended, and its marker is committed.
-    ///
-    /// Call [`Self::on_committed`] whenever the high watermark moves.
-    pub fn last_stable(&self, high_watermark: i64) -> i64 {
-        let open = self.producers.first_open_transaction();
-        let uncommitted = self.transactions.uncommitted.keys().next().copied();
-        let first = open.into_iter().chain(uncommitted).min();
-        // DeleteRecords can move the log start into an open transaction.
-        first.map_or(high_watermark, |first| {
-            first.max(self.log_start).min(high_watermark)
-        })
-    }
-
-    /// Records that everything below `high_watermark` is committed.
-    pub fn on_committed(&mut self, high_watermark: i64) {
-        let uncommitted = &mut self.transactions.uncommitted;
-        uncommitted.retain(|_, marker| *marker >= high_watermark);
-    }
-
-    /// Finds where the aborted transactions with records at or above `from` and below `upto` are listed.
-    pub fn find_aborted(&self, from: i64, upto: i64) -> AbortedSpan {
-        let mut span = AbortedSpan::new(self.dir.clone(), from..upto);
-        let segment = self.segments.iter_from(from).next();
-        let first = segment.map_or(from, |(segment, _)| segment.base_offset());
-        for (segment, index) in self.transactions.aborted.range(first..) {
-            if index.add_to(*segment, &mut span) {
-                break;
-            }
-        }
-        span
     }
 }
 

@@ -11,7 +11,7 @@ use mainstem_protocol::compress::{Codec, CompressError};
 
 use crate::limits::{UNPACK_BYTES_MAX, UNPACK_BYTES_MIN, UNPACK_FACTOR};
 use crate::marker::Marker;
-use crate::producers::Verification;
+use crate::verification::Verification;
 use crate::{CompressionPolicy, LogConfig, RecordValidation};
 
 /// A batch that passed all checks and matches the topic's settings.

@@ -2,8 +2,6 @@
 
 use mainstem_security::sasl;
 
-use crate::ClientError;
-
 /// Why encryption or a login failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum SecurityError {
@@ -65,13 +63,4 @@ pub enum SecurityError {
     /// The options name a caller, but the cluster would check the client's own permissions instead.
     #[error("only a node's own products can act on behalf of a user")]
     NotOwnLogin,
-}
-
-impl SecurityError {
-    pub(crate) fn at(self, address: &str) -> ClientError {
-        ClientError::Security {
-            address: address.to_owned(),
-            cause: self,
-        }
-    }
 }

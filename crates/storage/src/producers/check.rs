@@ -3,9 +3,10 @@
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::{BatchHeader, add_sequence};
 
-use super::{ProducerEntry, Producers, SentBatch, TransactionStart, Verification};
+use super::{ProducerEntry, Producers, SentBatch};
 use crate::marker::Marker;
 use crate::validate::{Origin, ValidBatch};
+use crate::verification::{TransactionStart, Verification};
 
 /// Why a producer's batch was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

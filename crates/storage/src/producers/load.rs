@@ -8,6 +8,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
+use super::EndedTransaction;
 use super::Producers;
 use crate::disk::Disk;
 use crate::limits::{LOOK_BACK_BYTES, PRODUCER_SNAPSHOT_BYTES_MAX};
@@ -15,7 +16,6 @@ use crate::marker::Marker;
 use crate::scan::{Found, read_exact, to_usize};
 use crate::segment::file_name;
 use crate::segments::Segments;
-use crate::transactions::EndedTransaction;
 
 impl Producers {
     /// Loads the newest usable snapshot and replays the log after it. `snapshots` are in ascending order. Removes unusable

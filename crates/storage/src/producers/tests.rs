@@ -8,6 +8,7 @@ use mainstem_protocol::batch::{
 
 use super::*;
 use crate::validate::{Origin, ValidBatch, validate_internal};
+use crate::verification::{TransactionStart, Verification};
 
 fn batch(epoch: i16, sequence: i32, count: i32, base_offset: i64) -> BatchHeader {
     let mut builder = BatchBuilder::new(BatchOptions {

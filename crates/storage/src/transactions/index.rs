@@ -21,7 +21,6 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::ReadError;
 use crate::disk::{Disk, DiskFile};
 use crate::limits::INDEX_ENTRIES_MAX;
 use crate::scan::{read_exact, to_u64, to_usize};
@@ -271,7 +270,7 @@ fn select(
 /// Where the aborted transactions among some records are listed.
 #[derive(Debug, Clone)]
 pub struct AbortedSpan {
-    dir: Arc<Path>,
+    pub(crate) dir: Arc<Path>,
     /// The offsets of the records.
     range: Range<i64>,
     /// Entries to read, and the base offset of their segment.
@@ -281,7 +280,7 @@ pub struct AbortedSpan {
 }
 
 impl AbortedSpan {
-    pub(super) fn new(dir: Arc<Path>, range: Range<i64>) -> Self {
+    pub(crate) fn new(dir: Arc<Path>, range: Range<i64>) -> Self {
         Self {
             dir,
             range,
@@ -294,12 +293,6 @@ impl AbortedSpan {
     pub fn is_cached(&self) -> bool {
         let mut stored = self.stored.iter();
         stored.all(|(_, entries)| entries.file.is_cached(0, to_usize(entries.length())))
-    }
-
-    /// The aborted transactions, in the order of their markers.
-    pub fn read(&self) -> Result<Vec<AbortedTransaction>, ReadError> {
-        let found = self.collect();
-        found.map_err(|(segment, error)| ReadError::new(&self.dir, segment, &error))
     }
 
     /// Like [`Self::read`]. An error comes with the segment whose index can't be read.

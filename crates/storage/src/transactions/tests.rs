@@ -8,7 +8,7 @@ use mainstem_protocol::batch::{BatchBuilder, BatchOptions, ControlKind, transact
 use super::*;
 use crate::disk::{MemDisk, read_small, write_small};
 use crate::limits::INDEX_ENTRIES_MAX;
-use crate::{LogConfig, OpenMode, validate_internal};
+use crate::{Log, LogConfig, OpenMode, validate_internal};
 
 const INDEX: &str = "/data/orders-0/00000000000000000000.txnindex";
 

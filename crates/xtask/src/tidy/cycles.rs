@@ -1,6 +1,6 @@
 //! Checks that the modules of a crate import each other in one direction only.
 //!
-//! This covers the top-level modules of each crate that has `one_way = true` in `layers.toml`. Inside a module, files may import each other.
+//! This covers the top-level modules of each crate, without tests and generated code. Inside a module, files may import each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,10 @@ pub(super) type Imports = BTreeMap<String, BTreeMap<String, String>>;
 pub(super) fn add(imports: &mut Imports, file: &str, source: &str) {
     let module = file.split('/').next().unwrap_or(file);
     let module = module.trim_end_matches(".rs");
-    if matches!(module, "lib" | "main") || file.ends_with("tests.rs") || file.contains("/tests/") {
+    if matches!(module, "lib" | "main" | "generated")
+        || file.ends_with("tests.rs")
+        || file.contains("/tests/")
+    {
         return;
     }
     let source = source.split("#[cfg(test)]\nmod tests {").next();
@@ -25,6 +28,24 @@ pub(super) fn add(imports: &mut Imports, file: &str, source: &str) {
         let from = imports.entry(module.to_owned()).or_default();
         from.entry(name.to_owned())
             .or_insert_with(|| file.to_owned());
+    }
+}
+
+/// An import such as `crate::Log` counts for the module that `lib.rs` exports the name from.
+pub(super) fn follow_exports(imports: &mut Imports, library: &str) {
+    let exports = library.split("\npub use ").skip(1);
+    for (module, path) in exports.filter_map(|export| export.split_once("::")) {
+        let names = first_names(path).into_iter();
+        // A function may have the name of a module.
+        for name in names.filter(|name| name.starts_with(char::is_uppercase)) {
+            for (from, imported) in imports.iter_mut() {
+                if let Some(file) = imported.remove(name)
+                    && from != module
+                {
+                    imported.entry(module.to_owned()).or_insert(file);
+                }
+            }
+        }
     }
 }
 

@@ -20,9 +20,6 @@ pub(super) struct Layer {
     /// Words that its product code must not contain.
     #[serde(default)]
     banned: Vec<String>,
-    /// True if its modules must not import each other in a circle.
-    #[serde(default)]
-    one_way: bool,
 }
 
 /// All crates, by directory name.
@@ -103,9 +100,9 @@ fn modules(root: &Path, name: &str, layer: &Layer) -> Result<Vec<Finding>> {
         found.extend(banned(&shown, &source, &layer.banned));
         cycles::add(&mut imports, file, &source);
     }
-    if layer.one_way {
-        found.extend(cycles::check(name, &imports));
-    }
+    let library = std::fs::read_to_string(root.join(prefix).join("lib.rs"));
+    cycles::follow_exports(&mut imports, &library.unwrap_or_default());
+    found.extend(cycles::check(name, &imports));
     Ok(found)
 }
 

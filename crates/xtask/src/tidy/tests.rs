@@ -112,6 +112,7 @@ fn modules_that_import_each_other_are_found() {
         for (file, source) in files {
             cycles::add(&mut imports, file, source);
         }
+        cycles::follow_exports(&mut imports, "mod a;\npub use a::{A, f};\npub use c::E;");
         cycles::check("x", &imports).map(|finding| finding.what)
     };
     let (a, b) = (
@@ -125,6 +126,8 @@ fn modules_that_import_each_other_are_found() {
     let circle = check(&[a, b, ("c.rs", "fn f() { crate::a::g() }")]);
     let told = "a.rs imports b, b/mod.rs imports c, c.rs imports a";
     assert!(circle.unwrap().ends_with(told));
+    let exported = check(&[a, b, ("c.rs", "use crate::{A, E};")]);
+    assert!(exported.unwrap().ends_with(told));
 }
 
 #[test]

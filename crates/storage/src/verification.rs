@@ -43,26 +43,26 @@ pub enum Verification {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Ongoing {
+pub(crate) struct Ongoing {
     token: VerificationToken,
     epoch: i16,
     /// Lowest sequence that the producer sent meanwhile. A later batch must not overtake it.
-    pub(super) lowest_sequence: i32,
+    pub(crate) lowest_sequence: i32,
     /// See [`TransactionStart::adds_partition`].
-    pub(super) adds_partition: bool,
+    pub(crate) adds_partition: bool,
     began_ms: i64,
 }
 
 /// The ongoing verifications, at most one for each producer.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(super) struct Verifications {
+pub(crate) struct Verifications {
     ongoing: BTreeMap<i64, Ongoing>,
     last_token: u64,
 }
 
 impl Verifications {
     /// Begins a verification for a batch, or joins the one that its producer has already.
-    pub(super) fn begin(&mut self, start: &TransactionStart, now_ms: i64) -> VerificationToken {
+    pub(crate) fn begin(&mut self, start: &TransactionStart, now_ms: i64) -> VerificationToken {
         let producer_id = start.producer_id;
         if self.ongoing.len() >= VERIFICATIONS_MAX && !self.ongoing.contains_key(&producer_id) {
             let oldest = self.ongoing.iter().min_by_key(|(_, ongoing)| ongoing.token);
@@ -90,12 +90,12 @@ impl Verifications {
         ongoing.token
     }
 
-    pub(super) fn get(&self, producer_id: i64) -> Option<&Ongoing> {
+    pub(crate) fn get(&self, producer_id: i64) -> Option<&Ongoing> {
         self.ongoing.get(&producer_id)
     }
 
     /// True if a batch of this producer may begin a transaction.
-    pub(super) fn allow(&self, producer_id: i64, verification: Verification) -> bool {
+    pub(crate) fn allow(&self, producer_id: i64, verification: Verification) -> bool {
         match verification {
             Verification::Open => false,
             Verification::Token(token) => {
@@ -111,7 +111,7 @@ impl Verifications {
     /// One marker doesn't end it: with transaction version 2, the marker has the epoch of the next transaction. If the verification
     /// has the same epoch, it belongs to that next transaction. Apache Kafka has the same rule. It assumes that a client which lets
     /// Produce add partitions also ends its transactions with version 2.
-    pub(super) fn end(&mut self, header: &BatchHeader) {
+    pub(crate) fn end(&mut self, header: &BatchHeader) {
         let Some(ongoing) = self.ongoing.get(&header.producer_id) else {
             return;
         };
@@ -124,7 +124,7 @@ impl Verifications {
     }
 
     /// Drops verifications that began before `before_ms`.
-    pub(super) fn expire(&mut self, before_ms: i64) {
+    pub(crate) fn expire(&mut self, before_ms: i64) {
         self.ongoing
             .retain(|_, ongoing| ongoing.began_ms > before_ms);
     }
