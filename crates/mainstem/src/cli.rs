@@ -24,6 +24,8 @@ mod reference;
 mod schema;
 mod security;
 #[cfg(feature = "products")]
+pub(crate) mod service_urls;
+#[cfg(feature = "products")]
 mod sql;
 mod topic;
 mod txn;

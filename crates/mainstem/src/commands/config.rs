@@ -245,7 +245,7 @@ fn origins(global: &Global) -> Result<(), Failure> {
     ];
     let origins = global.origins.iter().cloned();
     #[cfg(feature = "products")]
-    let origins = origins.chain(crate::profile::http::origins(global));
+    let origins = origins.chain(crate::cli::service_urls::origins(global));
     let table = origins.map(|origin| {
         vec![
             json!(origin.option),

@@ -5,7 +5,6 @@
 use mainstem_schema::client::HttpSecurity;
 
 use super::Profile;
-use crate::cli::{Global, Origin};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Service {
@@ -17,7 +16,7 @@ pub(crate) enum Service {
 
 impl Service {
     /// Its property in the file of `--command-config`, and the URL of a node without `--secure`.
-    fn names(self) -> (&'static str, &'static str) {
+    pub(crate) fn names(self) -> (&'static str, &'static str) {
         match self {
             Self::Registry => ("schema.registry.url", "http://127.0.0.1:8081"),
             Self::Connect => ("mainstem.connect.url", "http://127.0.0.1:8083"),
@@ -29,55 +28,6 @@ impl Service {
     pub(crate) fn default_url(self) -> &'static str {
         self.names().1
     }
-}
-
-/// The URL of each service, and where it comes from. For `mainstem config where`.
-pub(crate) fn origins(global: &Global) -> [Origin; 4] {
-    [
-        (
-            Service::Registry,
-            "--registry-url",
-            Some("MAINSTEM_REGISTRY_URL"),
-        ),
-        (
-            Service::Connect,
-            "--connect-url",
-            Some("MAINSTEM_CONNECT_URL"),
-        ),
-        (
-            Service::Console,
-            "--console-url",
-            Some("MAINSTEM_CONSOLE_URL"),
-        ),
-        (Service::Metrics, "--metrics-url", None),
-    ]
-    .map(|(service, option, variable)| {
-        let (property, default) = service.names();
-        let in_variable = variable
-            .and_then(|name| Some((std::env::var(name).ok()?, format!("environment, {name}"))));
-        let in_file = global
-            .profile
-            .get(property)
-            .zip(global.command_config.as_ref());
-        let in_file = in_file.map(|(url, file)| (url.to_owned(), file.display().to_string()));
-        let chosen = in_variable.or(in_file);
-        let (url, from) = chosen.unwrap_or_else(|| (default.to_owned(), "default".to_owned()));
-        Origin {
-            option: option.to_owned(),
-            value: without_login(&url),
-            from,
-        }
-    })
-}
-
-/// Hides `USER:PASSWORD`. It doesn't parse the URL, because an invalid one may have a password too.
-fn without_login(url: &str) -> String {
-    let Some((_, host)) = url.rsplit_once('@') else {
-        return url.to_owned();
-    };
-    let mut schemes = ["http://", "https://"].into_iter();
-    let scheme = schemes.find(|scheme| url.starts_with(scheme));
-    format!("{}***@{host}", scheme.unwrap_or_default())
 }
 
 /// What to do after a status that rejects a login or a request.
