@@ -81,7 +81,7 @@ function FirstSteps() {
   return (
     <Empty title="This cluster has no topics yet" command={["mainstem", "topic", "create", "orders"]}>
       Point any Kafka client at <code>{me.value?.bootstrap}</code>, or create a topic. Its traffic and lag appear here.
-      To watch a whole pipeline, run <code>mainstem demo --seconds 600</code>.
+      To watch a whole pipeline, run <code>mainstem demo --duration 10m</code>.
     </Empty>
   );
 }

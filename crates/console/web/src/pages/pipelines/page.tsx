@@ -107,7 +107,7 @@ export default function Pipelines() {
           ) : (
             <Empty
               title={wanted ? `No pipeline has ${safe(wanted)}` : "No pipelines yet"}
-              command={["mainstem", "demo", "--seconds", 600]}
+              command={["mainstem", "demo", "--duration", "10m"]}
             >
               A pipeline appears when a SQL job, a connector or a consumer group uses a topic. The demo builds one on a
               node of its own, and prints the address of its console.
