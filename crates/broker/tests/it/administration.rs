@@ -7,20 +7,18 @@ use mainstem_protocol::messages::alter_partition_reassignments_request::{
 use mainstem_protocol::messages::create_topics_request::CreatableTopic;
 use mainstem_protocol::messages::describe_user_scram_credentials_request::UserName;
 use mainstem_protocol::messages::{
-    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, ApiVersionsRequest,
-    CreateAclsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeAclsRequest,
-    DescribeClientQuotasRequest, DescribeClusterRequest, DescribeGroupsRequest,
-    DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest,
-    DescribeTopicPartitionsRequest, ElectLeadersRequest, FindCoordinatorRequest,
-    ListConfigResourcesRequest, ListOffsetsRequest, MetadataRequest, UpdateFeaturesRequest,
-    alter_replica_log_dirs_request as replica_dirs, create_acls_request, delete_topics_request,
+    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, CreateTopicsRequest,
+    DeleteTopicsRequest, DescribeClientQuotasRequest, DescribeLogDirsRequest,
+    DescribeProducersRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest,
+    ElectLeadersRequest, ListConfigResourcesRequest, ListOffsetsRequest, MetadataRequest,
+    alter_replica_log_dirs_request as replica_dirs, delete_topics_request,
     describe_client_quotas_request, describe_log_dirs_request, describe_producers_request,
     describe_quorum_request, describe_topic_partitions_request as pages, elect_leaders_request,
-    list_offsets_request, metadata_request, update_features_request,
+    list_offsets_request,
 };
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 
-use crate::wire::{Wire, batch, node, produce, request_bytes, sequenced};
+use crate::wire::{Wire, batch, node, produce, sequenced};
 
 /// Creates topics with the given numbers of partitions.
 pub(crate) fn topics(wire: &mut Wire, wanted: &[(&str, i32)]) {
@@ -271,83 +269,6 @@ fn the_quorum_consists_of_this_node() {
     node.stop().unwrap();
 }
 
-/// Changes the level of a feature. Returns the error.
-pub(crate) fn features(
-    wire: &mut Wire,
-    version: i16,
-    name: &str,
-    level: i16,
-    kind: i8,
-) -> (i16, String) {
-    let request = UpdateFeaturesRequest {
-        feature_updates: vec![update_features_request::FeatureUpdateKey {
-            feature: Str::from(name),
-            max_version_level: level,
-            upgrade_type: kind,
-            ..Default::default()
-        }],
-        timeout_ms: 1_000,
-        validate_only: false,
-    };
-    let response = wire.ask(version, &request);
-    let message = response.error_message.map(|message| message.to_string());
-    (response.error_code, message.unwrap_or_default())
-}
-
-/// The epoch and the finalized levels in the response to ApiVersions, and the names of the supported features.
-fn levels(wire: &mut Wire, version: i16) -> (i64, Vec<(String, i16)>, Vec<String>) {
-    let response = wire.ask(
-        version,
-        &ApiVersionsRequest {
-            client_software_name: Str::from("test"),
-            client_software_version: Str::from("1"),
-            ..ApiVersionsRequest::default()
-        },
-    );
-    let finalized = response.finalized_features.iter();
-    let finalized = finalized.map(|row| (row.name.to_string(), row.max_version_level));
-    let supported = response.supported_features.iter();
-    (
-        response.finalized_features_epoch,
-        finalized.collect(),
-        supported.map(|row| row.name.to_string()).collect(),
-    )
-}
-
-#[test]
-fn feature_levels_change_and_stay_after_a_restart() {
-    const TRANSACTIONS: &str = "transaction.version";
-    let metadata = ("metadata.version".to_owned(), 33);
-    let dir = tempfile::tempdir().unwrap();
-    let first = node(dir.path());
-    let mut wire = Wire::to(&first);
-    let (epoch, new, supported) = levels(&mut wire, 4);
-    assert_eq!(new, [metadata.clone(), (TRANSACTIONS.to_owned(), 2)]);
-    assert_eq!(supported, ["metadata.version", TRANSACTIONS]);
-    let (_, _, to_old_clients) = levels(&mut wire, 3);
-    assert_eq!(to_old_clients, ["metadata.version"]);
-
-    let (code, message) = features(&mut wire, 2, TRANSACTIONS, 0, 1);
-    assert_eq!(code, ErrorCode::InvalidUpdateVersion.code());
-    assert!(message.contains("Can't downgrade"), "{message}");
-    // Like Apache Kafka, version 0 can't lower a level.
-    assert_ne!(features(&mut wire, 0, TRANSACTIONS, 0, 1).0, 0);
-    let done = (0, String::new());
-    assert_eq!(features(&mut wire, 2, TRANSACTIONS, 0, 2), done);
-    let (later, lowered, _) = levels(&mut wire, 4);
-    assert_eq!(lowered, std::slice::from_ref(&metadata));
-    assert!(later > epoch, "{later} > {epoch}");
-    first.stop().unwrap();
-
-    let second = node(dir.path());
-    let mut wire = Wire::to(&second);
-    assert_eq!(levels(&mut wire, 4).1, std::slice::from_ref(&metadata));
-    assert_eq!(features(&mut wire, 2, TRANSACTIONS, 1, 1), done);
-    let raised = levels(&mut wire, 4).1;
-    assert_eq!(raised, [metadata, (TRANSACTIONS.to_owned(), 1)]);
-    second.stop().unwrap();
-}
-
 #[test]
 fn a_single_node_cannot_reassign_partitions_or_elect_leaders() {
     let dir = tempfile::tempdir().unwrap();
@@ -401,113 +322,6 @@ fn a_single_node_cannot_reassign_partitions_or_elect_leaders() {
             "{replicas:?}"
         );
     }
-    node.stop().unwrap();
-}
-
-#[test]
-fn without_an_authorizer_acls_are_disabled_and_everything_is_allowed() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = node(dir.path());
-    let mut wire = Wire::to(&node);
-    let any = DescribeAclsRequest {
-        resource_type_filter: 1,
-        pattern_type_filter: 1,
-        operation: 1,
-        permission_type: 1,
-        ..DescribeAclsRequest::default()
-    };
-    let disabled = ErrorCode::SecurityDisabled.code();
-    assert_eq!(wire.ask(3, &any).error_code, disabled);
-    let made = wire.ask(
-        3,
-        &CreateAclsRequest {
-            creations: vec![create_acls_request::AclCreation {
-                resource_type: 2,
-                resource_name: Str::from("orders"),
-                resource_pattern_type: 3,
-                principal: Str::from("User:a"),
-                host: Str::from("*"),
-                operation: 3,
-                permission_type: 3,
-            }],
-        },
-    );
-    assert_eq!(made.results[0].error_code, disabled);
-    let asked = DescribeClusterRequest {
-        include_cluster_authorized_operations: true,
-        endpoint_type: 1,
-        ..DescribeClusterRequest::default()
-    };
-    assert_eq!(wire.ask(2, &asked).cluster_authorized_operations, 8_096);
-    // An "unknown" operation makes the request invalid.
-    let unknown = DescribeAclsRequest {
-        operation: 0,
-        ..any
-    };
-    wire.send(&request_bytes(3, &unknown));
-    assert!(wire.frame().is_none(), "the connection is closed");
-    node.stop().unwrap();
-}
-
-#[test]
-fn authorized_operations_are_returned_on_request() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = node(dir.path());
-    let mut wire = Wire::to(&node);
-    topics(&mut wire, &[("orders", 1)]);
-    // Bit sets of `AclOperation` numbers. Without an authorizer, they contain every operation of the resource type.
-    let (cluster, topic, group) = (8_096, 3_576, 3_400);
-    for (asks_cluster, asks_topics) in [(true, true), (true, false), (false, true)] {
-        for version in 8..=13 {
-            let named = ["orders", "nobody-made-this"];
-            let named = named.map(|name| metadata_request::MetadataRequestTopic {
-                name: Some(Str::from(name)),
-                ..Default::default()
-            });
-            let request = MetadataRequest {
-                topics: Some(named.to_vec()),
-                allow_auto_topic_creation: false,
-                // Later versions use DescribeCluster for this.
-                include_cluster_authorized_operations: asks_cluster && version <= 10,
-                include_topic_authorized_operations: asks_topics,
-            };
-            let told = wire.ask(version, &request);
-            let expected = match request.include_cluster_authorized_operations {
-                true => cluster,
-                false => i32::MIN,
-            };
-            assert_eq!(told.cluster_authorized_operations, expected, "{version}");
-            let expected = if asks_topics { topic } else { i32::MIN };
-            let topics = told.topics.iter();
-            let topics: Vec<_> = topics
-                .map(|topic| (topic.error_code, topic.topic_authorized_operations))
-                .collect();
-            assert_eq!(topics, [(0, expected), (3, expected)], "{version}");
-        }
-    }
-    let coordinator = FindCoordinatorRequest {
-        key: Str::from("billing"),
-        ..FindCoordinatorRequest::default()
-    };
-    // The first request creates the group's partition.
-    assert!((0..2_000).any(|_| wire.ask(3, &coordinator).error_code == 0));
-    let described = |wire: &mut Wire, version: i16, asks: bool| {
-        let request = DescribeGroupsRequest {
-            groups: vec![Str::from("billing")],
-            include_authorized_operations: asks,
-        };
-        let told = wire.ask(version, &request).groups.remove(0);
-        (told.error_code, told.authorized_operations)
-    };
-    // A group that doesn't exist is described as dead.
-    let loaded = (0..2_000).any(|_| described(&mut wire, 5, false).0 == 0);
-    assert!(loaded, "the coordinator responds");
-    for version in 3..=5 {
-        assert_eq!(described(&mut wire, version, true), (0, group));
-        assert_eq!(described(&mut wire, version, false), (0, i32::MIN));
-    }
-    let missing = ErrorCode::GroupIdNotFound.code();
-    assert_eq!(described(&mut wire, 6, true), (missing, i32::MIN));
     node.stop().unwrap();
 }
 

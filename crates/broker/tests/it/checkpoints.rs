@@ -9,7 +9,8 @@ use mainstem_storage::write_offsets;
 
 use super::administration::topics;
 use super::housekeeping::{large, topic_with};
-use super::power_failure::{delete_records, delete_topic, list_offset};
+use super::offsets::list_offset;
+use super::power_failure::{delete_records, delete_topic};
 use super::wire::{Wire, batch, produce};
 
 const ROUNDS: usize = 100;

@@ -12,7 +12,8 @@ use mainstem_protocol::batch::{BatchBuilder, BatchOptions, batches, records};
 use super::groups::{commit, commit_request, ready};
 use super::housekeeping::{topic_with, wait_until};
 use super::metrics::{get, samples};
-use super::power_failure::{committed, set_config};
+use super::offsets::committed;
+use super::power_failure::set_config;
 use super::serving::{fetch_request, fetched};
 use super::wire::{Wire, config, produce};
 

@@ -1,14 +1,13 @@
 //! Tests a disk that fills up or fails while the node runs. Writes that can't be stored fail, everything else works, and
 //! acknowledged data survives a restart.
 
-use std::io;
-use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex};
+mod disk;
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use mainstem_broker::disk::{Disk, DiskFile, Entry, RealDisk, disk_full, no_descriptor};
 use mainstem_broker::{NodeConfig, RunningNode, start};
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_protocol::messages::create_topics_request::CreatableTopic;
@@ -21,149 +20,14 @@ use mainstem_protocol::messages::{
 };
 use mainstem_protocol::{ErrorCode, Request};
 
+use self::disk::{Fault, FaultyDisk};
 use super::power_failure::delete_records_request;
 use super::power_failure::set_config;
 use super::serving::{fetch_request, fetched};
 use super::transactional_producers::{Producer, Protocol, read_committed};
 use super::wire::{
-    Wire, batch, code, config, node, produce, produce_request, request_bytes, topic,
+    Wire, batch, code, config, node, now_ms, produce, produce_request, request_bytes, topic,
 };
-
-/// Which operations fail, and for which files.
-#[derive(Debug, Default)]
-struct Fault {
-    /// Part of the affected paths; `None` for no fault.
-    of: Mutex<Option<&'static str>>,
-    syncs_only: AtomicBool,
-    /// Syncs don't fail, but wait until they are released.
-    holds_syncs: AtomicBool,
-    held: Mutex<bool>,
-    let_go: Condvar,
-    /// Only operations that need a new descriptor fail.
-    descriptors_only: AtomicBool,
-    /// How often an operation failed for lack of a descriptor.
-    missed: AtomicUsize,
-}
-
-impl Fault {
-    fn hits(&self, path: &Path) -> bool {
-        let of = *self.of.lock().unwrap();
-        of.is_some_and(|of| path.to_string_lossy().contains(of))
-    }
-
-    /// Fails if there is no free descriptor.
-    fn check_open(&self, path: &Path) -> io::Result<()> {
-        if self.hits(path) && self.descriptors_only.load(Ordering::Relaxed) {
-            self.missed.fetch_add(1, Ordering::Relaxed);
-            return Err(no_descriptor());
-        }
-        Ok(())
-    }
-
-    fn check(&self, path: &Path, is_sync: bool) -> io::Result<()> {
-        let hit = self.hits(path) && !self.descriptors_only.load(Ordering::Relaxed);
-        if self.holds_syncs.load(Ordering::Relaxed) {
-            if hit && is_sync {
-                let held = self.held.lock().unwrap();
-                drop(self.let_go.wait_while(held, |held| *held).unwrap());
-            }
-            return Ok(());
-        }
-        if hit && (is_sync || !self.syncs_only.load(Ordering::Relaxed)) {
-            // A failed sync must be final, even if the error is a full disk.
-            return Err(match is_sync {
-                true => io::ErrorKind::StorageFull.into(),
-                false => disk_full(),
-            });
-        }
-        Ok(())
-    }
-}
-
-/// The real disk with injected faults.
-#[derive(Debug, Clone)]
-struct FaultyDisk(Arc<Fault>);
-
-#[derive(Debug)]
-struct FaultyFile {
-    file: Arc<dyn DiskFile>,
-    path: std::path::PathBuf,
-    fault: Arc<Fault>,
-}
-
-impl DiskFile for FaultyFile {
-    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        self.file.read_at(offset, buffer)
-    }
-
-    fn write_at(&self, offset: u64, head: &[u8], tail: &[u8]) -> io::Result<()> {
-        if let Err(error) = self.fault.check(&self.path, false) {
-            // As on a nearly full disk, the first part of the write succeeds.
-            self.file.write_at(offset, &head[..head.len() / 2], &[])?;
-            return Err(error);
-        }
-        self.file.write_at(offset, head, tail)
-    }
-
-    fn length(&self) -> io::Result<u64> {
-        self.file.length()
-    }
-
-    fn modified_ms(&self) -> io::Result<i64> {
-        self.file.modified_ms()
-    }
-
-    fn set_length(&self, length: u64) -> io::Result<()> {
-        self.file.set_length(length)
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        self.fault.check(&self.path, true)?;
-        self.file.sync()
-    }
-}
-
-impl Disk for FaultyDisk {
-    fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>> {
-        self.0.check_open(path)?;
-        if create && RealDisk.open(path, false).is_err() {
-            self.0.check(path, false)?;
-        }
-        Ok(Arc::new(FaultyFile {
-            file: RealDisk.open(path, create)?,
-            path: path.to_owned(),
-            fault: self.0.clone(),
-        }))
-    }
-
-    fn create_dir(&self, path: &Path) -> io::Result<()> {
-        self.0.check(path, false)?;
-        RealDisk.create_dir(path)
-    }
-
-    fn list(&self, path: &Path) -> io::Result<Vec<Entry>> {
-        self.0.check_open(path)?;
-        RealDisk.list(path)
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        RealDisk.rename(from, to)
-    }
-
-    fn remove_file(&self, path: &Path) -> io::Result<()> {
-        RealDisk.remove_file(path)
-    }
-
-    fn remove_dir(&self, path: &Path) -> io::Result<()> {
-        RealDisk.remove_dir(path)
-    }
-
-    fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        self.0.check_open(path)?;
-        self.0.check(path, true)?;
-        RealDisk.sync_dir(path)
-    }
-}
 
 struct Setting {
     dir: tempfile::TempDir,
@@ -471,11 +335,6 @@ impl Setting {
         };
         self.ask_before_sync(7, &request).topics[0].partitions[0].offset
     }
-}
-
-fn now_ms() -> i64 {
-    let since = std::time::UNIX_EPOCH.elapsed().unwrap();
-    i64::try_from(since.as_millis()).unwrap()
 }
 
 #[test]

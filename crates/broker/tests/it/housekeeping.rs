@@ -8,12 +8,12 @@ use mainstem_broker::{RunningNode, start};
 use mainstem_protocol::Str;
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use mainstem_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use mainstem_protocol::messages::{
-    CreateTopicsRequest, DescribeProducersRequest, ListOffsetsRequest, describe_producers_request,
+    CreateTopicsRequest, DescribeProducersRequest, describe_producers_request,
 };
 
-use super::wire::{Wire, config, produce, sequenced, topic};
+use super::offsets::list_offset;
+use super::wire::{Wire, config, now_ms, produce, sequenced, topic};
 
 /// Time limit for work that the node checks every 50 ms. On a busy disk, each sync can take seconds.
 const DEADLINE: Duration = Duration::from_secs(90);
@@ -48,29 +48,13 @@ pub(crate) fn topic_with(wire: &mut Wire, name: &str, configs: &[(&str, &str)]) 
 
 /// A batch of 900,000 bytes with a timestamp `age_ms` ago.
 pub(crate) fn large(age_ms: i64) -> Bytes {
-    let now = std::time::SystemTime::now();
-    let since = now.duration_since(std::time::UNIX_EPOCH).unwrap();
-    let now_ms = i64::try_from(since.as_millis()).unwrap();
     let mut builder = BatchBuilder::new(BatchOptions::default());
-    builder.append(now_ms - age_ms, None, Some(&[7; 900_000]), &[]);
+    builder.append(now_ms() - age_ms, None, Some(&[7; 900_000]), &[]);
     builder.build().unwrap()
 }
 
 fn log_start(wire: &mut Wire, topic: &str) -> i64 {
-    let earliest = ListOffsetsPartition {
-        timestamp: -2,
-        current_leader_epoch: -1,
-        ..ListOffsetsPartition::default()
-    };
-    let request = ListOffsetsRequest {
-        replica_id: -1,
-        topics: vec![ListOffsetsTopic {
-            name: Str::from(topic),
-            partitions: vec![earliest],
-        }],
-        ..ListOffsetsRequest::default()
-    };
-    wire.ask(7, &request).topics[0].partitions[0].offset
+    list_offset(wire, topic, -2)
 }
 
 /// Repeats the check until it succeeds.

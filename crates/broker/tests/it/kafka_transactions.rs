@@ -5,13 +5,12 @@ use std::path::Path;
 use bytes::Bytes;
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions, ControlKind, control_batch};
 use mainstem_protocol::messages::{
-    FetchResponse, GroupKey, GroupValue, ListOffsetsRequest, OffsetCommitKey, OffsetCommitValue,
-    list_offsets_request,
+    FetchResponse, GroupKey, GroupValue, OffsetCommitKey, OffsetCommitValue,
 };
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::kafka_directory::{ID, OTHER_ID, directory, feature, metadata, options, topic_records};
-use super::power_failure::committed;
+use super::offsets::{committed, isolated_offset};
 use super::serving::{fetch_request, fetched};
 use super::wire::{Wire, node};
 
@@ -83,20 +82,7 @@ fn with(name: &'static str, batches: &[Bytes]) -> tempfile::TempDir {
 }
 
 fn latest(wire: &mut Wire, isolation_level: i8) -> i64 {
-    let request = ListOffsetsRequest {
-        replica_id: -1,
-        isolation_level,
-        topics: vec![list_offsets_request::ListOffsetsTopic {
-            name: Str::from_static("orders"),
-            partitions: vec![list_offsets_request::ListOffsetsPartition {
-                partition_index: 0,
-                current_leader_epoch: -1,
-                timestamp: -1,
-            }],
-        }],
-        ..ListOffsetsRequest::default()
-    };
-    wire.ask(7, &request).topics[0].partitions[0].offset
+    isolated_offset(wire, "orders", -1, isolation_level)
 }
 
 #[test]

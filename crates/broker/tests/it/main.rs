@@ -26,6 +26,7 @@ mod descriptors;
 mod edge_cases;
 mod epochs;
 mod faulty_disk;
+mod features;
 mod groups;
 #[allow(dead_code, reason = "the tests of the codec use all of it")]
 #[path = "../../../protocol/tests/it/hex.rs"]
@@ -41,6 +42,8 @@ mod metrics;
 #[path = "../../../protocol/tests/it/mutate.rs"]
 mod mutate;
 mod mutations;
+mod no_authorizer;
+mod offsets;
 mod permissions;
 mod power_failure;
 mod properties;

@@ -17,7 +17,7 @@ use mainstem_protocol::{ErrorCode, Str};
 
 use super::power_failure::delete_records_request;
 use super::serving::{fetch_request, fetched};
-use super::wire::{Wire, batch, code, node, produce, request_bytes_of, topic};
+use super::wire::{Wire, batch, code, node, now_ms, produce, request_bytes_of, topic};
 
 pub(crate) fn get(address: SocketAddr, path: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
@@ -52,11 +52,8 @@ pub(crate) fn samples(page: &str) -> BTreeMap<String, f64> {
 
 /// A batch of one record with a timestamp `age_s` seconds ago.
 fn aged(age_s: i64, value: &[u8]) -> Bytes {
-    let now = std::time::SystemTime::now();
-    let since = now.duration_since(std::time::UNIX_EPOCH).unwrap();
-    let now_ms = i64::try_from(since.as_millis()).unwrap();
     let mut builder = BatchBuilder::new(BatchOptions::default());
-    builder.append(now_ms - age_s * 1_000, Some(b"key"), Some(value), &[]);
+    builder.append(now_ms() - age_s * 1_000, Some(b"key"), Some(value), &[]);
     builder.build().unwrap()
 }
 

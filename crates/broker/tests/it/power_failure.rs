@@ -7,15 +7,14 @@ use std::sync::Arc;
 use mainstem_broker::{NodeConfig, RunningNode, start};
 use mainstem_protocol::messages::{
     DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest, DescribeConfigsRequest,
-    FindCoordinatorRequest, IncrementalAlterConfigsRequest, ListOffsetsRequest, MetadataRequest,
-    OffsetCommitRequest, OffsetFetchRequest, delete_records_request, describe_configs_request,
-    incremental_alter_configs_request, list_offsets_request, offset_commit_request,
-    offset_fetch_request,
+    FindCoordinatorRequest, IncrementalAlterConfigsRequest, MetadataRequest,
+    delete_records_request, describe_configs_request, incremental_alter_configs_request,
 };
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 use mainstem_storage::disk::MemDisk;
 
 use crate::administration::topics;
+use crate::offsets::{commit, committed, list_offset};
 use crate::wire::{Wire, code, config, produce, sequenced};
 
 /// Number of different disk states after the power failure.
@@ -27,22 +26,6 @@ pub(crate) fn node_on(dir: &Path, disk: MemDisk, options: &[&str]) -> RunningNod
         ..config(dir, options)
     };
     start(config).unwrap()
-}
-
-pub(crate) fn list_offset(wire: &mut Wire, topic: &str, timestamp: i64) -> i64 {
-    let request = ListOffsetsRequest {
-        replica_id: -1,
-        topics: vec![list_offsets_request::ListOffsetsTopic {
-            name: Str::from(topic),
-            partitions: vec![list_offsets_request::ListOffsetsPartition {
-                timestamp,
-                current_leader_epoch: -1,
-                ..Default::default()
-            }],
-        }],
-        ..ListOffsetsRequest::default()
-    };
-    wire.ask(7, &request).topics[0].partitions[0].offset
 }
 
 pub(crate) fn delete_records_request(topic: &str, offset: i64) -> DeleteRecordsRequest {
@@ -111,42 +94,6 @@ pub(crate) fn listed(wire: &mut Wire) -> Vec<(String, Uuid)> {
     let topics = wire.ask(12, &request).topics.into_iter();
     let named = topics.map(|topic| (topic.name.unwrap().to_string(), topic.topic_id));
     named.filter(|(name, _)| !name.starts_with("__")).collect()
-}
-
-fn commit(wire: &mut Wire, version: i16, group: &str, topic: &str, offset: i64) {
-    let request = OffsetCommitRequest {
-        group_id: Str::from(group),
-        generation_id_or_member_epoch: -1,
-        retention_time_ms: if version <= 4 { 86_400_000 } else { -1 },
-        topics: vec![offset_commit_request::OffsetCommitRequestTopic {
-            name: Str::from(topic),
-            partitions: vec![offset_commit_request::OffsetCommitRequestPartition {
-                committed_offset: offset,
-                committed_leader_epoch: -1,
-                ..Default::default()
-            }],
-            ..Default::default()
-        }],
-        ..OffsetCommitRequest::default()
-    };
-    let response = wire.ask(version, &request);
-    assert_eq!(response.topics[0].partitions[0].error_code, 0);
-}
-
-pub(crate) fn committed(wire: &mut Wire, group: &str, topic: &str) -> i64 {
-    let request = OffsetFetchRequest {
-        groups: vec![offset_fetch_request::OffsetFetchRequestGroup {
-            group_id: Str::from(group),
-            topics: Some(vec![offset_fetch_request::OffsetFetchRequestTopics {
-                name: Str::from(topic),
-                partition_indexes: vec![0],
-                ..Default::default()
-            }]),
-            ..Default::default()
-        }],
-        ..OffsetFetchRequest::default()
-    };
-    wire.ask(9, &request).groups[0].topics[0].partitions[0].committed_offset
 }
 
 /// Makes one change of every kind that must be durable. Returns the topics.

@@ -14,7 +14,7 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::{ErrorCode, Request, Str};
 
 use crate::metrics::{get, samples};
-use crate::power_failure::list_offset;
+use crate::offsets::list_offset;
 use crate::sasl::{PLAIN, connect, credentials, sasl_node, set_password};
 use crate::serving::{fetch_request, fetched};
 use crate::wire::{

@@ -11,7 +11,8 @@ use mainstem_protocol::{ErrorCode, Str};
 use mainstem_storage::disk::MemDisk;
 
 use super::administration::topics;
-use super::power_failure::{list_offset, node_on};
+use super::offsets::list_offset;
+use super::power_failure::node_on;
 use super::serving::{fetch_request, fetched};
 use super::transactional_producers::{BOTH, Producer, Protocol};
 use super::wire::Wire;

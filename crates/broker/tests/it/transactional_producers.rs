@@ -14,7 +14,8 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::{ErrorCode, Str};
 use tempfile::TempDir;
 
-use super::administration::{features, topics};
+use super::administration::topics;
+use super::features::features;
 use super::power_failure::delete_topic;
 use super::serving::{fetch_request, fetched};
 use super::transactions::{end, marker};

@@ -9,12 +9,13 @@ use mainstem_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic,
 };
 use mainstem_protocol::messages::{
-    DescribeProducersRequest, FetchRequest, FetchResponse, ListOffsetsRequest, ProduceRequest,
-    WriteTxnMarkersRequest, describe_producers_request, list_offsets_request,
+    DescribeProducersRequest, FetchRequest, FetchResponse, ProduceRequest, WriteTxnMarkersRequest,
+    describe_producers_request,
 };
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::administration::topics;
+use super::offsets::isolated_offset;
 use super::serving::{fetch_request, fetched};
 use super::wire::{Wire, batch, config, produce, produce_request, request_bytes};
 
@@ -99,22 +100,7 @@ fn seen(response: &FetchResponse) -> (i64, Vec<(i64, i64)>, bool) {
 
 /// The latest offset for `read_uncommitted` and for `read_committed`.
 fn latest(wire: &mut Wire) -> [i64; 2] {
-    [0, 1].map(|isolation_level| {
-        let request = ListOffsetsRequest {
-            replica_id: -1,
-            isolation_level,
-            topics: vec![list_offsets_request::ListOffsetsTopic {
-                name: Str::from_static("orders"),
-                partitions: vec![list_offsets_request::ListOffsetsPartition {
-                    partition_index: 0,
-                    current_leader_epoch: -1,
-                    timestamp: -1,
-                }],
-            }],
-            ..ListOffsetsRequest::default()
-        };
-        wire.ask(7, &request).topics[0].partitions[0].offset
-    })
+    [0, 1].map(|level| isolated_offset(wire, "orders", -1, level))
 }
 
 /// Producer id, coordinator epoch, and start of the open transaction.

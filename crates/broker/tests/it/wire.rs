@@ -141,10 +141,7 @@ pub(crate) fn sequenced(producer_id: i64, producer_epoch: i16, base_sequence: i3
         base_sequence,
         ..BatchOptions::default()
     });
-    let now = std::time::SystemTime::now();
-    let since = now.duration_since(std::time::UNIX_EPOCH).unwrap();
-    let now_ms = i64::try_from(since.as_millis()).unwrap();
-    builder.append(now_ms, Some(b"key"), Some(b"value"), &[]);
+    builder.append(now_ms(), Some(b"key"), Some(b"value"), &[]);
     builder.build().unwrap()
 }
 
@@ -172,4 +169,9 @@ pub(crate) fn produce(wire: &mut Wire, topic: &str, records: Bytes) -> Partition
 
 pub(crate) fn code(response: &PartitionProduceResponse) -> ErrorCode {
     ErrorCode::from_code(response.error_code)
+}
+
+pub(crate) fn now_ms() -> i64 {
+    let since = std::time::UNIX_EPOCH.elapsed().unwrap();
+    i64::try_from(since.as_millis()).unwrap()
 }

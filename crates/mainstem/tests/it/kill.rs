@@ -5,15 +5,14 @@ use std::path::{Path, PathBuf};
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_protocol::messages::{
     DeleteGroupsRequest, DeleteRecordsRequest, DescribeConfigsRequest, DescribeGroupsRequest,
-    FetchRequest, IncrementalAlterConfigsRequest, ListOffsetsRequest, MetadataRequest,
-    OffsetCommitRequest, OffsetFetchRequest, ProduceRequest, delete_records_request,
-    describe_configs_request, fetch_request, incremental_alter_configs_request,
-    list_offsets_request, metadata_request, offset_commit_request, offset_fetch_request,
-    produce_request,
+    FetchRequest, IncrementalAlterConfigsRequest, MetadataRequest, ProduceRequest,
+    delete_records_request, describe_configs_request, fetch_request,
+    incremental_alter_configs_request, metadata_request, produce_request,
 };
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 
 use crate::node::Node;
+use crate::offsets::{commit, committed, list_offset};
 use crate::wire::{Wire, batch, produce_request as produce_batch};
 
 /// Kills the node and starts another one on its directory.
@@ -22,59 +21,6 @@ fn killed(node: Node, dir: &Path) -> Node {
     let node = Node::start(dir);
     assert!(node.banner.contains("unclean stop"), "{}", node.banner);
     node
-}
-
-fn list_offset(wire: &mut Wire, topic: &str, timestamp: i64) -> i64 {
-    let partition = list_offsets_request::ListOffsetsPartition {
-        timestamp,
-        current_leader_epoch: -1,
-        ..Default::default()
-    };
-    let request = ListOffsetsRequest {
-        replica_id: -1,
-        topics: vec![list_offsets_request::ListOffsetsTopic {
-            name: Str::from(topic),
-            partitions: vec![partition],
-        }],
-        ..ListOffsetsRequest::default()
-    };
-    wire.ask(7, &request).topics[0].partitions[0].offset
-}
-
-fn commit(wire: &mut Wire, group: &str, topic: &str, offset: i64) {
-    let partition = offset_commit_request::OffsetCommitRequestPartition {
-        committed_offset: offset,
-        committed_leader_epoch: -1,
-        ..Default::default()
-    };
-    let request = OffsetCommitRequest {
-        group_id: Str::from(group),
-        generation_id_or_member_epoch: -1,
-        topics: vec![offset_commit_request::OffsetCommitRequestTopic {
-            name: Str::from(topic),
-            partitions: vec![partition],
-            ..Default::default()
-        }],
-        ..OffsetCommitRequest::default()
-    };
-    let response = wire.ask(9, &request);
-    assert_eq!(response.topics[0].partitions[0].error_code, 0);
-}
-
-fn committed(wire: &mut Wire, group: &str, topic: &str) -> i64 {
-    let request = OffsetFetchRequest {
-        groups: vec![offset_fetch_request::OffsetFetchRequestGroup {
-            group_id: Str::from(group),
-            topics: Some(vec![offset_fetch_request::OffsetFetchRequestTopics {
-                name: Str::from(topic),
-                partition_indexes: vec![0],
-                ..Default::default()
-            }]),
-            ..Default::default()
-        }],
-        ..OffsetFetchRequest::default()
-    };
-    wire.ask(9, &request).groups[0].topics[0].partitions[0].committed_offset
 }
 
 /// Id and error code of a topic.
@@ -96,7 +42,7 @@ fn topic_id(wire: &mut Wire, name: &str) -> (Uuid, ErrorCode) {
 fn with_group(wire: &mut Wire, node: &Node, group: &str, topic: &str, offset: i64) {
     // The offsets topic exists only after a client has looked for a coordinator.
     node.must("consume settled --group settler --until-end");
-    commit(wire, group, topic, offset);
+    commit(wire, 9, group, topic, offset);
 }
 
 /// Returns the new log start and the error code.
@@ -253,8 +199,8 @@ fn groups_and_their_deletion_survive_a_kill() {
     node.must("topic create settled --partitions 1");
     let mut wire = Wire::to(&node);
     with_group(&mut wire, &node, "kept", "orders", 41);
-    commit(&mut wire, "kept", "orders", 42);
-    commit(&mut wire, "gone", "orders", 7);
+    commit(&mut wire, 9, "kept", "orders", 42);
+    commit(&mut wire, 9, "gone", "orders", 7);
     let deleted = wire.ask(
         2,
         &DeleteGroupsRequest {
@@ -396,7 +342,7 @@ fn offsets_of_a_deleted_topic_stay_deleted_without_tombstones() {
     node.must("topic create settled --partitions 1");
     let mut wire = Wire::to(&node);
     with_group(&mut wire, &node, "readers", "orders", 3);
-    commit(&mut wire, "readers", "settled", 9);
+    commit(&mut wire, 9, "readers", "settled", 9);
     node.kill();
     let saved = offsets_dirs(dir.path());
     for path in &saved {

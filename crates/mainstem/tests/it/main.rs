@@ -38,6 +38,8 @@ mod many_connections;
 #[cfg(feature = "products")]
 mod metric_names;
 mod node;
+#[path = "../../../broker/tests/it/offsets.rs"]
+mod offsets;
 mod outputs;
 #[cfg(feature = "products")]
 mod owned_work;
