@@ -68,9 +68,16 @@ impl<B: Body> Query<B> {
     /// Computes a step. `None` if its result is too large, and fewer records may have a smaller one.
     async fn compute(
         &mut self,
+        log: &mut impl Log,
         records: &[Record],
         session: &mut Session<'_>,
     ) -> Result<Option<Computed>, JobError> {
+        // A throttle can last for days, so the job must not hold shared memory meanwhile.
+        tokio::select! {
+            biased;
+            () = log.wait_for_quota() => {}
+            () = session.status.stopped() => return Err(JobError::Stopped),
+        }
         let mut reserved = session.status.reserve().await?;
         let ledger = &mut session.ledger;
         let room = match records.len() {
@@ -124,7 +131,7 @@ impl<B: Body> Query<B> {
             if output.asks_for_step() {
                 // To wait for more while it holds this could deadlock.
                 drop((output, reserved));
-                next = self.compute(&[], session).await?;
+                next = self.compute(log, &[], session).await?;
             }
         }
         Ok(())
@@ -145,7 +152,7 @@ impl<B: Body> Query<B> {
         if !is_due && !has_no_input {
             return Ok(());
         }
-        match self.compute(&[], session).await? {
+        match self.compute(log, &[], session).await? {
             Some(computed) if is_due || !computed.0.records().is_empty() => {
                 self.commit(log, session, computed, (&[], &[])).await?;
             }
@@ -192,7 +199,7 @@ impl<B: Body> Work for Query<B> {
             let (part, after) = left.split_at(count.min(left.len()));
             session.survey(log.now(), after);
             let watermark = session.ledger.clock.watermark();
-            let Some(computed) = self.compute(part, session).await? else {
+            let Some(computed) = self.compute(log, part, session).await? else {
                 count = part.len() / 2;
                 continue;
             };

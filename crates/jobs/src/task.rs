@@ -138,7 +138,9 @@ async fn check_worker(
 /// Memory that a record takes in a step.
 fn size(record: &Record) -> usize {
     let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
-    size_of::<Record>() + length(&record.key) + length(&record.value)
+    let headers = record.headers.iter();
+    let headers = headers.map(|header| size_of_val(header) + header.0.len() + length(&header.1));
+    size_of::<Record>() + length(&record.key) + length(&record.value) + headers.sum::<usize>()
 }
 
 /// One start of a job.

@@ -240,12 +240,16 @@ impl Log for ClusterLog {
         claimed.map_or(&self.nothing, |claimed| claimed.consumer.positions())
     }
 
+    async fn wait_for_quota(&mut self) {
+        self.claimed().cluster.wait_for_quota().await;
+    }
+
     async fn commit<'a>(
         &mut self,
         records: impl Iterator<Item = NewRecord<'a>>,
     ) -> Result<(), LogError> {
+        self.wait_for_quota().await;
         let claimed = self.claimed.as_mut().expect(CLAIMED);
-        claimed.cluster.wait_for_quota().await;
         if let Err(error) = claimed.write(records, &self.ids).await {
             // A job that has lost a right doesn't claim again, and its open transaction would hold back all readers.
             if error.is_denied() {

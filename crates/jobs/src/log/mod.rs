@@ -69,6 +69,9 @@ pub trait Log {
     /// The next offset of every partition that is read.
     fn positions(&self) -> &BTreeMap<Place, i64>;
 
+    /// Waits until the job's quota allows the next commit.
+    fn wait_for_quota(&mut self) -> impl Future<Output = ()>;
+
     /// Writes records in one transaction. Fails if a topic that is read was replaced by another with the same name.
     ///
     /// After an error, the records may be committed or not.

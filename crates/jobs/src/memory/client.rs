@@ -143,6 +143,12 @@ impl Log for MemoryClient {
         self.log.contents().advance(time);
     }
 
+    async fn wait_for_quota(&mut self) {
+        while self.log.contents().is_throttled {
+            pass().await;
+        }
+    }
+
     async fn claim(&mut self, id: &Str) -> Result<(), LogError> {
         self.positions.clear();
         self.paused.clear();

@@ -40,6 +40,7 @@ struct Contents {
     /// The number of claims of each transactional id.
     claims: BTreeMap<Str, u64>,
     groups: BTreeMap<Str, BTreeMap<Place, i64>>,
+    is_throttled: bool,
 }
 
 /// A log in memory. Clones share its contents.
@@ -56,6 +57,7 @@ impl Default for MemoryLog {
             ids: 0,
             claims: BTreeMap::new(),
             groups: BTreeMap::new(),
+            is_throttled: false,
         };
         Self {
             contents: Arc::new(Mutex::new(contents)),
@@ -130,6 +132,11 @@ impl MemoryLog {
     /// Fences the owner of a transactional id, as when the id expires.
     pub fn fence(&self, id: &str) {
         *self.contents().claims.entry(Str::from(id)).or_default() += 1;
+    }
+
+    /// Makes all clients wait for their quota, or ends that.
+    pub fn throttle(&self, is_throttled: bool) {
+        self.contents().is_throttled = is_throttled;
     }
 
     /// Sets the clock back, as a time server may.

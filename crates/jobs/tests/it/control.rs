@@ -5,9 +5,9 @@ use std::task::Poll;
 use futures::FutureExt;
 use futures::executor::block_on;
 use futures::future::{join, poll_fn};
-use mainstem_client::Record;
+use mainstem_client::{NewRecord, Record};
 use mainstem_jobs::{
-    Body, Clock, Faults, Job, JobError, MemoryLog, Output, State, Status, StepMemory, run,
+    Body, Clock, Faults, Job, JobError, Log, MemoryLog, Output, State, Status, StepMemory, run,
 };
 
 use crate::totals::{self, Totals};
@@ -121,6 +121,47 @@ fn a_job_waits_for_memory_and_can_be_stopped_meanwhile() {
     totals::check(&log, "waited");
     let again = [(); 3].map(|()| share.reserve().now_or_never());
     assert!(again.iter().all(Option::is_some));
+}
+
+#[test]
+fn a_throttled_job_holds_no_shared_memory() {
+    let (log, status) = (totals::log(10), Status::default());
+    let share = StepMemory::new(0, STEP).share(None);
+    status.limit_steps(share.clone());
+    log.throttle(true);
+    let script = async {
+        pass().await;
+        assert_eq!((status.read(), status.written()), (10, 0));
+        let all = [(); 3].map(|()| share.reserve().now_or_never());
+        assert!(all.iter().all(Option::is_some));
+        drop(all);
+        log.throttle(false);
+        status.catch_up().await;
+        status.stop();
+    };
+    block_on(join(start(&log, &status), script)).0.unwrap();
+    totals::check(&log, "throttled");
+}
+
+#[test]
+fn headers_count_as_memory_of_records() {
+    let (log, status) = (totals::log(0), Status::default());
+    let (mut writer, large) = (log.client(Faults::None), vec![0; STEP]);
+    let topic = "numbers".into();
+    let record = NewRecord {
+        partition: Some(0),
+        headers: &[(b"large", Some(&large))],
+        ..NewRecord::new(&topic, None, None)
+    };
+    block_on(writer.claim(&"writer".into())).unwrap();
+    block_on(writer.commit([record].into_iter())).unwrap();
+    log.throttle(true);
+    let script = async {
+        pass().await;
+        assert!(status.record_bytes() > STEP as u64);
+        status.stop();
+    };
+    block_on(join(start(&log, &status), script)).0.unwrap();
 }
 
 #[test]

@@ -14,7 +14,6 @@ mod writers;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::arrow::error::ArrowError;
@@ -155,7 +154,7 @@ impl Decoder {
             builder.push(value);
         }
         self.deleted.push(matches!(change, Change::Deleted(_)));
-        self.bytes += record.value.as_ref().map_or(0, Bytes::len);
+        self.bytes += record.size();
         Ok(())
     }
 
