@@ -1,6 +1,6 @@
 //! Makes and compares secrets.
 
-use aws_lc_rs::{constant_time, digest, rand};
+use aws_lc_rs::{constant_time, digest};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use mainstem_stdx::Secret;
@@ -8,7 +8,8 @@ use mainstem_stdx::Secret;
 /// Bytes from a generator that is fit for keys.
 pub fn random_bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
-    rand::fill(&mut bytes).expect("the system provides random numbers");
+    // Not AWS-LC's generator: its first use gathers entropy for 50 ms, which would delay every start.
+    getrandom::fill(&mut bytes).expect("the system provides random numbers");
     bytes
 }
 

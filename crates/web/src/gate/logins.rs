@@ -5,10 +5,11 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use aws_lc_rs::{constant_time, hmac, rand};
+use aws_lc_rs::{constant_time, hmac};
 use axum::http::StatusCode;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64_URL, Engine};
 use mainstem_access::{AuditAction, AuditEvent, Authority, Caller, Login, Principal, Surface};
+use mainstem_security::sasl::random_bytes;
 use mainstem_stdx::{Secret, lock};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -77,7 +78,7 @@ impl Logins {
     pub(super) fn new(authority: Arc<dyn Authority>) -> Self {
         Self {
             authority,
-            key: hmac::Key::new(hmac::HMAC_SHA256, &random()),
+            key: hmac::Key::new(hmac::HMAC_SHA256, &random_bytes::<32>()),
             attempts: Mutex::default(),
             sessions: Mutex::default(),
             checks: Semaphore::new(PASSWORD_CHECKS_MAX),
@@ -171,7 +172,7 @@ impl Logins {
         } else {
             ""
         };
-        let secret = format!("{prefix}{}", BASE64_URL.encode(random()));
+        let secret = format!("{prefix}{}", BASE64_URL.encode(random_bytes::<32>()));
         let session = Session::new(kind, login, Instant::now(), lifetime);
         match lock(&self.sessions).insert(self.digest("session", &secret), session) {
             true => Ok(Secret::new(secret)),
@@ -221,10 +222,4 @@ impl Logins {
         let tag = hmac::sign(&self.key, format!("{purpose}:{text}").as_bytes());
         tag.as_ref().try_into().expect("SHA-256 has 32 bytes")
     }
-}
-
-fn random() -> [u8; 32] {
-    let mut bytes = [0; 32];
-    rand::fill(&mut bytes).expect("AWS-LC aborts instead of failing");
-    bytes
 }
