@@ -8,7 +8,6 @@ import os
 import signal
 import sqlite3
 import threading
-import time
 from collections import Counter
 
 from capture import source
@@ -110,10 +109,9 @@ def wait_for_progress():
         assert "failed" not in states.lower(), states
         found = results_so_far()
         counts = [sum(n for _, (n, _) in found.pop("the aggregate")), sum(n for _, n in found.pop("the windows")), *map(len, found.values())]
-        time.sleep(2)  # reading everything is expensive
         return min(counts) >= goal
 
-    wait("all results to grow", has_progressed, seconds=300)
+    wait("all results to grow", has_progressed, seconds=300, pause=2)
 
 
 sent, results, consumed = [], [], []

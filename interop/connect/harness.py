@@ -60,13 +60,13 @@ def check(what, found, expected=True):
     print(f"CHECK {what}", flush=True)
 
 
-def wait(what, probe, seconds=120):
-    """Returns the first result of `probe` that is true."""
+def wait(what, probe, seconds=120, pause=0.1):
+    """Returns the first result of `probe` that is true. An expensive probe needs a longer `pause` between calls."""
     deadline = time.monotonic() + seconds
     while not (result := probe()):
         if time.monotonic() > deadline:
             raise TimeoutError(f"waited {seconds} s for {what}")
-        time.sleep(0.1)
+        time.sleep(pause)
     return result
 
 
