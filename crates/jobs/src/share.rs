@@ -4,8 +4,9 @@
 //! holds some, so nothing deadlocks, and no result depends on other jobs.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
+use mainstem_stdx::lock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A permit stands for so many bytes.
@@ -34,7 +35,7 @@ impl StepMemory {
 
     /// The jobs of one owner get at most half. Jobs without an owner may use all.
     pub fn share(&self, owner: Option<&str>) -> Share {
-        let mut owners = self.owners.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut owners = lock(&self.owners);
         owners.retain(|_, half| half.strong_count() > 0);
         let half = owner.map(|owner| {
             let known = owners.get(owner).and_then(Weak::upgrade);
