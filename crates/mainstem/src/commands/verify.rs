@@ -69,39 +69,50 @@ impl Subject {
 
 pub(crate) async fn run(global: &Global, options: &VerifyOptions) -> Result<(), Failure> {
     let subject = Subject::find(global, options).await?;
-    let workload = Options {
-        seed: seed(),
-        duration: Duration::from_secs(options.seconds),
-        rate: RATE,
-        partitions: PARTITIONS,
-    };
     subject.introduce(global, options);
     let screen = Screen::new(global);
-    let mut next_kill = KILL_EVERY;
-    let mut each_second = |progress: Progress| {
-        let is_due = progress.phase == Phase::Sending && progress.elapsed >= next_kill;
-        if let Some(node) = subject.node.as_ref().filter(|_| options.chaos && is_due) {
-            node.process.kill();
-            next_kill += KILL_EVERY;
-        }
-        screen.show(&progress);
-    };
-    let recording = mainstem_verify::run(&subject.cluster, &workload, &mut each_second).await;
+    let verdict = run_rounds(&subject, options, &screen).await;
     screen.finish();
-    let recording = recording.map_err(failure)?;
-    let verdict = Verdict {
-        report: mainstem_verify::check(&recording.history),
-        sent_for: recording.sent_for,
-        kills: subject
-            .node
-            .as_ref()
-            .map_or(0, |node| node.process.restarts()),
-    };
-    if recording.sent_for + Duration::from_secs(1) < workload.duration {
-        crate::output::warn("sending stopped early, because the history is full");
-    }
+    let verdict = verdict.map_err(failure)?;
     crate::output::print(&verdict.text(global.json))?;
     verdict.result()
+}
+
+/// A history must fit into memory, so a long run has several rounds. Each has its own topics and its own check.
+async fn run_rounds(
+    subject: &Subject,
+    options: &VerifyOptions,
+    screen: &Screen,
+) -> Result<Verdict, VerifyError> {
+    let mut verdict = Verdict::default();
+    let wanted = Duration::from_secs(options.seconds);
+    while let Some(duration) = verdict.next_round(wanted) {
+        let workload = Options {
+            seed: seed(),
+            duration,
+            rate: RATE,
+            partitions: PARTITIONS,
+        };
+        let mut next_kill = KILL_EVERY;
+        let mut each_second = |progress: Progress| {
+            let is_due = progress.phase == Phase::Sending && progress.elapsed >= next_kill;
+            if let Some(node) = subject.node.as_ref().filter(|_| options.chaos && is_due) {
+                node.process.kill();
+                next_kill += KILL_EVERY;
+            }
+            screen.show(&verdict.including(progress));
+        };
+        let recording = mainstem_verify::run(&subject.cluster, &workload, &mut each_second).await?;
+        verdict.add(
+            mainstem_verify::check(&recording.history),
+            recording.sent_for,
+        );
+    }
+    verdict.kills = subject
+        .node
+        .as_ref()
+        .map_or(0, |node| node.process.restarts());
+    Ok(verdict)
 }
 
 /// Distinguishes this run from others on the same cluster.

@@ -3,20 +3,48 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use mainstem_verify::{Anomaly, Entry, Finding, Report};
+use mainstem_verify::{Anomaly, Entry, Finding, Progress, Report};
 use serde_json::{Map, Value, json};
 
 use crate::failure::Failure;
 use crate::output::{counted, thousands};
 
+/// A shorter round would commit too little to be worth its checks.
+const ROUND_MIN: Duration = Duration::from_secs(1);
+
+/// The sum of all rounds so far.
+#[derive(Default)]
 pub(super) struct Verdict {
-    pub(super) report: Report,
-    pub(super) sent_for: Duration,
+    report: Report,
+    rounds: u64,
+    sent_for: Duration,
     /// How often the node was killed.
     pub(super) kills: u64,
 }
 
 impl Verdict {
+    /// How long the next round may send. `None` after a failed check, or if the run has sent for as long as `wanted`.
+    pub(super) fn next_round(&self, wanted: Duration) -> Option<Duration> {
+        let left = wanted.saturating_sub(self.sent_for);
+        (left >= ROUND_MIN && self.report.findings.is_empty()).then_some(left)
+    }
+
+    pub(super) fn add(&mut self, report: Report, sent_for: Duration) {
+        self.report.counts = self.report.counts + report.counts;
+        self.report.findings.extend(report.findings);
+        self.rounds += 1;
+        self.sent_for += sent_for;
+    }
+
+    /// The progress of the whole run, given that of the current round.
+    pub(super) fn including(&self, round: Progress) -> Progress {
+        Progress {
+            elapsed: self.sent_for + round.elapsed,
+            counts: self.report.counts + round.counts,
+            ..round
+        }
+    }
+
     /// What the command prints.
     pub(super) fn text(&self, is_json: bool) -> String {
         match is_json {
@@ -108,6 +136,7 @@ impl Verdict {
         json!({
             "verdict": self.name(),
             "seconds": self.sent_for.as_secs(),
+            "rounds": self.rounds,
             "sent": counts.sent,
             "acknowledged": counts.acknowledged,
             "rejected": counts.rejected,
@@ -173,6 +202,7 @@ mod tests {
         }
         Verdict {
             report: check(&history),
+            rounds: 1,
             sent_for: Duration::from_secs(20),
             kills: 1,
         }
@@ -213,6 +243,25 @@ mod tests {
         assert_eq!(json["anomalies"]["lost"], 0);
         assert_eq!(json["examples"]["unseen"][0], "1.000 s  send 1.1 to a0");
         assert!(failed.result().is_err());
+        assert_eq!(failed.next_round(Duration::from_secs(60)), None);
+    }
+
+    #[test]
+    fn rounds_continue_until_the_time_is_used() {
+        let seconds = Duration::from_secs;
+        let mut round = Report::default();
+        round.counts.acknowledged = 7;
+        let mut verdict = Verdict::default();
+        for (left, sent_for) in [(100, 60), (40, 40)] {
+            assert_eq!(verdict.next_round(seconds(100)), Some(seconds(left)));
+            verdict.add(round.clone(), seconds(sent_for));
+        }
+        assert_eq!(verdict.next_round(seconds(100)), None);
+        let json = verdict.json();
+        assert_eq!(
+            [&json["rounds"], &json["seconds"], &json["acknowledged"]],
+            [2, 100, 14]
+        );
     }
 
     #[test]
