@@ -20,7 +20,8 @@ use mainstem_protocol::messages::{
 };
 use mainstem_protocol::{ErrorCode, Request};
 
-use self::disk::{Fault, FaultyDisk};
+use self::disk::Fault;
+use super::hooked_disk::HookedDisk;
 use super::power_failure::delete_records_request;
 use super::power_failure::set_config;
 use super::serving::{fetch_request, fetched};
@@ -45,7 +46,7 @@ fn setting_with(options: &[&str]) -> Setting {
     let dir = tempfile::tempdir().unwrap();
     let fault = Arc::new(Fault::default());
     let node = start(NodeConfig {
-        disk: Some(Arc::new(FaultyDisk(fault.clone()))),
+        disk: Some(Arc::new(HookedDisk(fault.clone()))),
         ..config(dir.path(), options)
     })
     .unwrap();

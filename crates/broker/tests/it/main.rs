@@ -31,6 +31,7 @@ mod groups;
 #[allow(dead_code, reason = "the tests of the codec use all of it")]
 #[path = "../../../protocol/tests/it/hex.rs"]
 mod hex;
+mod hooked_disk;
 mod hostile;
 mod housekeeping;
 mod internal_topics;

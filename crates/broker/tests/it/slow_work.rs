@@ -1,17 +1,17 @@
 //! Work that waits for the disk, or takes long, doesn't hold up other connections.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex};
 
 use bytes::Bytes;
-use mainstem_broker::disk::{Disk, DiskFile, Entry, RealDisk};
 use mainstem_broker::{NodeConfig, start};
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_protocol::compress::Codec;
 use mainstem_protocol::messages::MetadataRequest;
 use mainstem_protocol::{ErrorCode, Str};
 
+use super::hooked_disk::{Access, HookedDisk, Hooks};
 use super::metrics::commit;
 use super::serving::{fetch_request, fetched};
 use super::wire::{Wire, batch, code, config, node, produce, request_bytes, topic};
@@ -64,84 +64,22 @@ impl Gate {
     }
 }
 
-#[derive(Debug)]
-struct GatedDisk(Arc<Gate>);
-
-#[derive(Debug)]
-struct GatedFile {
-    file: Arc<dyn DiskFile>,
-    path: PathBuf,
-    gate: Arc<Gate>,
-}
-
-impl DiskFile for GatedFile {
-    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        self.gate.pass(&self.path);
-        self.file.read_at(offset, buffer)
+impl Hooks for Gate {
+    fn before(&self, access: Access, path: &Path) -> io::Result<()> {
+        if access == Access::Read {
+            self.pass(path);
+        }
+        Ok(())
     }
 
-    fn is_cached(&self, _offset: u64, _length: usize) -> bool {
-        !self.gate.is_closed_for(&self.path)
-    }
-
-    fn write_at(&self, offset: u64, head: &[u8], tail: &[u8]) -> io::Result<()> {
-        self.file.write_at(offset, head, tail)
-    }
-
-    fn length(&self) -> io::Result<u64> {
-        self.file.length()
-    }
-
-    fn modified_ms(&self) -> io::Result<i64> {
-        self.file.modified_ms()
-    }
-
-    fn set_length(&self, length: u64) -> io::Result<()> {
-        self.file.set_length(length)
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        self.file.sync()
-    }
-}
-
-impl Disk for GatedDisk {
-    fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(GatedFile {
-            file: RealDisk.open(path, create)?,
-            path: path.to_owned(),
-            gate: self.0.clone(),
-        }))
-    }
-
-    fn create_dir(&self, path: &Path) -> io::Result<()> {
-        RealDisk.create_dir(path)
-    }
-
-    fn list(&self, path: &Path) -> io::Result<Vec<Entry>> {
-        RealDisk.list(path)
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        RealDisk.rename(from, to)
-    }
-
-    fn remove_file(&self, path: &Path) -> io::Result<()> {
-        RealDisk.remove_file(path)
-    }
-
-    fn remove_dir(&self, path: &Path) -> io::Result<()> {
-        RealDisk.remove_dir(path)
-    }
-
-    fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        RealDisk.sync_dir(path)
+    fn is_cached(&self, path: &Path) -> bool {
+        !self.is_closed_for(path)
     }
 }
 
 fn gated(dir: &Path, gate: &Arc<Gate>) -> NodeConfig {
     NodeConfig {
-        disk: Some(Arc::new(GatedDisk(gate.clone()))),
+        disk: Some(Arc::new(HookedDisk(gate.clone()))),
         ..config(dir, &[])
     }
 }

@@ -1,11 +1,13 @@
-//! A real disk whose writes, syncs or opens fail on demand.
+//! Makes writes, syncs or opens fail on demand.
 
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::{Condvar, Mutex};
 
-use mainstem_broker::disk::{Disk, DiskFile, Entry, RealDisk, disk_full, no_descriptor};
+use mainstem_broker::disk::{disk_full, no_descriptor};
+
+use crate::hooked_disk::{Access, Hooks};
 
 /// Which operations fail, and for which files.
 #[derive(Debug, Default)]
@@ -58,87 +60,12 @@ impl Fault {
     }
 }
 
-/// The real disk with injected faults.
-#[derive(Debug, Clone)]
-pub(super) struct FaultyDisk(pub(super) Arc<Fault>);
-
-#[derive(Debug)]
-struct FaultyFile {
-    file: Arc<dyn DiskFile>,
-    path: std::path::PathBuf,
-    fault: Arc<Fault>,
-}
-
-impl DiskFile for FaultyFile {
-    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        self.file.read_at(offset, buffer)
-    }
-
-    fn write_at(&self, offset: u64, head: &[u8], tail: &[u8]) -> io::Result<()> {
-        if let Err(error) = self.fault.check(&self.path, false) {
-            // As on a nearly full disk, the first part of the write succeeds.
-            self.file.write_at(offset, &head[..head.len() / 2], &[])?;
-            return Err(error);
+impl Hooks for Fault {
+    fn before(&self, access: Access, path: &Path) -> io::Result<()> {
+        match access {
+            Access::Descriptor => self.check_open(path),
+            Access::Read => Ok(()),
+            Access::Write | Access::Sync => self.check(path, access == Access::Sync),
         }
-        self.file.write_at(offset, head, tail)
-    }
-
-    fn length(&self) -> io::Result<u64> {
-        self.file.length()
-    }
-
-    fn modified_ms(&self) -> io::Result<i64> {
-        self.file.modified_ms()
-    }
-
-    fn set_length(&self, length: u64) -> io::Result<()> {
-        self.file.set_length(length)
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        self.fault.check(&self.path, true)?;
-        self.file.sync()
-    }
-}
-
-impl Disk for FaultyDisk {
-    fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>> {
-        self.0.check_open(path)?;
-        if create && RealDisk.open(path, false).is_err() {
-            self.0.check(path, false)?;
-        }
-        Ok(Arc::new(FaultyFile {
-            file: RealDisk.open(path, create)?,
-            path: path.to_owned(),
-            fault: self.0.clone(),
-        }))
-    }
-
-    fn create_dir(&self, path: &Path) -> io::Result<()> {
-        self.0.check(path, false)?;
-        RealDisk.create_dir(path)
-    }
-
-    fn list(&self, path: &Path) -> io::Result<Vec<Entry>> {
-        self.0.check_open(path)?;
-        RealDisk.list(path)
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        RealDisk.rename(from, to)
-    }
-
-    fn remove_file(&self, path: &Path) -> io::Result<()> {
-        RealDisk.remove_file(path)
-    }
-
-    fn remove_dir(&self, path: &Path) -> io::Result<()> {
-        RealDisk.remove_dir(path)
-    }
-
-    fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        self.0.check_open(path)?;
-        self.0.check(path, true)?;
-        RealDisk.sync_dir(path)
     }
 }
