@@ -6,12 +6,13 @@
 mod pace;
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::{Builder, ScopedJoinHandle};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use mainstem_metadata::MetadataImage;
+use mainstem_stdx::lock;
 use mainstem_storage::{CompactionLimits, CompactionStats};
 
 use crate::clock::now_ms;
@@ -155,7 +156,7 @@ impl Compactor {
     }
 
     fn choose(&self, settings: &Settings) -> Option<Pass> {
-        let _one_at_a_time = self.choosing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one_at_a_time = lock(&self.choosing);
         let now_ms = now_ms();
         let partitions = self.partitions.all().into_iter();
         let due = partitions

@@ -17,12 +17,13 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use mainstem_access::Principal;
 use mainstem_protocol::messages::FetchRequest;
 use mainstem_protocol::{ErrorCode, Str, Uuid};
+use mainstem_stdx::lock;
 
 use crate::limits::SESSION_PARTITIONS_MAX;
 use crate::partitions::TopicKey;
@@ -143,7 +144,7 @@ impl FetchSessions {
         request: &FetchRequest,
         new_id: i32,
     ) -> Result<Opened, SessionError> {
-        let mut sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sessions = lock(&self.sessions);
         let (id, epoch) = (request.session_id, request.session_epoch);
         let key = |id| (owner.clone(), id);
         if epoch == FINAL_EPOCH || epoch == INITIAL_EPOCH {
@@ -183,12 +184,12 @@ impl FetchSessions {
         }
         drop(sessions);
         let is_empty = {
-            let mut session = session.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut session = lock(&session);
             session.update(version, request)?;
             session.members.is_empty()
         };
         if is_empty {
-            let mut sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut sessions = lock(&self.sessions);
             sessions.remove(&key(id));
             return Ok(Opened::Full(each_once(named(version, request))));
         }
@@ -197,7 +198,7 @@ impl FetchSessions {
 
     /// Ends a session whose id the client never got.
     pub(crate) fn close(&self, owner: &Principal, id: i32) {
-        let mut sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sessions = lock(&self.sessions);
         sessions.remove(&(owner.clone(), id));
     }
 

@@ -9,11 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
 use mainstem_metadata::{METADATA_TOPIC, MetadataImage};
 use mainstem_protocol::{Str, Uuid};
+use mainstem_stdx::lock;
 use mainstem_storage::disk::{Disk, Entry, is_disk_full, is_no_descriptor};
 use mainstem_storage::log_dir::{
     self, DirLock, LogDirError, MetaProperties, file, leave_clean_mark, read_meta,
@@ -380,10 +381,7 @@ impl LogDirs {
         partitions: &Partitions,
         metadata: &ArcSwap<MetadataImage>,
     ) -> std::io::Result<()> {
-        let _one_at_a_time = self
-            .checkpointing
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let _one_at_a_time = lock(&self.checkpointing);
         // Read both only now. An older list could bring back an entry that another checkpoint has removed: the log start offset of a deleted topic.
         // After a crash, a new topic with the same name would use that offset.
         let metadata_end = metadata.load().at.offset + 1;

@@ -1,10 +1,11 @@
 //! The partitions of this node, by topic name and by topic id.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
 use imbl::HashMap;
 use mainstem_protocol::{Str, Uuid};
+use mainstem_stdx::lock;
 
 use crate::partition::Partition;
 
@@ -65,7 +66,7 @@ impl Partitions {
 
     /// Adds or replaces the partitions of a topic.
     pub(crate) fn put(&self, name: &Str, id: Uuid, partitions: Vec<Arc<Partition>>) {
-        let _writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writer = lock(&self.writer);
         let mut tables = Tables::clone(&self.tables.load());
         let partitions: TopicPartitions = partitions.into();
         tables.by_name.insert(name.clone(), partitions.clone());
@@ -75,7 +76,7 @@ impl Partitions {
 
     /// Removes and returns the partitions of a topic.
     pub(crate) fn take(&self, name: &str, id: Uuid) -> TopicPartitions {
-        let _writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writer = lock(&self.writer);
         let mut tables = Tables::clone(&self.tables.load());
         let gone = tables.by_id.remove(&id).unwrap_or_default();
         // A new topic with the same name has another id and must stay.

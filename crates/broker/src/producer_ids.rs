@@ -1,8 +1,9 @@
 //! The producer ids that this node may hand out. The controller allocates them in blocks.
 
 use std::ops::Range;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
+use mainstem_stdx::lock;
 use tokio::sync::Notify;
 
 /// The rest of the current block.
@@ -48,7 +49,7 @@ impl ProducerIds {
     }
 
     fn spare(&self) -> std::sync::MutexGuard<'_, Range<i64>> {
-        self.spare.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.spare)
     }
 }
 

@@ -12,8 +12,9 @@
 //!   see [`ResponseBudget::pause`].
 //! - After [`TURN_BYTES`] of work, the other tasks of the core get a turn.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use mainstem_stdx::lock;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::limits::{
@@ -56,7 +57,7 @@ impl ResponseBudget {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Whether a response may use `bytes` more. Charges nothing. After the first false, the result stays false.

@@ -4,10 +4,11 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use mainstem_protocol::ErrorCode;
+use mainstem_stdx::lock;
 use mainstem_storage::disk::{Disk, Space};
 
 use crate::limits::{DISK_FULL_WARNING, DISK_LOOK_MIN, DISK_RESERVE_BYTES_MAX, DISK_RESERVE_SHARE};
@@ -68,7 +69,7 @@ impl DiskSpace {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Checks how much space the file system has.

@@ -6,10 +6,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
 use mainstem_security::network_of;
+use mainstem_stdx::lock;
 use tokio::sync::oneshot;
 
 use crate::limits::{STRANGER_GRACE, STRANGERS_MAX};
@@ -98,7 +99,7 @@ impl Strangers {
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -15,6 +15,7 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 
 use mainstem_protocol::Str;
+use mainstem_stdx::lock;
 use mainstem_storage::SyncTicket;
 use tokio::sync::Notify;
 
@@ -76,10 +77,7 @@ impl SyncQueue {
     }
 
     fn put(&self, due: Due) {
-        self.dirty
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push_back(due);
+        lock(&self.dirty).push_back(due);
         self.wake.notify_one();
     }
 
@@ -112,7 +110,7 @@ impl SyncQueue {
     }
 
     fn pop(&self) -> Option<Due> {
-        let mut dirty = self.dirty.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut dirty = lock(&self.dirty);
         loop {
             if let Some(due) = dirty.pop_front() {
                 return Some(due);
@@ -130,7 +128,7 @@ impl SyncQueue {
     /// Lets the threads end once the queue is empty.
     pub(crate) fn stop(&self) {
         self.stopping.store(true, Ordering::Release);
-        let _list = self.dirty.lock().unwrap_or_else(PoisonError::into_inner);
+        let _list = lock(&self.dirty);
         self.wake.notify_all();
     }
 }

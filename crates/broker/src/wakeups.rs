@@ -6,9 +6,10 @@
 //!
 //! Invariant: the task is woken whenever its empty list gets an entry, and each run completes everything on the list.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use mainstem_protocol::ErrorCode;
+use mainstem_stdx::lock;
 use tokio::sync::{Notify, oneshot};
 
 /// Ends a wait for an offset to be committed.
@@ -110,7 +111,7 @@ impl Wakeups {
                 continue;
             };
             let was_empty = {
-                let mut ready = runtime.ready.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut ready = lock(&runtime.ready);
                 let was_empty = ready.is_empty();
                 ready.push(first);
                 while let Some((_, next)) = woken.next_if(|(next, _)| *next == id) {
@@ -131,8 +132,7 @@ impl Wakeups {
         };
         loop {
             runtime.filled.notified().await;
-            let ready =
-                std::mem::take(&mut *runtime.ready.lock().unwrap_or_else(PoisonError::into_inner));
+            let ready = std::mem::take(&mut *lock(&runtime.ready));
             for ready in ready {
                 ready.fire();
             }

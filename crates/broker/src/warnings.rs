@@ -1,7 +1,9 @@
 //! Limits warnings that a peer can trigger at will. A few per second are logged, and the rest are counted.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
+
+use mainstem_stdx::lock;
 
 use crate::limits::WARNINGS_PER_SECOND;
 
@@ -19,7 +21,7 @@ pub(crate) struct Warnings(Mutex<Second>);
 impl Warnings {
     /// Returns `None` if the warning must be left out, otherwise how many were left out before it.
     pub(crate) fn permit(&self, now: Instant) -> Option<u64> {
-        let mut second = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut second = lock(&self.0);
         let is_over = second
             .began
             .is_none_or(|began| now.duration_since(began) >= Duration::from_secs(1));

@@ -4,14 +4,14 @@
 //! dropped, so that the next attempt asks for the leader again.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use mainstem_protocol::messages::metadata_request::MetadataRequestTopic;
 use mainstem_protocol::messages::metadata_response::MetadataResponseTopic;
 use mainstem_protocol::messages::{MetadataRequest, MetadataResponse};
 use mainstem_protocol::{ErrorCode, Request, Str};
-use mainstem_stdx::Backoff;
+use mainstem_stdx::{Backoff, lock};
 use tokio::runtime::Handle;
 
 use crate::connection::{Connection, diagnose};
@@ -87,8 +87,7 @@ impl Cluster {
     }
 
     fn throttled_until(&self) -> std::sync::MutexGuard<'_, Option<Instant>> {
-        let until = self.inner.throttled_until.lock();
-        until.unwrap_or_else(PoisonError::into_inner)
+        lock(&self.inner.throttled_until)
     }
 
     /// Connects to one of the bootstrap brokers and learns the others.
@@ -168,10 +167,7 @@ impl Cluster {
     }
 
     fn metadata(&self) -> std::sync::MutexGuard<'_, Metadata> {
-        self.inner
-            .metadata
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.inner.metadata)
     }
 
     /// The address of a broker.

@@ -1,9 +1,10 @@
 //! The coordinator of a group or of a transactional id: finds it, and finds it again after it has moved.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use mainstem_protocol::messages::FindCoordinatorRequest;
 use mainstem_protocol::{ErrorCode, Request, Str};
+use mainstem_stdx::lock;
 
 use crate::connection::{Connection, Terms};
 use crate::pool::Connections;
@@ -44,7 +45,7 @@ impl Coordinator {
     }
 
     fn known(&self) -> std::sync::MutexGuard<'_, Option<String>> {
-        self.address.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.address)
     }
 
     /// What errors are about: `group orders`.

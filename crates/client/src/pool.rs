@@ -5,9 +5,10 @@
 //! has one set for quick requests.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use mainstem_stdx::lock;
 use tokio::runtime::Handle;
 
 use crate::connection::Connection;
@@ -44,7 +45,7 @@ impl Connections {
 
     /// A connection that is open already, if there is one.
     pub(crate) fn open(&self) -> Option<Connection> {
-        let slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        let slots = lock(&self.slots);
         let mut open = slots.values().filter_map(|slot| {
             let connection = slot.try_lock().ok()?.connection.clone();
             connection.filter(Connection::is_usable)
@@ -56,7 +57,7 @@ impl Connections {
     pub(crate) async fn to(&self, address: &str) -> Result<Connection, ClientError> {
         let address: Arc<str> = address.into();
         let slot = {
-            let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut slots = lock(&self.slots);
             slots.entry(address.clone()).or_default().clone()
         };
         let began = Instant::now();

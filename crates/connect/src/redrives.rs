@@ -1,8 +1,9 @@
 //! Counts the running redrives of each user, so that those which wait for a quota can't pile up.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use mainstem_access::Principal;
+use mainstem_stdx::lock;
 
 use crate::error::RequestError;
 use crate::limits::REDRIVES_PER_USER;
@@ -15,7 +16,7 @@ pub(crate) type Ticket = Arc<Principal>;
 
 impl Redrives {
     pub(crate) fn admit(&self, user: &Principal) -> Result<Ticket, RequestError> {
-        let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = lock(&self.0);
         running.retain(|ticket| ticket.strong_count() > 0);
         let users = running.iter().filter_map(Weak::upgrade);
         if users.filter(|other| **other == *user).count() >= REDRIVES_PER_USER {

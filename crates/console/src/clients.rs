@@ -1,12 +1,13 @@
 //! Clients that act as one caller. They stay connected for the callers who were active last.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use mainstem_access::Caller;
 use mainstem_client::Cluster;
 use mainstem_monitor::connect::ConnectClient;
 use mainstem_schema::client::Client as Registry;
+use mainstem_stdx::lock;
 use tokio::sync::OnceCell;
 
 use crate::error::ApiError;
@@ -26,7 +27,7 @@ pub(crate) struct ClientCache(Mutex<VecDeque<(Option<Caller>, Arc<Clients>)>>);
 
 impl ClientCache {
     pub(crate) fn of(&self, caller: Option<&Caller>) -> Arc<Clients> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.0);
         let at = all.iter().position(|(known, _)| known.as_ref() == caller);
         let entry = at.and_then(|at| all.remove(at));
         let (caller, clients) = entry.unwrap_or_else(|| (caller.cloned(), Arc::default()));

@@ -2,10 +2,11 @@
 //!
 //! Invariant: a user who isn't an admin gets at most half of the slots. So a login without any right can't lock the others out.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use mainstem_access::{Principal, Rights};
 use mainstem_sql::is_admin;
+use mainstem_stdx::lock;
 
 use crate::error::ApiError;
 
@@ -43,7 +44,7 @@ impl Slots {
         let busy = |who, count| {
             ApiError::busy(format!("{who} {count} {}.", self.work)).remedy(self.remedy)
         };
-        let mut holders = self.holders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut holders = lock(&self.holders);
         if holders.len() >= self.count {
             return Err(busy("The console already runs", self.count));
         }
@@ -59,7 +60,7 @@ impl Slots {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let mut holders = self.holders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut holders = lock(&self.holders);
         if let Some(at) = holders.iter().position(|other| *other == self.holder) {
             holders.swap_remove(at);
         }

@@ -2,8 +2,9 @@
 
 use std::any::Any;
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
+use mainstem_stdx::lock;
 use tokio::time::Instant;
 
 use crate::error::ApiError;
@@ -44,7 +45,7 @@ impl Tokens {
     }
 
     fn valid(&self) -> MutexGuard<'_, VecDeque<Preview>> {
-        let mut previews = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut previews = lock(&self.0);
         previews.retain(|preview| preview.issued.elapsed() < TOKEN_LIFETIME);
         previews
     }

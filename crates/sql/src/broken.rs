@@ -1,7 +1,9 @@
 //! Records that a statement couldn't use, by cause. Each is counted, and the first ones of each cause can be found again.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
+
+use mainstem_stdx::lock;
 
 use crate::decode::Cause;
 use crate::limits::{CAUSES_MAX, PLACES_MAX};
@@ -38,7 +40,7 @@ struct Found {
 
 impl Broken {
     pub(crate) fn note(&self, topic: &str, cause: Cause, place: RecordPlace) {
-        let mut found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut found = lock(&self.found);
         let next = found
             .next
             .entry((topic.to_owned(), place.partition))
@@ -60,7 +62,7 @@ impl Broken {
 
     /// What was found so far, the most frequent cause first.
     pub fn report(&self) -> Vec<BrokenRecords> {
-        let found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = lock(&self.found);
         let records = found
             .causes
             .iter()

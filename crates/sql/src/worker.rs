@@ -7,14 +7,14 @@ mod excess;
 mod jobs;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime};
 
 use mainstem_client::{ClientError, Cluster, ClusterOptions, GroupError, LogTable, TableError};
 use mainstem_jobs::workers::{Seat, Team, WORKERS, Worker as Member};
 use mainstem_jobs::{TopicWatch, background};
-use mainstem_stdx::Backoff;
+use mainstem_stdx::{Backoff, lock};
 use tokio::sync::Notify;
 
 use self::jobs::Jobs;
@@ -59,7 +59,7 @@ pub struct WorkerOptions {
 
 impl WorkerOptions {
     fn share(&self, reports: &BTreeMap<String, Report>) {
-        let mut shared = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = lock(&self.reports);
         shared.clone_from(reports);
     }
 

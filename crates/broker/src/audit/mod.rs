@@ -13,11 +13,12 @@ mod tests;
 mod writer;
 
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use mainstem_access::{AuditAction, AuditEvent, Caller, Surface};
 use mainstem_metadata::MetadataImage;
 use mainstem_protocol::messages::MetadataRecord;
+use mainstem_stdx::lock;
 use tokio::sync::Notify;
 
 use crate::clock::now_ms;
@@ -70,7 +71,7 @@ impl Audit {
     }
 
     fn backlog(&self) -> MutexGuard<'_, Backlog> {
-        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.backlog)
     }
 
     pub(crate) fn write_metrics(&self, text: &mut Text) {

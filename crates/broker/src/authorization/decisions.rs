@@ -3,10 +3,11 @@
 //! Invariant: the cache uses at most [`DECISION_CACHE_BYTES_MAX`]. Once it's full, further resources are evaluated each time.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use mainstem_access::{Caller, Grant, Operation, Resource, ResourceType};
 use mainstem_metadata::Acls;
+use mainstem_stdx::lock;
 
 use super::Authorizer;
 use crate::limits::DECISION_CACHE_BYTES_MAX;
@@ -48,7 +49,7 @@ impl Decisions {
     pub(super) fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let image = self.authorizer.metadata.load();
         let acls = image.acls();
-        let cache = &mut *self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let cache = &mut *lock(&self.cache);
         if !std::ptr::eq(cache.acls.as_ptr(), Arc::as_ptr(acls)) {
             *cache = Cache {
                 acls: Arc::downgrade(acls),

@@ -3,6 +3,8 @@
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use mainstem_stdx::lock;
+
 /// The longest wait. It's practically forever, but can still be added to an `Instant`.
 const FAR_AWAY: Duration = Duration::from_secs(3_600 * 24 * 365);
 
@@ -35,7 +37,7 @@ impl Pace {
     /// Waits until the threads may read or write more. Returns false if the node stops.
     pub(super) fn spend(&self, bytes: u64, per_second: f64) -> bool {
         let wait = {
-            let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut state = lock(&self.state);
             state.spend(bytes, per_second, Instant::now())
         };
         self.wait(wait)
@@ -43,7 +45,7 @@ impl Pace {
 
     /// Returns false if the node stops.
     pub(super) fn wait(&self, duration: Duration) -> bool {
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = lock(&self.state);
         let goes_on = |state: &mut State| !state.is_stopping;
         let waited = self
             .stopped
@@ -53,7 +55,7 @@ impl Pace {
     }
 
     pub(crate) fn stop(&self) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = lock(&self.state);
         state.is_stopping = true;
         self.stopped.notify_all();
     }

@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Debug;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -28,6 +28,7 @@ use mainstem_metadata::MetadataImage;
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::{RecordRef, Records};
 use mainstem_protocol::hash::partition_of_coordinator;
+use mainstem_stdx::lock;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
@@ -227,12 +228,12 @@ impl<M: Machine> Coordinator<M> {
 
     /// Ends the tasks of all shards.
     pub(crate) fn stop(&self) {
-        let mut shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shards = lock(&self.shards);
         shards.clear();
     }
 
     fn shard(&self, index: i32) -> Result<Mailbox<M>, ErrorCode> {
-        let mut shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shards = lock(&self.shards);
         if let Some(shard) = shards
             .get(&index)
             .filter(|shard| !shard.messages.is_closed())
@@ -329,7 +330,7 @@ impl<M: Machine> Coordinator<M> {
     ///
     /// The caller is the controller, so it must not wait for a shard that loads and has a full mailbox.
     fn tell_running(&self, input: impl Fn() -> M::Input) {
-        let shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
+        let shards = lock(&self.shards);
         for shard in shards.values() {
             // A shard that has ended reads the metadata when it loads again.
             let _ = shard.messages.send(Message::Tell(Box::new(input())));

@@ -6,13 +6,14 @@
 mod delivery;
 mod read;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use mainstem_access::Operation::ClusterAction;
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use mainstem_protocol::messages::{FetchRequest, FetchResponse};
+use mainstem_stdx::lock;
 use tokio::time::Instant;
 
 use crate::clock::random_bytes;
@@ -54,10 +55,7 @@ pub(crate) async fn handle(cx: RequestContext, request: FetchRequest) -> Staged<
     ) {
         Ok(Opened::Full(wanted)) => (wanted, None),
         Ok(Opened::Session(session, incremental)) => {
-            let wanted = session
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .wanted();
+            let wanted = lock(&session).wanted();
             (wanted, Some((session, incremental)))
         }
         Err(SessionError(code)) => return Staged::Ready(failure(code)),
@@ -151,7 +149,7 @@ impl Plan {
     fn throttled(&self) -> FetchResponse {
         let mut response = FetchResponse::default();
         if let Some((session, incremental)) = &self.session {
-            let id = session.lock().unwrap_or_else(PoisonError::into_inner).id();
+            let id = lock(session).id();
             match incremental {
                 true => response.session_id = id,
                 false => self
@@ -173,12 +171,10 @@ impl Plan {
             }
         }
         let mut response = FetchResponse::default();
-        let mut session = self.session.as_ref().map(|(session, incremental)| {
-            (
-                session.lock().unwrap_or_else(PoisonError::into_inner),
-                *incremental,
-            )
-        });
+        let mut session = self
+            .session
+            .as_ref()
+            .map(|(session, incremental)| (lock(session), *incremental));
         if let Some((session, _)) = &session {
             response.session_id = session.id();
         }

@@ -6,11 +6,12 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use mainstem_security::guesses::{Failures, Key};
 use mainstem_security::network_of;
 use mainstem_security::sasl::fingerprint;
+use mainstem_stdx::lock;
 use tokio::time::Instant;
 
 use super::queues::{AddressQueues, Busy, Turn};
@@ -68,7 +69,7 @@ impl Guesses {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 }
 

@@ -4,14 +4,14 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use mainstem_metadata::Users;
 use mainstem_protocol::Uuid;
 use mainstem_security::sasl::{
     ScramCredential, ScramHash, equal_secrets, fingerprint, random_token,
 };
-use mainstem_stdx::Secret;
+use mainstem_stdx::{Secret, lock};
 
 use super::Guesses;
 use super::queues::{AddressQueues, Busy};
@@ -114,6 +114,6 @@ impl Passwords {
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.cache)
     }
 }

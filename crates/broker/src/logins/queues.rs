@@ -2,9 +2,10 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use mainstem_security::network_of;
+use mainstem_stdx::lock;
 
 use crate::limits::PASSWORD_ADDRESSES_MAX;
 
@@ -51,7 +52,7 @@ impl AddressQueues {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<IpAddr, (TurnLock, usize)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

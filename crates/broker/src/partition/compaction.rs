@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
 use mainstem_metadata::is_internal;
+use mainstem_stdx::lock;
 use mainstem_storage::{
     Compaction, CompactionError, CompactionLimits, CompactionStats, Failure, Replacement, Step,
 };
@@ -112,7 +113,7 @@ impl Partition {
 
     /// Puts a rewritten segment in the place of the old ones. The caller holds `files`.
     fn swap(&self, replacement: Replacement) -> Result<(), PassError> {
-        let _retention_waits = self.removal.lock().unwrap_or_else(PoisonError::into_inner);
+        let _retention_waits = lock(&self.removal);
         if !self.with(|state| Ok(state.log.can_replace(&replacement)))? {
             replacement.discard().map_err(CompactionError::from)?;
             return Err(PassError::Outdated);

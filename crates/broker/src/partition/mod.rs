@@ -30,7 +30,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
 use mainstem_metadata::config::Contract;
 use mainstem_protocol::{ErrorCode, Str, Uuid};
-use mainstem_stdx::OffsetWaiters;
+use mainstem_stdx::{OffsetWaiters, lock};
 use mainstem_storage::validate_internal;
 use mainstem_storage::{AppendError, Appended, Failure, Log, LogConfig, LogError, ProducerEntry};
 
@@ -350,7 +350,7 @@ impl Partition {
         now_ms: i64,
     ) -> Result<std::io::Result<()>, PartitionError> {
         let _deletion_waits = self.files.read().unwrap_or_else(PoisonError::into_inner);
-        let _compaction_waits = self.removal.lock().unwrap_or_else(PoisonError::into_inner);
+        let _compaction_waits = lock(&self.removal);
         let removed = self.with(|state| {
             let upto = state.high_watermark;
             Ok(state.log.apply_retention(now_ms, upto)?)

@@ -4,7 +4,9 @@
 //! client that invents ids neither grows memory nor takes anything away from others.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
+
+use mainstem_stdx::lock;
 
 use crate::limits::QUOTA_METERS_MAX;
 
@@ -26,7 +28,7 @@ impl<M: Default> Meters<M> {
     /// Calls `update` with the meter that has this id, or with a new one.
     pub(super) fn with<R>(&self, id: u64, update: impl FnOnce(&mut M) -> R) -> R {
         let shard = &self.0[id as usize % SHARDS];
-        let mut shard = shard.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shard = lock(shard);
         if let Some(meter) = shard.recent.get_mut(&id) {
             return update(meter);
         }

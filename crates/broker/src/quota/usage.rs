@@ -4,10 +4,11 @@ use std::hash::BuildHasher;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
 use mainstem_metadata::QuotaKey;
+use mainstem_stdx::lock;
 
 use super::{Limit, Limits, Quotas};
 
@@ -207,6 +208,6 @@ impl Usage {
     }
 
     fn longest(&self) -> MutexGuard<'_, Option<(QuotaKey, u64)>> {
-        self.longest.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.longest)
     }
 }

@@ -12,11 +12,12 @@ mod state;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
 use mainstem_protocol::Str;
+use mainstem_stdx::lock;
 use tokio::sync::Notify;
 
 use crate::limits::{POLL_BYTES, UNPACK_BYTES_MAX};
@@ -121,7 +122,7 @@ struct Shared {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     fn is_closed(&self) -> bool {

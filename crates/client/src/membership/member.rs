@@ -1,6 +1,6 @@
 //! The task of a member: joins, sends heartbeats, and joins again when the group rebalances.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use mainstem_protocol::messages::join_group_request::JoinGroupRequestProtocol;
@@ -10,7 +10,7 @@ use mainstem_protocol::messages::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
 };
 use mainstem_protocol::{ErrorCode, Str};
-use mainstem_stdx::Backoff;
+use mainstem_stdx::{Backoff, lock};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{Assignor, GroupError, GroupEvent, GroupIdentity, GroupMember, MemberOptions, Shared};
@@ -64,8 +64,7 @@ impl Member {
             _ = left => None,
         };
         self.set_identity(None);
-        let end = self.shared.end.lock();
-        *end.unwrap_or_else(PoisonError::into_inner) = error;
+        *lock(&self.shared.end) = error;
         let left = tokio::time::timeout(LEAVE_WAIT, self.leave()).await;
         left.unwrap_or(Ok(())) // the group removes the member after its session timeout
     }
@@ -100,8 +99,7 @@ impl Member {
     }
 
     fn set_identity(&self, identity: Option<GroupIdentity>) {
-        let current = self.shared.identity.lock();
-        *current.unwrap_or_else(PoisonError::into_inner) = identity;
+        *lock(&self.shared.identity) = identity;
     }
 
     fn instance(&self) -> Option<Str> {
@@ -268,8 +266,7 @@ impl Member {
     }
 
     async fn beat(&self) -> Result<(), ClientError> {
-        let identity = self.shared.identity.lock();
-        let identity = identity.unwrap_or_else(PoisonError::into_inner).clone();
+        let identity = lock(&self.shared.identity).clone();
         let Some(identity) = identity else {
             return Ok(());
         };

@@ -8,11 +8,12 @@ mod owner;
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use mainstem_protocol::{ErrorCode, Str};
+use mainstem_stdx::lock;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinHandle;
 
@@ -232,8 +233,7 @@ impl Membership {
     }
 
     fn end(&self) -> GroupError {
-        let end = self.shared.end.lock();
-        let end = end.unwrap_or_else(PoisonError::into_inner).clone();
+        let end = lock(&self.shared.end).clone();
         end.unwrap_or_else(|| GroupError::Left {
             group: self.group.clone(),
         })
@@ -241,8 +241,7 @@ impl Membership {
 
     /// Who the member is in the current generation, to commit offsets with. `None` while it joins.
     pub fn identity(&self) -> Option<GroupIdentity> {
-        let identity = self.shared.identity.lock();
-        identity.unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.shared.identity).clone()
     }
 
     /// Leaves the group, so that others take over at once. A static member keeps its assignment until its session ends.

@@ -1,7 +1,9 @@
 //! Notices that the owner of a member hangs.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
+
+use mainstem_stdx::lock;
 
 /// When the owner last asked for an event. `None` while it waits for one.
 #[derive(Debug)]
@@ -24,7 +26,7 @@ impl Drop for Waiting<'_> {
 
 impl Owner {
     fn last_seen(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     pub(super) fn waits(&self) -> Waiting<'_> {

@@ -6,8 +6,10 @@
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
+
+use mainstem_stdx::lock;
 
 use super::SendError;
 
@@ -44,7 +46,7 @@ enum State {
 
 impl Outcome {
     fn state(&self) -> std::sync::MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     fn settled(&self) -> Option<Result<Stored, SendError>> {

@@ -9,12 +9,13 @@ mod error;
 mod sender;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use mainstem_protocol::Str;
 use mainstem_protocol::compress::Codec;
 use mainstem_protocol::hash::partition_of_key;
+use mainstem_stdx::lock;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use crate::cluster::{Cluster, chance};
@@ -127,7 +128,7 @@ struct Shared {
 
 impl Shared {
     fn buffer(&self) -> MutexGuard<'_, Buffer> {
-        self.buffer.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.buffer)
     }
 
     /// Whether batches must not linger now.

@@ -6,13 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::{Extension, Router};
 use futures::{StreamExt, stream};
+use mainstem_stdx::lock;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
@@ -59,7 +60,7 @@ struct Live {
 
 impl Live {
     fn open_tabs(&self) -> MutexGuard<'_, HashMap<String, watch::Sender<Urls>>> {
-        let mut tabs = self.tabs.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tabs = lock(&self.tabs);
         tabs.retain(|_, tab| !tab.is_closed());
         tabs
     }

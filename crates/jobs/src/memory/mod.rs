@@ -8,13 +8,14 @@ mod faults;
 mod partition;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
 use mainstem_client::{NewRecord, Record};
 use mainstem_protocol::Str;
 use mainstem_protocol::hash::partition_of_key;
+use mainstem_stdx::lock;
 
 use crate::log::Place;
 use partition::Partition;
@@ -67,7 +68,7 @@ impl Default for MemoryLog {
 
 impl MemoryLog {
     fn contents(&self) -> MutexGuard<'_, Contents> {
-        self.contents.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.contents)
     }
 
     /// A client for one worker.

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::{fs, io};
 
 use futures::{StreamExt, stream};
 use mainstem_client::{Cluster, TableError};
-use mainstem_stdx::Backoff;
+use mainstem_stdx::{Backoff, lock};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -257,7 +257,7 @@ impl Alerts {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 }
 

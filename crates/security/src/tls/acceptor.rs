@@ -6,10 +6,11 @@
 
 use std::fmt;
 use std::os::unix::fs::MetadataExt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use arc_swap::ArcSwap;
+use mainstem_stdx::lock;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
@@ -183,11 +184,7 @@ impl TlsAcceptor {
     ///
     /// This blocks on the disk.
     pub fn reload(&self, settings: impl FnOnce() -> TlsSettings) -> Result<bool, TlsError> {
-        let mut tried = self
-            .shared
-            .tried
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut tried = lock(&self.shared.tried);
         // Get the settings under the lock, so that a slow reload can't replace newer ones. Look at the files before reading them, so that a
         // change in between causes another reload.
         let sources = Sources::of(settings());

@@ -1,6 +1,6 @@
 //! Runs the views of a script on the log in memory, one after the other. Sinks don't run.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use mainstem_client::{NewRecord, Record};
@@ -9,7 +9,7 @@ use mainstem_jobs::{
     Timing,
 };
 use mainstem_protocol::Str;
-use mainstem_stdx::Dice;
+use mainstem_stdx::{Dice, lock};
 
 use super::Script;
 use crate::body::{BodyError, ViewBody};
@@ -122,7 +122,7 @@ impl Rehearsal {
 
 impl Prepared {
     fn body(&self) -> MutexGuard<'_, ViewBody> {
-        self.body.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.body)
     }
 
     fn feeds(&self, reader: &Self) -> bool {

@@ -1,6 +1,6 @@
 //! Runs a DataFusion plan over batches.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use datafusion::arrow::array::{Array, RecordBatch, RecordBatchOptions};
 use datafusion::arrow::compute::concat_batches;
@@ -13,6 +13,7 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::PartitionStream;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 use futures::StreamExt;
+use mainstem_stdx::lock;
 
 use crate::limits::RESULT_BYTES;
 use crate::memory::{Budget, check_cancelled};
@@ -46,7 +47,7 @@ impl Leaf {
     }
 
     fn set(&self, batch: RecordBatch) {
-        *self.batch.lock().unwrap_or_else(PoisonError::into_inner) = batch;
+        *lock(&self.batch) = batch;
     }
 }
 
@@ -56,7 +57,7 @@ impl PartitionStream for Leaf {
     }
 
     fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
-        let batch = self.batch.lock().unwrap_or_else(PoisonError::into_inner);
+        let batch = lock(&self.batch);
         let batches = futures::stream::iter([Ok(batch.clone())]);
         Box::pin(RecordBatchStreamAdapter::new(self.schema.clone(), batches))
     }

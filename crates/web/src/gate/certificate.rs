@@ -2,12 +2,13 @@
 //!
 //! Invariant: every use checks it again. So it ends when it expires or is revoked, as on a Kafka listener.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
 use mainstem_access::Principal;
 use mainstem_security::tls::{MappingRules, Peer, TlsAcceptor};
+use mainstem_stdx::lock;
 
 /// The name of this login in the audit log.
 pub(crate) const CERTIFICATE: &str = "certificate";
@@ -34,7 +35,7 @@ impl ClientCertificate {
     }
 
     pub(crate) fn is_valid(&self) -> bool {
-        let mut peer = self.peer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut peer = lock(&self.peer);
         self.acceptor.recheck(&mut peer, SystemTime::now()).is_ok()
     }
 

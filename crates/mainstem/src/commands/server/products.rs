@@ -1,7 +1,7 @@
 //! What runs on the node besides the log: views, sinks, connectors, their metrics, the schema registry, alerts and the console.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use mainstem_broker::{MetricsText, MoreMetrics, NodeConfig, Pages, RunningNode};
 use mainstem_client::ClusterOptions;
@@ -12,6 +12,7 @@ use mainstem_monitor::{Monitor, MonitorOptions};
 use mainstem_sql::{
     Files, JobState, Owners, Report, Reports, TimeReport, TopicWatch, Worker, WorkerOptions,
 };
+use mainstem_stdx::lock;
 
 use super::banner::Apis;
 use super::contracts::RegistryChecker;
@@ -60,13 +61,7 @@ impl Products {
         self.requests = requests;
         let (reports, started) = (self.reports.clone(), self.started.clone());
         let metrics = move |text: &mut MetricsText| {
-            write_metrics(
-                text,
-                reports
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .iter(),
-            );
+            write_metrics(text, lock(&reports).iter());
             let Some((connect, monitor)) = started.get() else {
                 return;
             };
