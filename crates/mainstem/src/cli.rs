@@ -63,7 +63,7 @@ pub(crate) use security::{
 };
 #[cfg(feature = "products")]
 pub(crate) use sql::{SqlOptions, WorkerOptions};
-pub(crate) use topic::TopicCommand;
+pub(crate) use topic::{TopicCommand, retention_ms};
 pub(crate) use txn::{HangingOptions, ListOptions, TransactionState, TxnCommand};
 pub(crate) use verify::VerifyOptions;
 

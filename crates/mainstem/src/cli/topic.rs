@@ -15,7 +15,7 @@ pub(crate) struct ForeignOptions {
 }
 
 /// It needs a unit: `--retention 7` must not mean seven seconds.
-fn retention_ms(text: &str) -> Result<i64, String> {
+pub(crate) fn retention_ms(text: &str) -> Result<i64, String> {
     if text == "forever" {
         return Ok(-1);
     }

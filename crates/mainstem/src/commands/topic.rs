@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{connect, existing_topic};
 use crate::advice::Asked;
-use crate::cli::{Global, TopicCommand};
+use crate::cli::{Global, TopicCommand, retention_ms};
 use crate::confirm::confirm;
 use crate::failure::Failure;
 use crate::output::{Column, bytes, counted, rows, say};
@@ -67,6 +67,16 @@ fn properties(
     const RETENTION: &str = "retention.ms";
     let all = set.iter().map(|config| split("--set ", config));
     let mut all = all.collect::<Result<Vec<_>, _>>()?;
+    if let Some((name, time)) = all.iter().find(|(name, _)| name == "retention") {
+        let advice = match retention_ms(time) {
+            Ok(_) => format!("use --retention {time}"),
+            Err(remedy) => format!("use --retention, and {remedy}"),
+        };
+        return Err(Failure::usage(
+            format!("a topic has no property {name:?}"),
+            advice,
+        ));
+    }
     if let Some(ms) = retention {
         let mut names = all.iter().map(|(name, _)| name).chain(unset);
         if names.any(|name| name == RETENTION) {

@@ -25,6 +25,19 @@ fn retention_is_a_time_with_a_unit() {
         let found = node.must("config get --topic t retention.ms");
         assert_eq!(found.out, ms, "{command}");
     }
+    for (command, advice) in [
+        ("create u --set retention=7d", "use --retention 7d"),
+        (
+            "alter t --set retention=7",
+            "use --retention, and write a time with its unit",
+        ),
+    ] {
+        let done = node.run(&format!("topic {command}"));
+        assert!(
+            done.code == Some(2) && done.err.contains(advice),
+            "{done:?}"
+        );
+    }
 }
 
 #[test]
