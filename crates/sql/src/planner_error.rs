@@ -40,7 +40,7 @@ pub(crate) fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
 }
 
 /// Leaves out the middle of a long message. It can quote a huge value, and a step of a view holds a message for each row that failed.
-fn shortened(message: &str) -> SqlError {
+pub(crate) fn shortened(message: &str) -> SqlError {
     if message.len() <= CAUSE_BYTES_MAX {
         return SqlError::new(message);
     }
@@ -127,6 +127,9 @@ fn plan(message: &str, tables: &[&str]) -> SqlError {
     let Some(name) = missing else {
         return SqlError::new(message);
     };
+    if let Some(error) = foreign_catalog(name) {
+        return error;
+    }
     if name.contains('.') && !message.contains("'datafusion.public.") {
         let name = name.strip_prefix("datafusion.").unwrap_or(name);
         let short = name.rsplit('.').next().unwrap_or(name);
@@ -141,6 +144,19 @@ fn plan(message: &str, tables: &[&str]) -> SqlError {
             "CREATE SOURCE {name} (column TYPE, ...) WITH (topic = '...')"
         )),
     }
+}
+
+/// Explains a table in which another database describes itself.
+fn foreign_catalog(name: &str) -> Option<SqlError> {
+    const SCHEMAS: [&str; 2] = ["information_schema", "pg_catalog"];
+    const TABLES: &str = "pg_tables pg_views pg_matviews pg_class pg_attribute pg_namespace sqlite_master sqlite_schema";
+    let name = name.strip_prefix("datafusion.").unwrap_or(name);
+    let is_catalog = name.split('.').any(|part| SCHEMAS.contains(&part))
+        || TABLES.split(' ').any(|table| table == name);
+    is_catalog.then(|| {
+        SqlError::new(format!("there is no source or table \"{name}\""))
+            .hint("SHOW TABLES, SHOW TOPICS and SHOW JOBS list what there is, and DESCRIBE name lists its columns")
+    })
 }
 
 /// The column that a query with aggregates selects, but doesn't group by.

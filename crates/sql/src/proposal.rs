@@ -1,42 +1,79 @@
-//! Writes the `CREATE SOURCE` statement that fits some records of a topic. Pure.
+//! Writes the `CREATE SOURCE` or `CREATE TABLE` statement that fits some records of a topic. Pure.
 
 use mainstem_schema::SchemaType;
 
-use crate::decode::guess_fields;
+use crate::decode::{guess_changes, guess_fields, key_fields};
 use crate::limits::PROPOSED_NAME_BYTES_MAX;
-use crate::query::quoted;
-use crate::schema::SYSTEM_COLUMNS;
+use crate::query::identifier;
+use crate::schema::{ColumnType, SYSTEM_COLUMNS};
+use crate::statement::Kind;
+
+/// A statement for Debezium's events.
+pub(crate) struct ProposedTable {
+    pub(crate) statement: String,
+    /// False if the record key doesn't name the primary key. Then the statement uses the first column.
+    pub(crate) is_key_known: bool,
+}
 
 /// For a topic whose records have this kind of schema.
-pub(crate) fn with_schema(name: &str, topic: &str, kind: SchemaType) -> String {
-    let format = match kind {
-        SchemaType::Avro => "avro",
-        SchemaType::Protobuf => "protobuf",
-        SchemaType::Json => "json-schema",
+pub(crate) fn with_schema(name: &str, topic: &str, kind: SchemaType, is_debezium: bool) -> String {
+    let (kind, format) = match kind {
+        SchemaType::Avro if is_debezium => (Kind::Table, "debezium-avro"),
+        SchemaType::Avro => (Kind::Source, "avro"),
+        SchemaType::Protobuf => (Kind::Source, "protobuf"),
+        SchemaType::Json => (Kind::Source, "json-schema"),
     };
-    statement(name, "", topic, Some(format))
+    statement(kind, name, "", topic, Some(format))
 }
 
 /// For these values. If they aren't JSON objects, the source shows each as a text.
 pub(crate) fn for_values(name: &str, topic: &str, values: &[impl AsRef<[u8]>]) -> String {
     let mut fields = guess_fields(values);
     fields.retain(|(field, _)| can_be_column(field));
-    let columns = fields.iter().map(|(field, column_type)| {
-        // Names without quotes are lower case, and fit a field in any case.
-        let spellings = fields
-            .iter()
-            .filter(|(other, _)| other.eq_ignore_ascii_case(field));
-        let lower = field.to_ascii_lowercase();
-        let name = if spellings.count() == 1 {
-            &lower
-        } else {
-            field
-        };
-        format!("{} {column_type}", identifier(name))
-    });
-    match columns.collect::<Vec<_>>().join(", ").as_str() {
-        "" => statement(name, " (line TEXT)", topic, Some("text")),
-        columns => statement(name, &format!(" ({columns})"), topic, None),
+    match columns(&fields).as_str() {
+        "" => statement(Kind::Source, name, " (line TEXT)", topic, Some("text")),
+        columns => statement(Kind::Source, name, &format!(" ({columns})"), topic, None),
+    }
+}
+
+/// For Debezium's events, and the record key of one of them. `None` if no event has a row.
+pub(crate) fn for_changes(
+    name: &str,
+    topic: &str,
+    events: &[impl AsRef<[u8]>],
+    key: Option<&[u8]>,
+) -> Option<ProposedTable> {
+    let mut fields = guess_changes(events);
+    fields.retain(|(field, _)| can_be_column(field));
+    let mut key = key.map(key_fields).unwrap_or_default();
+    let is_column = |part: &String| fields.iter().any(|(field, _)| field == part);
+    let is_key_known = !key.is_empty() && key.iter().all(is_column);
+    if !is_key_known {
+        key = vec![fields.first()?.0.clone()];
+    }
+    let key: Vec<String> = key.iter().map(|part| column_name(part, &fields)).collect();
+    let list = format!(" ({}, PRIMARY KEY ({}))", columns(&fields), key.join(", "));
+    Some(ProposedTable {
+        statement: statement(Kind::Table, name, &list, topic, Some("debezium")),
+        is_key_known,
+    })
+}
+
+fn columns(fields: &[(String, ColumnType)]) -> String {
+    let columns = fields
+        .iter()
+        .map(|(field, column_type)| format!("{} {column_type}", column_name(field, fields)));
+    columns.collect::<Vec<_>>().join(", ")
+}
+
+/// Names without quotes are lower case, and fit a field in any case.
+fn column_name(field: &str, all: &[(String, ColumnType)]) -> String {
+    let spellings = all
+        .iter()
+        .filter(|(other, _)| other.eq_ignore_ascii_case(field));
+    match spellings.count() {
+        1 => identifier(&field.to_ascii_lowercase()),
+        _ => identifier(field),
     }
 }
 
@@ -49,7 +86,7 @@ fn can_be_column(field: &str) -> bool {
             .any(|(system, _)| system.eq_ignore_ascii_case(field))
 }
 
-fn statement(name: &str, columns: &str, topic: &str, format: Option<&str>) -> String {
+fn statement(kind: Kind, name: &str, columns: &str, topic: &str, format: Option<&str>) -> String {
     let options = [
         (name != topic).then(|| format!("topic = '{topic}'")),
         format.map(|format| format!("format = '{format}'")),
@@ -57,24 +94,53 @@ fn statement(name: &str, columns: &str, topic: &str, format: Option<&str>) -> St
     let options: Vec<String> = options.into_iter().flatten().collect();
     let name = identifier(name);
     match options.join(", ").as_str() {
-        "" => format!("CREATE SOURCE {name}{columns};"),
-        options => format!("CREATE SOURCE {name}{columns} WITH ({options});"),
-    }
-}
-
-fn identifier(name: &str) -> String {
-    let is_plain = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_');
-    let starts_well = !name.starts_with(|first: char| first.is_ascii_digit());
-    match name.bytes().all(is_plain) && starts_well && !matches!(name, "primary" | "if") {
-        true => name.to_owned(),
-        false => quoted(name),
+        "" => format!("CREATE {kind} {name}{columns};"),
+        options => format!("CREATE {kind} {name}{columns} WITH ({options});"),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::for_values;
+    use super::{for_changes, for_values};
     use crate::statement::{Statement, parse};
+
+    #[test]
+    fn a_proposal_for_changes_has_their_rows_and_their_key() {
+        let typed = r#"{"schema":{"fields":[{"field":"after","type":"struct","fields":[{"field":"id","type":"int16"},
+            {"field":"m","type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2","connect.decimal.precision":"9"}},
+            {"field":"at","type":"int64","name":"io.debezium.time.MicroTimestamp"},{"field":"v","type":"double"}]}]},
+            "payload":{"op":"c","after":{"id":1,"m":"BOI=","at":5,"v":null}}}"#;
+        for (events, key, columns, is_key_known) in [
+            (
+                r#"{"op":"d","before":{"a":1,"Id":2}} {"op":"t"} {"op":"c","after":{"a":1.5,"b":"x"}}"#,
+                r#"{"Id":2,"a":1}"#,
+                "a DOUBLE, id BIGINT, b TEXT, PRIMARY KEY (id, a)",
+                true,
+            ),
+            (
+                r#"{"op":"r","after":{"a":1}}"#,
+                r#"{"b":1}"#,
+                "a BIGINT, PRIMARY KEY (a)",
+                false,
+            ),
+            (
+                &typed.replace(' ', ""),
+                r#"{"schema":{},"payload":{"id":1}}"#,
+                "id INT, m DECIMAL(9,2), at TIMESTAMP, v DOUBLE, PRIMARY KEY (id)",
+                true,
+            ),
+        ] {
+            let events: Vec<&str> = events.split(' ').collect();
+            let found = for_changes("t", "t", &events, Some(key.as_bytes())).unwrap();
+            let wanted = format!("CREATE TABLE t ({columns}) WITH (format = 'debezium');");
+            assert_eq!(
+                (&found.statement, found.is_key_known),
+                (&wanted, is_key_known)
+            );
+            parse(&wanted).unwrap();
+        }
+        assert!(for_changes("t", "t", &[r#"{"id":1}"#], None).is_none());
+    }
 
     #[test]
     fn a_proposal_fits_all_values_and_parses() {

@@ -205,9 +205,9 @@ pub(crate) fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
     parser.map_string_types_to_utf8view = false;
     let mut context = SessionContext::new_with_config_rt(config, memory);
     exact::install(&context);
+    time_pattern::install(&context);
     memory::install(&context);
     hash::install(&context);
-    time_pattern::install(&context);
     // They parse a type from a text, without a limit on its depth or its size. A stack overflow would end the node.
     for name in ["arrow_cast", "arrow_try_cast"] {
         context.deregister_udf(name);
@@ -228,6 +228,16 @@ pub(crate) fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
 /// Quotes a name, so that the planner doesn't change its case.
 pub(crate) fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// Quotes a name only if it needs that.
+pub(crate) fn identifier(name: &str) -> String {
+    let is_plain = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_');
+    let starts_well = !name.starts_with(|first: char| first.is_ascii_digit());
+    match name.bytes().all(is_plain) && starts_well && !matches!(name, "primary" | "if") {
+        true => name.to_owned(),
+        false => quoted(name),
+    }
 }
 
 fn is_system_column(name: &ast::Ident) -> bool {

@@ -46,6 +46,13 @@ impl ColumnType {
         })
     }
 
+    /// `None` unless `0 <= scale <= precision <= 38`.
+    pub(crate) fn decimal(precision: u64, scale: i64) -> Option<Self> {
+        let (precision, scale) = (u8::try_from(precision).ok()?, i8::try_from(scale).ok()?);
+        let fits = (1..=38).contains(&precision) && scale >= 0 && scale.unsigned_abs() <= precision;
+        fits.then_some(Self::Decimal(precision, scale))
+    }
+
     /// The Arrow type that stores it.
     pub fn arrow(self) -> DataType {
         match self {

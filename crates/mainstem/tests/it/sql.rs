@@ -64,6 +64,36 @@ fn a_topic_without_a_source_gets_a_proposal() {
 }
 
 #[test]
+fn a_topic_of_changes_gets_a_proposal() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let event = r#"{"id":7}|{"op":"c","after":{"name":"Ada","id":7}}"#;
+    node.run_with(&["produce", "o", "--key-separator", "|"], event);
+    let proposed =
+        "CREATE TABLE o (name TEXT, id BIGINT, PRIMARY KEY (id)) WITH (format = 'debezium');";
+    for kind in ["SOURCE", "TABLE"] {
+        let statement = format!("CREATE {kind} o WITH (format = 'debezium')");
+        check_error(&node, &statement, &format!("newest records: {proposed}"));
+    }
+    let all = format!("{proposed} SELECT * FROM o");
+    check(&node, &all, &[r#"{"name":"Ada","id":7}"#]);
+}
+
+#[test]
+fn the_types_of_postgresql_work_in_columns_and_casts() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let record = r#"{"n":70000,"t":"abc","at":"2026-01-31T13:00:00+01:00"}"#;
+    node.run_with(&["produce", "o"], record);
+    let script = "CREATE SOURCE o (n SMALLINT, t VARCHAR(2), at TIMESTAMPTZ);
+        CREATE MATERIALIZED VIEW v AS SELECT n::DEC(6,1) AS n, CAST(t AS CHARACTER VARYING(2)) AS t, n::BPCHAR AS b,
+            UUID 'u' AS u, '{\"a\":1}'::JSONB ->> 'a' AS j, at::TIMESTAMP(2) WITH TIME ZONE AS at FROM o;
+        SELECT * FROM v";
+    let row = r#"{"n":70000.0,"t":"abc","b":"70000","u":"u","j":"1","at":"2026-01-31T12:00:00Z"}"#;
+    check(&node, script, &[row]);
+}
+
+#[test]
 fn hashes_and_patterns_of_times_work_in_queries_and_views() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
@@ -84,6 +114,18 @@ fn hashes_and_patterns_of_times_work_in_queries_and_views() {
         "CREATE MATERIALIZED VIEW w AS SELECT to_char(day, 'YYYY-MM-DD') AS d FROM o",
     ] {
         check_error(&node, statement, "write '%Y-%m-%d' instead of 'YYYY-MM-DD'");
+    }
+    let unknown = "to_char doesn't know %Q in the pattern '%Y-%Q'";
+    for (statement, cause) in [
+        ("SELECT to_char(now(), '%Y-%Q')", unknown),
+        (
+            "SELECT to_char(now(), replace(t, 'abc', '%Y-%Q')) FROM o",
+            unknown,
+        ),
+        ("EXPLAIN SELECT to_char(day, '%Y-%Q') AS d FROM o", unknown),
+        ("SELECT to_char(now(), '%H %z')", "can't print %z"),
+    ] {
+        check_error(&node, statement, cause);
     }
     let unfit = "error: the arguments don't fit the function: to_char(Int64, Utf8)\n";
     check_error(&node, "SELECT to_char(1, '99')", unfit);
@@ -254,7 +296,7 @@ fn unsupported_queries_of_views_are_rejected_by_name() {
         ("SELECT id, random() AS r FROM t", "random()"),
         (
             "SELECT a.id FROM t a JOIN t b ON a.id = b.n",
-            "add b.id to the SELECT list",
+            "add b.id AS b_id to the SELECT list",
         ),
         (
             "SELECT id, (SELECT max(id) FROM u) AS m FROM t",
@@ -421,8 +463,11 @@ fn habits_from_other_databases_get_a_remedy() {
     check(&node, "CREATE SOURCE o (id BIGINT, place TEXT)", &[]);
     for (statement, remedy) in [
         ("CREATE SOURCE IF NOT EXISTS x (id INT)", "isn't needed"),
-        ("CREATE SOURCE x (id UUID)", "use TEXT"),
-        ("CREATE SOURCE x (id SMALLINT)", "use INT"),
+        ("CREATE SOURCE x (id NUMERIC(50))", "p <= 38, or TEXT"),
+        ("CREATE SOURCE x (id INT DEFAULT 0)", "leave out DEFAULT"),
+        ("SELECT * FROM information_schema.columns", "DESCRIBE name"),
+        ("EXPLAIN SELECT * FROM pg_catalog.pg_class", "SHOW TABLES"),
+        ("SELECT * FROM pg_tables", "SHOW TABLES"),
         ("INSERT INTO o VALUES (1, 'x')", "mainstem produce"),
         ("SELECT * FROM shop.o", "WITH (topic = 'shop.o')"),
         ("SELECT * FROM raw.shop.o", "WITH (topic = 'raw.shop.o')"),

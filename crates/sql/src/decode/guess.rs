@@ -1,6 +1,11 @@
 //! Guesses the fields of JSON records. A guess is only proposed to the user, and never used to decode.
 
+use serde_json::Value;
+
+use super::debezium::{self, Change};
 use super::json::{Fields, scalar};
+use super::mapping::connect_fields;
+use super::meaning::Meaning;
 use super::value::{Scalar, convert};
 use crate::limits::PROPOSED_COLUMNS_MAX;
 use crate::schema::{ColumnType, TimestampUnit};
@@ -23,6 +28,51 @@ pub(crate) fn guess_fields(values: &[impl AsRef<[u8]>]) -> Vec<(String, ColumnTy
     found
         .map(|(name, guess)| (name, guess.unwrap_or(ColumnType::Text)))
         .collect()
+}
+
+/// The same for the rows in Debezium's events. If they have schemas, the last one decides the types.
+pub(crate) fn guess_changes(events: &[impl AsRef<[u8]>]) -> Vec<(String, ColumnType)> {
+    let changes = events.iter().map(|event| debezium::change(event.as_ref()));
+    let (rows, schemas): (Vec<_>, Vec<_>) = changes
+        .flatten()
+        .map(|(Change::Row(row) | Change::Deleted(row), schema)| (row, schema))
+        .unzip();
+    let schema = schemas.into_iter().flatten().next_back();
+    let schema: Value = schema
+        .and_then(|text| serde_json::from_str(text).ok())
+        .unwrap_or_default();
+    let mut fields = guess_fields(&rows);
+    for (name, column_type) in &mut fields {
+        let mut declared = connect_fields(&schema).iter();
+        if let Some(field) = declared.find(|field| field["field"] == **name) {
+            *column_type = connect_type(field).unwrap_or(ColumnType::Text);
+        }
+    }
+    fields
+}
+
+/// The names of the fields in the record key of one of Debezium's events.
+pub(crate) fn key_fields(key: &[u8]) -> Vec<String> {
+    let (Change::Row(object) | Change::Deleted(object), _) = debezium::deletion(key);
+    let fields = guess_fields(&[object]).into_iter();
+    fields.map(|(name, _)| name).collect()
+}
+
+/// `None` if only TEXT holds the field exactly.
+fn connect_type(field: &Value) -> Option<ColumnType> {
+    Some(match (Meaning::of_connect(field), field["type"].as_str()) {
+        (Some(Meaning::Decimal(scale)), _) => {
+            let precision = field["parameters"]["connect.decimal.precision"].as_str()?;
+            ColumnType::decimal(precision.parse().ok()?, scale.into())?
+        }
+        (Some(Meaning::Date), _) => ColumnType::Date,
+        (Some(Meaning::Timestamp(_) | Meaning::ZonedTimestamp), _) => ColumnType::Timestamp,
+        (None, Some("boolean")) => ColumnType::Boolean,
+        (None, Some("int8" | "int16" | "int32")) => ColumnType::Int,
+        (None, Some("int64")) => ColumnType::BigInt,
+        (None, Some("float" | "double")) => ColumnType::Double,
+        _ => return None,
+    })
 }
 
 /// `None` for null, which fits every type.

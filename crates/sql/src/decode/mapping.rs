@@ -38,24 +38,26 @@ pub(super) fn by_name(topic: &TopicSchema) -> Mapping {
 
 /// For the `schema` that Connect's JSON converter writes into a change event or its key.
 pub(super) fn of_connect(topic: &TopicSchema, schema: &Value) -> Mapping {
-    fn field<'a>(of: &'a Value, name: &str) -> Option<&'a Value> {
-        named(of["fields"].as_array()?, name, |field| {
-            field["field"].as_str().unwrap_or("")
-        })
-    }
-    let row = field(schema, "after").filter(|after| after["type"] == "struct");
-    let meaning = |column: &Column| {
-        let field = field(row.unwrap_or(schema), &column.name)?;
-        Meaning::of_name(
-            field["name"].as_str()?,
-            field["parameters"]["scale"].as_str(),
-        )
-    };
+    let fields = connect_fields(schema);
+    let meaning = |column: &Column| Meaning::of_connect(named(fields, &column.name, connect_name)?);
     let origin = |column| Origin {
         meaning: meaning(column),
         ..Origin::by_name(column)
     };
     topic.columns.iter().map(origin).collect()
+}
+
+/// The fields of the row or key in such a schema.
+pub(super) fn connect_fields(schema: &Value) -> &[Value] {
+    fn fields(of: &Value) -> &[Value] {
+        of["fields"].as_array().map_or(&[], Vec::as_slice)
+    }
+    let row = named(fields(schema), "after", connect_name);
+    fields(row.filter(|row| row["type"] == "struct").unwrap_or(schema))
+}
+
+fn connect_name(field: &Value) -> &str {
+    field["field"].as_str().unwrap_or("")
 }
 
 pub(super) fn of_avro(topic: &TopicSchema, writer: &avro::Schema) -> Mapping {

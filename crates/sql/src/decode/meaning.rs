@@ -31,7 +31,7 @@ struct VariableDecimal {
 
 impl Meaning {
     /// The meaning of a Connect schema's name and its parameter `scale`.
-    pub(super) fn of_name(name: &str, scale: Option<&str>) -> Option<Self> {
+    fn of_name(name: &str, scale: Option<&str>) -> Option<Self> {
         let packages = [
             "org.apache.kafka.connect.data.",
             "io.debezium.time.",
@@ -54,6 +54,14 @@ impl Meaning {
                 "ZonedTimestamp" => Self::ZonedTimestamp,
                 _ => return None,
             },
+        )
+    }
+
+    /// The meaning of a field in a schema of Connect's JSON converter.
+    pub(super) fn of_connect(field: &serde_json::Value) -> Option<Self> {
+        Self::of_name(
+            field["name"].as_str()?,
+            field["parameters"]["scale"].as_str(),
         )
     }
 

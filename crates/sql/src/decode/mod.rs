@@ -27,7 +27,7 @@ use crate::schema::{Column, ColumnType, Format, SYSTEM_COLUMNS, TopicSchema};
 pub use cause::Cause;
 use column::ColumnBuilder;
 use debezium::{Change, InlineSchemas};
-pub(crate) use guess::guess_fields;
+pub(crate) use guess::{guess_changes, guess_fields, key_fields};
 pub use mapping::named;
 use mapping::{Mapping, Origin};
 pub(crate) use mapping::{avro_row, without_null};

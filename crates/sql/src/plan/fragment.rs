@@ -5,6 +5,7 @@ use std::sync::Arc;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::LogicalPlan;
 
+use super::missing_key::KeyPart;
 use super::time::EventTime;
 use crate::stage::Leaf;
 use crate::window::Windows;
@@ -85,8 +86,8 @@ pub(super) struct Fragment {
     pub(super) columns: Vec<Column>,
     /// Sets of columns that identify a row, the best one first.
     pub(super) unique: Vec<Vec<usize>>,
-    /// Columns that would identify a row, but that the query left out.
-    pub(super) missing: Vec<String>,
+    /// Columns that would identify a row, if the query hadn't left some out. Only a hint uses them.
+    pub(super) missing: Vec<KeyPart>,
     /// Columns of a FULL JOIN that would identify a row if one of them had no nulls.
     pub(super) ambiguous: Vec<String>,
     pub(super) growth: Growth,

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use datafusion::common::{Column as Name, JoinType, Result as PlanResult};
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder};
 
-use super::fragment::{Column, Fragment, Growth, Origin, Share};
+use super::fragment::{Column, Fragment, Growth, Input, Origin, Share};
+use super::missing_key::KeyPart;
 use super::unsupported;
 use super::walk::{Walker, failed, index_of};
 use crate::error::SqlError;
@@ -258,6 +259,7 @@ fn joined(
         _ => joined,
     };
     let unique = unique(join_type, &left, &right, pairs);
+    let missing = key_parts(join_type, &left, &right, pairs);
     let nullable = nullable_identity(join_type, &left, &right).unwrap_or_default();
     let (left_share, right_share) = shares(join_type);
     // With other conditions, some rows of a key can have a partner, and some not. Then a column that can be null isn't the key any more.
@@ -284,24 +286,23 @@ fn joined(
         _ => lefts.chain(rights).collect(),
     };
     let is_linear = linear(join_type);
-    let lefts = left.inputs.into_iter().map(|input| super::fragment::Input {
-        is_linear: input.is_linear && is_linear.0,
-        ..input
-    });
-    let rights = right
-        .inputs
-        .into_iter()
-        .map(|input| super::fragment::Input {
-            is_linear: input.is_linear && is_linear.1,
+    let inputs = |inputs: Vec<Input>, is_linear: bool| {
+        inputs.into_iter().map(move |input| Input {
+            is_linear: input.is_linear && is_linear,
             ..input
-        });
+        })
+    };
+    let (lefts, rights) = (
+        inputs(left.inputs, is_linear.0),
+        inputs(right.inputs, is_linear.1),
+    );
     let mut joined = Fragment {
         plan: joined,
         inputs: lefts.chain(rights).collect(),
         key: Some(key.iter().map(whole).collect()),
         columns,
         unique: Vec::new(),
-        missing: left.missing.into_iter().chain(right.missing).collect(),
+        missing,
         ambiguous: [nullable, left.ambiguous, right.ambiguous].concat(),
         growth: Growth {
             is_bounded: left.growth.is_bounded && right.growth.is_bounded,
@@ -429,4 +430,27 @@ fn unique(
         found.push(one.iter().copied().chain(other).collect());
     }
     found
+}
+
+/// What would identify a row of the result. It follows the rules of [`unique`].
+fn key_parts(
+    join_type: JoinType,
+    left: &Fragment,
+    right: &Fragment,
+    pairs: &Pairs,
+) -> Vec<KeyPart> {
+    let (lefts, rights): (Vec<usize>, Vec<usize>) = pairs.iter().copied().unzip();
+    let (one, other) = (left.key_parts(), right.key_parts());
+    let is_known = !one.is_empty() && !other.is_empty();
+    let shifted = other
+        .iter()
+        .map(|part| part.clone().shifted(left.columns.len()));
+    match join_type {
+        JoinType::LeftSemi | JoinType::LeftAnti | JoinType::LeftMark => one,
+        JoinType::RightSemi | JoinType::RightAnti | JoinType::RightMark => other,
+        JoinType::Inner | JoinType::Left if right.is_unique_by(&rights) => one,
+        JoinType::Inner | JoinType::Right if left.is_unique_by(&lefts) => shifted.collect(),
+        _ if is_known => one.into_iter().chain(shifted).collect(),
+        _ => Vec::new(),
+    }
 }

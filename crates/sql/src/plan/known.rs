@@ -5,6 +5,7 @@ use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Projection};
 
 use super::fragment::{Column, Fragment, Share};
+use super::missing_key::KeyPart;
 use super::walk::{index_of, over};
 use super::windows::bound_column;
 use crate::error::SqlError;
@@ -58,33 +59,36 @@ pub(super) fn project(
     let is_scan = input.is_scan && copies.iter().all(Option::is_some);
     let unique = input.unique.clone();
     let before = input.columns.clone();
-    let lost = input
-        .identity()
-        .map(|unique| unique.iter().map(|at| input.name(*at)).collect());
+    let parts = input.key_parts();
     let mut projected = Fragment {
         columns,
         is_scan,
         unique: Vec::new(),
         ..over(plan, input)?
     };
-    for unique in unique {
-        // Instead of the column itself, the result can have one with the same value.
-        let place = |at: &usize| {
-            let same = copies.iter().position(|copy| *copy == Some(*at));
-            let origin = before[*at].origin.as_ref().map(|(origin, _)| origin);
-            let equal = || {
-                let mut columns = projected.columns.iter();
-                columns.position(|column| origin.is_some() && column.source() == origin)
-            };
-            same.or_else(equal)
+    // Instead of the column itself, the result can have one with the same value.
+    let place = |at: &usize| {
+        let same = copies.iter().position(|copy| *copy == Some(*at));
+        let origin = before[*at].origin.as_ref().map(|(origin, _)| origin);
+        let equal = || {
+            let mut columns = projected.columns.iter();
+            columns.position(|column| origin.is_some() && column.source() == origin)
         };
-        if let Some(unique) = unique.iter().map(place).collect::<Option<Vec<usize>>>() {
-            projected.add_unique(unique);
-        }
+        same.or_else(equal)
+    };
+    let lost = |at: usize| KeyPart::Lost(vec![schema.qualified_field(at).into()]);
+    let parts = parts.into_iter().map(|part| match part {
+        KeyPart::Kept(at) => place(&at).map_or_else(|| lost(at), KeyPart::Kept),
+        KeyPart::Lost(_) => part,
+    });
+    let missing = parts.collect();
+    let unique = unique
+        .iter()
+        .filter_map(|unique| unique.iter().map(place).collect());
+    for unique in unique.collect::<Vec<Vec<usize>>>() {
+        projected.add_unique(unique);
     }
-    if let Some(lost) = lost {
-        projected.missing = lost;
-    }
+    projected.missing = missing;
     Ok(projected)
 }
 

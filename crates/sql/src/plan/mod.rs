@@ -11,6 +11,7 @@ mod interval;
 mod join;
 mod known;
 mod lineage;
+mod missing_key;
 mod moving;
 mod reach;
 mod result;
@@ -97,7 +98,7 @@ pub(crate) async fn plan(
         .hint("GROUP BY the window_start of TUMBLE or HOP, or leave out EMIT FINAL"));
     }
     walker.check_outer_joins(&result)?;
-    let primary_key = primary_key(&result)?;
+    let primary_key = primary_key(&before, &result)?;
     let (watermark, closed) = time::of_result(&result, &primary_key).unzip();
     // A view's key can be null, such as the group of rows without a status.
     let mut never_null = primary_key.clone();
@@ -220,7 +221,7 @@ fn relations(
 }
 
 /// The key of the result's records. Empty if rows are only added and have no key.
-fn primary_key(result: &Fragment) -> Result<Vec<usize>, SqlError> {
+fn primary_key(query: &LogicalPlan, result: &Fragment) -> Result<Vec<usize>, SqlError> {
     match result.identity() {
         Some(key) if !key.is_empty() => Ok(key.clone()),
         None if result.growth.is_append_only => Ok(Vec::new()),
@@ -232,14 +233,13 @@ fn primary_key(result: &Fragment) -> Result<Vec<usize>, SqlError> {
             let hint = "leave out nulls on one side: WHERE ... IS NOT NULL";
             Err(SqlError::new(message).hint(hint))
         }
-        None if !result.missing.is_empty() => {
-            let message = "the rows of the result have no key, so they couldn't be changed later";
-            let missing = result.missing.join(", ");
-            Err(SqlError::new(message).hint(format!("add {missing} to the SELECT list")))
-        }
         None => {
             let message = "the rows of the result have no key, so they couldn't be changed later";
-            Err(SqlError::new(message).hint("GROUP BY the columns that identify a row"))
+            let hint = missing_key::hint(query, result);
+            let hint = hint
+                .as_deref()
+                .unwrap_or("GROUP BY the columns that identify a row");
+            Err(SqlError::new(message).hint(hint))
         }
         // There is at most one row. Any constant can be its key.
         Some(_) => {

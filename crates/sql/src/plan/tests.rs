@@ -9,6 +9,7 @@ use crate::statement::{Statement, parse};
 const TOPICS: &str = "
     CREATE TABLE orders (id BIGINT PRIMARY KEY, customer BIGINT, amount DOUBLE);
     CREATE TABLE payments (id BIGINT PRIMARY KEY, order_id BIGINT, status TEXT);
+    CREATE TABLE lines (id BIGINT, \"No\" BIGINT, n BIGINT, PRIMARY KEY (id, \"No\"));
     CREATE SOURCE clicks (id BIGINT, customer BIGINT, url TEXT);
     CREATE SOURCE views (id BIGINT, customer BIGINT);
 ";
@@ -82,5 +83,23 @@ fn what_isnt_served_is_refused_with_a_remedy() {
             .map(|hint| format!(" | {hint}"))
             .unwrap_or_default();
         assert_eq!(format!("{}{hint}", error.message), wanted, "{query}");
+    }
+}
+
+#[test]
+fn following_the_hint_gives_a_result_its_key() {
+    let plan = |sql: &str| match parse(sql).expect(sql).remove(0).statement {
+        Statement::Query(query) => run_now(super::plan(&query, &topics())).map(drop),
+        other => panic!("{other:?}"),
+    };
+    let (_, cases) = include_str!("../../testdata/missing-keys.txt")
+        .split_once("\n\n")
+        .expect("has cases");
+    for case in cases.trim_end().split("\n\n") {
+        let (sql, hint) = case.split_once('\n').expect(case);
+        let parts = || sql.split(['{', '}']);
+        let error = plan(&parts().step_by(2).collect::<String>()).expect_err(sql);
+        assert_eq!(error.hint.as_deref(), Some(hint), "{sql}");
+        assert_eq!(plan(&parts().collect::<String>()), Ok(()), "{sql}");
     }
 }

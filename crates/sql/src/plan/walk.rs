@@ -8,11 +8,13 @@ use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::{Column as Name, DFSchema, Result as PlanResult, ScalarValue};
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan, Union};
+use datafusion::sql::TableReference;
 
 use super::check::is_fallible;
 use super::fragment::{Column, Fragment, Growth, Input, Share};
 use super::interval::JoinSpec;
 use super::known::{note_conditions, project};
+use super::missing_key::KeyPart;
 use super::moving::MovingSpec;
 use super::time::{EventTime, align_tickets, with_ticket};
 use super::unsupported;
@@ -101,9 +103,8 @@ impl Walker {
             LogicalPlan::TableScan(scan) => self.scan(scan),
             LogicalPlan::SubqueryAlias(alias) => {
                 let mut input = self.walk(&alias.input)?;
-                for name in &mut input.missing {
-                    let column = name.rsplit('.').next().unwrap_or_default();
-                    *name = format!("{}.{column}", alias.alias.table());
+                for part in &mut input.missing {
+                    part.add_alias(alias.alias.table());
                 }
                 over(plan, input)
             }
@@ -213,9 +214,12 @@ impl Walker {
             match identity.iter().map(place).collect::<Option<Vec<usize>>>() {
                 Some(unique) => fragment.add_unique(unique),
                 None => {
-                    let names = identity.iter().map(|at| read.schema.field(*at).name());
-                    let names = names.map(|column| format!("{}.{column}", read.name));
-                    fragment.missing = names.collect();
+                    let lost = |at: &usize| {
+                        let table = TableReference::bare(read.name.as_str());
+                        KeyPart::Lost(vec![Name::new(Some(table), read.schema.field(*at).name())])
+                    };
+                    let part = |at: &usize| place(at).map_or_else(|| lost(at), KeyPart::Kept);
+                    fragment.missing = identity.iter().map(part).collect();
                 }
             }
         }
@@ -425,7 +429,7 @@ pub(super) fn renamed_leaf(
 
 /// A leaf, and a plan that reads it.
 fn leaf(
-    name: impl Into<datafusion::sql::TableReference>,
+    name: impl Into<TableReference>,
     schema: SchemaRef,
     growth: Growth,
 ) -> PlanResult<(Arc<Leaf>, LogicalPlanBuilder)> {

@@ -158,12 +158,7 @@ fn avro_type(avro: &avro::Type) -> ColumnType {
 }
 
 fn decimal(precision: u32, scale: u32) -> ColumnType {
-    match (u8::try_from(precision), i8::try_from(scale)) {
-        (Ok(digits @ 1..=38), Ok(places)) if scale <= precision => {
-            ColumnType::Decimal(digits, places)
-        }
-        _ => ColumnType::Text,
-    }
+    ColumnType::decimal(precision.into(), scale.into()).unwrap_or(ColumnType::Text)
 }
 
 fn of_json(document: &Value) -> Option<Vec<Field>> {

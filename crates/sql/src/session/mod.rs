@@ -133,9 +133,11 @@ impl Session {
                 self.create_from_registry(&name, (schema, key), watermark, text)
                     .await
             }
-            Statement::CreateWithoutColumns { name, topic } => {
-                Err(self.propose(&name, &topic).await?)
-            }
+            Statement::CreateWithoutColumns {
+                name,
+                topic,
+                format,
+            } => Err(self.propose(&name, &topic, format).await?),
             Statement::CreateView {
                 name,
                 query,

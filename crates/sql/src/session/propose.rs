@@ -1,4 +1,4 @@
-//! Proposes `CREATE SOURCE` from the newest records of a topic. It creates nothing, because a sample can miss fields and types.
+//! Proposes `CREATE SOURCE` or `CREATE TABLE` from the newest records of a topic. It creates nothing, because a sample can miss fields and types.
 
 use std::time::Instant;
 
@@ -13,14 +13,20 @@ use crate::limits::{SAMPLE_BYTES_MAX, SAMPLE_RECORDS, SAMPLE_TIME_MAX};
 use crate::permission::{allows_topic, check_rows, require_topic};
 use crate::proposal;
 use crate::reader::Reader;
+use crate::schema::Format;
 use crate::statement::{Name, missing_columns};
 
 impl Session {
     /// The error for a source without columns.
-    pub(super) async fn propose(&self, name: &Name, topic: &str) -> Result<SqlError, SqlError> {
+    pub(super) async fn propose(
+        &self,
+        name: &Name,
+        topic: &str,
+        format: Format,
+    ) -> Result<SqlError, SqlError> {
         require_topic(&self.rights, Operation::Read, topic)?;
         let error = missing_columns(name);
-        Ok(match self.proposal(&name.text, topic).await? {
+        Ok(match self.proposal(&name.text, topic, format).await? {
             Some(hint) => error.hint(hint),
             None => SqlError {
                 message: format!(
@@ -37,17 +43,22 @@ impl Session {
         if !allows_topic(&self.rights, Operation::Read, &name.text) {
             return error;
         }
-        match self.proposal(&name.text, &name.text).await {
+        match self.proposal(&name.text, &name.text, Format::Json).await {
             Ok(Some(hint)) => error.hint(hint),
             Ok(None) | Err(_) => error,
         }
     }
 
-    /// `None` if the topic has no records.
-    async fn proposal(&self, name: &str, topic: &str) -> Result<Option<String>, SqlError> {
+    /// `None` if the topic has no records that show columns.
+    async fn proposal(
+        &self,
+        name: &str,
+        topic: &str,
+        format: Format,
+    ) -> Result<Option<String>, SqlError> {
         check_rows(&self.rights, topic)?;
         let user = Cluster::connect(self.options.with_rights(&self.rights)).await?;
-        let values = newest_values(user, topic).await?;
+        let Sample { values, key } = newest_records(user, topic).await?;
         let Some(last) = values.last() else {
             return Ok(None);
         };
@@ -59,30 +70,54 @@ impl Session {
             Err(_) => None,
         };
         let statement = match subject {
-            Some(latest) => proposal::with_schema(name, topic, latest.schema.schema_type()),
+            Some(latest) => proposal::with_schema(
+                name,
+                topic,
+                latest.schema.schema_type(),
+                format.is_debezium(),
+            ),
+            None if format.is_debezium() => {
+                match proposal::for_changes(name, topic, &values, key.as_deref()) {
+                    Some(table) if table.is_key_known => table.statement,
+                    Some(table) => {
+                        let doubt = "the record keys don't name the PRIMARY KEY, so check it";
+                        return Ok(Some(format!("{doubt}: {}", table.statement)));
+                    }
+                    None => return Ok(None),
+                }
+            }
             None => proposal::for_values(name, topic, &values),
         };
         Ok(Some(format!("this fits the newest records: {statement}")))
     }
 }
 
-async fn newest_values(cluster: Cluster, topic: &str) -> Result<Vec<Bytes>, ClientError> {
+#[derive(Default)]
+struct Sample {
+    values: Vec<Bytes>,
+    /// The record key of the last value.
+    key: Option<Bytes>,
+}
+
+async fn newest_records(cluster: Cluster, topic: &str) -> Result<Sample, ClientError> {
+    let mut sample = Sample::default();
     if cluster.find_topic(topic).await?.is_none() {
-        return Ok(Vec::new());
+        return Ok(sample);
     }
     let mut reader = Reader::begin(cluster, &[topic]).await?;
     reader.skip_to_last(SAMPLE_RECORDS);
-    let (began, mut values, mut bytes) = (Instant::now(), Vec::new(), 0);
+    let (began, mut bytes) = (Instant::now(), 0);
     while !reader.has_caught_up() && began.elapsed() < SAMPLE_TIME_MAX {
         let records = reader.poll().await?.into_iter();
-        for value in records.filter_map(|record| record.value) {
+        for (key, value) in records.filter_map(|record| Some((record.key, record.value?))) {
             bytes += value.len();
             // A slice would keep its whole batch in memory.
-            values.push(Bytes::copy_from_slice(&value));
-            if values.len() >= SAMPLE_RECORDS || bytes >= SAMPLE_BYTES_MAX {
-                return Ok(values);
+            sample.values.push(Bytes::copy_from_slice(&value));
+            sample.key = key;
+            if sample.values.len() >= SAMPLE_RECORDS || bytes >= SAMPLE_BYTES_MAX {
+                return Ok(sample);
             }
         }
     }
-    Ok(values)
+    Ok(sample)
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use datafusion::sql::sqlparser::ast::{DataType, ExactNumberInfo, TimezoneInfo};
 use mainstem_schema::SchemaType;
 
 use super::input::Input;
 use super::options::Options;
+use super::type_names::column_type;
 use super::{Name, Statement, WatermarkClause};
 use crate::error::SqlError;
 use crate::schema::{Column, ColumnType, Format, SYSTEM_COLUMNS, TimestampUnit, TopicSchema};
@@ -111,7 +111,8 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
     let topic = options.take("topic");
     let topic = topic.map_or_else(|| name.text.clone(), |(topic, _)| topic);
     let format = format(&mut options, &columns, &name)?;
-    if format.is_debezium() && !is_table {
+    // Without columns, the session proposes a TABLE.
+    if format.is_debezium() && !is_table && (has_list || format != Format::Debezium) {
         let message = "format 'debezium' has changes of rows, so it needs a TABLE";
         let hint = format!("CREATE TABLE {} (... PRIMARY KEY, ...)", name.text);
         return Err(SqlError::new(message).hint(hint).at(name.place));
@@ -155,11 +156,15 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
 }
 
 fn without_columns(name: Name, schema: TopicSchema, is_table: bool) -> Result<Statement, SqlError> {
-    if is_table || schema.format != Format::Json {
-        return Err(missing_columns(&name));
+    let TopicSchema { topic, format, .. } = schema;
+    match (format, is_table) {
+        (Format::Json, false) | (Format::Debezium, _) => Ok(Statement::CreateWithoutColumns {
+            name,
+            topic,
+            format,
+        }),
+        _ => Err(missing_columns(&name)),
     }
-    let topic = schema.topic;
-    Ok(Statement::CreateWithoutColumns { name, topic })
 }
 
 pub(crate) fn missing_columns(name: &Name) -> SqlError {
@@ -267,7 +272,8 @@ fn columns(input: &mut Input<'_>) -> Result<List, SqlError> {
             columns.push(column);
         }
         if !input.take(",") && !input.is_next(")") {
-            return Err(input.unexpected("\",\" or \")\""));
+            let hint = "a column has a name, a type, and perhaps NOT NULL and PRIMARY KEY; leave out DEFAULT and other constraints";
+            return Err(input.unexpected("\",\" or \")\"").hint(hint));
         }
     }
     Ok(List {
@@ -311,68 +317,4 @@ fn column(input: &mut Input<'_>, before: &[Column]) -> Result<(Column, bool), Sq
             ));
         }
     }
-}
-
-fn column_type(input: &mut Input<'_>) -> Result<ColumnType, SqlError> {
-    let place = input.place();
-    let parsed = input
-        .parser
-        .parse_data_type()
-        .map_err(|_| input.unexpected("a type such as BIGINT"))?;
-    let known = match &parsed {
-        DataType::Boolean | DataType::Bool => Some(ColumnType::Boolean),
-        DataType::Int(None) | DataType::Integer(None) | DataType::Int4(None) => {
-            Some(ColumnType::Int)
-        }
-        DataType::BigInt(None) | DataType::Int8(None) => Some(ColumnType::BigInt),
-        DataType::Double(ExactNumberInfo::None) | DataType::DoublePrecision => {
-            Some(ColumnType::Double)
-        }
-        DataType::Decimal(info) | DataType::Numeric(info) => decimal(info),
-        DataType::Text | DataType::Varchar(None) | DataType::String(None) => Some(ColumnType::Text),
-        DataType::Timestamp(None, TimezoneInfo::None | TimezoneInfo::WithoutTimeZone) => {
-            Some(ColumnType::Timestamp)
-        }
-        DataType::Date => Some(ColumnType::Date),
-        _ => None,
-    };
-    known.ok_or_else(|| {
-        let all = "types: BOOLEAN, INT, BIGINT, DOUBLE, DECIMAL(p,s), TEXT, TIMESTAMP, DATE";
-        let hint = similar(&parsed).map(|similar| format!("use {similar}"));
-        SqlError::new(format!("type {parsed} isn't supported"))
-            .hint(hint.unwrap_or_else(|| all.to_owned()))
-            .at(place)
-    })
-}
-
-/// Our type for one of another database.
-fn similar(other: &DataType) -> Option<&'static str> {
-    Some(match other {
-        DataType::Varchar(_)
-        | DataType::CharVarying(_)
-        | DataType::CharacterVarying(_)
-        | DataType::Char(_)
-        | DataType::Character(_)
-        | DataType::String(_)
-        | DataType::Uuid
-        | DataType::JSON
-        | DataType::JSONB => "TEXT",
-        DataType::Float(_) | DataType::Float4 | DataType::Float8 | DataType::Real => "DOUBLE",
-        DataType::SmallInt(_) | DataType::TinyInt(_) => "INT",
-        DataType::Decimal(_) | DataType::Numeric(_) => "DECIMAL(p,s), such as DECIMAL(10,2)",
-        DataType::Timestamp(..) | DataType::Datetime(_) => "TIMESTAMP, which is in UTC",
-        _ => return None,
-    })
-}
-
-/// `DECIMAL(p,s)` with `0 <= s <= p <= 38`.
-fn decimal(info: &ExactNumberInfo) -> Option<ColumnType> {
-    let (precision, scale) = match info {
-        ExactNumberInfo::None => return None,
-        ExactNumberInfo::Precision(precision) => (*precision, 0),
-        ExactNumberInfo::PrecisionAndScale(precision, scale) => (*precision, *scale),
-    };
-    let (precision, scale) = (u8::try_from(precision).ok()?, i8::try_from(scale).ok()?);
-    let fits = (1..=38).contains(&precision) && scale >= 0 && scale.unsigned_abs() <= precision;
-    fits.then_some(ColumnType::Decimal(precision, scale))
 }

@@ -160,6 +160,7 @@ impl Input<'_> {
                 .at(place)
                 .hint("use each CTE and alias less often, or split the query into views"));
         }
+        super::type_names::rename_in_casts(&mut query);
         windows::rewrite(&mut query)?;
         super::named_windows::resolve(&mut query)?;
         if let Some(emit) = Emit::ALL.into_iter().find(|emit| self.take(emit.clause())) {

@@ -8,6 +8,7 @@ mod input;
 mod named_windows;
 mod options;
 mod size;
+mod type_names;
 mod watermark;
 mod windows;
 
@@ -15,7 +16,7 @@ use datafusion::sql::sqlparser::ast::Query;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Place, SqlError};
-use crate::schema::TopicSchema;
+use crate::schema::{Format, TopicSchema};
 pub(crate) use columns::names_column;
 pub(crate) use create::missing_columns;
 use input::Input;
@@ -39,10 +40,11 @@ pub enum Statement {
         key: Option<Vec<String>>,
         watermark: Option<WatermarkClause>,
     },
-    /// `CREATE SOURCE` over JSON without columns. It always fails, but a session proposes the columns.
+    /// `CREATE SOURCE` over JSON or Debezium's events without columns. It always fails, but a session proposes the columns.
     CreateWithoutColumns {
         name: Name,
         topic: String,
+        format: Format,
     },
     /// `CREATE MATERIALIZED VIEW`: a query that stays up to date and writes its changes to a topic.
     CreateView {

@@ -23,6 +23,43 @@ fn a_source_has_columns_and_a_topic() {
 }
 
 #[test]
+fn the_types_of_postgresql_stand_for_ours() {
+    for (ours, theirs) in [
+        ("BOOLEAN", "BOOL"),
+        ("INT", "SMALLINT; INT2; INT4; INTEGER; serial; SMALLSERIAL"),
+        ("BIGINT", "INT8; BIGSERIAL"),
+        (
+            "DOUBLE",
+            "REAL; FLOAT; FLOAT(24); FLOAT4; FLOAT8; DOUBLE PRECISION",
+        ),
+        ("DECIMAL(38,10)", "NUMERIC; DECIMAL"),
+        ("DECIMAL(5,0)", "NUMERIC(5); DEC(5,0)"),
+        (
+            "TEXT",
+            "VARCHAR(20); CHAR; CHAR(2); CHARACTER(2); CHARACTER VARYING(20); BPCHAR; CITEXT",
+        ),
+        (
+            "TEXT",
+            "UUID; JSON; JSONB; XML; INET; CIDR; MACADDR; BYTEA; INT[]; TEXT[][]",
+        ),
+        ("TEXT", "TIME; TIME(3) WITH TIME ZONE; TIMETZ; INTERVAL"),
+        (
+            "TIMESTAMP",
+            "TIMESTAMPTZ; TIMESTAMP(2) WITH TIME ZONE; TIMESTAMP(6) WITHOUT TIME ZONE",
+        ),
+    ] {
+        for written in theirs.split("; ") {
+            let mut parsed =
+                parse(&format!("CREATE SOURCE o (a {written} NOT NULL)")).expect(written);
+            let Statement::CreateTopic { schema, .. } = parsed.remove(0).statement else {
+                panic!("{written}");
+            };
+            assert_eq!(schema.columns[0].column_type.to_string(), ours, "{written}");
+        }
+    }
+}
+
+#[test]
 fn errors_point_at_their_place() {
     let rows = [
         (

@@ -1,0 +1,102 @@
+//! The names of types. Those of PostgreSQL stand for our type that holds all their values.
+
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{
+    DataType, ExactNumberInfo, Expr, Query, TimezoneInfo, visit_expressions_mut,
+};
+
+use super::input::Input;
+use crate::error::SqlError;
+use crate::schema::ColumnType;
+
+/// `NUMERIC` without digits. The planner gives it the same ones in a `CAST`.
+const ANY_DECIMAL: ColumnType = ColumnType::Decimal(38, 10);
+
+/// The type of a declared column.
+pub(super) fn column_type(input: &mut Input<'_>) -> Result<ColumnType, SqlError> {
+    let place = input.place();
+    let parsed = input.parser.parse_data_type();
+    let parsed = parsed.map_err(|_| input.unexpected("a type such as BIGINT"))?;
+    // A record has an array as JSON. The dialect leaves this syntax out, so that no CAST can ask for a huge array.
+    if input.is_next("[") {
+        while input.take("[") {
+            input.expect("]")?;
+        }
+        return Ok(ColumnType::Text);
+    }
+    meaning(&parsed).ok_or_else(|| {
+        let hint = match parsed {
+            DataType::Decimal(_) | DataType::Numeric(_) | DataType::Dec(_) => {
+                "use DECIMAL(p,s) with 0 <= s <= p <= 38, or TEXT"
+            }
+            _ => "types: BOOLEAN, INT, BIGINT, DOUBLE, DECIMAL(p,s), TEXT, TIMESTAMP, DATE",
+        };
+        let error = SqlError::new(format!("type {parsed} isn't supported"));
+        error.hint(hint).at(place)
+    })
+}
+
+fn meaning(written: &DataType) -> Option<ColumnType> {
+    use DataType as Sql;
+    Some(match written {
+        Sql::Boolean | Sql::Bool => ColumnType::Boolean,
+        Sql::TinyInt(_) | Sql::SmallInt(_) | Sql::Int2(_) => ColumnType::Int,
+        Sql::Int(_) | Sql::Integer(_) | Sql::Int4(_) => ColumnType::Int,
+        Sql::BigInt(_) | Sql::Int8(_) => ColumnType::BigInt,
+        Sql::Real | Sql::Float(_) | Sql::Float4 | Sql::Float8 => ColumnType::Double,
+        Sql::Double(ExactNumberInfo::None) | Sql::DoublePrecision => ColumnType::Double,
+        Sql::Decimal(digits) | Sql::Numeric(digits) | Sql::Dec(digits) => match *digits {
+            ExactNumberInfo::None => ANY_DECIMAL,
+            ExactNumberInfo::Precision(precision) => ColumnType::decimal(precision, 0)?,
+            ExactNumberInfo::PrecisionAndScale(precision, scale) => {
+                ColumnType::decimal(precision, scale)?
+            }
+        },
+        Sql::Text | Sql::String(_) | Sql::Char(_) | Sql::Character(_) => ColumnType::Text,
+        Sql::Varchar(_) | Sql::CharVarying(_) | Sql::CharacterVarying(_) => ColumnType::Text,
+        // A record has these as text or as JSON.
+        Sql::Uuid | Sql::JSON | Sql::JSONB | Sql::Bytea => ColumnType::Text,
+        Sql::Time(..) | Sql::Interval { .. } => ColumnType::Text,
+        Sql::Timestamp(..) | Sql::Datetime(_) => ColumnType::Timestamp,
+        Sql::Date => ColumnType::Date,
+        Sql::Custom(name, _) => match name.to_string().to_lowercase().as_str() {
+            "smallserial" | "serial2" | "serial" | "serial4" => ColumnType::Int,
+            "bigserial" | "serial8" => ColumnType::BigInt,
+            "bpchar" | "citext" | "inet" | "cidr" | "macaddr" | "xml" => ColumnType::Text,
+            _ => return None,
+        },
+        _ => return None,
+    })
+}
+
+/// Renames the types in casts that the planner doesn't know. The others keep their meaning, because the states of views depend on it.
+pub(super) fn rename_in_casts(query: &mut Query) {
+    let _ = visit_expressions_mut(query, |expr| {
+        match expr {
+            Expr::Cast { data_type, .. } => rename(data_type),
+            Expr::TypedString(constant) => rename(&mut constant.data_type),
+            _ => {}
+        }
+        ControlFlow::<()>::Continue(())
+    });
+}
+
+fn rename(written: &mut DataType) {
+    use DataType as Sql;
+    *written = match &*written {
+        Sql::Character(_) | Sql::CharVarying(_) | Sql::CharacterVarying(_) => Sql::Text,
+        Sql::Uuid | Sql::JSON | Sql::JSONB => Sql::Text,
+        Sql::Dec(digits) => Sql::Decimal(*digits),
+        Sql::Datetime(_) | Sql::Timestamp(Some(1 | 2 | 4 | 5), _) => {
+            Sql::Timestamp(Some(6), TimezoneInfo::None)
+        }
+        Sql::Custom(..) => match meaning(written) {
+            Some(ColumnType::Int) => Sql::Int(None),
+            Some(ColumnType::BigInt) => Sql::BigInt(None),
+            Some(ColumnType::Text) => Sql::Text,
+            _ => return,
+        },
+        _ => return,
+    };
+}
