@@ -349,4 +349,4 @@ impl Body for ViewBody {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

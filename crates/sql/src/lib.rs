@@ -13,6 +13,8 @@ mod disorder;
 mod encode;
 mod error;
 mod exact;
+#[cfg(test)]
+mod fuzz;
 mod hash;
 mod history;
 mod json;

@@ -114,6 +114,11 @@ fn queries() -> impl Iterator<Item = &'static str> {
     lines.filter(|line| !line.is_empty() && !line.starts_with("--"))
 }
 
+/// The tables and the queries, for the fuzz test.
+pub(crate) fn samples() -> (&'static str, Vec<String>) {
+    (TOPICS, queries().map(str::to_owned).collect())
+}
+
 /// Compares what a view has written after all steps.
 fn check(query: &str, steps: &[Vec<Change>]) {
     let mut view = Running::new(query);

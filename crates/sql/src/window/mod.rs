@@ -162,4 +162,4 @@ fn with_windows(
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -18,6 +18,17 @@ fn queries() -> impl Iterator<Item = &'static str> {
     lines.filter(|line| !line.is_empty() && !line.starts_with("--"))
 }
 
+/// The topics and the queries, for the fuzz test.
+pub(crate) fn samples() -> (&'static str, Vec<String>) {
+    let all = queries().map(str::to_owned);
+    let all = all.chain(joins::cases().map(|(view, _)| view));
+    let all = all.chain(moving::queries().map(moving::whole));
+    (
+        harness::TOPICS,
+        all.map(|sql| harness::filled(&sql, "")).collect(),
+    )
+}
+
 /// Runs records in random steps of at most `most`.
 fn in_steps(sql: &str, mut records: &[Record], most: u32, dice: &mut Dice) -> Running {
     let mut view = Running::new(sql, &topics());

@@ -13,7 +13,7 @@ use crate::schema::TopicSchema;
 use crate::{Cells, SqlError, Statement, ViewBody, parse};
 
 /// `seen` is the watermark of the partition before the event, so a batch query can tell which rows are late.
-const TOPICS: &str = "
+pub(super) const TOPICS: &str = "
     CREATE SOURCE o (id BIGINT, k BIGINT, v BIGINT, ts TIMESTAMP, seen TIMESTAMP, WATERMARK FOR ts AS ts - INTERVAL '5' SECOND);
     CREATE TABLE t (k BIGINT PRIMARY KEY, name TEXT, since TIMESTAMP);
 ";
@@ -32,15 +32,17 @@ pub(super) fn topics() -> BTreeMap<String, TopicSchema> {
 }
 
 /// Fills in the placeholders of a query. `more` extends `{open}`.
-pub(super) fn query(sql: &str, more: &str) -> Result<Box<ast::Query>, SqlError> {
-    let sql = sql
-        .replace("{tumble}", "TUMBLE(o, ts, INTERVAL '10' SECOND)")
+pub(super) fn filled(sql: &str, more: &str) -> String {
+    sql.replace("{tumble}", "TUMBLE(o, ts, INTERVAL '10' SECOND)")
         .replace(
             "{hop}",
             "HOP(o, ts, INTERVAL '4' SECOND, INTERVAL '12' SECOND)",
         )
-        .replace("{open}", &format!("id >= 0 {more}"));
-    match parse(&sql)?.remove(0).statement {
+        .replace("{open}", &format!("id >= 0 {more}"))
+}
+
+pub(super) fn query(sql: &str, more: &str) -> Result<Box<ast::Query>, SqlError> {
+    match parse(&filled(sql, more))?.remove(0).statement {
         Statement::Query(query) => Ok(query),
         other => panic!("{other:?}"),
     }

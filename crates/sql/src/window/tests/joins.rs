@@ -24,7 +24,7 @@ fn view(sql: &str) -> Running {
 }
 
 /// Each query as a view, and as a batch query that leaves out the late rows.
-fn cases() -> impl Iterator<Item = (String, String)> {
+pub(super) fn cases() -> impl Iterator<Item = (String, String)> {
     let lines = include_str!("../../../testdata/joins.sql").lines();
     lines
         .filter(|line| !line.is_empty() && !line.starts_with("--"))

@@ -7,11 +7,11 @@ use super::*;
 const CLOSED: &str = "SELECT k, window_start, window_end, count(*) AS n, sqrt(sum(id)) AS x
     FROM TUMBLE(o, ts, INTERVAL '2' SECOND) WHERE {open} GROUP BY 1, 2, 3";
 
-fn queries() -> impl Iterator<Item = &'static str> {
+pub(super) fn queries() -> impl Iterator<Item = &'static str> {
     include_str!("../../../testdata/moving.sql").lines().skip(1)
 }
 
-fn whole(sql: &str) -> String {
+pub(super) fn whole(sql: &str) -> String {
     format!("WITH m AS ({CLOSED}), e AS (SELECT * FROM o WHERE id >= 0) {sql}")
 }
 
