@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use mainstem_metadata::config::topic_config;
 use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::Str;
 
-use super::Properties;
+use super::{Properties, ValueSource};
 
 /// Property values by name.
 type Values = BTreeMap<Str, Str>;
@@ -30,6 +31,19 @@ pub(crate) fn effective(given: &Properties, image: &MetadataImage, node_id: i32)
         properties = properties.overlaid(values);
     }
     properties
+}
+
+/// Where the default of a topic property comes from, if it was changed while the node runs.
+pub(crate) fn changed_source(
+    image: &MetadataImage,
+    node_id: i32,
+    name: &str,
+) -> Option<ValueSource> {
+    // The other synonyms have a lower priority, and can't change.
+    let synonym = *topic_config(name)?.synonyms.first()?;
+    let sources = [ValueSource::DynamicBroker, ValueSource::DynamicCluster];
+    let mut layers = dynamic_configs(image, node_id).into_iter().zip(sources);
+    layers.find_map(|(values, source)| values?.contains_key(synonym).then_some(source))
 }
 
 /// Adds settings from command line options to the properties, so that clients can see them. `bound` and `told` are lists of listeners.

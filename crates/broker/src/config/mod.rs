@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use mainstem_metadata::config::TOPIC_CONFIGS;
+use mainstem_metadata::config::{INTERNAL_SEGMENT_BYTES, TOPIC_CONFIGS};
 use mainstem_protocol::Str;
 use mainstem_protocol::batch::TimestampType;
 use mainstem_protocol::compress::Codec;
@@ -25,7 +25,7 @@ use crate::pages::Pages;
 pub(crate) use authorizer::POLICY_PROPERTIES;
 pub use authorizer::STANDARD_AUTHORIZER;
 pub(crate) use changing::{check_change, warn_of_idle_values};
-pub(crate) use dynamic::{dynamic_configs, effective, note_endpoints};
+pub(crate) use dynamic::{changed_source, dynamic_configs, effective, note_endpoints};
 pub(crate) use listeners::listener_text;
 pub use listeners::{Listener, ListenerError, SecurityProtocol};
 pub(crate) use properties::definition;
@@ -104,8 +104,12 @@ pub(crate) fn log_config(properties: &Properties, own: Option<&BTreeMap<Str, Str
         CompressionPolicy::Codec(Codec::Zstd) => number("compression.zstd.level"),
         _ => -1,
     };
+    let segment_bytes = match number(INTERNAL_SEGMENT_BYTES) {
+        ..1 => number("segment.bytes"),
+        bytes => bytes,
+    };
     LogConfig {
-        segment_bytes: u64::try_from(number("segment.bytes")).unwrap_or(1 << 30),
+        segment_bytes: u64::try_from(segment_bytes).unwrap_or(1 << 30),
         segment_ms: number("segment.ms"),
         segment_jitter_ms: number("segment.jitter.ms"),
         segment_index_bytes: usize::try_from(number("segment.index.bytes")).unwrap_or(10 << 20),
@@ -140,6 +144,8 @@ pub(crate) fn log_config(properties: &Properties, own: Option<&BTreeMap<Str, Str
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ValueSource {
     Topic = 1,
+    DynamicBroker = 2,
+    DynamicCluster = 3,
     StaticBroker = 4,
     Default = 5,
 }

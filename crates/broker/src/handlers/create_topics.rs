@@ -10,7 +10,7 @@ use mainstem_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
 use crate::clock::random_uuid;
-use crate::config::{ValueSource, topic_value};
+use crate::config::{ValueSource, changed_source, topic_value};
 use crate::context::{RequestContext, Staged};
 
 /// Memory for one topic of the response.
@@ -92,13 +92,15 @@ async fn change(
 
 /// Adds the settings that a topic takes from the node's properties.
 fn with_defaults(cx: &RequestContext, mut response: CreateTopicsResponse) -> CreateTopicsResponse {
-    let properties = cx.node.effective(&cx.node.metadata.load());
+    let image = cx.node.metadata.load();
+    let properties = cx.node.effective(&image);
     let configs = response.topics.iter_mut();
     let configs = configs.flat_map(|topic| topic.configs.iter_mut().flatten());
     for config in configs.filter(|config| config.config_source == ValueSource::Default as i8) {
         let (value, source) = topic_value(&properties, None, &config.name);
         config.value = Some(Str::from(value));
-        config.config_source = source as i8;
+        let changed = changed_source(&image, cx.node.node_id, &config.name);
+        config.config_source = changed.unwrap_or(source) as i8;
     }
     response
 }

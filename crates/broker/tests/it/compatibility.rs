@@ -43,6 +43,7 @@ const DIFFERENCES: &str = "
 | thread counts (except `log.cleaner.threads`) and `listeners`, changed while the node runs | checked and stored, without effect | take effect |
 | configuration of groups, client metrics and loggers | not available | available |
 | feature levels | `metadata.version` and `transaction.version`; others set by Apache Kafka are kept | several more features |
+| `metadata.version` of a new cluster | only the newest | any since 3.3 |
 | names longer than 32,767 bytes in JoinGroup | rejected at once | accepted, but SyncGroup and ListGroups then fail |
 
 ## Schema registry and Kafka Connect

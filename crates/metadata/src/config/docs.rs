@@ -1,8 +1,7 @@
 //! Descriptions of properties, looked up by name.
 
-use super::contract::CONTRACT_CONFIGS;
 use super::definitions::{BROKER_DOCS, TOPIC_DOCS};
-use super::{BROKER_CONFIGS, Served, listed_topic_configs};
+use super::{BROKER_CONFIGS, Served, listed_topic_configs, unlisted};
 
 #[derive(Clone, Copy, Debug)]
 pub struct BrokerDoc {
@@ -24,7 +23,7 @@ pub fn broker_doc(name: &str) -> Option<&'static BrokerDoc> {
 }
 
 pub fn topic_doc(name: &str) -> Option<&'static str> {
-    if let Some((_, text)) = CONTRACT_CONFIGS.iter().find(|(row, _)| row.name == name) {
+    if let Some((_, text)) = unlisted().find(|(row, _)| row.name == name) {
         return Some(text);
     }
     let at = TOPIC_DOCS

@@ -17,7 +17,7 @@ pub use docs::{
 pub use markdown::markdown;
 pub use rules::check_broker_together;
 
-pub use definitions::{BROKER_CONFIGS, TOPIC_CONFIGS};
+pub use definitions::{BROKER_CONFIGS, INTERNAL_SEGMENT_BYTES, TOPIC_CONFIGS};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ValueType {
@@ -218,19 +218,22 @@ pub fn topic_config(name: &str) -> Option<&'static TopicConfig> {
         .binary_search_by(|row| row.name.cmp(name))
         .ok()
         .and_then(|at| TOPIC_CONFIGS.get(at))
-        .or_else(|| contract_configs().find(|row| row.name == name))
+        .or_else(|| unlisted().map(|(row, _)| row).find(|row| row.name == name))
 }
 
-/// The properties to list for a topic: all of Apache Kafka's, and those of our own that are set.
+/// The properties to list for a topic: Apache Kafka's public ones, and all others that are set.
 pub fn listed_topic_configs(
     is_set: impl Fn(&str) -> bool,
 ) -> impl Iterator<Item = &'static TopicConfig> {
-    let own = contract_configs().filter(move |row| is_set(row.name));
-    TOPIC_CONFIGS.iter().chain(own)
+    let others = unlisted().map(|(row, _)| row);
+    let set = others.filter(move |row| is_set(row.name));
+    TOPIC_CONFIGS.iter().chain(set)
 }
 
-fn contract_configs() -> impl Iterator<Item = &'static TopicConfig> {
-    contract::CONTRACT_CONFIGS.iter().map(|(row, _)| row)
+/// The topic properties that are listed only where they are set, each with its description.
+fn unlisted() -> impl Iterator<Item = &'static (TopicConfig, &'static str)> {
+    let internal = definitions::INTERNAL_CONFIGS.iter();
+    internal.chain(contract::CONTRACT_CONFIGS)
 }
 
 pub fn broker_config(name: &str) -> Option<&'static BrokerConfig> {

@@ -72,10 +72,21 @@ pub fn check_broker_together<'a>(
             }
         }
     }
+    check_key_maps(&number)?;
     check_pairs(
         &number,
         given("max.connections.per.ip.overrides").unwrap_or(""),
     )
+}
+
+/// The cleaner's threads divide the buffer between them.
+fn check_key_maps(number: &impl Fn(&str) -> i64) -> Result<(), ConfigError> {
+    let buffer = "log.cleaner.dedupe.buffer.size";
+    if number(buffer) / number("log.cleaner.threads").max(1) > 1 << 20 {
+        return Ok(());
+    }
+    let rule = format!("{buffer} must be at least 1MB per cleaner thread.");
+    refuse(buffer, number(buffer), rule)
 }
 
 fn check_pairs(number: &impl Fn(&str) -> i64, overrides: &str) -> Result<(), ConfigError> {

@@ -163,6 +163,10 @@ fn conflicting_broker_properties_get_kafkas_messages() {
         "replica.fetch.wait.max.ms should always be less than or equal to replica.lag.time.max.ms to prevent frequent changes in ISR",
     );
     check(
+        &[("log.cleaner.threads", "128")],
+        "log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.",
+    );
+    check(
         &[("max.connections.per.ip", "0")],
         "max.connections.per.ip can be set to zero only if max.connections.per.ip.overrides property is set.",
     );

@@ -383,3 +383,21 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         served: NotYet(ONE_NODE),
     },
 ];
+
+/// The property that overrides `segment.bytes`.
+pub const INTERNAL_SEGMENT_BYTES: &str = "internal.segment.bytes";
+
+/// Properties that Apache Kafka lists only where they are set, each with its description.
+pub const INTERNAL_CONFIGS: &[(TopicConfig, &str)] = &[(
+    TopicConfig {
+        name: INTERNAL_SEGMENT_BYTES,
+        value_type: Int,
+        default: "",
+        min: Some(1),
+        max: None,
+        choices: &[],
+        synonyms: &[],
+        served: Yes,
+    },
+    "Overrides `segment.bytes`, and can be below its minimum. Use it only in tests, to get many small segments.",
+)];
