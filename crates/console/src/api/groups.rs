@@ -50,7 +50,7 @@ pub(super) fn routes(routes: Routes) -> Routes {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 struct GroupListQuery {
-    /// Parts of names and comparisons, such as `billing lag>1m members=0`.
+    /// Parts of names and comparisons, such as `billing behind>1m members=0`.
     q: String,
     /// `name` or a field of the filter, with `-` for descending order. By default, the most urgent group comes first.
     sort: Option<String>,

@@ -35,7 +35,7 @@ pub(super) fn routes(routes: Routes) -> Routes {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 struct TopicListQuery {
-    /// Parts of names and comparisons, such as `orders lag>1m`.
+    /// Parts of names and comparisons, such as `orders behind>1m`.
     q: String,
     prefix: String,
     /// Includes internal topics.

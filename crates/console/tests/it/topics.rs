@@ -25,7 +25,7 @@ async fn topics_are_created_and_found_by_their_figures() {
         ("prefix=raw.", "raw.orders"),
         ("q=is:problem", "raw.orders"),
         (
-            "q=lag>9m readers=1 size>0 parts=3 keeps=1h changed=1",
+            "q=behind>9m readers=1 size>0 parts=3 keeps=1h changed=1",
             "raw.orders",
         ),
         ("q=cleanup=compact keeps>999d", "prices"),

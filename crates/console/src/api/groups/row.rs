@@ -36,8 +36,8 @@ impl GroupRow {
 
 impl Row for GroupRow {
     const FIELDS: &[Field<Self>] = &[
-        ("lag", TIME, |row| row.lag.behind_seconds),
-        ("records", COUNT, |row| Some(row.lag.records? as f64)),
+        ("behind", TIME, |row| row.lag.behind_seconds),
+        ("lag", COUNT, |row| Some(row.lag.records? as f64)),
         ("read", COUNT, |row| row.lag.read_rate),
         ("lost", TIME, |row| row.lag.lost_in_seconds),
         ("catchup", TIME, |row| row.lag.catch_up_seconds),

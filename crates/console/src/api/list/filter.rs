@@ -1,4 +1,4 @@
-//! The filter language of the lists, such as `orders -test lag>1m size>=10GiB cleanup=compact`.
+//! The filter language of the lists, such as `orders -test behind>1m size>=10GiB cleanup=compact`.
 //!
 //! A row must match every word. An unknown figure matches no comparison.
 

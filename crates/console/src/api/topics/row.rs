@@ -39,7 +39,7 @@ impl Row for TopicRow {
         ("size", SIZE, |row| Some(row.bytes? as f64)),
         ("parts", COUNT, |row| Some(row.partitions as f64)),
         ("readers", COUNT, |row| Some(row.readers as f64)),
-        ("lag", TIME, |row| row.behind_seconds),
+        ("behind", TIME, |row| row.behind_seconds),
         ("keeps", TIME, |row| {
             let limit = row.config.as_ref()?.retention_ms;
             Some(limit.map_or(f64::INFINITY, |ms| ms as f64 / 1000.0))

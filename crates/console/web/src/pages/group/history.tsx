@@ -23,7 +23,7 @@ export function History({ group, settings, worst_topic: topic, at_ms }: Api["Gro
               limit,
               forecast: ahead,
             },
-            { name: "Unread", format: format.short, plots: [{ metric: "lag_records", colour: "mute" }] },
+            { name: "Lag", format: format.short, plots: [{ metric: "lag_records", colour: "mute" }] },
             { name: "Read", format: format.rate, plots: [{ metric: "read_rate", colour: "out" }] },
           ]}
         />

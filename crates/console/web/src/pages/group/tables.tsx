@@ -54,8 +54,8 @@ const PARTITION_COLUMNS: Column<Partition>[] = [
       ),
   },
   {
-    id: "unread",
-    title: "Unread",
+    id: "lag",
+    title: "Lag",
     numeric: true,
     width: 80,
     sortBy: (row) => row.lag,

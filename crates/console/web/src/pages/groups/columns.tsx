@@ -4,7 +4,7 @@ import { catchUp, lostIn, trend } from "./lag";
 
 export const LAG_COLUMNS: Column<Pick<Api["GroupRow"], "lag" | "problem">>[] = [
   {
-    id: "lag",
+    id: "behind",
     title: "Behind",
     numeric: true,
     width: 104,
@@ -32,8 +32,8 @@ export const LAG_COLUMNS: Column<Pick<Api["GroupRow"], "lag" | "problem">>[] = [
     cell: ({ lag }) => catchUp(lag),
   },
   {
-    id: "records",
-    title: "Unread",
+    id: "lag",
+    title: "Lag",
     numeric: true,
     wide: true,
     sortBy: ({ lag }) => lag.records,

@@ -45,7 +45,7 @@ export default function Groups() {
       command={url.includes("?") ? curl(url) : ["mainstem", "group", "list"]}
     >
       <div class="bar">
-        <Filter label="Filter" placeholder="part of a name, or  lag>1m  lost<6h  members=0  is:problem" />
+        <Filter label="Filter" placeholder="part of a name, or  behind>1m  lost<6h  members=0  is:problem" />
       </div>
       {list.data?.failure && <Note level="warn">Some groups are missing: {safe(list.data.failure)}</Note>}
       <Loaded resource={list}>

@@ -18,7 +18,7 @@ const GROUPS: Column<Api["TopicGroup"]>[] = [
   },
   {
     id: "lag",
-    title: "Records",
+    title: "Lag",
     width: 90,
     numeric: true,
     wide: true,

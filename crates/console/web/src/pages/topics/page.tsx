@@ -52,7 +52,7 @@ export default function Topics() {
       command={Object.values(query).some(Boolean) ? curl(url) : ["mainstem", "topic", "list", internal && "--internal"]}
     >
       <div class="bar">
-        <Filter label="Filter" placeholder="part of a name, or  lag>1m  size>10GiB  readers=0  cleanup=compact" />
+        <Filter label="Filter" placeholder="part of a name, or  behind>1m  size>10GiB  readers=0  cleanup=compact" />
         {query.prefix && (
           <Button pressed onClick={() => setParams({ prefix: null })}>
             Starts with {safe(query.prefix, 30)}

@@ -63,7 +63,7 @@ export function TopicTable({ rows, part }: { rows: Row[]; part: TablePart }) {
     figure("size", "Size", 80, (row) => row.bytes, format.bytes),
     figure("readers", "Readers", 76, (row) => row.readers, format.count),
     {
-      id: "lag",
+      id: "behind",
       title: "Behind",
       width: 104,
       numeric: true,
