@@ -106,7 +106,8 @@ impl Schema {
     pub fn check_new(&self) -> Result<(), SchemaError> {
         match self {
             Self::Avro(schema) => schema.check_new(),
-            _ => Ok(()),
+            Self::Protobuf(schema) => schema.check_new(),
+            Self::Json(_) => Ok(()),
         }
     }
 

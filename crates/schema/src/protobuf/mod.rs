@@ -46,6 +46,14 @@ impl Schema {
         })
     }
 
+    /// A file with only `syntax = "proto2";` has an empty normalized form, which a registry could store but never load.
+    pub fn check_new(&self) -> Result<(), SchemaError> {
+        match self.normalized.is_empty() {
+            true => Err(SchemaError::invalid("the schema is empty")),
+            false => Ok(()),
+        }
+    }
+
     pub fn canonical(&self) -> &str {
         &self.canonical
     }

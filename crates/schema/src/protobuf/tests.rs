@@ -110,6 +110,13 @@ fn a_change_in_a_reference_counts() {
 }
 
 #[test]
+fn a_file_without_a_normalized_form_cannot_be_registered() {
+    let check = |text| Schema::parse(text, &[]).unwrap().check_new();
+    assert!(check("syntax = 'proto2';").is_err());
+    assert!(check("syntax = 'proto2'; package a;").is_ok());
+}
+
+#[test]
 fn invalid_schemas_are_refused() {
     let cases = [
         ("", "empty"),
