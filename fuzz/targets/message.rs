@@ -5,6 +5,8 @@
 
 #[path = "../../crates/protocol/tests/it/catalogue.rs"]
 mod catalogue;
+#[path = "../../crates/protocol/tests/it/checksum.rs"]
+mod checksum;
 #[path = "../../crates/protocol/tests/it/sample.rs"]
 mod sample;
 #[rustfmt::skip]

@@ -3,6 +3,8 @@
 #![no_main]
 #![allow(dead_code)]
 
+#[path = "../../crates/protocol/tests/it/checksum.rs"]
+mod checksum;
 #[path = "../../crates/storage/tests/it/targets.rs"]
 mod targets;
 

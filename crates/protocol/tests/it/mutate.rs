@@ -3,6 +3,8 @@
 //! The damage resembles that of hostile clients and faulty networks: wrong lengths and counts, nulls, tags, truncation, trailing
 //! bytes and swapped parts.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::sample::Random;
@@ -109,6 +111,7 @@ pub(crate) fn seeds(rounds: u64, parts: u32) -> Box<dyn Iterator<Item = u64>> {
 pub(crate) fn drive(name: &str, rounds: u64, samples: &[Vec<u8>], target: impl Fn(&[u8])) {
     for sample in samples {
         target(sample);
+        add_to_corpus(name, sample);
     }
     let mut run = 0;
     for seed in seeds(rounds, 1) {
@@ -123,4 +126,16 @@ pub(crate) fn drive(name: &str, rounds: u64, samples: &[Vec<u8>], target: impl F
         run += 1;
     }
     println!("{name}: {run} rounds");
+}
+
+/// If `FUZZ_CORPUS` names a folder, stores a sample there for the libFuzzer target of this name.
+fn add_to_corpus(name: &str, sample: &[u8]) {
+    let Some(corpus) = std::env::var_os("FUZZ_CORPUS") else {
+        return;
+    };
+    let folder = Path::new(&corpus).join(name);
+    let mut hasher = DefaultHasher::new();
+    sample.hash(&mut hasher);
+    std::fs::create_dir_all(&folder).unwrap();
+    std::fs::write(folder.join(format!("{:x}", hasher.finish())), sample).unwrap();
 }

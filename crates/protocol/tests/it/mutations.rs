@@ -8,7 +8,7 @@ use mainstem_protocol::compress::{Codec, compress, decompress};
 use crate::catalogue::rows;
 use crate::mutate::drive;
 use crate::sample::Random;
-use crate::{checksum, hex, targets};
+use crate::{hex, targets};
 
 #[test]
 fn messages_of_every_kind_and_version() {
@@ -26,7 +26,7 @@ fn messages_of_every_kind_and_version() {
             samples.push(bytes);
         }
     }
-    drive("messages", 200_000, &samples, |bytes| {
+    drive("message", 200_000, &samples, |bytes| {
         targets::message(&rows, bytes);
     });
 }
@@ -63,12 +63,7 @@ fn batches() -> Vec<Vec<u8>> {
 
 #[test]
 fn batches_of_producers() {
-    drive("produced", 50_000, &batches(), |bytes| {
-        targets::produced(bytes);
-        let mut mended = bytes.to_vec();
-        checksum::mend(&mut mended);
-        targets::produced(&mended);
-    });
+    drive("produced", 50_000, &batches(), targets::produced);
 }
 
 #[test]

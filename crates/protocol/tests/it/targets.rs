@@ -6,6 +6,7 @@ use mainstem_protocol::batch::{RecordRules, batches, check_produced, check_recor
 use mainstem_protocol::compress::{Codec, decompress};
 
 use crate::catalogue::Row;
+use crate::checksum;
 
 /// Maximum memory that a target lets the input decompress or decode to.
 const UNFOLD_BYTES: usize = 1 << 20;
@@ -28,8 +29,15 @@ pub(crate) fn message(rows: &[Row], bytes: &[u8]) {
     }
 }
 
-/// A batch as a client sends it. If it is accepted, consumers must be able to read every record.
+/// A batch as a client sends it. A wrong checksum rejects it at once, so this also tries it with the right one.
 pub(crate) fn produced(bytes: &[u8]) {
+    readable_if_accepted(bytes);
+    let mut mended = bytes.to_vec();
+    checksum::mend(&mut mended);
+    readable_if_accepted(&mended);
+}
+
+fn readable_if_accepted(bytes: &[u8]) {
     if let Ok(header) = check_produced(bytes) {
         assert_eq!(header.size_in_bytes(), bytes.len());
         assert!(header.check_crc(bytes).is_ok() && header.record_count > 0);

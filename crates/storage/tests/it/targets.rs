@@ -9,6 +9,8 @@ use mainstem_protocol::batch::{BatchBuilder, BatchOptions, batches};
 use mainstem_storage::disk::{Disk, MemDisk};
 use mainstem_storage::{Log, LogConfig, OpenMode, log_dir, read_offsets, validate_produced};
 
+use crate::checksum;
+
 const NOW_MS: i64 = 1_700_000_000_000;
 const DIR: &str = "/data/orders-0";
 
@@ -75,9 +77,36 @@ fn put(disk: &MemDisk, path: &Path, bytes: &[u8]) {
 
 /// The first byte chooses a file of an intact log, and whether the last stop was clean. The rest replaces that file.
 ///
+/// A wrong checksum rejects most batches at once, so this also tries the same damage with the right checksums.
+pub(crate) fn damaged_log(bytes: &[u8]) {
+    open_damaged(bytes);
+    let mut mended = bytes.to_vec();
+    if let Some(log) = mended.get_mut(1..) {
+        mend(log);
+    }
+    if mended != bytes {
+        open_damaged(&mended);
+    }
+}
+
+/// Sets the right checksum in everything that looks like a batch, so that tests also reach the checks after it.
+fn mend(log: &mut [u8]) {
+    let mut rest = log;
+    while let Some(length) = rest.get(8..12) {
+        let length = i32::from_be_bytes([length[0], length[1], length[2], length[3]]);
+        let size = usize::try_from(length).unwrap_or(0).saturating_add(12);
+        if size < 61 || size > rest.len() {
+            return;
+        }
+        let (batch, behind) = rest.split_at_mut(size);
+        checksum::mend(batch);
+        rest = behind;
+    }
+}
+
 /// The log must either fail to open with an error, or keep its order, serve all offsets that it claims to have, accept appends, and
 /// reopen unchanged.
-pub(crate) fn damaged_log(bytes: &[u8]) {
+fn open_damaged(bytes: &[u8]) {
     let Some((choice, content)) = bytes.split_first() else {
         return;
     };

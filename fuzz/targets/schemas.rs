@@ -1,0 +1,106 @@
+//! Schemas and payloads in all three formats.
+//!
+//! The first byte chooses the format. Then come a schema, a second schema and a payload, separated by zero bytes.
+
+#![no_main]
+
+mod corpus;
+
+use mainstem_schema::{Schema, SchemaType};
+use mainstem_stdx::transcript;
+
+libfuzzer_sys::fuzz_target!(init: corpus::seed("schemas", samples()), |bytes: &[u8]| {
+    let _ = check(bytes);
+});
+
+fn check(bytes: &[u8]) -> Option<()> {
+    let (choice, rest) = bytes.split_first()?;
+    let format = SchemaType::ALL[usize::from(*choice) % SchemaType::ALL.len()];
+    let parse = |text: &[u8]| Schema::parse(format, str::from_utf8(text).ok()?, &[]).ok();
+    let mut parts = rest.splitn(3, |byte| *byte == 0);
+    let schema = parse(parts.next()?)?;
+    if schema.check_new().is_ok() {
+        check_stored_forms(&schema);
+    }
+    if let Some(other) = parse(parts.next()?) {
+        schema.can_read(&other);
+    }
+    check_payload(&schema, parts.next()?);
+    Some(())
+}
+
+/// The registry stores these texts, and must be able to load them after a restart.
+fn check_stored_forms(schema: &Schema) {
+    let load = |text: &str| match Schema::parse(schema.schema_type(), text, &[]) {
+        Ok(loaded) => loaded,
+        Err(error) => panic!("can't load {text}: {error}"),
+    };
+    assert_eq!(load(schema.canonical()).canonical(), schema.canonical());
+    load(&schema.normalized());
+}
+
+/// Uses the bytes as a payload, and as JSON to encode. Whatever we encode must pass the broker's validation.
+fn check_payload(schema: &Schema, bytes: &[u8]) {
+    let _ = schema.validate(bytes);
+    let _ = schema.to_json(bytes, &mut Vec::new());
+    let mut payload = Vec::new();
+    if schema.encode_json(bytes, &mut payload).is_ok() {
+        schema.validate(&payload).unwrap();
+        let _ = schema.to_json(&payload, &mut Vec::new());
+    }
+}
+
+/// The inputs of the crate's own tests.
+fn samples() -> Vec<Vec<u8>> {
+    let avro = include_str!("../../crates/schema/src/avro/cases.txt");
+    let json = include_str!("../../crates/schema/src/json_schema/cases.txt");
+    [cases(0, avro), cases(1, json), protobuf_cases()].concat()
+}
+
+fn sample(format: u8, schema: &str, other: &str, payload: &[u8]) -> Vec<u8> {
+    let schemas = format!("{schema}\0{other}\0");
+    [&[format], schemas.as_bytes(), payload].concat()
+}
+
+fn cases(format: u8, text: &str) -> Vec<Vec<u8>> {
+    let mut samples = Vec::new();
+    for block in transcript::parse(text) {
+        let (command, inputs) = block.command.split_once('\n').unwrap_or_default();
+        samples.extend(inputs.lines().map(|input| match command.split_once(' ') {
+            Some(("decode", schema)) => sample(format, schema, "", &from_hex(input)),
+            Some((_, schema)) => sample(format, schema, "", input.as_bytes()),
+            None => {
+                let (writer, reader) = input.split_once(" -> ").unwrap_or((input, ""));
+                sample(format, writer, reader, b"{}")
+            }
+        }));
+    }
+    samples
+}
+
+fn protobuf_cases() -> Vec<Vec<u8>> {
+    let files = [
+        include_str!("../../crates/schema/src/protobuf/testdata/order.proto"),
+        include_str!("../../crates/schema/src/protobuf/testdata/legacy.proto"),
+    ];
+    let changes = include_str!("../../crates/schema/src/protobuf/testdata/changes.txt");
+    let file = |body: &str| match body.contains("required") {
+        true => format!("syntax = 'proto2'; {body}"),
+        false => format!("syntax = 'proto3'; {body}"),
+    };
+    let mut pairs = Vec::from_iter(files.map(|text| (text.to_owned(), String::new())));
+    pairs.extend(changes.lines().filter_map(|line| {
+        let mut columns = line.split('|').map(file);
+        columns.next().zip(columns.next())
+    }));
+    let payloads: [&[u8]; 2] = [br#"{"a":1,"b":"x","id":"7"}"#, b"\0\x08\x01\x12\x01x"];
+    let samples = pairs
+        .iter()
+        .flat_map(|(writer, reader)| payloads.map(|payload| sample(2, writer, reader, payload)));
+    samples.collect()
+}
+
+fn from_hex(text: &str) -> Vec<u8> {
+    let bytes = text.split(' ').map(|byte| u8::from_str_radix(byte, 16));
+    bytes.flatten().collect()
+}
