@@ -27,6 +27,7 @@ const CLUSTER_TESTS: Jars = Jars {
     sources: &[
         "apache-cluster-tests/src/judges/Run.java",
         "apache-cluster-tests/src/judges/OneNode.java",
+        "apache-cluster-tests/src/judges/OneReplica.java",
         "apache-cluster-tests/src/org/apache/kafka/common/test/junit/RaftClusterInvocationContext.java",
     ],
 };
@@ -36,6 +37,7 @@ const STREAMS: Jars = Jars {
     sources: &[
         "apache-cluster-tests/src/judges/Run.java",
         "apache-cluster-tests/src/judges/OneNode.java",
+        "apache-cluster-tests/src/judges/OneReplica.java",
         "apache-streams/src/judges/ClassicProtocol.java",
         "apache-streams/src/judges/Prepare.java",
         "apache-streams/src/org/apache/kafka/streams/integration/utils/EmbeddedKafkaCluster.java",

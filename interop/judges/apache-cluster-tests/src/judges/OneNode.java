@@ -37,6 +37,7 @@ import org.apache.kafka.common.test.JaasUtils;
 import org.apache.kafka.common.test.api.ClusterConfig;
 import org.apache.kafka.common.test.api.Type;
 import org.apache.kafka.common.utils.Utils;
+import org.apache.kafka.metadata.MetadataCache;
 import org.apache.kafka.metadata.authorizer.StandardAuthorizer;
 import org.apache.kafka.server.fault.FaultHandlerException;
 import org.apache.kafka.test.TestUtils;
@@ -94,6 +95,8 @@ public final class OneNode implements ClusterInstance {
     private void format() throws IOException, InterruptedException {
         directory = Files.createTempDirectory("judges-");
         Properties values = new Properties();
+        // Apache Kafka's own cluster sets this, and a test depends on it.
+        values.put("log.cleaner.dedupe.buffer.size", "2097152");
         values.putAll(config.serverProperties());
         values.putAll(config.perServerOverrideProperties().getOrDefault(0, Map.of()));
         values.replaceAll((name, value) -> name.toString().matches(".*(replication\\.factor|min\\.isr|min\\.insync\\.replicas)") ? "1" : value);
@@ -277,7 +280,7 @@ public final class OneNode implements ClusterInstance {
         return Set.of(GroupProtocol.CLASSIC);
     }
 
-    /** A broker that can stop and knows its port. All else exists only inside Apache Kafka's process. */
+    /** A broker that can stop, and knows its port and the number of partitions. All else exists only inside Apache Kafka's process. */
     @Override
     public Map<Integer, KafkaBroker> brokers() {
         Object broker = Proxy.newProxyInstance(getClass().getClassLoader(), new Class<?>[] {KafkaBroker.class},
@@ -292,11 +295,24 @@ public final class OneNode implements ClusterInstance {
                         return null;
                     case "awaitShutdown":
                         return null;
+                    case "metadataCache":
+                        return metadataCache();
                     default:
                         throw new UnsupportedOperationException(method.getName());
                 }
             });
         return Map.of(0, (KafkaBroker) broker);
+    }
+
+    private Object metadataCache() {
+        return Proxy.newProxyInstance(getClass().getClassLoader(), new Class<?>[] {MetadataCache.class}, (proxy, method, arguments) -> {
+            if (!method.getName().equals("numPartitions")) {
+                throw new UnsupportedOperationException(method.getName());
+            }
+            try (Admin admin = admin()) {
+                return Optional.of(partitions(admin, (String) arguments[0])).filter(count -> count > 0);
+            }
+        });
     }
 
     @Override
@@ -315,6 +331,11 @@ public final class OneNode implements ClusterInstance {
     }
 
     // Topics
+
+    @Override
+    public Admin admin(Map<String, Object> configs, boolean usingBootstrapControllers) {
+        return OneReplica.around(ClusterInstance.super.admin(configs, usingBootstrapControllers));
+    }
 
     @Override
     public void createTopic(String topic, int partitions, short replicas, Map<String, String> configs) throws InterruptedException {

@@ -5,6 +5,7 @@ import java.util.HashSet;
 import java.util.Set;
 import java.util.stream.Collectors;
 
+import org.apache.kafka.common.utils.Exit;
 import org.junit.platform.engine.FilterResult;
 import org.junit.platform.engine.TestExecutionResult;
 import org.junit.platform.engine.TestSource;
@@ -46,6 +47,14 @@ public final class Run {
     private static final class Report implements TestExecutionListener {
         private final Set<String> ran = new HashSet<>();
         private final Set<String> failed = new HashSet<>();
+
+        /** A tool that fails calls {@code System.exit}, which would end all tests. Some tests restore that, so each needs this again. */
+        @Override
+        public void executionStarted(TestIdentifier test) {
+            Exit.setExitProcedure((status, message) -> {
+                throw new IllegalStateException("the tool exited with status " + status);
+            });
+        }
 
         @Override
         public void executionFinished(TestIdentifier test, TestExecutionResult result) {
