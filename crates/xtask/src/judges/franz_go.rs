@@ -10,15 +10,13 @@ use super::place::Place;
 
 const PACKAGE: &str = "github.com/twmb/franz-go/pkg/kgo";
 /// Time limit for all tests. Go must exceed its own limit first, because it then prints where the tests are.
-const SUITE: Duration = Duration::from_secs(1260);
+pub(super) const SUITE: Duration = Duration::from_secs(1260);
 const GO_LIMIT: &str = "20m";
 
 pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
     let node = place.node()?;
-    let mut tests = Command::new("go");
+    let mut tests = go_test(PACKAGE, cases);
     tests
-        .args(["test", "-v", "-count=1", "-timeout", GO_LIMIT, PACKAGE])
-        .args(["-run", &pattern(cases)])
         .current_dir(crate::root().join("interop/franz-go"))
         .env("KGO_SEEDS", node.bootstrap())
         .env("KGO_LOG_LEVEL", "none")
@@ -38,6 +36,14 @@ pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
     Ok(passed(&output))
 }
 
+pub(super) fn go_test(package: &str, cases: &Cases) -> Command {
+    let mut command = Command::new("go");
+    command
+        .args(["test", "-v", "-count=1", "-timeout", GO_LIMIT, package])
+        .args(["-run", &pattern(cases)]);
+    command
+}
+
 /// A pattern for the tests that contain the cases.
 fn pattern(cases: &Cases) -> String {
     let tests = cases.iter().filter_map(|case| case.split('/').next());
@@ -47,7 +53,7 @@ fn pattern(cases: &Cases) -> String {
 }
 
 /// The cases in lines like `    --- PASS: TestX/subtest (1.23s)`.
-fn passed(output: &str) -> Cases {
+pub(super) fn passed(output: &str) -> Cases {
     let lines = output.lines().map(str::trim_start);
     let names = lines.filter_map(|line| line.strip_prefix("--- PASS: ")?.split(' ').next());
     names.map(str::to_owned).collect()

@@ -8,6 +8,7 @@ mod franz_go;
 mod kafka_python;
 mod librdkafka;
 mod place;
+mod sarama;
 mod suite;
 mod table;
 

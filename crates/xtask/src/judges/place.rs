@@ -86,8 +86,12 @@ impl Place {
 
     /// Starts a node with the settings that the suites of clients expect.
     pub fn node(&self) -> Result<Node> {
+        self.node_with(&[])
+    }
+
+    pub fn node_with(&self, more: &[(&str, &str)]) -> Result<Node> {
         let dir = TempDir::new("judges")?;
-        let properties = PROPERTIES.iter().chain(&AUTHORIZER);
+        let properties = PROPERTIES.iter().chain(&AUTHORIZER).chain(more);
         let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
         let mut properties: Vec<_> = properties.map(owned).collect();
         let mut listeners = Vec::new();

@@ -6,7 +6,7 @@ use anyhow::Result;
 use clap::ValueEnum;
 
 use super::place::Place;
-use super::{Cases, apache, franz_go, kafka_python, librdkafka};
+use super::{Cases, apache, franz_go, kafka_python, librdkafka, sarama};
 
 /// A test suite of another project.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -23,6 +23,8 @@ pub enum Suite {
     Librdkafka,
     /// Some of them over SASL_SSL, and those about logins.
     LibrdkafkaSecured,
+    /// Functional tests of sarama.
+    Sarama,
     /// Apache Kafka's cluster tests.
     ApacheCluster,
     /// Integration tests of Kafka Streams.
@@ -40,6 +42,7 @@ impl Suite {
             Self::FranzGoSecured => "franz-go-secured",
             Self::Librdkafka => "librdkafka",
             Self::LibrdkafkaSecured => "librdkafka-secured",
+            Self::Sarama => "sarama",
             Self::ApacheCluster => "apache-cluster",
             Self::ApacheStreams => "apache-streams",
             Self::ApachePrograms => "apache-programs",
@@ -62,6 +65,7 @@ impl Suite {
             Self::FranzGoSecured => "clients/franz-go-secured.tsv",
             Self::Librdkafka => "clients/librdkafka.tsv",
             Self::LibrdkafkaSecured => "clients/librdkafka-secured.tsv",
+            Self::Sarama => "clients/sarama.tsv",
             Self::ApacheCluster => "apache-cluster-tests/cases.tsv",
             Self::ApacheStreams => "apache-streams/tests.tsv",
             Self::ApachePrograms => "apache-streams/programs.tsv",
@@ -75,6 +79,7 @@ impl Suite {
             Self::KafkaPython | Self::KafkaPythonSecured => kafka_python::run(place, cases),
             Self::FranzGo | Self::FranzGoSecured => franz_go::run(place, cases),
             Self::Librdkafka | Self::LibrdkafkaSecured => librdkafka::run(place, cases),
+            Self::Sarama => sarama::run(place, cases),
             Self::ApacheCluster => apache::cluster(place, cases),
             Self::ApacheStreams => apache::streams(place, cases),
             Self::ApachePrograms => apache::programs(place, cases),
