@@ -463,6 +463,7 @@ fn habits_from_other_databases_get_a_remedy() {
     check(&node, "CREATE SOURCE o (id BIGINT, place TEXT)", &[]);
     for (statement, remedy) in [
         ("CREATE SOURCE IF NOT EXISTS x (id INT)", "isn't needed"),
+        ("CREATE SOURCE x (id NUMERIC)", "use DECIMAL(p,s)"),
         ("CREATE SOURCE x (id NUMERIC(50))", "p <= 38, or TEXT"),
         ("CREATE SOURCE x (id INT DEFAULT 0)", "leave out DEFAULT"),
         ("SELECT * FROM information_schema.columns", "DESCRIBE name"),

@@ -58,7 +58,7 @@ const GROUPS: [&str; 9] = [
     "SECOND MINUTE HOUR DAY MONTH YEAR",
     "ROWS RANGE GROUPS",
     "PRECEDING FOLLOWING",
-    "BIGINT TEXT TIMESTAMP DOUBLE DATE BOOLEAN NUMERIC INT[]",
+    "BIGINT TEXT TIMESTAMP DOUBLE DATE BOOLEAN NUMERIC(9) INT[]",
 ];
 /// The usual columns of the test data.
 const COLUMNS: &str = "id k x v ts window_start window_end";
@@ -148,7 +148,7 @@ fn tokens(sql: &str) -> Vec<String> {
         match (&token, joined.last_mut()) {
             (Token::Whitespace(_), _) => {}
             (_, Some(last)) if token == Token::Period || last.ends_with('.') => {
-                *last += &token.to_string()
+                *last += &token.to_string();
             }
             _ => joined.push(token.to_string()),
         }

@@ -32,7 +32,6 @@ fn the_types_of_postgresql_stand_for_ours() {
             "DOUBLE",
             "REAL; FLOAT; FLOAT(24); FLOAT4; FLOAT8; DOUBLE PRECISION",
         ),
-        ("DECIMAL(38,10)", "NUMERIC; DECIMAL"),
         ("DECIMAL(5,0)", "NUMERIC(5); DEC(5,0)"),
         (
             "TEXT",

@@ -10,9 +10,6 @@ use super::input::Input;
 use crate::error::SqlError;
 use crate::schema::ColumnType;
 
-/// `NUMERIC` without digits. The planner gives it the same ones in a `CAST`.
-const ANY_DECIMAL: ColumnType = ColumnType::Decimal(38, 10);
-
 /// The type of a declared column.
 pub(super) fn column_type(input: &mut Input<'_>) -> Result<ColumnType, SqlError> {
     let place = input.place();
@@ -47,7 +44,8 @@ fn meaning(written: &DataType) -> Option<ColumnType> {
         Sql::Real | Sql::Float(_) | Sql::Float4 | Sql::Float8 => ColumnType::Double,
         Sql::Double(ExactNumberInfo::None) | Sql::DoublePrecision => ColumnType::Double,
         Sql::Decimal(digits) | Sql::Numeric(digits) | Sql::Dec(digits) => match *digits {
-            ExactNumberInfo::None => ANY_DECIMAL,
+            // PostgreSQL has no limit here. Any limit that we chose would drop valid rows.
+            ExactNumberInfo::None => return None,
             ExactNumberInfo::Precision(precision) => ColumnType::decimal(precision, 0)?,
             ExactNumberInfo::PrecisionAndScale(precision, scale) => {
                 ColumnType::decimal(precision, scale)?

@@ -11,27 +11,31 @@ use crate::output::{counted, thousands};
 
 /// A shorter round would commit too little to be worth its checks.
 const ROUND_MIN: Duration = Duration::from_secs(1);
+/// A round of this length must commit something, whatever earlier rounds did.
+const STALL_MAX: Duration = Duration::from_secs(20);
 
 /// The sum of all rounds so far.
 #[derive(Default)]
 pub(super) struct Verdict {
     report: Report,
     rounds: u64,
+    has_stalled: bool,
     sent_for: Duration,
     /// How often the node was killed.
     pub(super) kills: u64,
 }
 
 impl Verdict {
-    /// How long the next round may send. `None` after a failed check, or if the run has sent for as long as `wanted`.
+    /// How long the next round may send. `None` after a failed or stalled round, or if the run has sent for as long as `wanted`.
     pub(super) fn next_round(&self, wanted: Duration) -> Option<Duration> {
         let left = wanted.saturating_sub(self.sent_for);
-        (left >= ROUND_MIN && self.report.findings.is_empty()).then_some(left)
+        (left >= ROUND_MIN && self.report.findings.is_empty() && !self.has_stalled).then_some(left)
     }
 
     pub(super) fn add(&mut self, report: Report, sent_for: Duration) {
         self.report.counts = self.report.counts + report.counts;
         self.report.findings.extend(report.findings);
+        self.has_stalled |= report.counts.committed == 0 && sent_for >= STALL_MAX;
         self.rounds += 1;
         self.sent_for += sent_for;
     }
@@ -56,6 +60,10 @@ impl Verdict {
     /// Fails if a check failed, or if there was nothing to check.
     pub(super) fn result(&self) -> Result<(), Failure> {
         match self.report.findings.len() {
+            0 if self.has_stalled => Err(Failure::with_hint(
+                format!("the cluster committed nothing in round {}", self.rounds),
+                "the node may be refusing writes: read its log",
+            )),
             0 if self.is_empty() => Err(Failure::with_hint(
                 "the cluster committed nothing, so this proves nothing",
                 "run it for longer: mainstem verify --duration 1m",
@@ -70,7 +78,7 @@ impl Verdict {
 
     fn is_empty(&self) -> bool {
         let counts = self.report.counts;
-        counts.acknowledged == 0 || counts.committed == 0
+        counts.acknowledged == 0 || counts.committed == 0 || self.has_stalled
     }
 
     fn name(&self) -> &'static str {
@@ -203,6 +211,7 @@ mod tests {
         Verdict {
             report: check(&history),
             rounds: 1,
+            has_stalled: false,
             sent_for: Duration::from_secs(20),
             kills: 1,
         }
@@ -250,7 +259,7 @@ mod tests {
     fn rounds_continue_until_the_time_is_used() {
         let seconds = Duration::from_secs;
         let mut round = Report::default();
-        round.counts.acknowledged = 7;
+        (round.counts.acknowledged, round.counts.committed) = (7, 1);
         let mut verdict = Verdict::default();
         for (left, sent_for) in [(100, 60), (40, 40)] {
             assert_eq!(verdict.next_round(seconds(100)), Some(seconds(left)));
@@ -262,6 +271,11 @@ mod tests {
             [&json["rounds"], &json["seconds"], &json["acknowledged"]],
             [2, 100, 14]
         );
+        assert!(verdict.result().is_ok());
+
+        verdict.add(Report::default(), seconds(60));
+        assert_eq!(verdict.next_round(seconds(1000)), None);
+        assert!(verdict.result().is_err());
     }
 
     #[test]
