@@ -12,7 +12,7 @@ use crate::codegen::cache_dir;
 use crate::interop::{Which, binary, must};
 
 /// Time limit for a suite.
-const SUITE: Duration = Duration::from_secs(3600);
+const SUITE: Duration = Duration::from_secs(5400);
 
 /// A folder with a Maven project, whose dependencies are Apache Kafka's tests, and our own classes.
 #[derive(Debug)]

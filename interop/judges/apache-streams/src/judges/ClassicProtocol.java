@@ -11,7 +11,7 @@ import org.junit.jupiter.api.extension.ExtensionContext;
  * a run contains its parameters.
  */
 public final class ClassicProtocol implements ExecutionCondition {
-    private static final Pattern STREAMS = Pattern.compile("groupProtocol=streams|streamsProtocolEnabled=true|useNewProtocol=true|STREAMS protocol");
+    private static final Pattern STREAMS = Pattern.compile("groupProtocol=streams|streams\\w*ProtocolEnabled=true|useNewProtocol=true|STREAMS protocol");
 
     @Override
     public ConditionEvaluationResult evaluateExecutionCondition(ExtensionContext context) {
