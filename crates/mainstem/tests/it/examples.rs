@@ -132,7 +132,8 @@ impl Reader {
         });
         let address = |name: &str| {
             let mut words = shown.split_whitespace().skip_while(|word| *word != name);
-            let address = words.nth(1).expect("the node shows its address");
+            let address = words.nth(1);
+            let address = address.unwrap_or_else(|| panic!("no address of {name} in:\n{shown}"));
             let address = address.rsplit("://").next().unwrap();
             address.split('/').next().unwrap().to_owned()
         };
