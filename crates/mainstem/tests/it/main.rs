@@ -61,6 +61,7 @@ mod serving;
 #[cfg(feature = "products")]
 mod sql;
 #[cfg(feature = "products")]
+mod sql_dialect;
 mod sql_jobs;
 mod sql_time;
 #[cfg(feature = "products")]
