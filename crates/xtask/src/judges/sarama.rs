@@ -13,7 +13,7 @@ use crate::interop::must;
 const MODULE: &str = "github.com/IBM/sarama";
 const VERSION: &str = "v1.61.1";
 
-/// The tests expect three brokers in Docker, behind Toxiproxy. Each patch has a file, a text in it, and what replaces the text.
+/// The tests expect three brokers in Docker, and reach them through Toxiproxy. Each patch is a file, the old text and the new text.
 const PATCHES: [(&str, &str, &str); 3] = [
     (
         "functional_test.go",
