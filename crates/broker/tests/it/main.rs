@@ -63,6 +63,7 @@ mod slow_work;
 mod snapshots;
 mod special_timestamps;
 mod tls;
+mod topic_configurations;
 mod topic_deletion;
 mod transactional_offsets;
 mod transactional_power_failure;
