@@ -10,10 +10,12 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::arrow::util::display::{ArrayFormatter, FormatOptions};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
-use datafusion::common::{DataFusionError, Result};
+use datafusion::common::{DFSchema, DataFusionError, Result};
 use datafusion::execution::FunctionRegistry;
+use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{
-    ColumnarValue, Expr, LogicalPlan, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
+    ColumnarValue, Expr, ExprSchemable, LogicalPlan, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl,
+    Signature,
 };
 use datafusion::optimizer::AnalyzerRule;
 use datafusion::prelude::SessionContext;
@@ -71,12 +73,14 @@ impl AnalyzerRule for CheckTimePatterns {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        plan.apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(check)))?;
+        plan.apply_with_subqueries(|node| {
+            node.apply_expressions(|expr| expr.apply(|part| check(part, node)))
+        })?;
         Ok(plan)
     }
 }
 
-fn check(expr: &Expr) -> Result<TreeNodeRecursion> {
+fn check(expr: &Expr, node: &LogicalPlan) -> Result<TreeNodeRecursion> {
     if let Expr::ScalarFunction(call) = expr
         && FUNCTIONS.split(' ').any(|name| name == call.name())
         && let Some(pattern) = call.args.iter().skip(1).find_map(without_field)
@@ -95,11 +99,23 @@ fn check(expr: &Expr) -> Result<TreeNodeRecursion> {
     // A view would otherwise start, and turn every record into a dead letter.
     if let Expr::ScalarFunction(call) = expr
         && call.name() == "to_char"
-        && let Some(error) = call.args.get(1).and_then(constant).and_then(unknown_field)
+        && let Some(error) = never_prints(&call.args, &merge_schema(&node.inputs()))
     {
         return Err(DataFusionError::External(Box::new(error)));
     }
     Ok(TreeNodeRecursion::Continue)
+}
+
+/// Why `to_char` fails for every value of these arguments.
+fn never_prints(arguments: &[Expr], input: &DFSchema) -> Option<SqlError> {
+    let [time, pattern] = arguments else {
+        return None;
+    };
+    let pattern = constant(pattern)?;
+    unknown_field(pattern).or_else(|| match time.get_type(input).ok()? {
+        DataType::Timestamp(_, None) | DataType::Date32 => zone_field(pattern),
+        _ => None,
+    })
 }
 
 fn constant(argument: &Expr) -> Option<&str> {

@@ -124,6 +124,14 @@ fn hashes_and_patterns_of_times_work_in_queries_and_views() {
         ),
         ("EXPLAIN SELECT to_char(day, '%Y-%Q') AS d FROM o", unknown),
         ("SELECT to_char(now(), '%H %z')", "can't print %z"),
+        (
+            "SELECT to_char(now(), replace(t, 'abc', '%z')) FROM o",
+            "can't print %z",
+        ),
+        (
+            "CREATE MATERIALIZED VIEW w AS SELECT to_char(CAST(t AS TIMESTAMP), '%z') AS d FROM o",
+            "can't print %z",
+        ),
     ] {
         check_error(&node, statement, cause);
     }
