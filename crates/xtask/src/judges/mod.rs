@@ -5,6 +5,7 @@
 
 mod apache;
 mod franz_go;
+mod go_test;
 mod kafka_python;
 mod librdkafka;
 mod place;

@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use super::place::Place;
-use super::{Cases, franz_go};
+use super::{Cases, go_test};
 use crate::codegen::{KAFKA_VERSION, cache_dir};
 use crate::interop::must;
 
@@ -40,15 +40,15 @@ pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
     let sources = sources()?;
     // As in sarama's own cluster.
     let node = place.node_with(&[("node.id", "1"), ("auto.create.topics.enable", "false")])?;
-    let mut tests = franz_go::go_test(".", cases);
+    let mut tests = go_test::command(".", cases);
     tests
         .args(["-tags=functional", "-vet=off"])
         .current_dir(sources)
         .env("BOOTSTRAP", node.bootstrap())
         .env("KAFKA_VERSION", KAFKA_VERSION);
-    let output = place.output(&mut tests, franz_go::SUITE, "tests")?;
+    let output = place.output(&mut tests, go_test::SUITE, "tests")?;
     node.stop()?;
-    Ok(franz_go::passed(&output))
+    Ok(go_test::passed(&output))
 }
 
 /// A patched copy of the sources.
