@@ -11,17 +11,18 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
 use rusqlite::types::ValueRef;
+use tokio::net::TcpSocket;
 
 use crate::node::BINARY;
 use crate::terminal::Terminal;
 use page::Language;
 
-/// Each server of a node: its name in the banner, the usual port that the pages show, and the variable that changes it.
-const SERVERS: [(&str, u16, &str); 4] = [
-    ("kafka", 9092, "MAINSTEM_LISTEN"),
-    ("health", 8080, "MAINSTEM_HTTP"),
-    ("registry", 8081, "MAINSTEM_REGISTRY"),
-    ("connect", 8083, "MAINSTEM_CONNECT"),
+/// Each server of a node: the usual port that the pages show, and the variable that changes it.
+const SERVERS: [(u16, &str); 4] = [
+    (9092, "MAINSTEM_LISTEN"),
+    (8080, "MAINSTEM_HTTP"),
+    (8081, "MAINSTEM_REGISTRY"),
+    (8083, "MAINSTEM_CONNECT"),
 ];
 /// What the SQL shell prints when it waits for a line.
 const PROMPTS: [&str; 2] = ["sql> ", "  -> "];
@@ -37,6 +38,14 @@ fn usual(port: u16) -> String {
     format!("127.0.0.1:{port}")
 }
 
+/// Keeps a free port from other tests, also while a node restarts. The node can still use it, because this socket doesn't listen.
+fn reserve_port() -> TcpSocket {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    socket
+}
+
 /// A terminal with a program that goes on.
 struct Busy {
     terminal: Terminal,
@@ -49,6 +58,7 @@ struct Reader {
     node: Option<Busy>,
     /// Where the [`SERVERS`] listen.
     addresses: [String; 4],
+    _reserved: [TcpSocket; 4],
     shell: Option<Busy>,
     /// The statements that create sinks.
     sinks: String,
@@ -76,10 +86,13 @@ impl Reader {
         std::fs::write(bin.join("cargo"), CARGO).unwrap();
         let executable = std::fs::Permissions::from_mode(0o755);
         std::fs::set_permissions(bin.join("cargo"), executable).unwrap();
+        let reserved = SERVERS.map(|_| reserve_port());
+        let address = |socket: &TcpSocket| socket.local_addr().unwrap().to_string();
         Self {
             dir,
             node: None,
-            addresses: SERVERS.map(|_| "127.0.0.1:0".to_owned()),
+            addresses: reserved.each_ref().map(address),
+            _reserved: reserved,
             shell: None,
             sinks: String::new(),
             exports: String::new(),
@@ -92,7 +105,7 @@ impl Reader {
         let path = std::env::var("PATH").unwrap();
         let [kafka, _, registry, connect] = &self.addresses;
         let (mut command, mut sh) = (format!("{}{command}", self.exports), Command::new("sh"));
-        for ((_, port, variable), address) in SERVERS.iter().zip(&self.addresses) {
+        for ((port, variable), address) in SERVERS.iter().zip(&self.addresses) {
             command = command.replace(&usual(*port), address);
             sh.env(variable, address);
         }
@@ -126,18 +139,10 @@ impl Reader {
             let last = if shown.contains("(new)") {
                 "try:"
             } else {
-                "ready in "
+                "\nready in "
             };
             shown.ends_with('\n') && shown.contains(last)
         });
-        let address = |name: &str| {
-            let mut words = shown.split_whitespace().skip_while(|word| *word != name);
-            let address = words.nth(1);
-            let address = address.unwrap_or_else(|| panic!("no address of {name} in:\n{shown}"));
-            let address = address.rsplit("://").next().unwrap();
-            address.split('/').next().unwrap().to_owned()
-        };
-        self.addresses = SERVERS.map(|(name, ..)| address(name));
         self.node = Some(node);
         shown
     }
@@ -204,7 +209,7 @@ impl Reader {
         let mut shown = shown
             .replace('\r', "")
             .replace(&format!(" --bootstrap {}", self.addresses[0]), "");
-        for ((_, port, _), address) in SERVERS.iter().zip(&self.addresses) {
+        for ((port, _), address) in SERVERS.iter().zip(&self.addresses) {
             shown = shown.replace(address, &usual(*port));
         }
         let lines = shown.lines().flat_map(|line| [line.trim_end(), "\n"]);

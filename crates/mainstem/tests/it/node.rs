@@ -77,7 +77,7 @@ impl Node {
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
         let mut stderr = BufReader::new(child.stderr.take().unwrap());
         let mut banner = String::new();
-        while !banner.contains("ready in ") || !banner.ends_with('\n') {
+        while !banner.contains("\nready in ") || !banner.ends_with('\n') {
             let read = stderr.read_line(&mut banner).unwrap();
             assert!(read > 0, "the node did not start:\n{banner}");
         }

@@ -150,7 +150,7 @@ impl<'a> Setup<'a> {
             banner: String::new(),
             took: Duration::ZERO,
         };
-        while !node.banner.contains("ready in ") {
+        while !node.banner.contains("\nready in ") {
             let read = node.log.read_line(&mut node.banner)?;
             ensure!(read > 0, "{} didn't start:\n{}", self.name, node.banner);
         }
