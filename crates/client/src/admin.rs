@@ -65,6 +65,19 @@ pub struct TopicDetail {
     pub partitions: Vec<PartitionDetail>,
 }
 
+impl TopicDetail {
+    /// True if lists show it only on request. Kafka's flag doesn't cover the topics of SQL, Connect and the registry.
+    pub fn counts_as_internal(&self) -> bool {
+        self.is_internal
+            || self.name.starts_with('_')
+            || self.name.starts_with("mainstem.")
+            || matches!(
+                self.name.as_str(),
+                "connect-configs" | "connect-offsets" | "connect-status"
+            )
+    }
+}
+
 pub(crate) fn check(what: &str, code: i16, message: Option<&Str>) -> Result<(), ClientError> {
     match ErrorCode::from_code(code) {
         ErrorCode::None => Ok(()),

@@ -57,7 +57,7 @@ pub(crate) enum TopicCommand {
     },
     /// List topics.
     List {
-        /// Show the cluster's internal topics, too.
+        /// Show internal topics, too: those of Kafka, SQL, Connect and the registry.
         #[arg(long)]
         internal: bool,
     },

@@ -167,7 +167,7 @@ async fn list(global: &Global, cluster: &Cluster, internal: bool) -> Result<(), 
     ];
     let mut table = Vec::new();
     let mut topics = cluster.topics().await?;
-    topics.retain(|topic| internal || !topic.is_internal);
+    topics.retain(|topic| internal || !topic.counts_as_internal());
     topics.sort_by(|left, right| left.name.cmp(&right.name));
     let bounds = bounds(cluster, &topics).await?;
     let sizes = sizes(cluster).await?;

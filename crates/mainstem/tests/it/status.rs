@@ -83,6 +83,12 @@ fn status_shows_what_runs_and_what_is_wrong() {
     ];
     shows(&broken, 1, &texts);
     assert!(!broken.out.contains("group\tmainstem."), "{broken:?}");
+    let lists = |command| node.must(command).out.contains("mainstem.definitions");
+    assert!(
+        lists("topic list --internal")
+            && !lists("topic list")
+            && !broken.out.contains("topic\tmainstem.")
+    );
 
     // Without the console, it applies the rules itself.
     let alone = node.run("status --json");

@@ -120,6 +120,7 @@ impl History {
 
 fn describe(detail: TopicDetail, starts: &Offsets, ends: &Offsets, usage: &LogUsage) -> Topic {
     let name = Str::from(&detail.name);
+    let is_internal = detail.counts_as_internal();
     let partitions = detail.partitions.into_iter().map(|partition| {
         let place = (name.clone(), partition.index);
         Partition {
@@ -137,7 +138,7 @@ fn describe(detail: TopicDetail, starts: &Offsets, ends: &Offsets, usage: &LogUs
     });
     let partitions: Vec<Partition> = partitions.collect();
     Topic {
-        is_internal: detail.is_internal || belongs_to_a_product(&detail.name),
+        is_internal,
         name: detail.name,
         id: detail.id,
         records: partitions
@@ -151,15 +152,6 @@ fn describe(detail: TopicDetail, starts: &Offsets, ends: &Offsets, usage: &LogUs
         partitions,
         ..Topic::default()
     }
-}
-
-fn belongs_to_a_product(name: &str) -> bool {
-    name.starts_with('_')
-        || name.starts_with("mainstem.")
-        || matches!(
-            name,
-            "connect-configs" | "connect-offsets" | "connect-status"
-        )
 }
 
 fn settings(entries: &[ConfigEntry]) -> TopicSettings {
