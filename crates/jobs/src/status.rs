@@ -361,11 +361,16 @@ impl Status {
     }
 
     fn note(&self, problem: String, is_interruption: bool) {
-        tracing::warn!("{problem}");
         let mut messages = lock(&self.messages);
+        // A job that retries would otherwise flood the log.
+        let is_new = messages.open.as_ref() != Some(&problem);
         messages.problem = Some(problem.clone());
-        messages.open = Some(problem);
+        messages.open = Some(problem.clone());
         messages.is_interruption = is_interruption;
+        drop(messages);
+        if is_new {
+            tracing::warn!("{problem}");
+        }
     }
 
     /// Called when the job works, possibly after an interruption.

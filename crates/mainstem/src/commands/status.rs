@@ -173,7 +173,10 @@ impl Report {
                     check: "job-problem".to_owned(),
                     subject: job.name.clone(),
                     summary: format!("Job {} runs, but reports a problem.", job.name),
-                    remedy: "Read it: `mainstem sql -e 'SHOW JOBS'`".to_owned(),
+                    remedy: format!(
+                        "Read it: `mainstem sql -e 'SHOW JOBS'`. A warning stays until you clear it: `mainstem sql -e {}`",
+                        quoted(&format!("RESTART \"{}\"", job.name))
+                    ),
                 });
             }
         }

@@ -106,6 +106,27 @@ fn status_shows_what_runs_and_what_is_wrong() {
 }
 
 #[test]
+fn status_says_how_to_clear_a_warning() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = Node::spawn(start(dir.path(), &[]));
+    node.listen();
+    node.run_with(&["produce", "words"], "a\n");
+    let view = "CREATE SOURCE words (word TEXT) WITH (format = 'text');
+        CREATE MATERIALIZED VIEW copied AS SELECT word FROM words;";
+    assert_eq!(node.run_with(&["sql", "--wait"], view).code, Some(0));
+    node.must("topic delete words --yes");
+    node.run_with(&["produce", "words"], "b\n");
+    let status = || node.run("status");
+    until("the warning", || status().out.contains("created again"));
+    shows(&status(), 1, &["[job-problem]", "-e 'RESTART \"copied\"'"]);
+    until("the new record", || {
+        node.run("consume copied -e").out.contains("\"b\"")
+    });
+    node.run_with(&["sql"], "RESTART \"copied\";");
+    until("the end of the warning", || status().code == Some(0));
+}
+
+#[test]
 fn status_fits_a_screen_and_distrusts_services() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let [node, other] = [0, 1].map(|at| Node::spawn(start(dirs[at].path(), &[])));
