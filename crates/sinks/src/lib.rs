@@ -159,7 +159,7 @@ pub enum SinkError {
     NoResponse { after: std::time::Duration },
     #[error("PostgreSQL: {}", database::postgres::describe(.0))]
     Postgres(#[from] tokio_postgres::Error),
-    #[error("PostgreSQL at {address} can't be reached: {cause}")]
+    #[error("cannot reach PostgreSQL at {address}: {cause}")]
     Unreachable {
         address: String,
         cause: std::io::Error,

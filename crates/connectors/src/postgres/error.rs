@@ -19,7 +19,7 @@ const START_OVER: &str =
 #[derive(Debug, thiserror::Error)]
 pub enum CaptureError {
     #[error(
-        "can't reach PostgreSQL at {address}: {cause}. Check that it runs, and check database.hostname and database.port"
+        "cannot reach PostgreSQL at {address}: {cause}. Check that it runs, and check database.hostname and database.port"
     )]
     Unreachable {
         address: String,

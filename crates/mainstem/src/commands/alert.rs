@@ -79,11 +79,18 @@ pub(super) async fn read(
         )
     })?;
     url.set_path(path);
-    get(global, security, url).await.map_err(unreadable)
+    let read = get(global, security, url.clone()).await;
+    read.map_err(|error| unreadable(&url, &error))
 }
 
-fn unreadable(error: reqwest::Error) -> Failure {
-    let message = format!("cannot read the console: {}", root_cause(&error));
+fn unreadable(url: &Url, error: &reqwest::Error) -> Failure {
+    let verb = if error.is_connect() { "reach" } else { "read" };
+    // The origin has no password.
+    let place = url.origin().ascii_serialization();
+    let message = format!(
+        "cannot {verb} the console at {place}: {}",
+        root_cause(error)
+    );
     match error.status().and_then(|status| advice(status.as_u16())) {
         Some(hint) => Failure::with_hint(message, hint),
         None => Failure::Unreachable {

@@ -151,6 +151,13 @@ fn status_fits_a_screen_and_distrusts_services() {
     ));
     shows(&down, 1, &["warning   The schemas can't be checked"]);
     assert!(!format!("{down:?}").contains("secret"), "{down:?}");
+    let down = node.run("status --console-url http://me:secret@127.0.0.1:1");
+    shows(
+        &down,
+        1,
+        &["cannot reach the console at http://127.0.0.1:1"],
+    );
+    assert!(!format!("{down:?}").contains("secret"), "{down:?}");
 
     let command = node.command(&["status"]);
     node.kill();

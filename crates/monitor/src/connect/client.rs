@@ -18,7 +18,7 @@ pub enum ConnectError {
     Setup { cause: String },
     #[error("a name can't be empty, \".\" or \"..\", or contain control characters")]
     Name,
-    #[error("Connect at {server} can't be reached: {cause}")]
+    #[error("cannot reach Connect at {server}: {cause}")]
     Unreachable { server: String, cause: String },
     #[error("Connect at {server} didn't respond in time")]
     Timeout { server: String },
