@@ -18,7 +18,13 @@ pub(crate) struct Origin {
 
 /// Parses the command line.
 pub(crate) fn parsed() -> Result<Cli, clap::Error> {
-    parsed_from(std::env::args_os())
+    let mut words: Vec<OsString> = std::env::args_os().collect();
+    // `help topic` means `topic --help`. clap's own subcommand would appear in every list of commands.
+    if words.get(1).is_some_and(|first| first == "help") {
+        words.remove(1);
+        words.push("--help".into());
+    }
+    parsed_from(words)
 }
 
 pub(crate) fn parsed_from(

@@ -24,6 +24,12 @@ fn below(help: &str, heading: &str) -> Vec<String> {
 }
 
 #[test]
+fn help_works_as_a_command() {
+    assert_eq!(said("help"), said("--help"));
+    assert_eq!(said("help topic create"), said("topic create --help"));
+}
+
+#[test]
 fn help_lists_only_the_options_that_a_command_uses() {
     let check = |command: &str, own: &[&str], connection: &[&str], global: &[&str]| {
         let help = said(&format!("{command} -h"));
