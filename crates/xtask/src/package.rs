@@ -1,4 +1,4 @@
-//! `cargo xtask package`: builds a static binary, and has `packaging/assemble` pack it. See `docs/adr/0030-packages.md`.
+//! `cargo xtask package`: builds a static binary, and has `packaging/assemble` pack it. See `docs/adr/0028-packages.md`.
 
 use std::path::PathBuf;
 use std::process::Command;
