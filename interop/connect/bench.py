@@ -5,6 +5,7 @@ of the connector. Arguments: rows, rounds.
 """
 
 import os
+import shutil
 import sys
 import time
 from collections import defaultdict
@@ -19,6 +20,9 @@ from harness import DIR, Cluster, Postgres, Worker, wait
 from targets import Moto, OpenSearch, Redis
 
 ROWS, ROUNDS = map(int, sys.argv[1:])
+# The last loads need it. Failing there would lose all results.
+if not shutil.which("redis-server"):
+    sys.exit("error: redis-server is missing; install it: apt-get install redis-server")
 TRANSACTIONS = 200
 # Hibernate loads every Jackson module that it finds, and fails on the copy of the worker.
 MODULES = [f"com.fasterxml.jackson.module:jackson-module-{name}:2.21.7" for name in ("blackbird", "jakarta-xmlbind-annotations")]
