@@ -106,7 +106,7 @@ fn check(expr: &Expr, node: &LogicalPlan) -> Result<TreeNodeRecursion> {
     Ok(TreeNodeRecursion::Continue)
 }
 
-/// Why `to_char` fails for every value of these arguments.
+/// Returns an error if `to_char` would fail for every row.
 fn never_prints(arguments: &[Expr], input: &DFSchema) -> Option<SqlError> {
     let [time, pattern] = arguments else {
         return None;
