@@ -329,7 +329,7 @@ fn topics_can_be_created_described_altered_and_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
     node.must("topic create t --partitions 2 --set retention.ms=60000 --dry-run");
-    assert_eq!(node.must("topic list").out, "");
+    assert_eq!(node.must("topic list --internal").out, "");
     node.must("topic create t --partitions 2 --set retention.ms=60000");
     let described = node.must("topic describe t");
     assert!(
@@ -346,5 +346,5 @@ fn topics_can_be_created_described_altered_and_deleted() {
     assert!(!described.err.contains("retention.ms"), "{described:?}");
     assert_eq!(described.lines().len(), 3);
     node.must("topic delete t --yes");
-    assert_eq!(node.must("topic list --json").out, "");
+    assert_eq!(node.must("topic list --internal --json").out, "");
 }

@@ -65,7 +65,10 @@ fn errors_say_what_to_do() {
     let usage = node.run("consume orders --from-time soon");
     assert_eq!(usage.code, Some(2));
     assert!(usage.err.contains("2026-01-01T08:00Z"), "{}", usage.err);
-    assert_eq!(node.must("topic list").out, "orders\t2\t1\t0\t0\n");
+    assert_eq!(
+        node.must("topic list --internal").out,
+        "__consumer_offsets\t50\t1\t0\t0\norders\t2\t1\t0\t0\n"
+    );
 }
 
 #[test]

@@ -378,7 +378,7 @@ fn a_deleted_topic_leaves_no_directory_after_a_kill() {
     // The state after a kill between the deletion in the metadata and the removal of the files.
     copy_dir(&saved, &there);
     let node = Node::start(dir.path());
-    assert_eq!(node.must("topic list").out, "");
+    assert_eq!(node.must("topic list --internal").out, "");
     let names = std::fs::read_dir(dir.path()).unwrap();
     let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let left: Vec<_> = names.filter(|name| name.starts_with("orders")).collect();

@@ -28,6 +28,15 @@ fn next_line(out: &mut impl BufRead) -> String {
     line
 }
 
+/// Lists all topics except the one that groups create.
+fn topics(node: &Node) -> String {
+    let list = node.must("topic list --internal").out;
+    let lines = list.split_inclusive('\n');
+    lines
+        .filter(|line| !line.starts_with("__consumer_offsets\t"))
+        .collect()
+}
+
 #[test]
 fn a_consumer_does_not_recreate_its_topic() {
     for reader in [
@@ -46,7 +55,7 @@ fn a_consumer_does_not_recreate_its_topic() {
         stderr.read_to_string(&mut said).unwrap();
         let expected = "error: topic \"t\" was deleted while it was read\n  create it again: mainstem topic create t\n";
         assert!(said.ends_with(expected), "{reader}: {said}");
-        assert_eq!(node.must("topic list").out, "", "{reader}");
+        assert_eq!(topics(&node), "", "{reader}");
     }
 }
 
@@ -66,7 +75,7 @@ fn a_member_without_partitions_also_notices_a_deleted_topic() {
     assert_eq!(first.wait().unwrap().code(), Some(1));
     assert_eq!(second.wait().unwrap().code(), Some(1));
     assert!(next_line(&mut said).contains("was deleted"));
-    assert_eq!(node.must("topic list").out, "");
+    assert_eq!(topics(&node), "");
 }
 
 #[test]
@@ -88,7 +97,7 @@ fn a_producer_reports_that_its_topic_was_deleted() {
     let said = String::from_utf8(done.stderr).unwrap();
     let expected = "error: topic \"t\" was deleted while records were sent to it\n  1 record was sent before that";
     assert!(said.starts_with(expected), "{said}");
-    assert_eq!(node.must("topic list").out, "");
+    assert_eq!(topics(&node), "");
 }
 
 #[test]
@@ -96,7 +105,7 @@ fn only_produce_creates_a_topic_and_reports_it() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
     assert_eq!(node.run("consume t --until-end").code, Some(1));
-    assert_eq!(node.must("topic list").out, "");
+    assert_eq!(topics(&node), "");
     let created = "topic t did not exist, so it was created with 1 partition\n1 record sent to t\n";
     assert_eq!(produce(&node, "t", "a\n").err, created);
     assert_eq!(produce(&node, "t", "a\n").err, "1 record sent to t\n");
