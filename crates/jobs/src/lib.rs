@@ -17,6 +17,7 @@ mod log;
 mod memory;
 mod output;
 mod packed;
+mod problems;
 mod progress;
 mod query;
 pub mod redrive;

@@ -26,6 +26,8 @@ pub const OFFSETS_PAUSE: Duration = Duration::from_millis(100);
 pub const OFFSETS_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 /// The cluster aborts a transaction that is open for longer. Until then, it holds back readers of the output.
 pub const TRANSACTION_TIME: Duration = Duration::from_secs(60);
+/// Open problems that a job remembers, and so doesn't log again.
+pub const OPEN_PROBLEMS: usize = 16;
 /// The shortest and the longest wait before a job starts again.
 pub const RESTART: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
 /// How long a sink may take for a commit before the job reports it.

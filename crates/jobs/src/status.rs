@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 use crate::clock::EventTime;
 use crate::job::JobError;
+use crate::problems::{Lasts, Problems};
 use crate::share::{Reserved, Share};
 
 /// The request to process all existing records and then to end.
@@ -33,17 +34,6 @@ pub(crate) struct Wanted {
     pub(crate) request: u64,
 }
 
-/// The last events of a job, in words.
-#[derive(Debug, Default)]
-struct Messages {
-    problem: Option<String>,
-    /// The problem, unless the job got over it.
-    open: Option<String>,
-    /// True if the problem is over as soon as the job works again.
-    is_interruption: bool,
-    failure: Option<String>,
-}
-
 /// The progress of a job, and the requests to it. The job and its observers share it.
 #[derive(Debug)]
 pub struct Status {
@@ -61,7 +51,8 @@ pub struct Status {
     has_started: AtomicBool,
     dead_letters: Mutex<BTreeMap<String, u64>>,
     event_time: Mutex<Option<EventTime>>,
-    messages: Mutex<Messages>,
+    problems: Mutex<Problems>,
+    failure: OnceLock<String>,
     wanted: watch::Sender<Wanted>,
     /// The highest request that is done.
     reached: watch::Sender<u64>,
@@ -83,7 +74,8 @@ impl Default for Status {
             has_started: AtomicBool::new(false),
             dead_letters: Mutex::default(),
             event_time: Mutex::default(),
-            messages: Mutex::default(),
+            problems: Mutex::default(),
+            failure: OnceLock::new(),
             wanted: watch::Sender::new(Wanted {
                 mode: Mode::Running,
                 request: 1,
@@ -162,17 +154,17 @@ impl Status {
 
     /// The last problem that didn't end the job.
     pub fn problem(&self) -> Option<String> {
-        lock(&self.messages).problem.clone()
+        lock(&self.problems).last().map(str::to_owned)
     }
 
-    /// The last problem, unless it was an interruption that the job got over.
+    /// The newest problem, except for interruptions that the job has recovered from.
     pub fn open_problem(&self) -> Option<String> {
-        lock(&self.messages).open.clone()
+        lock(&self.problems).newest_open().map(str::to_owned)
     }
 
     /// Why the job ended, if it failed.
     pub fn failure(&self) -> Option<String> {
-        lock(&self.messages).failure.clone()
+        self.failure.get().cloned()
     }
 
     /// True once the job has its state and its inputs.
@@ -207,7 +199,7 @@ impl Status {
 
     /// Stops the job, and reports it as failed. The first cause wins.
     pub fn fail(&self, cause: String) {
-        lock(&self.messages).failure.get_or_insert(cause);
+        self.failure.get_or_init(|| cause);
         self.stop();
     }
 
@@ -352,33 +344,26 @@ impl Status {
 
     /// Reports a problem that doesn't end the job.
     pub fn warn(&self, problem: String) {
-        self.note(problem, false);
+        self.note(problem, Lasts::UntilRestart);
     }
 
     /// Reports a problem that ends as soon as the job works again.
     pub fn interrupt(&self, problem: String) {
-        self.note(problem, true);
+        self.note(problem, Lasts::UntilRecovery);
     }
 
-    fn note(&self, problem: String, is_interruption: bool) {
-        let mut messages = lock(&self.messages);
+    fn note(&self, problem: String, lasts: Lasts) {
+        let is_new = !lock(&self.problems).is_open(&problem);
         // A job that retries would otherwise flood the log.
-        let is_new = messages.open.as_ref() != Some(&problem);
-        messages.problem = Some(problem.clone());
-        messages.open = Some(problem.clone());
-        messages.is_interruption = is_interruption;
-        drop(messages);
         if is_new {
             tracing::warn!("{problem}");
         }
+        lock(&self.problems).add(problem, lasts);
     }
 
     /// Called when the job works, possibly after an interruption.
     pub fn recover(&self) {
-        let mut messages = lock(&self.messages);
-        if std::mem::take(&mut messages.is_interruption) {
-            messages.open = None;
-        }
+        lock(&self.problems).recover();
     }
 
     /// Releases those that wait for the job.

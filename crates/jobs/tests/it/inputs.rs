@@ -43,6 +43,35 @@ fn deleted_records_are_counted() {
 }
 
 #[test]
+fn a_recovery_doesnt_hide_that_records_are_lost() {
+    let job = Job::new("totals", &["numbers"]);
+    for call in 0.. {
+        let log = totals::log(10);
+        finish(&log);
+        totals::write(&log, 10..40);
+        let records = log.records("numbers").into_iter();
+        let end = records.filter(|record| record.partition == 0).count();
+        log.delete_before("numbers", 0, i64::try_from(end).unwrap());
+        let status = Status::default();
+        status.finish();
+        let mut client = log.client(Faults::Once {
+            seed: call,
+            call,
+            has_effect: false,
+        });
+        block_on(run(&mut client, &job, || Totals, &status)).unwrap();
+        let problem = status.open_problem().unwrap_or_default();
+        assert!(
+            problem.contains("records are lost"),
+            "call {call}: {problem}"
+        );
+        if client.calls() <= call {
+            break;
+        }
+    }
+}
+
+#[test]
 fn a_topic_that_was_created_again_is_read_from_its_start() {
     let log = totals::log(10);
     finish(&log);
