@@ -4,13 +4,13 @@
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::{AsArray, TimestampSecondArray};
+use datafusion::arrow::array::AsArray;
 use datafusion::arrow::compute::cast;
-use datafusion::arrow::datatypes::DataType;
+use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::arrow::util::display::{ArrayFormatter, FormatOptions};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
-use datafusion::common::{DFSchema, DataFusionError, Result};
+use datafusion::common::{DFSchema, DataFusionError, Result, ScalarValue};
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{
@@ -111,11 +111,7 @@ fn never_prints(arguments: &[Expr], input: &DFSchema) -> Option<SqlError> {
     let [time, pattern] = arguments else {
         return None;
     };
-    let pattern = constant(pattern)?;
-    unknown_field(pattern).or_else(|| match time.get_type(input).ok()? {
-        DataType::Timestamp(_, None) | DataType::Date32 => zone_field(pattern),
-        _ => None,
-    })
+    unfit_pattern(constant(pattern)?, &time.get_type(input).ok()?)
 }
 
 fn constant(argument: &Expr) -> Option<&str> {
@@ -126,26 +122,34 @@ fn without_field(argument: &Expr) -> Option<&str> {
     constant(argument).filter(|pattern| !pattern.contains('%'))
 }
 
-fn unknown_field(pattern: &str) -> Option<SqlError> {
-    let field = unprintable_field(pattern, Some("+00:00"))?;
-    let error = shortened(
-        &format!("to_char doesn't know {field} in the pattern '{pattern}'")
-            .replace(char::is_control, " "),
-    );
-    Some(error.hint("use the fields of strftime, such as %Y-%m-%d %H:%M:%S, %q for the quarter, and %% for a percent sign"))
+/// Returns an error if the pattern can't print values of this type.
+fn unfit_pattern(pattern: &str, data_type: &DataType) -> Option<SqlError> {
+    let timestamp = |zone: Option<&str>| DataType::Timestamp(TimeUnit::Second, zone.map(Arc::from));
+    if let Some(field) = unprintable_field(pattern, &timestamp(Some("+00:00"))) {
+        let message = format!("to_char doesn't know {field} in the pattern '{pattern}'");
+        let error = shortened(&message.replace(char::is_control, " "));
+        return Some(error.hint("use the fields of strftime, such as %Y-%m-%d %H:%M:%S, %q for the quarter, and %% for a percent sign"));
+    }
+    let field = unprintable_field(pattern, data_type)?;
+    let (missing, hint) = match unprintable_field(field, &timestamp(None)) {
+        Some(_) => (
+            "time zone",
+            "a TIMESTAMP is in UTC, so write Z or +00:00 in the pattern",
+        ),
+        None => ("date", "a TIME has only fields such as %H:%M:%S"),
+    };
+    let message = format!("to_char can't print {field}, because the value has no {missing}");
+    Some(SqlError::new(message).hint(hint))
 }
 
-fn zone_field(pattern: &str) -> Option<SqlError> {
-    let field = unprintable_field(pattern, None)?;
-    let error = SqlError::new(format!(
-        "to_char can't print {field}, because the value has no time zone"
-    ));
-    Some(error.hint("a TIMESTAMP is in UTC, so write Z or +00:00 in the pattern"))
-}
-
-/// The first field that fails for a time in this zone.
-fn unprintable_field<'a>(pattern: &'a str, zone: Option<&str>) -> Option<&'a str> {
-    let time = TimestampSecondArray::from(vec![0]).with_timezone_opt(zone);
+/// The first field that fails for a sample value of this type.
+fn unprintable_field<'a>(pattern: &'a str, data_type: &DataType) -> Option<&'a str> {
+    // `to_char` prints a date as its midnight.
+    let data_type = match data_type {
+        DataType::Date32 => &DataType::Date64,
+        other => other,
+    };
+    let time = ScalarValue::new_zero(data_type).ok()?.to_array().ok()?;
     let mut rest = pattern;
     while let Some(start) = rest.find('%') {
         // Flags can come before the letter, as in `%-d` and `%.3f`.
@@ -156,6 +160,8 @@ fn unprintable_field<'a>(pattern: &'a str, zone: Option<&str>) -> Option<&'a str
         after.next();
         let field = rest.get(start..rest.len() - after.as_str().len())?;
         let options = FormatOptions::new()
+            .with_time_format(Some(field))
+            .with_datetime_format(Some(field))
             .with_timestamp_format(Some(field))
             .with_timestamp_tz_format(Some(field));
         let printed =
@@ -204,12 +210,9 @@ fn wrong_pattern(arguments: &[ColumnarValue]) -> Option<SqlError> {
     let [time, patterns] = arguments else {
         return None;
     };
-    let has_zone = matches!(time.data_type(), DataType::Timestamp(_, Some(_)));
     let patterns = cast(&patterns.to_array(1).ok()?, &DataType::Utf8).ok()?;
     let mut patterns = patterns.as_string::<i32>().iter().flatten();
-    patterns.find_map(|pattern| {
-        unknown_field(pattern).or_else(|| zone_field(pattern).filter(|_| !has_zone))
-    })
+    patterns.find_map(|pattern| unfit_pattern(pattern, &time.data_type()))
 }
 
 /// `None` if a part of the pattern is unknown.
@@ -234,21 +237,31 @@ fn translated(pattern: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{translated, unprintable_field};
+    use super::*;
 
     #[test]
     fn the_first_unknown_field_is_found() {
+        let with_zone = DataType::Timestamp(TimeUnit::Second, Some("+00:00".into()));
         for (pattern, field) in [
             ("%Y-%m-%dT%H:%M:%S%.3f%:z %-d %_H %6f %q %+ 100%%Q", None),
             ("%Y %Q %J", Some("%Q")),
             ("%-é", Some("%-é")),
             ("%Y 100%", Some("%")),
         ] {
-            assert_eq!(
-                unprintable_field(pattern, Some("+00:00")),
-                field,
-                "{pattern}"
-            );
+            assert_eq!(unprintable_field(pattern, &with_zone), field, "{pattern}");
+        }
+    }
+
+    #[test]
+    fn a_type_prints_only_the_fields_that_it_has() {
+        for (data_type, field) in [
+            (DataType::Time64(TimeUnit::Nanosecond), Some("%Y")),
+            (DataType::Date32, Some("%z")),
+            (DataType::Timestamp(TimeUnit::Second, None), Some("%z")),
+            (DataType::Duration(TimeUnit::Second), None),
+        ] {
+            let found = unprintable_field("%H %Y %z", &data_type);
+            assert_eq!(found, field, "{data_type}");
         }
     }
 

@@ -123,6 +123,10 @@ fn hashes_and_patterns_of_times_work_in_queries_and_views() {
             unknown,
         ),
         ("EXPLAIN SELECT to_char(day, '%Y-%Q') AS d FROM o", unknown),
+        (
+            "EXPLAIN SELECT to_char(CAST(t AS TIME), '%H %Y') AS d FROM o",
+            "can't print %Y, because the value has no date",
+        ),
         ("SELECT to_char(now(), '%H %z')", "can't print %z"),
         (
             "SELECT to_char(now(), replace(t, 'abc', '%z')) FROM o",
