@@ -24,7 +24,7 @@ impl Job {
             name: Str::from(name),
             tables: Vec::new(),
             streams: streams.iter().copied().map(Str::from).collect(),
-            dead_letters: Str::from(format!("dlq.{name}")),
+            dead_letters: Str::from(dead_letter_topic(name)),
         }
     }
 
@@ -33,15 +33,25 @@ impl Job {
         Str::from(format!("mainstem.{}", self.name))
     }
 
-    /// The topic for records that came too late. It is created with the first one.
+    /// See [`late_topic`].
     pub fn late_topic(&self) -> Str {
-        Str::from(format!("late.{}", self.name))
+        Str::from(late_topic(&self.name))
     }
 
     /// The topic with the job's state and positions.
     pub fn state_topic(&self) -> Str {
         Str::from(format!("mainstem.{}.state", self.name))
     }
+}
+
+/// The default topic for a job's dead letters.
+pub fn dead_letter_topic(job: &str) -> String {
+    format!("dlq.{job}")
+}
+
+/// The topic for records that reach a job too late. It is created with the first one.
+pub fn late_topic(job: &str) -> String {
+    format!("late.{job}")
 }
 
 /// Why a job can't go on.

@@ -34,7 +34,7 @@ pub mod workers;
 
 pub use body::{Body, SamePartitions};
 pub use clock::{Clock, EventTime, Timing};
-pub use job::{Job, JobError};
+pub use job::{Job, JobError, dead_letter_topic, late_topic};
 pub use log::{ClusterLog, Log, LogError, Place, Topic, grow_topic};
 pub use memory::{Faults, MemoryClient, MemoryLog};
 pub use output::{Output, OutputRecord, Rejected};

@@ -92,16 +92,15 @@ fn describe(job: WatchedJob, rates: [Option<f64>; 4], at_ms: i64) -> Job {
         Kind::Sink => "The target stores the rows and their offsets in one commit.",
         _ => "Results, state and offsets are committed in one transaction.",
     };
-    let names = mainstem_jobs::Job::new(&job.name, &[]);
     let time = report.and_then(|report| report.event_time.as_ref());
     Job {
-        group: names.id().to_string(),
+        group: mainstem_jobs::Job::new(&job.name, &[]).id().to_string(),
         event_time: time.map(|time| JobEventTime {
             watermark_ms: time.watermark_ms,
             waits_for: time.awaited(),
             late: time.late,
             late_rate,
-            late_topic: names.late_topic().to_string(),
+            late_topic: mainstem_jobs::late_topic(&job.name),
         }),
         name: job.name,
         kind: match job.kind {

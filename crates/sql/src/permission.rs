@@ -3,7 +3,7 @@
 //! Invariant: a job has grants for its own state topic, so [`check_job`] must cover every topic that a statement can choose.
 
 use mainstem_access::{Caller, Denied, Operation, Resource, Rights};
-use mainstem_jobs::Job;
+use mainstem_jobs::{Job, late_topic};
 
 use crate::definitions::{Catalog, DEFINITIONS, Definition};
 use crate::error::{SqlError, Unavailable};
@@ -138,7 +138,7 @@ pub(crate) fn check_job(
         check_output(rights, &schema.topic)?;
     }
     if job.has_late_topic {
-        check_output(rights, &Job::new(name, &[]).late_topic())?;
+        check_output(rights, &late_topic(name))?;
     }
     check_output(rights, &job.dead_letters)
 }

@@ -66,6 +66,11 @@ const fn row(
     }
 }
 
+/// The dead-letter topic if [`DIVERT_TOPIC`] is empty. It isn't `dlq.orders`, because that belongs to the job `orders`.
+pub fn default_divert_topic(topic: &str) -> String {
+    format!("dlq.contract.{topic}")
+}
+
 /// What a contract demands of a key or a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Demand {
@@ -103,8 +108,7 @@ impl Contract {
             value: demand(VALUE),
             event: ATTRIBUTES.iter().copied().filter(is_listed).collect(),
             divert_to: (text(VIOLATION) == "divert").then(|| match text(DIVERT_TOPIC) {
-                // `dlq.orders` belongs to the job `orders`.
-                "" => Str::from(format!("dlq.contract.{topic}")),
+                "" => Str::from(default_divert_topic(topic)),
                 name => Str::from(name),
             }),
             divert_author: values.get(DIVERT_AUTHOR).cloned(),

@@ -10,7 +10,9 @@ mod markdown;
 mod rules;
 
 pub use check::{check_broker_value, check_topic_value, check_type};
-pub use contract::{Contract, DIVERT_AUTHOR, DIVERT_TOPIC, Demand, VIOLATION};
+pub use contract::{
+    Contract, DIVERT_AUTHOR, DIVERT_TOPIC, Demand, VIOLATION, default_divert_topic,
+};
 pub use docs::{
     BrokerDoc, PropertyDoc, broker_areas, broker_doc, own_properties, property_docs, topic_doc,
 };

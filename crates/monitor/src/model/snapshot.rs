@@ -1,5 +1,7 @@
 //! A cluster at one moment. Its samples feed both the time series and the alert rules.
 
+use mainstem_metadata::config::{DIVERT_TOPIC, default_divert_topic};
+
 use super::{Connector, Group, Job, Node, NodeHealth, Sample, Topic, known};
 use crate::{Metric, SubjectKind};
 
@@ -87,9 +89,9 @@ impl Snapshot {
     /// The topic with the dead letters of a topic's contract, if it exists.
     pub fn diverted(&self, topic: &str) -> Option<&Topic> {
         let config = self.topic(topic)?.config.as_ref();
-        match config.and_then(|config| config.changed.get("mainstem.contract.divert.topic")) {
+        match config.and_then(|config| config.changed.get(DIVERT_TOPIC)) {
             Some(chosen) if !chosen.is_empty() => self.topic(chosen),
-            _ => self.topic(&format!("dlq.contract.{topic}")),
+            _ => self.topic(&default_divert_topic(topic)),
         }
     }
 

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+use mainstem_jobs::{dead_letter_topic, late_topic};
+use mainstem_metadata::config::default_divert_topic;
 use mainstem_monitor::alerts::RuleDefinition;
 use mainstem_schema::SchemaType;
 use mainstem_sql::{Defined, Format, Kind};
@@ -222,15 +224,9 @@ impl Manifest {
             .definitions
             .iter()
             .filter(|definition| definition.is_job());
-        let of_jobs =
-            jobs.flat_map(|job| [format!("dlq.{}", job.name), format!("late.{}", job.name)]);
-        of_jobs
-            .chain(
-                self.topics
-                    .keys()
-                    .map(|topic| format!("dlq.contract.{topic}")),
-            )
-            .collect()
+        let of_jobs = jobs.flat_map(|job| [dead_letter_topic(&job.name), late_topic(&job.name)]);
+        let of_contracts = self.topics.keys().map(|topic| default_divert_topic(topic));
+        of_jobs.chain(of_contracts).collect()
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use mainstem_jobs::late_topic;
+use mainstem_metadata::config::default_divert_topic;
 use mainstem_schema::SchemaType;
 use mainstem_sql::{ColumnType, Disorder, Format, Kind, Planned, TopicSchema};
 
@@ -28,7 +30,7 @@ fn declared(reader: &mut Reader, pipeline: &Pipeline) {
     let definitions = pipeline.script.definitions();
     let mut known = BTreeSet::new();
     for topic in &pipeline.topics {
-        known.extend([topic.name.clone(), format!("dlq.contract.{}", topic.name)]);
+        known.extend([topic.name.clone(), default_divert_topic(&topic.name)]);
     }
     for planned in definitions {
         known.extend(planned.dead_letters.clone());
@@ -36,7 +38,7 @@ fn declared(reader: &mut Reader, pipeline: &Pipeline) {
             .output_of(planned)
             .filter(|_| planned.kind == Kind::View)
         {
-            known.extend([topic.to_owned(), format!("late.{}", planned.name)]);
+            known.extend([topic.to_owned(), late_topic(&planned.name)]);
         }
     }
     let of_sql = definitions

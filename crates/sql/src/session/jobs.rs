@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use mainstem_access::Rights;
 use mainstem_client::{ClientError, Cluster, OffsetSpec};
-use mainstem_jobs::Job;
+use mainstem_jobs::{Job, late_topic};
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::{GLANCE, JobListing, Outcome, Session, missing, places};
@@ -99,7 +99,7 @@ impl Session {
                 name: name.to_owned(),
                 kind: definition.kind,
                 dead_letters: definition.dead_letters.clone(),
-                late: Job::new(name, &[]).late_topic().to_string(),
+                late: late_topic(name),
                 report: reports.remove(name).filter(|report| report.run == run),
             }
         };

@@ -1,6 +1,7 @@
 //! The `WITH` clause. A statement takes each option that it supports. Any other option is an error.
 
 use datafusion::sql::sqlparser::tokenizer::Token;
+use mainstem_jobs::dead_letter_topic;
 
 use super::input::Input;
 use crate::error::{Place, SqlError};
@@ -66,7 +67,7 @@ impl Options {
     /// The topic for records that a job can't process. The option has the same name as in Kafka Connect.
     pub fn dead_letters(&mut self, job: &str) -> String {
         let topic = self.take("errors.deadletterqueue.topic.name");
-        topic.map_or_else(|| format!("dlq.{job}"), |(topic, _)| topic)
+        topic.map_or_else(|| dead_letter_topic(job), |(topic, _)| topic)
     }
 
     /// Takes an option that is a whole number.
