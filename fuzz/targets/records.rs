@@ -4,13 +4,14 @@
 
 #![no_main]
 
+#[path = "../shared/corpus.rs"]
 mod corpus;
 
 use mainstem_convert::{CONVERTERS, TRANSFORMS};
 use mainstem_plugin::{Config, Part, Plugin, Record};
 use mainstem_stdx::transcript;
 
-libfuzzer_sys::fuzz_target!(init: corpus::seed("records", samples()), |text: &str| {
+libfuzzer_sys::fuzz_target!(init: corpus::add("records", &samples()), |text: &str| {
     let _ = check(text);
 });
 

@@ -4,12 +4,13 @@
 
 #![no_main]
 
+#[path = "../shared/corpus.rs"]
 mod corpus;
 
 use mainstem_schema::{Schema, SchemaType};
 use mainstem_stdx::transcript;
 
-libfuzzer_sys::fuzz_target!(init: corpus::seed("schemas", samples()), |bytes: &[u8]| {
+libfuzzer_sys::fuzz_target!(init: corpus::add("schemas", &samples()), |bytes: &[u8]| {
     let _ = check(bytes);
 });
 

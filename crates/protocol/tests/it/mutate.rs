@@ -3,9 +3,10 @@
 //! The damage resembles that of hostile clients and faulty networks: wrong lengths and counts, nulls, tags, truncation, trailing
 //! bytes and swapped parts.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
-use std::path::Path;
-use std::time::{Duration, Instant, SystemTime};
+#[path = "../../../../fuzz/shared/corpus.rs"]
+mod corpus;
+#[path = "../../../../fuzz/shared/seeds.rs"]
+mod seeds;
 
 use crate::sample::Random;
 
@@ -86,33 +87,17 @@ fn damage(random: &mut Random, bytes: &mut Vec<u8>) {
 /// Divides `FUZZ_SECONDS`: one share for each call of [`seeds`] in the tests of protocol, storage and broker.
 const SHARES: u32 = 14;
 
-/// The seeds of a test: `rounds` of them, starting at 0.
-///
-/// - `FUZZ_ROUNDS` changes their number.
-/// - `FUZZ_SEED` is the only seed.
-/// - `FUZZ_SECONDS` sets a time limit instead. The first seed comes from the clock, and the test's share of the time is divided by
-///   `parts`.
-pub(crate) fn seeds(rounds: u64, parts: u32) -> Box<dyn Iterator<Item = u64>> {
-    let number = |variable: &str| std::env::var(variable).ok()?.parse::<u64>().ok();
-    if let Some(seed) = number("FUZZ_SEED") {
-        return Box::new(std::iter::once(seed));
-    }
-    let Some(seconds) = number("FUZZ_SECONDS") else {
-        return Box::new(0..number("FUZZ_ROUNDS").unwrap_or(rounds));
-    };
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    let first = u64::try_from(since.unwrap().as_nanos()).unwrap();
-    let share = Duration::from_secs(seconds) / SHARES / parts;
-    let began = Instant::now();
-    Box::new((first..).take_while(move |_| began.elapsed() < share))
+/// The seeds for one of the `parts` of a test.
+pub(crate) fn seeds(rounds: u64, parts: u32) -> impl Iterator<Item = u64> {
+    seeds::choose(rounds, SHARES * parts)
 }
 
 /// Runs `target` on all samples, then on `rounds` damaged ones. The printed seed reproduces a failure; see [`seeds`].
 pub(crate) fn drive(name: &str, rounds: u64, samples: &[Vec<u8>], target: impl Fn(&[u8])) {
     for sample in samples {
         target(sample);
-        add_to_corpus(name, sample);
     }
+    corpus::add(name, samples);
     let mut run = 0;
     for seed in seeds(rounds, 1) {
         let mut random = Random::new(seed);
@@ -126,16 +111,4 @@ pub(crate) fn drive(name: &str, rounds: u64, samples: &[Vec<u8>], target: impl F
         run += 1;
     }
     println!("{name}: {run} rounds");
-}
-
-/// If `FUZZ_CORPUS` names a folder, stores a sample there for the libFuzzer target of this name.
-fn add_to_corpus(name: &str, sample: &[u8]) {
-    let Some(corpus) = std::env::var_os("FUZZ_CORPUS") else {
-        return;
-    };
-    let folder = Path::new(&corpus).join(name);
-    let mut hasher = DefaultHasher::new();
-    sample.hash(&mut hasher);
-    std::fs::create_dir_all(&folder).unwrap();
-    std::fs::write(folder.join(format!("{:x}", hasher.finish())), sample).unwrap();
 }

@@ -1,33 +1,16 @@
 //! Damages statements and records at random, reproducibly from a seed. Nothing that a user or a producer sends may cause a panic.
 
 mod records;
+#[path = "../../../../fuzz/shared/seeds.rs"]
+mod seeds;
 mod statements;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::{Duration, Instant, SystemTime};
 
 use mainstem_stdx::Dice;
 
 /// A long run goes on after a panic, until it has found so many.
 const FAILURES_MAX: usize = 20;
-
-/// The seeds of a test: `rounds` of them, starting at 0.
-///
-/// - `FUZZ_SEED` is the only seed.
-/// - `FUZZ_SECONDS` sets a time limit for each test instead. The first seed comes from the clock.
-fn seeds(rounds: u64) -> Box<dyn Iterator<Item = u64>> {
-    let number = |variable: &str| std::env::var(variable).ok()?.parse::<u64>().ok();
-    if let Some(seed) = number("FUZZ_SEED") {
-        return Box::new(std::iter::once(seed));
-    }
-    let Some(seconds) = number("FUZZ_SECONDS") else {
-        return Box::new(0..rounds);
-    };
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    let first = u64::try_from(since.unwrap().as_nanos()).unwrap();
-    let began = Instant::now();
-    Box::new((first..).take_while(move |_| began.elapsed() < Duration::from_secs(seconds)))
-}
 
 /// Gives `target` an input for each seed. It returns whether it accepted the input.
 fn drive<T: std::fmt::Debug>(
@@ -36,7 +19,7 @@ fn drive<T: std::fmt::Debug>(
     target: impl Fn(&T) -> bool,
 ) {
     let (mut accepted, mut refused, mut failures) = (0, 0, Vec::new());
-    for seed in seeds(rounds) {
+    for seed in seeds::choose(rounds, 1) {
         let input = input(&mut Dice::new(seed));
         match catch_unwind(AssertUnwindSafe(|| target(&input))) {
             Ok(true) => accepted += 1,
