@@ -8,3 +8,4 @@ mod status;
 
 pub use client::{ConnectClient, ConnectError, items, text};
 pub use collector::ConnectorCollector;
+pub use status::{connector_state, part_state};

@@ -5,8 +5,8 @@ mod config;
 
 use std::time::{Duration, Instant};
 
-use mainstem_client::state_word;
-use mainstem_monitor::connect::{ConnectClient, items, text};
+use mainstem_monitor::connect::{ConnectClient, connector_state, items, part_state, text};
+use mainstem_monitor::model::ConnectorState;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -79,19 +79,13 @@ fn failed(status: &Value) -> Option<&Value> {
     parts(status).find(|part| part["state"] == "FAILED")
 }
 
-/// In the API, a connector is RUNNING even if all its tasks have failed.
-fn state(status: &Value) -> String {
-    state_word(text(
-        &failed(status).unwrap_or(&status["connector"])["state"],
-    ))
-}
-
 /// A status of the API, with the states as all commands spell them.
 fn respelled(status: &Value) -> Value {
     let mut status = status.clone();
     let respell = |part: &mut Value| {
-        if let Some(Value::String(state)) = part.get_mut("state") {
-            *state = state_word(state);
+        let word = json!(part_state(part));
+        if let Some(state) = part.get_mut("state") {
+            *state = word;
         }
     };
     status.get_mut("connector").into_iter().for_each(respell);
@@ -100,15 +94,24 @@ fn respelled(status: &Value) -> Value {
     status
 }
 
+/// The status and the configuration of each connector, by name.
+async fn all_connectors(api: &ConnectClient) -> Result<Value, Failure> {
+    let query = "expand=status&expand=info";
+    let mut all = api.call(Method::GET, &["connectors"], query, None).await?;
+    for (name, found) in all.as_object_mut().into_iter().flatten() {
+        // In a standard status, a warning looks like a retry.
+        let path = ["connectors", name, "summary"];
+        if connector_state(&found["status"]) == ConnectorState::Retrying
+            && let Some(summary) = api.send(Method::GET, &path, "", None).await?
+        {
+            found["status"] = summary;
+        }
+    }
+    Ok(all)
+}
+
 async fn list(global: &Global, api: &ConnectClient) -> Result<(), Failure> {
-    let all = api
-        .call(
-            Method::GET,
-            &["connectors"],
-            "expand=status&expand=info",
-            None,
-        )
-        .await?;
+    let all = all_connectors(api).await?;
     let row = |(name, found): (&String, &Value)| {
         let (status, class) = (
             &found["status"],
@@ -126,7 +129,7 @@ async fn list(global: &Global, api: &ConnectClient) -> Result<(), Failure> {
             json!(name),
             status["type"].clone(),
             json!(class),
-            json!(state(status)),
+            json!(connector_state(status)),
             json!(items(&status["tasks"]).count()),
             json!(problems),
         ]
@@ -252,10 +255,11 @@ async fn watch(
 
 fn headline(status: &Value) -> String {
     let class = status["class"].as_str().unwrap_or(text(&status["type"]));
+    let state = json!(connector_state(status));
     let words = [
         text(&status["name"]),
         class,
-        &state(status),
+        text(&state),
         text(&status["guarantee"]),
     ];
     words

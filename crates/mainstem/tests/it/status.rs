@@ -127,6 +127,27 @@ fn status_says_how_to_clear_a_warning() {
 }
 
 #[test]
+fn all_commands_agree_that_a_connector_retries() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = Node::spawn(start(dir.path(), &[]));
+    node.listen();
+    let config = r#"{"name": "shop", "connector.class": "postgres-source", "topic.prefix": "p",
+        "database.hostname": "127.0.0.1", "database.port": 1, "database.user": "u", "database.dbname": "d"}"#;
+    let file = dir.path().join("shop.json");
+    std::fs::write(&file, config).unwrap();
+    node.must(&format!("connector create --file {}", file.display()));
+    until("the retry", || {
+        node.must("connector list").out.contains("\tretrying\t")
+    });
+    shows(&node.run("connector status shop"), 0, &["0\tretrying\t"]);
+    let cause = "cannot reach PostgreSQL at 127.0.0.1:1: ";
+    shows(&node.run("status"), 1, &["shop\tretrying\t", cause]);
+    let down = node.run("connector list --connect-url http://127.0.0.1:1");
+    let cause = "error: cannot reach Connect at http://127.0.0.1:1: ";
+    assert!(down.err.starts_with(cause), "{down:?}");
+}
+
+#[test]
 fn status_fits_a_screen_and_distrusts_services() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let [node, other] = [0, 1].map(|at| Node::spawn(start(dirs[at].path(), &[])));

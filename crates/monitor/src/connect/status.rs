@@ -54,7 +54,7 @@ pub(super) fn describe(
             .or_else(|| option("connector.class"))
             .unwrap_or_default(),
         kind,
-        state: overall(own.state, &tasks),
+        state: connector_state(status),
         error: own
             .error
             .or_else(|| tasks.iter().find_map(|task| task.error.clone())),
@@ -84,17 +84,7 @@ fn task(status: &Value, config: &SecretConfig) -> ConnectorTask {
         .map(|trace| config.hide(trace).chars().take(ERROR_CHARS_MAX).collect());
     ConnectorTask {
         id: status["id"].as_u64().unwrap_or_default(),
-        state: match text(&status["state"]) {
-            "RUNNING" if error.is_some() && status["is_warning"] != true => {
-                ConnectorState::Retrying
-            }
-            "RUNNING" => ConnectorState::Running,
-            "RESTARTING" => ConnectorState::Restarting,
-            "PAUSED" => ConnectorState::Paused,
-            "STOPPED" => ConnectorState::Stopped,
-            "FAILED" => ConnectorState::Failed,
-            _ => ConnectorState::Unassigned,
-        },
+        state: part_state(status),
         worker: status["worker_id"]
             .as_str()
             .filter(|worker| !worker.is_empty())
@@ -103,12 +93,28 @@ fn task(status: &Value, config: &SecretConfig) -> ConnectorTask {
     }
 }
 
-/// Connect calls a connector running even if all its tasks have failed.
-fn overall(own: ConnectorState, tasks: &[ConnectorTask]) -> ConnectorState {
+/// The state of a task, or of a connector without its tasks. Only a summary tells a warning from a retry.
+pub fn part_state(part: &Value) -> ConnectorState {
+    match text(&part["state"]) {
+        "RUNNING" if part["trace"].is_string() && part["is_warning"] != true => {
+            ConnectorState::Retrying
+        }
+        "RUNNING" => ConnectorState::Running,
+        "RESTARTING" => ConnectorState::Restarting,
+        "PAUSED" => ConnectorState::Paused,
+        "STOPPED" => ConnectorState::Stopped,
+        "FAILED" => ConnectorState::Failed,
+        _ => ConnectorState::Unassigned,
+    }
+}
+
+/// The state of a connector with its tasks. Connect calls a connector running even if all its tasks have failed.
+pub fn connector_state(status: &Value) -> ConnectorState {
     use ConnectorState::{Failed, Restarting, Retrying, Running, Unassigned};
+    let own = part_state(&status["connector"]);
     let worst = [Failed, Retrying, Unassigned, Restarting]
         .into_iter()
-        .find(|state| tasks.iter().any(|task| task.state == *state));
+        .find(|state| items(&status["tasks"]).any(|task| part_state(task) == *state));
     worst.filter(|_| own == Running).unwrap_or(own)
 }
 
