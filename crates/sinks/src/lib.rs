@@ -149,6 +149,14 @@ pub enum SinkError {
     Deleted { path: String },
     #[error("the URL of a PostgreSQL server must start with postgres://")]
     NoUrl,
+    #[error("sslmode must be disable, allow, prefer, require, verify-ca or verify-full")]
+    UnknownSslMode,
+    #[error(
+        "sslrootcert can't be in the URL; make it an option of the sink: sslrootcert = 'ca.pem'"
+    )]
+    RootsInUrl,
+    #[error("for TLS, the URL must name one host, and no hostaddr")]
+    TlsNeedsOneHost,
     /// A secret that the options refer to is missing on this machine.
     #[error("{reference} can't be read where the sink runs: {cause}")]
     Secret { reference: String, cause: String },

@@ -1,7 +1,7 @@
 //! Copies a topic to a sink.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ use mainstem_jobs::{ClusterLog, JobError, Position, Refused, Status, Topic};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_sinks::{
-    Changes, IcebergOptions, IcebergSink, Job, Layout, PostgresOptions, PostgresSink, RefusedRow,
-    Sink, SinkError, SqliteOptions, SqliteSink,
+    Changes, IcebergOptions, IcebergSink, Job, Layout, PostgresOptions, PostgresServer,
+    PostgresSink, RefusedRow, Sink, SinkError, SqliteOptions, SqliteSink,
 };
 
 use crate::decode::Decoder;
@@ -53,12 +53,34 @@ enum Connector {
     Iceberg,
 }
 
+/// Finds the table `NAME` or `NAMESPACE.NAME` in a lake.
+fn lake_table(directory: &Path, warehouse: &str, table: &str) -> Result<IcebergOptions, String> {
+    if warehouse.contains("://") {
+        return Err(format!(
+            "{warehouse} isn't a directory, and a lake can't be anywhere else yet"
+        ));
+    }
+    let (namespace, table) = table.split_once('.').unwrap_or(("default", table));
+    for name in [namespace, table] {
+        if name.is_empty() || name.starts_with('.') || name.contains(['/', '\\']) {
+            return Err(format!("\"{name}\" can't be the name of a table in a lake"));
+        }
+    }
+    Ok(IcebergOptions {
+        warehouse: directory.join(warehouse),
+        namespace: namespace.to_owned(),
+        table: table.to_owned(),
+    })
+}
+
 /// The definition of a sink.
 #[derive(Clone, Debug)]
 pub(crate) struct SinkJob {
     name: String,
     from: TopicSchema,
     target: Target,
+    /// A PEM file with the certificates that a sink to PostgreSQL trusts.
+    roots: Option<PathBuf>,
     /// How often rows are committed.
     interval: Duration,
     refills: bool,
@@ -75,7 +97,6 @@ impl SinkJob {
         mut options: Options,
         directory: &Path,
     ) -> Result<Self, SqlError> {
-        let name_place = name.place;
         let connectors = [
             ("sqlite", Connector::Sqlite),
             ("postgres", Connector::Postgres),
@@ -90,6 +111,7 @@ impl SinkJob {
         }
         let table = options.take("table").map(|(table, _)| table);
         let table = table.unwrap_or_else(|| name.text.clone());
+        let mut roots = None;
         let (target, interval) = match connector {
             Connector::Sqlite => {
                 let path = directory.join(options.require("path", "live.db")?);
@@ -101,33 +123,18 @@ impl SinkJob {
                     "postgres://user:${env:MAINSTEM_DB_PASSWORD}@host/database",
                 )?;
                 let url = SecretUrl::parse(&url).map_err(SqlError::new)?;
-                let server = PostgresOptions::new(&url.example(), table.clone());
+                roots = options
+                    .take("sslrootcert")
+                    .map(|(path, _)| directory.join(path));
+                let server = PostgresServer::from_url(&url.example(), roots.clone());
                 server.map_err(|error| SqlError::new(error.to_string()))?;
                 (Target::Postgres { url, table }, 0)
             }
             Connector::Iceberg => {
                 let warehouse = options.require("warehouse", "lake")?;
-                if warehouse.contains("://") {
-                    let message = format!(
-                        "{warehouse} isn't a directory, and a lake can't be anywhere else yet"
-                    );
-                    return Err(SqlError::new(message).at(name_place));
-                }
-                let warehouse = directory.join(warehouse);
-                let (namespace, table) = table.split_once('.').unwrap_or(("default", &table));
-                for name in [namespace, table] {
-                    if name.is_empty() || name.starts_with('.') || name.contains(['/', '\\']) {
-                        let message = format!("\"{name}\" can't be the name of a table in a lake");
-                        return Err(SqlError::new(message).at(name_place));
-                    }
-                }
-                let (namespace, table) = (namespace.to_owned(), table.to_owned());
-                let options = IcebergOptions {
-                    warehouse,
-                    namespace,
-                    table,
-                };
-                (Target::Iceberg(options), LAKE_INTERVAL_MS)
+                let lake = lake_table(directory, &warehouse, &table);
+                let lake = lake.map_err(|message| SqlError::new(message).at(name.place))?;
+                (Target::Iceberg(lake), LAKE_INTERVAL_MS)
             }
         };
         let interval = options.number("commit.interval.ms")?.unwrap_or(interval);
@@ -141,6 +148,7 @@ impl SinkJob {
             name: name.text.clone(),
             from,
             target,
+            roots,
             interval: Duration::from_millis(interval),
             refills: refills.unwrap_or(false),
             refills_from: None,
@@ -199,12 +207,13 @@ impl SinkJob {
         }
     }
 
-    /// The secrets that it needs on the machine where it runs.
-    pub(crate) fn secrets(&self) -> Vec<&Reference> {
-        match &self.target {
-            Target::Postgres { url, .. } => url.references().collect(),
-            Target::Sqlite(_) | Target::Iceberg(_) => Vec::new(),
-        }
+    /// The secrets and certificates that it reads on the machine where it runs.
+    pub(crate) fn secrets(&self) -> Vec<Reference> {
+        let Target::Postgres { url, .. } = &self.target else {
+            return Vec::new();
+        };
+        let roots = self.roots.clone().map(Reference::File);
+        url.references().cloned().chain(roots).collect()
     }
 
     fn open(&self, topic_id: String) -> Result<Box<dyn Sink>, SinkError> {
@@ -217,7 +226,8 @@ impl SinkJob {
         Ok(match &self.target {
             Target::Sqlite(options) => Box::new(SqliteSink::open(options, job, self.layout())?),
             Target::Postgres { url, table } => {
-                let options = PostgresOptions::new(&url.resolve()?, table.clone())?;
+                let server = PostgresServer::from_url(&url.resolve()?, self.roots.clone())?;
+                let options = PostgresOptions::new(server, table.clone());
                 Box::new(PostgresSink::open(&options, job, self.layout())?)
             }
             Target::Iceberg(options) => Box::new(IcebergSink::open(options, job, &self.layout())?),

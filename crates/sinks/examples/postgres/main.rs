@@ -39,7 +39,7 @@ impl Postgres {
         table: &str,
         layout: Layout,
     ) -> Result<PostgresSink, SinkError> {
-        let mut options = PostgresOptions::new(&url(folder), table.to_owned())?;
+        let mut options = PostgresOptions::from_url(&url(folder), table.to_owned())?;
         options.patience = patience;
         PostgresSink::open(&options, job(table), layout)
     }
@@ -53,7 +53,7 @@ impl Target for Postgres {
     const IS_POSTGRES: bool = true;
 
     fn open(&self, table: &str, job: Job, layout: Layout) -> Result<Box<dyn Sink>, SinkError> {
-        let options = PostgresOptions::new(&url(&self.folder), table.to_owned())?;
+        let options = PostgresOptions::from_url(&url(&self.folder), table.to_owned())?;
         Ok(Box::new(PostgresSink::open(&options, job, layout)?))
     }
 

@@ -36,18 +36,18 @@ pub struct PostgresOptions {
 }
 
 impl PostgresOptions {
-    /// Reads a URL such as `postgres://user:password@host:5432/shop`. The table may have a schema: `public.orders`. It's created if it doesn't
-    /// exist.
-    pub fn new(url: &str, table: String) -> Result<Self, SinkError> {
-        let prefixes = ["postgres://", "postgresql://"];
-        if !prefixes.iter().any(|prefix| url.starts_with(prefix)) {
-            return Err(SinkError::NoUrl);
-        }
-        Ok(Self {
-            server: PostgresServer::new(url.parse()?, None),
+    /// The table may have a schema: `public.orders`. It's created if it doesn't exist.
+    pub fn new(server: PostgresServer, table: String) -> Self {
+        Self {
+            server,
             table,
             patience: POSTGRES_PATIENCE,
-        })
+        }
+    }
+
+    /// See [`PostgresServer::from_url`].
+    pub fn from_url(url: &str, table: String) -> Result<Self, SinkError> {
+        Ok(Self::new(PostgresServer::from_url(url, None)?, table))
     }
 }
 

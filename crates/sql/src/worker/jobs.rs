@@ -303,7 +303,7 @@ fn start(
             let sink = SinkJob::stored(definition, catalog).map_err(explain)?;
             sink.file().map_or(Ok(()), |path| files.check(path))?;
             let mut secrets = sink.secrets().into_iter();
-            secrets.try_for_each(|secret| files.check_secret(secret))?;
+            secrets.try_for_each(|secret| files.check_secret(&secret))?;
             RunningJob::start(name, move |status| async move {
                 noted(sink.run(cluster, owner, status).await)
             })

@@ -2,6 +2,8 @@
 //!
 //! It needs Debian's package `postgresql`. The checks themselves are in `crates/sinks/examples/postgres/`.
 
+mod tls;
+
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -18,10 +20,12 @@ const VERSIONS: &str = "/usr/lib/postgresql";
 struct Server {
     dir: TempDir,
     programs: PathBuf,
+    port: u16,
 }
 
 impl Server {
-    fn start() -> Result<Self> {
+    /// With a port, it also listens on 127.0.0.1.
+    fn start(port: Option<u16>) -> Result<Self> {
         let versions = std::fs::read_dir(VERSIONS)
             .context("PostgreSQL isn't installed: apt-get install postgresql")?;
         let mut versions = versions
@@ -31,6 +35,7 @@ impl Server {
         let server = Self {
             dir: TempDir::new("postgres")?,
             programs: versions.pop().context("PostgreSQL has no version")?,
+            port: port.unwrap_or(5432),
         };
         if is_root()? {
             let mut give = Command::new("chown");
@@ -40,7 +45,11 @@ impl Server {
         let mut create = server.command("initdb")?;
         create.args(options).args(["--locale=C", "--no-sync"]);
         must(create.stdout(Stdio::null()))?;
-        let options = format!("-k {} -c listen_addresses=", server.dir.path().display());
+        let (folder, host) = (
+            server.dir.path().display(),
+            port.map_or("", |_| "127.0.0.1"),
+        );
+        let options = format!("-k {folder} -p {} -c listen_addresses={host}", server.port);
         let mut start = server.command("pg_ctl")?;
         start.args(["--wait", "start", "--options", &options, "--log"]);
         start.arg(server.dir.path().join("log"));
@@ -67,6 +76,7 @@ impl Server {
     fn query(&self, sql: &str) -> Result<String> {
         let mut client = Command::new(self.programs.join("psql"));
         client.arg("-h").arg(self.dir.path());
+        client.args(["-p", &self.port.to_string()]);
         client.args(["-U", "postgres", "--no-align", "--tuples-only", "-c", sql]);
         let done = client.output()?;
         ensure!(
@@ -93,9 +103,10 @@ fn is_root() -> Result<bool> {
 
 /// Runs all checks. The last one copies a topic of this system.
 pub fn run(which: Which, profile: Profile) -> Result<()> {
-    let server = Server::start()?;
+    let server = Server::start(None)?;
     must(example("postgres")?.arg(server.dir.path()))?;
     if which == Which::Mainstem {
+        tls::run(profile)?;
         demo(&server, profile)?;
         let capture = [
             "demo",

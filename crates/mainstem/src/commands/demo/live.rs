@@ -44,7 +44,7 @@ impl Live {
         let Self::Postgres { url, table } = self else {
             return Ok(Vec::new());
         };
-        let options = PostgresOptions::new(url, table.clone()).map_err(failed)?;
+        let options = PostgresOptions::from_url(url, table.clone()).map_err(failed)?;
         query_postgres(&options, statement).await.map_err(failed)
     }
 
@@ -83,7 +83,7 @@ impl Live {
                     "SELECT pg_terminate_backend(pid) FROM pg_stat_activity
                      WHERE application_name = '{table}' AND pid <> pg_backend_pid()"
                 );
-                if let Ok(options) = PostgresOptions::new(url, table.clone()) {
+                if let Ok(options) = PostgresOptions::from_url(url, table.clone()) {
                     tokio::spawn(async move { query_postgres(&options, &cut).await });
                 }
             }
