@@ -190,22 +190,19 @@ fn connector(name: &str, snapshot: &Snapshot) -> PartStatus {
     let Some(found) = snapshot.connectors.iter().find(|found| found.name == name) else {
         return part(MISSING);
     };
-    let failed = found
-        .tasks
-        .iter()
-        .find(|task| task.state == ConnectorState::Failed);
-    let state = match failed.map_or(found.state, |task| task.state) {
+    let state = match found.state {
         ConnectorState::Running => ("running", Health::Healthy),
-        ConnectorState::Retrying | ConnectorState::Restarting => ("retrying", Health::Degraded),
-        ConnectorState::Paused | ConnectorState::Stopped => ("paused", Health::Degraded),
+        ConnectorState::Retrying => ("retrying", Health::Degraded),
+        ConnectorState::Restarting => ("restarting", Health::Degraded),
+        ConnectorState::Paused => ("paused", Health::Degraded),
+        ConnectorState::Stopped => ("stopped", Health::Degraded),
         ConnectorState::Unassigned => ("unassigned", Health::Broken),
         ConnectorState::Failed => ("failed", Health::Broken),
     };
-    let problem = found.error.clone().or_else(|| failed?.error.clone());
     PartStatus {
         lag: found.lag,
         dead_letters: found.dead_letters,
-        problem,
+        problem: found.error.clone(),
         ..part(state)
     }
 }
