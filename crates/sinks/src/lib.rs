@@ -18,7 +18,7 @@ pub use database::claims::{Input, InputPositions};
 pub use database::dialect::Dialect;
 pub use database::plan::{Action, Change};
 pub use database::postgres::{PostgresOptions, PostgresSink, query_postgres};
-pub use database::server::PostgresServer;
+pub use database::server::{PostgresServer, without_ssl_mode};
 pub use database::sqlite::{SqliteOptions, SqliteSink};
 pub use database::table::{RowColumn, Table};
 pub use database::tables::{Database, Permits};
@@ -157,6 +157,8 @@ pub enum SinkError {
     RootsInUrl,
     #[error("for TLS, the URL must name one host, and no hostaddr")]
     TlsNeedsOneHost,
+    #[error("channel_binding=require isn't supported; use sslmode=verify-full instead")]
+    NoChannelBinding,
     /// A secret that the options refer to is missing on this machine.
     #[error("{reference} can't be read where the sink runs: {cause}")]
     Secret { reference: String, cause: String },

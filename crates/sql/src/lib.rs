@@ -61,6 +61,7 @@ pub use encode::Cells;
 pub use error::{Place, SqlError, Unavailable};
 pub use lake::{latest_in_lake, query_lake};
 pub use mainstem_jobs::{TopicWatch, background};
+pub use mainstem_sinks::without_ssl_mode;
 pub use mainstem_sinks::{PostgresOptions, query_postgres};
 pub use memory::batch_bytes;
 pub use owners::Owners;

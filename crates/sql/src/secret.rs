@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use mainstem_sinks::SinkError;
+use mainstem_sinks::{SinkError, without_ssl_mode};
 
 /// Where a secret is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,6 +100,15 @@ impl SecretUrl {
             true => "postgres://host/database".to_owned(),
             false => self.with(|_| Ok("1".to_owned())).unwrap_or_default(),
         }
+    }
+
+    /// True if the URLs differ at most in `sslmode`.
+    pub(crate) fn has_same_database(&self, other: &Self) -> bool {
+        let place = |url: &Self| {
+            let written = url.with(|reference| Ok(reference.to_string()));
+            without_ssl_mode(&written.unwrap_or_default())
+        };
+        place(self) == place(other)
     }
 
     /// True if the whole URL is a secret.
@@ -198,6 +207,15 @@ mod tests {
         ] {
             assert_eq!(hide_passwords(text), wanted);
         }
+    }
+
+    #[test]
+    fn another_ssl_mode_names_the_same_database() {
+        let url = |text| SecretUrl::parse(text).expect("valid");
+        let shop = url("postgres://app:${env:A}@db/shop");
+        assert!(shop.has_same_database(&url("postgres://app:${env:A}@db/shop?sslmode=require")));
+        assert!(!shop.has_same_database(&url("postgres://app:${env:A}@db/other")));
+        assert!(!url("${env:A}").has_same_database(&url("${env:B}")));
     }
 
     #[test]

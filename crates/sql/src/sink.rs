@@ -177,7 +177,16 @@ impl SinkJob {
 
     /// True if another sink writes to the same table.
     pub(crate) fn has_same_table(&self, other: &Self) -> bool {
-        self.target == other.target
+        match (&self.target, &other.target) {
+            (
+                Target::Postgres { url, table },
+                Target::Postgres {
+                    url: other_url,
+                    table: other_table,
+                },
+            ) => table == other_table && url.has_same_database(other_url),
+            (own, other) => own == other,
+        }
     }
 
     /// The table that it writes to, if that is in a lake.

@@ -2,7 +2,7 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use mainstem_sql::{Defined, Kind};
+use mainstem_sql::{Defined, Kind, without_ssl_mode};
 use serde::{Deserialize, Serialize};
 
 use super::limits::REMOVED_WRITERS;
@@ -27,9 +27,10 @@ pub(super) enum Output {
 
 impl Output {
     pub fn of_sink(sink: &Defined) -> Self {
-        let place = ["path", "url", "warehouse"]
-            .into_iter()
-            .find_map(|name| sink.option(name))
+        let database = sink.option("url").map(|url| without_ssl_mode(&url));
+        let place = database
+            .or_else(|| sink.option("path"))
+            .or_else(|| sink.option("warehouse"))
             .unwrap_or_default();
         let parts = Path::new(&place).components();
         Self::Table {

@@ -9,10 +9,12 @@ use pgwire_replication::tls::rustls::maybe_upgrade_to_tls;
 use pgwire_replication::{SslMode, TlsConfig};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
-use tokio_postgres::config::Host;
+use tokio::time::timeout;
+use tokio_postgres::config::{ChannelBinding, Host};
 use tokio_postgres::{Client, Config, NoTls};
 
 use crate::SinkError;
+use crate::limits::CONNECT_PATIENCE;
 
 /// Without keepalives, it takes hours to notice that a server has gone.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
@@ -42,9 +44,15 @@ impl PostgresServer {
         if !prefixes.iter().any(|prefix| url.starts_with(prefix)) {
             return Err(SinkError::NoUrl);
         }
-        let (url, mode) = take_ssl_mode(url)?;
-        let mode = ssl_mode(mode, roots.is_some())?;
-        let config: Config = url.parse()?;
+        if parameter(url, "sslrootcert").is_some() {
+            return Err(SinkError::RootsInUrl);
+        }
+        let mode = ssl_mode(parameter(url, "sslmode"), roots.is_some())?;
+        // The driver doesn't know the modes that verify.
+        let config: Config = without_ssl_mode(url).parse()?;
+        if config.get_channel_binding() == ChannelBinding::Require {
+            return Err(SinkError::NoChannelBinding);
+        }
         let is_optional = matches!(mode, SslMode::Disable | SslMode::Prefer);
         let tls = match (config.get_hosts(), config.get_hostaddrs()) {
             ([Host::Tcp(host)], []) => Some(TlsConfig {
@@ -68,50 +76,70 @@ impl PostgresServer {
             return Ok(spawn(self.config.connect(NoTls).await?));
         };
         let port = self.config.get_ports().first().copied().unwrap_or(5432);
-        let socket = open(host, port).await.map_err(|cause| {
+        let socket = self.open(host, port).await.map_err(|cause| {
             let address = format!("{host}:{port}");
             SinkError::Unreachable { address, cause }
         })?;
         let socket = maybe_upgrade_to_tls(socket, tls, host).await?;
         Ok(spawn(self.config.connect_raw(socket, NoTls).await?))
     }
-}
 
-/// Returns the URL without `sslmode`, and that parameter. The driver doesn't know the modes that verify.
-fn take_ssl_mode(url: &str) -> Result<(String, Option<&str>), SinkError> {
-    // A password may contain a question mark.
-    let (login, rest) = url.split_at(url.find('@').unwrap_or(0));
-    let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
-    let (mut mode, mut others) = (None, Vec::new());
-    for parameter in query.split('&') {
-        match parameter.split_once('=') {
-            Some(("sslmode", value)) => mode = Some(value),
-            Some(("sslrootcert", _)) => return Err(SinkError::RootsInUrl),
-            _ => others.push(parameter),
+    /// Opens a socket as the driver would. The driver itself can't start our TLS.
+    async fn open(&self, host: &str, port: u16) -> std::io::Result<TcpStream> {
+        let limit = self.config.get_connect_timeout().copied();
+        let connecting = TcpStream::connect((host, port));
+        let socket = timeout(limit.unwrap_or(CONNECT_PATIENCE), connecting).await??;
+        socket.set_nodelay(true)?;
+        if self.config.get_keepalives() {
+            let mut probes = TcpKeepalive::new().with_time(KEEPALIVE_IDLE);
+            if let Some(interval) = self.config.get_keepalives_interval() {
+                probes = probes.with_interval(interval);
+            }
+            if let Some(retries) = self.config.get_keepalives_retries() {
+                probes = probes.with_retries(retries);
+            }
+            SockRef::from(&socket).set_tcp_keepalive(&probes)?;
         }
+        #[cfg(target_os = "linux")]
+        SockRef::from(&socket).set_tcp_user_timeout(self.config.get_tcp_user_timeout().copied())?;
+        Ok(socket)
     }
-    Ok((format!("{login}{place}?{}", others.join("&")), mode))
 }
 
+/// Removes `sslmode` from a URL. It doesn't change which database the URL names.
+pub fn without_ssl_mode(url: &str) -> String {
+    let (place, query) = split_query(url);
+    let is_kept = |pair: &&str| !pair.is_empty() && !pair.starts_with("sslmode=");
+    match Vec::from_iter(query.split('&').filter(is_kept)).join("&") {
+        query if query.is_empty() => place.to_owned(),
+        query => format!("{place}?{query}"),
+    }
+}
+
+/// If a parameter appears twice, the last one wins, as in libpq.
+fn parameter<'a>(url: &'a str, name: &str) -> Option<&'a str> {
+    let mut pairs = split_query(url).1.rsplit('&');
+    pairs.find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+}
+
+fn split_query(url: &str) -> (&str, &str) {
+    // A password may contain a question mark.
+    let (_, after_login) = url.split_once('@').unwrap_or(("", url));
+    match after_login.split_once('?') {
+        Some((_, query)) => (url.split_at(url.len() - query.len() - 1).0, query),
+        None => (url, ""),
+    }
+}
+
+/// Stricter than libpq: whoever checks a certificate also checks its name. Otherwise any certificate of a public authority would pass.
 fn ssl_mode(name: Option<&str>, has_roots: bool) -> Result<SslMode, SinkError> {
-    Ok(match name {
-        None if has_roots => SslMode::VerifyFull,
-        None | Some("allow" | "prefer") => SslMode::Prefer,
-        Some("disable") => SslMode::Disable,
-        // As in libpq.
-        Some("require") if has_roots => SslMode::VerifyCa,
-        Some("require") => SslMode::Require,
-        Some("verify-ca") => SslMode::VerifyCa,
-        Some("verify-full") => SslMode::VerifyFull,
-        Some(_) => return Err(SinkError::UnknownSslMode),
+    Ok(match name.unwrap_or("prefer") {
+        "disable" => SslMode::Disable,
+        "allow" | "prefer" if !has_roots => SslMode::Prefer,
+        "require" if !has_roots => SslMode::Require,
+        "allow" | "prefer" | "require" | "verify-ca" | "verify-full" => SslMode::VerifyFull,
+        _ => return Err(SinkError::UnknownSslMode),
     })
-}
-
-async fn open(host: &str, port: u16) -> std::io::Result<TcpStream> {
-    let socket = TcpStream::connect((host, port)).await?;
-    socket.set_nodelay(true)?;
-    SockRef::from(&socket).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_IDLE))?;
-    Ok(socket)
 }
 
 /// The connection ends with the client, which also reports its errors.
@@ -130,7 +158,9 @@ mod tests {
             ("db/shop", false, "Some(Prefer)"),
             ("db/shop", true, "Some(VerifyFull)"),
             ("db/shop?sslmode=require", false, "Some(Require)"),
-            ("db/shop?sslmode=require", true, "Some(VerifyCa)"),
+            ("db/shop?sslmode=require", true, "Some(VerifyFull)"),
+            ("db?sslmode=disable&sslmode=require", false, "Some(Require)"),
+            ("db?channel_binding=require", false, "NoChannelBinding"),
             (
                 "db?user=a&sslmode=verify-full&port=1",
                 false,
@@ -150,6 +180,17 @@ mod tests {
                 Err(error) => format!("{error:?}"),
             };
             assert_eq!(found, wanted, "{url}");
+        }
+    }
+
+    #[test]
+    fn only_the_ssl_mode_is_removed() {
+        for (url, wanted) in [
+            ("db/shop?sslmode=require", "db/shop"),
+            ("db?user=a&sslmode=require&port=1", "db?user=a&port=1"),
+            ("a:?sslmode=b@db", "a:?sslmode=b@db"),
+        ] {
+            assert_eq!(without_ssl_mode(url), wanted);
         }
     }
 

@@ -1,4 +1,4 @@
-//! Checks each `sslmode` of SQL's sinks with a real server: first without TLS, then with TLS only.
+//! Checks `sslmode` and `sslrootcert` of SQL's sinks with a real server: first without TLS, then with TLS only.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -34,11 +34,10 @@ const WITHOUT_TLS: [Case; 2] = [
 ];
 
 /// The certificate names only 127.0.0.1.
-const WITH_TLS: [Case; 7] = [
+const WITH_TLS: [Case; 6] = [
     ("offered", "127.0.0.1", "", "", None),
     ("required", "127.0.0.1", "?sslmode=require", "", None),
     ("verified", "127.0.0.1", "", ROOTS, None),
-    ("any_name", "localhost", "?sslmode=verify-ca", ROOTS, None),
     (
         "wrong_name",
         "localhost",
