@@ -170,11 +170,11 @@ impl Log for ClusterLog {
             Ok::<_, LogError>((starts, ends))
         };
         // If the topic is being deleted, some partitions never respond. The next start sees what became of it.
-        let topic_gone = |_| LogError::Missing {
+        let timed_out = |_| LogError::NoOffsets {
             topic: topic.clone(),
         };
         let offsets = tokio::time::timeout(FIND_TIME, offsets).await;
-        let (starts, ends) = offsets.map_err(topic_gone)??;
+        let (starts, ends) = offsets.map_err(timed_out)??;
         let partitions = starts.into_iter().map(|(place, start)| {
             let end = ends.get(&place).copied().unwrap_or(start);
             (place.1, start..end)

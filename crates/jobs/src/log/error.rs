@@ -11,6 +11,9 @@ pub enum LogError {
     Fenced { id: Str },
     #[error("topic {topic} doesn't exist")]
     Missing { topic: Str },
+    /// The cluster is down, or the topic is being deleted.
+    #[error("the cluster doesn't report the offsets of topic {topic}")]
+    NoOffsets { topic: Str },
     /// The topic was deleted and created again, so its positions are invalid.
     #[error("topic {topic} was deleted and created again")]
     Replaced { topic: Str },
@@ -59,6 +62,7 @@ impl LogError {
         match self {
             Self::Fenced { .. }
             | Self::Missing { .. }
+            | Self::NoOffsets { .. }
             | Self::Replaced { .. }
             | Self::Planned { .. } => true,
             Self::NoOutput { .. } | Self::Stuck { .. } => false,
