@@ -15,6 +15,7 @@ from confluent_kafka import Producer
 
 BOOTSTRAP, MAINSTEM, QUERIES = sys.argv[1:4]
 ROUNDS, CHANGES = 8, 200
+PATIENCE_SECONDS = 180
 TABLES = {
     "a": "(id BIGINT PRIMARY KEY, k BIGINT, x TEXT)",
     "b": "(id BIGINT PRIMARY KEY, k BIGINT, x TEXT)",
@@ -24,7 +25,7 @@ TABLES = {
 
 def sql(text, *options):
     command = [MAINSTEM, "sql", "--json", "--quiet", "--bootstrap", BOOTSTRAP, *options, "-e", text]
-    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.splitlines()
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=PATIENCE_SECONDS).stdout.splitlines()
 
 
 def queries():
@@ -55,8 +56,11 @@ def expected(database, query):
 
 
 def found(view):
-    rows = (json.loads(line) for line in sql(f"SELECT * FROM {view}", "--wait"))
-    return Counter(tuple(row.items()) for row in rows)
+    try:
+        lines = sql(f"SELECT * FROM {view}", "--wait")
+    except subprocess.TimeoutExpired:
+        sys.exit("\n".join([f"{view} didn't catch up. The jobs are:", *sql("SHOW JOBS")]))
+    return Counter(tuple(json.loads(line).items()) for line in lines)
 
 
 def main():

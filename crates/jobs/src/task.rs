@@ -152,6 +152,8 @@ struct Task<'a, W> {
     request: u64,
     /// The offsets of the consumer group, and when they were committed.
     published: (BTreeMap<Place, i64>, i64),
+    /// Only the first failure in a row is logged.
+    is_publish_failing: bool,
     /// True if there is nothing to do before the next record or request.
     is_idle: bool,
     settling: Settling,
@@ -181,6 +183,7 @@ impl<'a, W: Work> Task<'a, W> {
             wanted,
             request,
             published: (BTreeMap::new(), 0),
+            is_publish_failing: false,
             is_idle: false,
             settling: Settling::default(),
         })
@@ -301,10 +304,16 @@ impl<'a, W: Work> Task<'a, W> {
         if !is_due {
             return;
         }
-        // Only tools read these offsets. If the log can't be reached, the next step fails, too.
-        match log.publish(&self.session.job.id(), positions).await {
+        // The job doesn't need these offsets, so it goes on and retries. But lag and `sql --wait` depend on them.
+        let id = self.session.job.id();
+        let result = log.publish(&id, positions).await;
+        match &result {
             Ok(()) => self.published = (positions.clone(), log.now()),
-            Err(error) => tracing::debug!(%error, "the job's offsets aren't committed"),
+            Err(_) if self.is_publish_failing => {}
+            Err(error) => {
+                tracing::warn!(%error, "can't commit the offsets of group {id}; retrying");
+            }
         }
+        self.is_publish_failing = result.is_err();
     }
 }
