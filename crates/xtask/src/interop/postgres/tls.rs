@@ -107,9 +107,14 @@ impl Setup {
     fn check(&self, (name, host, parameters, options, error): Case) -> Result<()> {
         let port = self.server.port;
         let url = format!("postgres://postgres@{host}:{port}/postgres{parameters}");
-        self.sql(&format!(
+        let created = self.sql(&format!(
             "CREATE SINK {name} FROM orders WITH (connector = 'postgres', url = '{url}'{options})"
-        ))?;
+        ));
+        // If a retry can't help, the statement itself reports the error.
+        if let Err(refusal) = created {
+            let is_expected = error.is_some_and(|error| refusal.to_string().contains(error));
+            return if is_expected { Ok(()) } else { Err(refusal) };
+        }
         let began = Instant::now();
         loop {
             let jobs = self.sql("SHOW JOBS")?;
