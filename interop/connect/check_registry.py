@@ -11,6 +11,7 @@ import shutil
 import subprocess
 import threading
 from base64 import b64decode, b64encode
+from collections import deque
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -156,20 +157,26 @@ def check_administration(url):
 
 def check_kills(cluster, workers):
     """Both registries add versions to one subject while they and the node are killed."""
-    acknowledged, stop = {}, threading.Event()
+    acknowledged, stop, failures = {}, threading.Event(), deque(maxlen=20)
 
     def attempt(worker, text):
         try:
             response = requests.post(f"{worker.registry_url}/subjects/busy/versions", json={"schema": text}, timeout=120)
-        except requests.RequestException:
+        except requests.RequestException as error:
+            failures.append(f"{worker.port}: {error}")
             return None
         assert response.status_code in (200, 500), response.text
+        if not response.ok:
+            failures.append(f"{worker.port}: {response.text}")
         return response.ok and response.json()
 
     def register(worker):
         while not stop.is_set():
             text = f'{{"type":"int","by":{worker.port},"after":{len(acknowledged)}}}'
-            stored = wait("a registration", lambda: attempt(worker, text))
+            try:
+                stored = wait("a registration", lambda: attempt(worker, text))
+            except TimeoutError as error:
+                raise TimeoutError("\n".join([f"{worker.port}: {error}. The last failures were:", *failures])) from None
             acknowledged[text] = (stored["version"], stored["id"])
 
     with ThreadPoolExecutor() as pool:

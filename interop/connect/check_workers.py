@@ -19,7 +19,7 @@ def sink(name, options=None):
 def copy(name, number):
     """Sends a number through a sink, and returns all that its file has."""
     cluster.produce(name, [(None, str(number))])
-    wait(f"{number} in {name}", lambda: str(number) in (DIR / name).read_text().split())
+    wait(f"{number} in {name}", lambda: (DIR / name).exists() and str(number) in (DIR / name).read_text().split())
     return (DIR / name).read_text().split()
 
 
