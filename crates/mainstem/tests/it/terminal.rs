@@ -80,12 +80,9 @@ impl Terminal {
     /// Everything that the screen showed, once no process uses the terminal.
     pub(crate) fn rest(mut self) -> String {
         let mut screen = self.screen.into_bytes();
-        let mut some = [0; 1_024];
-        // Linux reports an error when the last process has closed its end.
-        while let Ok(count) = self.ours.read(&mut some)
-            && count > 0
-        {
-            screen.extend_from_slice(&some[..count]);
+        // Linux reports an error when the last process has closed its end. That error can overtake the last output, so read twice.
+        for _ in 0..2 {
+            let _ = self.ours.read_to_end(&mut screen); // it keeps what came before the error
         }
         String::from_utf8(screen).unwrap()
     }
