@@ -33,7 +33,7 @@ impl Server {
             .collect::<Result<Vec<_>>>()?;
         versions.sort();
         let server = Self {
-            dir: TempDir::new("postgres")?,
+            dir: TempDir::new(port.map_or("postgres", |_| "postgres-tcp"))?,
             programs: versions.pop().context("PostgreSQL has no version")?,
             port: port.unwrap_or(5432),
         };
