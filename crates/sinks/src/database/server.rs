@@ -131,7 +131,7 @@ fn split_query(url: &str) -> (&str, &str) {
     }
 }
 
-/// Stricter than libpq: whoever checks a certificate also checks its name. Otherwise any certificate of a public authority would pass.
+/// Unlike in libpq, every mode that verifies also checks the host name. Otherwise any certificate of a public authority would pass.
 fn ssl_mode(name: Option<&str>, has_roots: bool) -> Result<SslMode, SinkError> {
     Ok(match name.unwrap_or("prefer") {
         "disable" => SslMode::Disable,
