@@ -23,6 +23,7 @@ fn start(dir: &std::path::Path, options: &[&str]) -> std::process::Command {
     server
 }
 
+/// Only the console knows [`RULES`]. Without it, `status` applies the default rules, and a full disk makes it exit with 1.
 fn with_console(node: &Node) -> String {
     let url = node.url("metrics").unwrap().trim_end_matches("/metrics");
     format!("status --console-url {url}")
@@ -116,7 +117,8 @@ fn status_says_how_to_clear_a_warning() {
     assert_eq!(node.run_with(&["sql", "--wait"], view).code, Some(0));
     node.must("topic delete words --yes");
     node.run_with(&["produce", "words"], "b\n");
-    let status = || node.run("status");
+    let command = with_console(&node);
+    let status = || node.run(&command);
     until("the warning", || status().out.contains("created again"));
     shows(&status(), 1, &["[job-problem]", "-e 'RESTART \"copied\"'"]);
     until("the new record", || {
