@@ -19,7 +19,7 @@ pub const KNOWN_ID_WAIT: Duration = Duration::from_secs(2);
 /// A state that is older is rebuilt from the start of the topic, because compaction may have removed tombstones that it hasn't applied.
 /// Kafka keeps tombstones for a day by default.
 pub const RESUME_AGE_MAX: Duration = Duration::from_secs(600);
-/// The first and the longest pause after another registry has claimed the topic.
+/// The shortest and the longest pause after another registry has claimed the topic.
 pub const FENCED_BACKOFF: (Duration, Duration) =
     (Duration::from_millis(10), Duration::from_secs(1));
 /// Open HTTP connections. Every serializer keeps one for a few seconds.

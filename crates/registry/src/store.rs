@@ -110,7 +110,7 @@ impl Store {
         }
         let write = async {
             let mut slot = self.writer.lock().await;
-            let mut backoff = Backoff::new(FENCED_BACKOFF.0, FENCED_BACKOFF.1);
+            let mut backoff = fenced_backoff(slot.as_ref());
             loop {
                 match self.write(options, &mut slot, &decide).await {
                     Err(RegistryError::Store(StoreError::Write(TransactionError::Fenced {
@@ -164,6 +164,7 @@ impl Store {
             writer.write(&decision.records).await?;
             self.read(None, OffsetSpec::Latest).await?;
         }
+        writer.note_first_write();
         *slot = Some(writer);
         Ok(decided?.response)
     }
@@ -194,4 +195,14 @@ impl Store {
         *reader = Some(cluster);
         Ok(new)
     }
+}
+
+/// The pauses after another registry has claimed the topic.
+///
+/// The first one leaves that registry enough time for a write. Otherwise a busy registry would keep taking the claim back, and starve it.
+fn fenced_backoff(fenced: Option<&Writer>) -> Backoff {
+    let (shortest, longest) = FENCED_BACKOFF;
+    let turn = fenced.and_then(Writer::first_write_time);
+    let first = turn.map_or(shortest, |turn| (2 * turn).clamp(shortest, longest));
+    Backoff::new(first, longest)
 }

@@ -1,6 +1,6 @@
 //! Writes decisions to the topic in transactions.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use mainstem_client::{
     Cluster, ClusterOptions, LogTable, NewRecord, Outcome, TableError, TransactionalWriter,
@@ -19,12 +19,15 @@ const TRANSACTIONAL_ID: &str = "mainstem-registry";
 pub(super) struct Writer {
     writer: TransactionalWriter,
     topic_id: String,
+    /// When the claim began.
     claimed_at: Instant,
+    first_write_time: Option<Duration>,
 }
 
 impl Writer {
     /// Creates the topic if it is missing, refuses one that isn't compacted, and fences the previous writer.
     pub(super) async fn claim(options: &ClusterOptions) -> Result<Self, StoreError> {
+        let claimed_at = Instant::now();
         let cluster = Cluster::connect(options.clone()).await?;
         let topic_id = prepare_topic(&cluster).await?;
         let writer =
@@ -33,8 +36,20 @@ impl Writer {
         Ok(Self {
             writer,
             topic_id,
-            claimed_at: Instant::now(),
+            claimed_at,
+            first_write_time: None,
         })
+    }
+
+    /// How long the claim and the first write took together.
+    pub(super) fn first_write_time(&self) -> Option<Duration> {
+        self.first_write_time
+    }
+
+    /// Later calls have no effect.
+    pub(super) fn note_first_write(&mut self) {
+        self.first_write_time
+            .get_or_insert_with(|| self.claimed_at.elapsed());
     }
 
     /// False if the topic was deleted since the claim, or if the claim is old.
