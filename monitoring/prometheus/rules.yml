@@ -74,7 +74,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "Job {{ $labels.exported_job }} has failed or is paused."
+          summary: "Job {{ $labels.exported_job }} isn't running."
       - alert: JobDeadLetters
         expr: rate(mainstem_job_dead_letters_total[2m]) > 0
         labels: { severity: warning }

@@ -26,8 +26,25 @@ impl Problems {
         self.last.as_deref()
     }
 
-    pub(crate) fn newest_open(&self) -> Option<&str> {
-        self.open.last().map(|(problem, _)| problem.as_str())
+    /// The newest interruption, or else the newest warning. It counts the other warnings, so that none goes unnoticed.
+    pub(crate) fn summary(&self) -> Option<String> {
+        let mut warnings = self.lasting(Lasts::UntilRestart);
+        let interruption = self.lasting(Lasts::UntilRecovery).next_back();
+        let newest = interruption.or_else(|| warnings.next_back())?;
+        Some(match warnings.count() {
+            0 => newest.to_owned(),
+            1 => format!("{newest} (and 1 warning in the log)"),
+            more => format!("{newest} (and {more} warnings in the log)"),
+        })
+    }
+
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.lasting(Lasts::UntilRecovery).next().is_some()
+    }
+
+    fn lasting(&self, wanted: Lasts) -> impl DoubleEndedIterator<Item = &str> {
+        let open = self.open.iter().filter(move |(_, lasts)| *lasts == wanted);
+        open.map(|(problem, _)| problem.as_str())
     }
 
     pub(crate) fn is_open(&self, problem: &str) -> bool {
@@ -62,10 +79,10 @@ mod tests {
             problems.add(problem.to_owned(), Lasts::UntilRecovery);
         }
         assert!(problems.is_open("timed out"));
-        assert_eq!(problems.newest_open(), Some("refused"));
+        assert_eq!(problems.summary().as_deref(), Some("refused"));
         problems.recover();
         assert!(!problems.is_open("timed out"));
-        assert_eq!(problems.newest_open(), None);
+        assert_eq!(problems.summary(), None);
         assert_eq!(problems.last(), Some("refused"));
     }
 
@@ -78,6 +95,21 @@ mod tests {
         }
         assert_eq!(problems.open.len(), OPEN_PROBLEMS);
         problems.recover();
-        assert_eq!(problems.newest_open(), Some("records were deleted"));
+        assert_eq!(problems.summary().as_deref(), Some("records were deleted"));
+    }
+
+    #[test]
+    fn the_summary_counts_the_warnings_that_it_leaves_out() {
+        let mut problems = Problems::default();
+        for (problem, lasts, summary) in [
+            ("a", Lasts::UntilRestart, "a"),
+            ("b", Lasts::UntilRestart, "b (and 1 warning in the log)"),
+            ("c", Lasts::UntilRecovery, "c (and 2 warnings in the log)"),
+            ("d", Lasts::UntilRestart, "c (and 3 warnings in the log)"),
+        ] {
+            problems.add(problem.to_owned(), lasts);
+            assert_eq!(problems.summary().as_deref(), Some(summary));
+            assert_eq!(problems.is_interrupted(), summary.starts_with('c'));
+        }
     }
 }

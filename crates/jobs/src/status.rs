@@ -157,9 +157,14 @@ impl Status {
         lock(&self.problems).last().map(str::to_owned)
     }
 
-    /// The newest problem, except for interruptions that the job has recovered from.
+    /// The problem that needs attention first. Interruptions that the job has recovered from don't count.
     pub fn open_problem(&self) -> Option<String> {
-        lock(&self.problems).newest_open().map(str::to_owned)
+        lock(&self.problems).summary()
+    }
+
+    /// True from an interruption until the job works again.
+    pub fn is_retrying(&self) -> bool {
+        lock(&self.problems).is_interrupted()
     }
 
     /// Why the job ended, if it failed.

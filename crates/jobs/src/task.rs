@@ -74,7 +74,7 @@ pub(crate) async fn run<L: Log, W: Work>(
         match done {
             Err(JobError::Stopped) => return Ok(()),
             Err(error) if error.is_retriable() => {
-                status.interrupt(format!("{}: {error}; starting again", job.name));
+                status.interrupt(format!("{}: {error}; retrying", job.name));
             }
             done => return done,
         }
@@ -221,7 +221,7 @@ impl<'a, W: Work> Task<'a, W> {
             let step = self.work.step(log, &mut self.session, &records, is_awaited);
             let pending = step.await?;
             status.set_lag(self.session.inputs.lag() + u64::try_from(pending).unwrap_or(0));
-            if status.lag() == 0 {
+            if pending == 0 && self.session.inputs.are_drained() {
                 status.recover();
             }
             drop(records);

@@ -233,9 +233,9 @@ fn add_lag_of_jobs(snapshot: &mut Snapshot) {
         // A job that doesn't read doesn't know what it has missed. Its group does.
         let lags = job.inputs.iter().filter_map(|input| input.lag);
         let of_group = lags.reduce(u64::saturating_add);
-        job.lag = match (job.state, &job.problem) {
-            (JobState::Running, None) => job.lag,
-            (JobState::Running, Some(_)) => job.lag.max(of_group),
+        job.lag = match job.state {
+            JobState::Running => job.lag,
+            JobState::Retrying => job.lag.max(of_group),
             _ => of_group,
         };
     }

@@ -66,8 +66,8 @@ impl Readings {
         if run != self.run {
             (self.run, self.rates) = (run, RecordRates::default());
         }
-        // A starting job restores its count of dead letters. Those aren't new.
-        if report.state == sql::JobState::Starting {
+        // A job restores its count of dead letters when it starts, which may take retries. Those aren't new.
+        if matches!(report.state, sql::JobState::Starting | sql::JobState::Retrying) {
             return [None; 4];
         }
         self.rates.add(at_ms, now.map(|count| Some(count as f64)))
@@ -119,6 +119,7 @@ fn describe(job: WatchedJob, rates: [Option<f64>; 4], at_ms: i64) -> Job {
         state: match report.map(|report| report.state) {
             Some(sql::JobState::Starting) => JobState::Starting,
             Some(sql::JobState::Running) => JobState::Running,
+            Some(sql::JobState::Retrying) => JobState::Retrying,
             Some(sql::JobState::Paused) => JobState::Paused,
             Some(sql::JobState::Failed) => JobState::Failed,
             None if job.is_paused => JobState::Paused,

@@ -26,10 +26,12 @@ const CONFIGS: [(&str, &str); 3] = [
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum JobState {
-    /// It reads its state, or waits for the system that it writes to.
+    /// It reads its state, or connects to the system that it writes to.
     #[default]
     Starting,
     Running,
+    /// It waits for something that is down, slow or missing, and continues by itself.
+    Retrying,
     Paused,
     Failed,
 }
@@ -39,6 +41,7 @@ impl std::fmt::Display for JobState {
         out.write_str(match self {
             Self::Starting => "starting",
             Self::Running => "running",
+            Self::Retrying => "retrying",
             Self::Paused => "paused",
             Self::Failed => "failed",
         })
@@ -120,6 +123,7 @@ impl Report {
         let state = match (&failure, status.is_paused()) {
             (Some(_), _) => JobState::Failed,
             (None, true) => JobState::Paused,
+            (None, false) if status.is_retrying() => JobState::Retrying,
             (None, false) if status.has_started() => JobState::Running,
             (None, false) => JobState::Starting,
         };

@@ -344,3 +344,19 @@ fn a_partition_that_is_far_ahead_waits() {
     assert_eq!(job.times("sorted"), Vec::from_iter(0..200));
     assert!(job.held.into_inner() * value.len() < AHEAD_BYTES + STEP_BYTES);
 }
+
+#[test]
+fn a_job_recovers_while_a_partition_waits() {
+    let job = Sorter {
+        idle: None,
+        ..Sorter::new(1)
+    };
+    job.write_with(("a", 0), 10..200, &vec![0; 1 << 19]);
+    job.write(("b", 0), 0..10);
+    job.run(Faults::None, async |status| {
+        job.pass(10).await;
+        status.interrupt("the cluster was down".to_owned());
+        job.pass(10).await;
+        assert!(status.lag() > 0 && !status.is_retrying());
+    });
+}

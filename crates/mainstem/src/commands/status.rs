@@ -165,7 +165,7 @@ impl Report {
 
     fn add(&mut self, alerts: Vec<Alert>, snapshot: &Snapshot, pipelines: &[Status]) {
         self.findings.extend(alerts.into_iter().map(Finding::from));
-        // No rule covers a job that runs and retries, such as a sink whose database is down.
+        // No rule covers a warning, such as one about lost records.
         for job in &snapshot.jobs {
             if job.state == JobState::Running && job.problem.is_some() {
                 self.findings.push(Finding {

@@ -150,6 +150,38 @@ fn all_commands_agree_that_a_connector_retries() {
 }
 
 #[test]
+fn all_commands_agree_that_a_sink_retries() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = Node::spawn(start(dir.path(), &[]));
+    node.listen();
+    let folder = dir.path().join("shop");
+    let file = dir.path().join("files/shop.db");
+    let sql = format!(
+        "CREATE SOURCE orders (id BIGINT);
+        CREATE SINK copy FROM orders WITH (connector = 'sqlite', path = '{}');",
+        file.display()
+    );
+    let manifest = "name: shop\ntopics: {orders: {}}";
+    std::fs::create_dir(&folder).unwrap();
+    std::fs::write(folder.join("shop.sql"), sql).unwrap();
+    std::fs::write(folder.join("pipeline.yaml"), manifest).unwrap();
+    node.must(&format!("pipeline apply {}", folder.display()));
+    let jobs = || node.run_with(&["sql"], "SHOW JOBS;").out;
+    until("the start", || jobs().contains("running"));
+
+    let database = rusqlite::Connection::open(&file).unwrap();
+    database.execute_batch("BEGIN IMMEDIATE").unwrap();
+    node.run_with(&["produce", "orders"], "{\"id\":1}\n");
+    until("the retry", || jobs().contains("retrying: copy: "));
+    let status = with_console(&node);
+    shows(&node.run(&status), 1, &["copy\tretrying\t", "[job-down]"]);
+    shows(&node.run("pipeline status shop"), 1, &["copy\tretrying\t"]);
+
+    drop(database);
+    until("the recovery", || node.run(&status).code == Some(0));
+}
+
+#[test]
 fn status_fits_a_screen_and_distrusts_services() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let [node, other] = [0, 1].map(|at| Node::spawn(start(dirs[at].path(), &[])));

@@ -58,9 +58,11 @@ pub enum JobKind {
 pub enum JobState {
     /// No live worker runs it. The last report of a dead worker doesn't count.
     Unassigned,
-    /// It reads its state, or waits for the system that it writes to.
+    /// It reads its state, or connects to the system that it writes to.
     Starting,
     Running,
+    /// It waits for something that is down, slow or missing, and continues by itself.
+    Retrying,
     Paused,
     Failed,
 }
@@ -125,7 +127,7 @@ pub struct JobEventTime {
 }
 
 impl Job {
-    /// The figures for time series and alerts. A starting job is down, because it may wait for its target for ever.
+    /// The figures for time series and alerts. A starting or retrying job is down, because it may wait for its target for ever.
     pub fn samples(&self, at_ms: i64) -> impl Iterator<Item = (Metric, &str, f64)> {
         let is_up = matches!(self.state, JobState::Running | JobState::Paused);
         let time = self.event_time.as_ref();

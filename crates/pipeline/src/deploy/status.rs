@@ -171,6 +171,7 @@ fn job(definition: &Defined, snapshot: &Snapshot) -> PartStatus {
     let state = match job.state {
         JobState::Running if job.problem.is_some() => ("running", Health::Degraded),
         JobState::Running => ("running", Health::Healthy),
+        JobState::Retrying => ("retrying", Health::Degraded),
         JobState::Starting => ("starting", Health::Degraded),
         JobState::Paused => ("paused", Health::Degraded),
         JobState::Unassigned => ("unassigned", Health::Broken),

@@ -306,11 +306,13 @@ impl Session {
             if let Some(cause) = report.and_then(Report::failure) {
                 return Err(SqlError::new(format!("{} has failed: {cause}", name.text)));
             }
-            // A large state takes longer to read than this waits.
+            // A large state may take longer to read than this waits, and a database may be down.
             let is_late = began.elapsed() + GLANCE > STOP;
-            if report.is_some_and(|report| {
-                report.state == state || (report.state == JobState::Starting && is_late)
-            }) {
+            let is_done = |report: &Report| match report.state {
+                JobState::Starting | JobState::Retrying => is_late,
+                reached => reached == state,
+            };
+            if report.is_some_and(is_done) {
                 return Ok(Outcome::Done(format!("{done} {}", name.text)));
             }
             tokio::time::sleep(GLANCE).await;

@@ -259,6 +259,9 @@ impl Session {
                     Some(format!("{name} has failed, so its rows are old: {cause}"))
                 }
                 (JobState::Paused, _) => Some(format!("{name} is paused, so its rows may be old")),
+                (JobState::Retrying, _) => {
+                    Some(format!("{name} is retrying, so its rows may be old"))
+                }
                 _ => None,
             }
         };

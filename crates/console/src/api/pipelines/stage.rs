@@ -111,6 +111,7 @@ impl Stage {
             JobState::Unassigned => self.report(FlowHealth::Failing, "has no worker"),
             JobState::Failed => self.report(FlowHealth::Failing, "has failed"),
             JobState::Paused => self.report(FlowHealth::Paused, "is paused"),
+            JobState::Retrying => self.report(FlowHealth::Attention, "is retrying"),
             _ if job.problem.is_some() => self.report(FlowHealth::Attention, "reports a problem"),
             JobState::Starting => self.report(FlowHealth::Attention, "is starting"),
             JobState::Running => {}

@@ -184,7 +184,7 @@ fn write_metrics<'a>(
         (
             "mainstem_job_up",
             "gauge",
-            "1 if a view or sink works, 0 if it has failed or is paused.",
+            "1 if a view or sink works, 0 if it is starting, retrying, paused or failed.",
             |report| f64::from(u8::from(report.state == JobState::Running)),
         ),
         (
