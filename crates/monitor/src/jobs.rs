@@ -67,7 +67,10 @@ impl Readings {
             (self.run, self.rates) = (run, RecordRates::default());
         }
         // A job restores its count of dead letters when it starts, which may take retries. Those aren't new.
-        if matches!(report.state, sql::JobState::Starting | sql::JobState::Retrying) {
+        if matches!(
+            report.state,
+            sql::JobState::Starting | sql::JobState::Retrying
+        ) {
             return [None; 4];
         }
         self.rates.add(at_ms, now.map(|count| Some(count as f64)))

@@ -1,7 +1,7 @@
 //! Reads JDBC URLs. They may contain passwords, so no message repeats a value.
 
 use mainstem_plugin::{Config, Files, Problem};
-use mainstem_sinks::PostgresServer;
+use mainstem_sinks::{PostgresServer, ssl_mode};
 use percent_encoding::percent_decode_str;
 use pgwire_replication::{SslMode, TlsConfig};
 use tokio_postgres::config::Host;
@@ -73,7 +73,12 @@ impl PostgresUrl {
                 percent_decode_str(&value).decode_utf8_lossy().into_owned(),
             );
         }
-        let mode = ssl_mode(parameters.remove("sslmode"), parameters.remove("ssl"))?;
+        let default = match parameters.remove("ssl") {
+            Some(ssl) if !ssl.eq_ignore_ascii_case("false") => "verify-full",
+            _ => "prefer",
+        };
+        let mode = ssl_mode(parameters.remove("sslmode").as_deref().unwrap_or(default));
+        let mode = mode.map_err(|error| problem(&error.to_string()))?;
         let files = ["sslrootcert", "sslcert", "sslkey"].map(|name| parameters.remove(name));
         for (name, value) in parameters {
             let options = server.get_options().unwrap_or_default().to_owned();
@@ -116,22 +121,6 @@ impl PostgresUrl {
         };
         Ok(PostgresServer::new(self.server, Some(tls)))
     }
-}
-
-fn ssl_mode(mode: Option<String>, ssl: Option<String>) -> Result<SslMode, Problem> {
-    Ok(match mode.as_deref() {
-        None if ssl.is_some_and(|ssl| !ssl.eq_ignore_ascii_case("false")) => SslMode::VerifyFull,
-        None | Some("allow" | "prefer") => SslMode::Prefer,
-        Some("disable") => SslMode::Disable,
-        Some("require") => SslMode::Require,
-        Some("verify-ca") => SslMode::VerifyCa,
-        Some("verify-full") => SslMode::VerifyFull,
-        _ => {
-            return Err(problem(
-                "sslmode must be disable, allow, prefer, require, verify-ca or verify-full",
-            ));
-        }
-    })
 }
 
 fn problem(message: &str) -> Problem {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use mainstem_convert::java::whole_match;
 use mainstem_plugin::{Config, Files, Problem};
-use pgwire_replication::{SslMode, TlsConfig};
+use pgwire_replication::TlsConfig;
 use regex::Regex;
 
 use super::config::UNSUPPORTED;
@@ -106,14 +106,9 @@ impl Settings {
             path.map(|path| files.permit(option, path)).transpose()
         };
         let host = config.text("database.hostname").to_owned();
+        let mode = mainstem_sinks::ssl_mode(config.text("database.sslmode"));
         let tls = TlsConfig {
-            mode: match config.text("database.sslmode") {
-                "disable" => SslMode::Disable,
-                "prefer" => SslMode::Prefer,
-                "require" => SslMode::Require,
-                "verify-ca" => SslMode::VerifyCa,
-                _ => SslMode::VerifyFull,
-            },
+            mode: mode.map_err(|error| Problem::new("database.sslmode", error.to_string()))?,
             ca_pem_path: file("database.sslrootcert")?,
             // Without this, `verify-full` refuses IP addresses.
             sni_hostname: Some(host.clone()),

@@ -47,7 +47,12 @@ impl PostgresServer {
         if parameter(url, "sslrootcert").is_some() {
             return Err(SinkError::RootsInUrl);
         }
-        let mode = ssl_mode(parameter(url, "sslmode"), roots.is_some())?;
+        let mode = match ssl_mode(parameter(url, "sslmode").unwrap_or("prefer"))? {
+            SslMode::Disable => SslMode::Disable,
+            mode @ (SslMode::Prefer | SslMode::Require) if roots.is_none() => mode,
+            // Unlike in libpq, `verify-ca` also checks the host name. Otherwise any certificate of a public authority would pass.
+            _ => SslMode::VerifyFull,
+        };
         // The driver doesn't know the modes that verify.
         let config: Config = without_ssl_mode(url).parse()?;
         if config.get_channel_binding() == ChannelBinding::Require {
@@ -131,13 +136,14 @@ fn split_query(url: &str) -> (&str, &str) {
     }
 }
 
-/// Unlike in libpq, every mode that verifies also checks the host name. Otherwise any certificate of a public authority would pass.
-fn ssl_mode(name: Option<&str>, has_roots: bool) -> Result<SslMode, SinkError> {
-    Ok(match name.unwrap_or("prefer") {
+/// Reads a value of libpq's `sslmode`.
+pub fn ssl_mode(name: &str) -> Result<SslMode, SinkError> {
+    Ok(match name {
         "disable" => SslMode::Disable,
-        "allow" | "prefer" if !has_roots => SslMode::Prefer,
-        "require" if !has_roots => SslMode::Require,
-        "allow" | "prefer" | "require" | "verify-ca" | "verify-full" => SslMode::VerifyFull,
+        "allow" | "prefer" => SslMode::Prefer,
+        "require" => SslMode::Require,
+        "verify-ca" => SslMode::VerifyCa,
+        "verify-full" => SslMode::VerifyFull,
         _ => return Err(SinkError::UnknownSslMode),
     })
 }
@@ -160,6 +166,8 @@ mod tests {
             ("db/shop?sslmode=require", false, "Some(Require)"),
             ("db/shop?sslmode=require", true, "Some(VerifyFull)"),
             ("db?sslmode=disable&sslmode=require", false, "Some(Require)"),
+            ("db?sslmode=verify-ca", false, "Some(VerifyFull)"),
+            ("db?sslmode=disable", true, "Some(Disable)"),
             ("db?channel_binding=require", false, "NoChannelBinding"),
             (
                 "db?user=a&sslmode=verify-full&port=1",
@@ -192,6 +200,23 @@ mod tests {
         ] {
             assert_eq!(without_ssl_mode(url), wanted);
         }
+    }
+
+    #[tokio::test]
+    async fn the_socket_has_the_keepalives_of_the_url() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let open = async |query: &str| {
+            let server = PostgresServer::from_url(&format!("postgres://db?{query}"), None);
+            server.unwrap().open("127.0.0.1", port).await.unwrap()
+        };
+        let socket = open("keepalives_interval=7&keepalives_retries=2").await;
+        let socket = SockRef::from(&socket);
+        assert_eq!(socket.tcp_keepalive_time().unwrap(), KEEPALIVE_IDLE);
+        assert_eq!(socket.tcp_keepalive_interval().unwrap().as_secs(), 7);
+        assert_eq!(socket.tcp_keepalive_retries().unwrap(), 2);
+        let socket = open("keepalives=0").await;
+        assert!(!SockRef::from(&socket).keepalive().unwrap());
     }
 
     #[tokio::test]
