@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use mainstem_sinks::{SinkError, without_ssl_mode};
+use mainstem_sinks::{PostgresServer, SinkError};
 
 /// Where a secret is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,13 +102,12 @@ impl SecretUrl {
         }
     }
 
-    /// True if the URLs differ at most in `sslmode`.
-    pub(crate) fn has_same_database(&self, other: &Self) -> bool {
-        let place = |url: &Self| {
-            let written = url.with(|reference| Ok(reference.to_string()));
-            without_ssl_mode(&written.unwrap_or_default())
-        };
-        place(self) == place(other)
+    /// See [`database_of`].
+    pub(crate) fn database(&self) -> String {
+        let written = self.with(|reference| Ok(reference.to_string()));
+        let written = written.unwrap_or_default();
+        // The whole URL or its port may be a secret.
+        PostgresServer::from_url(&written, None).map_or(written, |server| server.database())
     }
 
     /// True if the whole URL is a secret.
@@ -132,6 +131,11 @@ impl SecretUrl {
         }
         Ok(url + &self.rest)
     }
+}
+
+/// Names the database of a sink's URL, without reading its secrets. Another login or `sslmode` gives the same name.
+pub fn database_of(url: &str) -> String {
+    SecretUrl::parse(url).map_or_else(|_| url.to_owned(), |url| url.database())
 }
 
 /// A byte in a part of a URL. Example: `%40` for `@`.
@@ -178,7 +182,7 @@ fn stars(password: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{SecretUrl, hide_passwords};
+    use super::{SecretUrl, database_of, hide_passwords};
 
     #[test]
     fn passwords_are_hidden() {
@@ -210,12 +214,25 @@ mod tests {
     }
 
     #[test]
-    fn another_ssl_mode_names_the_same_database() {
-        let url = |text| SecretUrl::parse(text).expect("valid");
-        let shop = url("postgres://app:${env:A}@db/shop");
-        assert!(shop.has_same_database(&url("postgres://app:${env:A}@db/shop?sslmode=require")));
-        assert!(!shop.has_same_database(&url("postgres://app:${env:A}@db/other")));
-        assert!(!url("${env:A}").has_same_database(&url("${env:B}")));
+    fn only_the_server_and_the_name_identify_a_database() {
+        let shop = "postgres://db:5432/shop";
+        for (url, wanted) in [
+            ("postgres://app:${file:/run/password}@db/shop", shop),
+            ("postgresql://other@db:5432/shop?sslmode=verify-full", shop),
+            ("postgres://?host=db&dbname=shop&connect_timeout=3", shop),
+            ("postgres://shop@db", shop),
+            ("postgres://db:1/shop", "postgres://db:1/shop"),
+            ("postgres://a,b:1/c", "postgres://a:5432,b:1/c"),
+            ("postgres://a/c?hostaddr=::1", "postgres://::1:5432/c"),
+            ("postgres://db/${env:A}", "postgres://db:5432/${env:A}"),
+            (
+                "postgres://db/shop?options=-csearch_path%3Da",
+                "postgres://db:5432/shop?options=-csearch_path=a",
+            ),
+            ("${env:A}", "${env:A}"),
+        ] {
+            assert_eq!(database_of(url), wanted, "{url}");
+        }
     }
 
     #[test]

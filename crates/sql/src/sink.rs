@@ -184,7 +184,7 @@ impl SinkJob {
                     url: other_url,
                     table: other_table,
                 },
-            ) => table == other_table && url.has_same_database(other_url),
+            ) => table == other_table && url.database() == other_url.database(),
             (own, other) => own == other,
         }
     }

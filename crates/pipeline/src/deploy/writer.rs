@@ -2,7 +2,7 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use mainstem_sql::{Defined, Kind, without_ssl_mode};
+use mainstem_sql::{Defined, Kind, database_of};
 use serde::{Deserialize, Serialize};
 
 use super::limits::REMOVED_WRITERS;
@@ -27,7 +27,7 @@ pub(super) enum Output {
 
 impl Output {
     pub fn of_sink(sink: &Defined) -> Self {
-        let database = sink.option("url").map(|url| without_ssl_mode(&url));
+        let database = sink.option("url").map(|url| database_of(&url));
         let place = database
             .or_else(|| sink.option("path"))
             .or_else(|| sink.option("warehouse"))

@@ -19,6 +19,8 @@ use crate::limits::CONNECT_PATIENCE;
 /// Without keepalives, it takes hours to notice that a server has gone.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 
+const DEFAULT_PORT: u16 = 5432;
+
 /// How to reach a server.
 #[derive(Clone, Debug)]
 pub struct PostgresServer {
@@ -76,11 +78,42 @@ impl PostgresServer {
         Ok(Self::new(config, tls))
     }
 
+    /// Names the database, such as `postgres://db:5432/shop`. It leaves out the login and the settings of the connection.
+    pub fn database(&self) -> String {
+        let (config, ports) = (&self.config, self.config.get_ports());
+        let hosts = config.get_hosts().iter().map(|host| match host {
+            Host::Tcp(name) => name.clone(),
+            Host::Unix(directory) => directory.display().to_string(),
+        });
+        let addresses = config.get_hostaddrs().iter().map(ToString::to_string);
+        // As in libpq, `hostaddr` wins over `host`.
+        let hosts: Vec<String> = match config.get_hostaddrs() {
+            [] => hosts.collect(),
+            _ => addresses.collect(),
+        };
+        let servers = hosts.iter().enumerate().map(|(at, host)| {
+            let port = ports.get(at).or(ports.first()).unwrap_or(&DEFAULT_PORT);
+            format!("{host}:{port}")
+        });
+        let servers = Vec::from_iter(servers).join(",");
+        let name = config.get_dbname().or(config.get_user()).unwrap_or("");
+        match config.get_options() {
+            // They may set `search_path`, which chooses the table.
+            Some(options) => format!("postgres://{servers}/{name}?options={options}"),
+            None => format!("postgres://{servers}/{name}"),
+        }
+    }
+
     pub(super) async fn connect(&self) -> Result<Client, SinkError> {
         let (Some(tls), [Host::Tcp(host), ..]) = (&self.tls, self.config.get_hosts()) else {
             return Ok(spawn(self.config.connect(NoTls).await?));
         };
-        let port = self.config.get_ports().first().copied().unwrap_or(5432);
+        let port = self
+            .config
+            .get_ports()
+            .first()
+            .copied()
+            .unwrap_or(DEFAULT_PORT);
         let socket = self.open(host, port).await.map_err(|cause| {
             let address = format!("{host}:{port}");
             SinkError::Unreachable { address, cause }
@@ -111,8 +144,7 @@ impl PostgresServer {
     }
 }
 
-/// Removes `sslmode` from a URL. It doesn't change which database the URL names.
-pub fn without_ssl_mode(url: &str) -> String {
+fn without_ssl_mode(url: &str) -> String {
     let (place, query) = split_query(url);
     let is_kept = |pair: &&str| !pair.is_empty() && !pair.starts_with("sslmode=");
     match Vec::from_iter(query.split('&').filter(is_kept)).join("&") {
