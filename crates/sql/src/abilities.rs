@@ -35,7 +35,7 @@ impl Files {
             return Ok(());
         }
         Err(format!(
-            "no worker may write to {}; start one that may: mainstem worker --files DIR",
+            "no worker may use {}; start one that may: mainstem worker --files DIR",
             path.display()
         ))
     }
@@ -87,7 +87,7 @@ impl Abilities {
     }
 }
 
-/// Whether a job suits a worker of the team. The job may write a file, and may have an owner.
+/// Whether a job suits a worker of the team. The job may use a file, and may have an owner.
 pub(crate) fn suits(
     team: &[Abilities],
     worker: usize,
@@ -100,7 +100,7 @@ pub(crate) fn suits(
     found.is_some_and(|one| !one.helps_out || !is_covered())
 }
 
-/// Whether the cluster lacks a worker for a job: it has none at all, or none that may write this file.
+/// Whether the cluster lacks a worker for a job: it has none at all, or none that may use this file.
 pub(crate) fn is_lacking(members: &[GroupMember], file: Option<&Path>) -> bool {
     let Some(member) = members.first() else {
         return true;

@@ -105,7 +105,7 @@ impl Draft<'_> {
         let sink = SinkJob::new(name, self.rows(from)?, options, self.directory)?;
         check_alone(name, &sink, self.catalog)?;
         let definition = Definition {
-            file: sink.file().map(Path::to_owned),
+            file: sink.file(),
             dead_letters: sink.dead_letters.clone(),
             reads: vec![from.text.clone()],
             ..self.definition(Kind::Sink)

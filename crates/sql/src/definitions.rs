@@ -40,7 +40,7 @@ pub(crate) struct Definition {
     /// True if a view or an `INSERT` writes its rows in the order of their event time.
     #[serde(default)]
     pub(crate) is_sorted: bool,
-    /// The file or directory that a sink writes. Only a worker that may write there runs it.
+    /// The file or directory that a sink uses. Only a worker that may use it runs the sink.
     #[serde(default)]
     pub(crate) file: Option<PathBuf>,
     /// The topic for what a job can't process. Empty for sources and tables.

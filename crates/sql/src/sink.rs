@@ -207,12 +207,15 @@ impl SinkJob {
         Destination::Table { system, table }
     }
 
-    /// The file or directory that it writes.
-    pub(crate) fn file(&self) -> Option<&Path> {
+    /// The path that its worker must be allowed to use: what it writes, or else the first file that it reads.
+    pub(crate) fn file(&self) -> Option<PathBuf> {
         match &self.target {
-            Target::Sqlite(options) => Some(&options.path),
-            Target::Postgres { .. } => None,
-            Target::Iceberg(options) => Some(&options.warehouse),
+            Target::Sqlite(options) => Some(options.path.clone()),
+            Target::Iceberg(options) => Some(options.warehouse.clone()),
+            Target::Postgres { .. } => self.secrets().into_iter().find_map(|secret| match secret {
+                Reference::File(path) => Some(path),
+                Reference::Variable(_) => None,
+            }),
         }
     }
 

@@ -290,7 +290,7 @@ impl Session {
         Ok(Outcome::Done(line))
     }
 
-    /// Waits for a report about the current run of a job. Starts a worker if the cluster has none, or if none may write the job's file.
+    /// Waits for a report about the current run of a job. Starts a worker if the cluster has none, or if none may use the job's file.
     pub(super) async fn first_report(&mut self, name: &str) -> Result<Report, SqlError> {
         let began = Instant::now();
         loop {
@@ -326,7 +326,7 @@ impl Session {
                     Ok(()) if self.may_work && self.worker.is_none() => {
                         self.worker = Some(self.start_worker()?);
                     }
-                    // Without any worker, one may still come that may write there.
+                    // Without any worker, one may still come that may use the file.
                     Err(cause) if self.may_work || !workers.is_empty() => {
                         return Ok(Report {
                             state: JobState::Failed,

@@ -301,7 +301,7 @@ fn start(
         }
         Some(Statement::CreateSink { .. }) => {
             let sink = SinkJob::stored(definition, catalog).map_err(explain)?;
-            sink.file().map_or(Ok(()), |path| files.check(path))?;
+            sink.file().map_or(Ok(()), |path| files.check(&path))?;
             let mut secrets = sink.secrets().into_iter();
             secrets.try_for_each(|secret| files.check_secret(&secret))?;
             RunningJob::start(name, move |status| async move {

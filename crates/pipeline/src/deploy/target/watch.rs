@@ -70,7 +70,7 @@ impl Target {
                     Some((_, Some(problem))) => problems.push(format!("{name} has a problem: {problem}")),
                     Some((JobState::Starting, None)) => pending.push(format!("{name} is still starting")),
                     Some(_) => {}
-                    None => pending.push(format!("no worker has started {name}; start one that may write its files: mainstem worker --files DIR")),
+                    None => pending.push(format!("no worker has started {name}; start one that may use its files: mainstem worker --files DIR")),
                 }
             }
             if pending.is_empty() || began.elapsed() > SETTLE {
