@@ -35,6 +35,13 @@ KAFKA = ("org.apache.kafka:kafka_2.13:4.4.0", "org.apache.kafka:kafka-tools:4.4.
 KILLS = int(os.environ.get("KILLS", "3"))
 SEED = int(os.environ.get("SEED", "1"))
 JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
+# A killed Apache Kafka may lose transaction markers. See `crates/xtask/src/interop/lost_markers.rs`.
+MARKERS_LOGGING = [
+    "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
+    "-Dorg.slf4j.simpleLogger.log.kafka.coordinator.transaction.TransactionMarkerChannelManager=info",
+]
+MARKERS_SKIPPED = "likely deleted already and hence can be skipped"
+EXIT_MARKERS_LOST = 75
 
 RANDOM = random.Random(SEED)
 DIR = Path(tempfile.mkdtemp(prefix="mainstem-connect-"))
@@ -48,6 +55,8 @@ def _show_logs(*error):
         lines = log.read_text(errors="replace").splitlines()[-15:]
         print(f"--- {log.name}", *(line[:400] for line in lines), sep="\n", file=sys.stderr)
     sys.__excepthook__(*error)
+    if any(MARKERS_SKIPPED in log.read_text(errors="replace") for log in DIR.glob("node-*.log")):
+        sys.exit(EXIT_MARKERS_LOST)
 
 
 sys.excepthook = _show_logs
@@ -162,7 +171,9 @@ class Cluster(Server):
         if AGAINST == "kafka":
             java = [*JAVA, "-cp", f"{jars(*KAFKA)}/*"]
             subprocess.run([*java, "kafka.tools.StorageTool", "format", "-t", "bWFpbnN0ZW0tY29ubmVjdA", "-c", file], check=True, stdout=subprocess.DEVNULL)
-            command = [*java, "kafka.Kafka", file]
+            # The first logger on the class path wins.
+            class_path = f"{jars('org.slf4j:slf4j-simple:1.7.36')}/*:{jars(*KAFKA)}/*"
+            command = [*JAVA, *MARKERS_LOGGING, "-cp", class_path, "kafka.Kafka", file]
         else:
             command = [binary, "server", "--config", file, "--http", "off", "--registry", "off", "--connect", "off"]
         super().__init__("node", command, port)

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 
-use crate::interop::{Against, Profile, Which, binary, must, python_with};
+use crate::interop::{Against, Profile, Which, binary, lost_markers, python_with};
 
 const FOLDER: &str = "interop/connect";
 /// These check something that Apache Kafka doesn't have, or that doesn't depend on the log.
@@ -71,7 +71,7 @@ pub fn run(options: &Options) -> Result<()> {
             if *which == Which::Kafka {
                 script.env("AGAINST", "kafka");
             }
-            match must(&mut script) {
+            match lost_markers::retry(|| run_script(&mut script)) {
                 Ok(()) => println!("{title}: passed in {} s", began.elapsed().as_secs()),
                 Err(_) => failed.push(title),
             }
@@ -83,6 +83,15 @@ pub fn run(options: &Options) -> Result<()> {
         options.seed,
         failed.join(", ")
     );
+    Ok(())
+}
+
+fn run_script(script: &mut Command) -> Result<()> {
+    let status = script.status().context("the script didn't start")?;
+    if status.code() == Some(lost_markers::EXIT_CODE) {
+        lost_markers::note();
+    }
+    ensure!(status.success(), "the script failed: {status}");
     Ok(())
 }
 

@@ -15,6 +15,7 @@ mod dump;
 pub mod flink;
 mod kills;
 pub mod logins;
+pub mod lost_markers;
 mod permissions;
 mod postgres;
 mod programs;
@@ -115,7 +116,7 @@ pub fn run(options: &Options) -> Result<()> {
     if let Some((program, scenario)) = options.program.and_then(|one| Some((one, scenario(one)?))) {
         for which in options.against.systems() {
             println!("{} on {which:?}", program.name());
-            scenario(*which, options.profile)?;
+            lost_markers::retry(|| scenario(*which, options.profile))?;
         }
         return Ok(());
     }

@@ -10,6 +10,7 @@ use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
 
 use super::deadline::Deadline;
+use super::lost_markers;
 use super::programs::{class_path, target_dir, telling_class_path};
 
 /// The file with a system's output, in its directory.
@@ -197,11 +198,10 @@ fn spawn(which: Which, dir: &Path, settings: &Settings, port: u16) -> Result<Chi
         Which::Kafka => {
             let mut command = Command::new("java");
             command.args(settings.heap);
-            let class_path = match settings.exchangeable {
-                true => telling_class_path()?,
-                false => class_path()?,
-            };
-            command.args(["-cp", &class_path, "kafka.Kafka"]);
+            if !settings.exchangeable {
+                command.args(lost_markers::LOGGING);
+            }
+            command.args(["-cp", &telling_class_path()?, "kafka.Kafka"]);
             command.arg(dir.join(PROPERTIES));
             command
         }
@@ -414,7 +414,9 @@ impl System {
     pub fn restart(&mut self) -> Result<()> {
         self.kill()?;
         self.child = spawn(self.which, &self.dir, &self.settings, self.port)?;
-        self.wait_until_it_listens()
+        self.wait_until_it_listens()?;
+        lost_markers::look_in(&self.log()?);
+        Ok(())
     }
 
     /// Stops the system cleanly, and starts it again with other properties in addition to the default ones.

@@ -1,0 +1,75 @@
+//! Repeats a check that failed because of KAFKA-20734, a bug of Apache Kafka 4.4.0.
+//!
+//! While a killed broker restarts, its partitions have no leader. The coordinator takes them for deleted, and completes prepared transactions
+//! without their markers. Readers of committed records then wait for ever.
+//!
+//! Invariant: a check is repeated only if Apache Kafka itself has logged that it skipped markers. The check must still pass in the end.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use anyhow::Result;
+
+/// JVM options that make a broker log nothing but the work on markers. `interop/connect/harness.py` has them, too.
+pub(super) const LOGGING: [&str; 2] = [
+    "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
+    "-Dorg.slf4j.simpleLogger.log.kafka.coordinator.transaction.TransactionMarkerChannelManager=info",
+];
+/// A script exits with this code if it has failed after Apache Kafka skipped markers.
+pub const EXIT_CODE: i32 = 75;
+const SKIPPED: &str = "likely deleted already and hence can be skipped";
+/// The bug strikes in about one of three runs of `copier`.
+const ATTEMPTS: usize = 5;
+
+/// A check owns its systems, and deletes their logs when it fails. So they report here.
+static ARE_LOST: AtomicBool = AtomicBool::new(false);
+
+pub(super) fn look_in(log: &str) {
+    if log.contains(SKIPPED) {
+        note();
+    }
+}
+
+pub fn note() {
+    ARE_LOST.store(true, Ordering::Relaxed);
+}
+
+/// Runs one check. No other may run at the same time.
+pub fn retry(mut check: impl FnMut() -> Result<()>) -> Result<()> {
+    for _ in 1..ATTEMPTS {
+        ARE_LOST.store(false, Ordering::Relaxed);
+        match check() {
+            Err(error) if ARE_LOST.load(Ordering::Relaxed) => {
+                println!("  {error:#}");
+                println!("  Apache Kafka lost transaction markers (KAFKA-20734); retrying");
+            }
+            result => return result,
+        }
+    }
+    check()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_failure_after_skipped_markers_is_repeated() {
+        let cases: [(&[(&str, bool)], bool); 5] = [
+            (&[("", false)], false),
+            (&[(SKIPPED, true)], true),
+            (&[(SKIPPED, false), ("", true)], true),
+            (&[(SKIPPED, false), ("", false)], false),
+            (&[(SKIPPED, false); ATTEMPTS], false),
+        ];
+        for (runs, passes) in cases {
+            let mut rest = runs.iter();
+            let result = retry(|| {
+                let (log, passes) = rest.next().expect("no more attempts");
+                look_in(log);
+                anyhow::ensure!(passes);
+                Ok(())
+            });
+            assert_eq!((result.is_ok(), rest.len()), (passes, 0), "{runs:?}");
+        }
+    }
+}
