@@ -99,3 +99,27 @@ impl Applied {
         removed
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn output(url: &str) -> Output {
+        Output::of_sink(&Defined {
+            name: "live".to_owned(),
+            kind: Kind::Sink,
+            text: format!("CREATE SINK live FROM a WITH (connector = 'postgres', url = '{url}')"),
+            schema: None,
+            reads: Vec::new(),
+            writes: None,
+        })
+    }
+
+    #[test]
+    fn another_login_reaches_the_same_table() {
+        let shop = output("postgres://app:${env:OLD}@db/shop");
+        let rotated = "postgres://app:${env:NEW}@db:5432/shop?sslmode=require";
+        assert_eq!(output(rotated), shop);
+        assert_ne!(output("postgres://app:${env:OLD}@db/other"), shop);
+    }
+}
