@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use crate::connect::until;
 use crate::node::Node;
 use crate::sql::{check, check_error, sql};
 
@@ -90,6 +91,44 @@ fn a_view_moves_when_its_worker_dies() {
         "SELECT n FROM a; SELECT n FROM b",
         &[r#"{"n":3}"#; 2],
     );
+}
+
+#[test]
+fn a_sink_runs_where_its_certificates_may_be_read() {
+    let [data, own, certificates] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let mut server = Node::server(data.path(), "127.0.0.1:0");
+    server.arg("--files").arg(own.path());
+    let node = Node::spawn(server);
+    let sink = |name: &str, directory: &str| {
+        format!(
+            "CREATE SINK {name} FROM orders WITH (connector = 'postgres',
+            url = 'postgres://app@127.0.0.1:1/shop', sslrootcert = '{directory}/ca.pem')"
+        )
+    };
+    node.must("topic create orders");
+    check(&node, "CREATE SOURCE orders (id BIGINT)", &[]);
+    let refusal = "no worker may use /etc/ca.pem";
+    check_error(&node, &sink("refused", "/etc"), refusal);
+
+    let directory = certificates.path().to_str().unwrap();
+    let worker = ["worker", "--name", "trusted", "--with-parent", "--files"];
+    let mut worker = node.command(&worker).arg(directory).spawn().unwrap();
+    until("the worker", || {
+        let members = node.run("group describe mainstem-jobs --json").out;
+        members.contains("trusted")
+    });
+    // Without the rule, the workers would share these sinks.
+    for name in ["a", "b", "c", "d"] {
+        let created = sql(&node, &[], &sink(name, directory));
+        assert_eq!(created.code, Some(0), "{created:?}");
+    }
+    until("the retries", || {
+        let jobs = sql(&node, &[], "SHOW JOBS").out;
+        let is_placed = |job: &&str| job.contains("\ttrusted\t") && job.contains("retrying");
+        jobs.lines().filter(is_placed).count() == 4
+    });
+    worker.kill().unwrap();
+    worker.wait().unwrap();
 }
 
 #[test]
