@@ -198,22 +198,12 @@ impl Inputs {
 
     /// Records that aren't read yet, as far as known.
     pub(crate) fn lag(&self) -> u64 {
-        self.lags().map(|(_, lag)| lag).sum()
-    }
-
-    /// True if only paused partitions have unread records.
-    pub(crate) fn are_drained(&self) -> bool {
-        self.lags()
-            .all(|(place, lag)| lag == 0 || self.paused.contains(place))
-    }
-
-    fn lags(&self) -> impl Iterator<Item = (&Place, u64)> {
-        self.positions.iter().map(|(place, next)| {
-            let topic = self.topics.get(&place.0);
-            let range = topic.and_then(|topic| topic.partitions.get(&place.1));
-            let lag = range.map_or(0, |range| (range.end - next).max(0).unsigned_abs());
-            (place, lag)
-        })
+        let lags = self.positions.iter().map(|((topic, partition), next)| {
+            let topic = self.topics.get(topic);
+            let range = topic.and_then(|topic| topic.partitions.get(partition));
+            range.map_or(0, |range| (range.end - next).max(0).unsigned_abs())
+        });
+        lags.sum()
     }
 
     pub(crate) fn topics(&self) -> &BTreeMap<Str, Topic> {

@@ -212,7 +212,9 @@ impl<S: Sink> Work for Copying<S> {
         }
         let since = log.now() - *self.committed_at.get_or_insert(log.now());
         let since = Duration::from_millis(since.unsigned_abs());
-        if self.added > 0 && (must_commit || self.sink.is_due(since)) {
+        // Only a commit shows that the sink works again, and the next one may be minutes away.
+        let is_urgent = must_commit || session.status.is_retrying();
+        if self.added > 0 && (is_urgent || self.sink.is_due(since)) {
             self.commit(log, session).await?;
             session.committed_at = log.now();
             self.committed_at = Some(session.committed_at);

@@ -147,6 +147,7 @@ fn size(record: &Record) -> usize {
 struct Task<'a, W> {
     session: Session<'a>,
     work: W,
+    started_at: i64,
     wanted: watch::Receiver<Wanted>,
     /// The request that [`Inputs::have_caught_up`] refers to.
     request: u64,
@@ -180,6 +181,7 @@ impl<'a, W: Work> Task<'a, W> {
         Ok(Self {
             session,
             work,
+            started_at: log.now(),
             wanted,
             request,
             published: (BTreeMap::new(), 0),
@@ -221,7 +223,11 @@ impl<'a, W: Work> Task<'a, W> {
             let step = self.work.step(log, &mut self.session, &records, is_awaited);
             let pending = step.await?;
             status.set_lag(self.session.inputs.lag() + u64::try_from(pending).unwrap_or(0));
-            if pending == 0 && self.session.inputs.are_drained() {
+            // Lag remains while a partition is paused, or behind an open transaction. The first polls may be empty by chance.
+            let is_quiet = records.is_empty()
+                && pending == 0
+                && (log.now() - self.started_at).abs() >= ms(LOOK);
+            if status.lag() == 0 || is_quiet {
                 status.recover();
             }
             drop(records);

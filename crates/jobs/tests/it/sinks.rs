@@ -6,8 +6,9 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures::executor::block_on;
+use futures::future::join;
 use mainstem_client::Record;
-use mainstem_jobs::{Faults, Job, Position, Refused, Sink, Status, Topic, run_sink};
+use mainstem_jobs::{Faults, Job, Log, Position, Refused, Sink, Status, Topic, run_sink};
 use mainstem_protocol::Str;
 
 use crate::totals;
@@ -34,6 +35,7 @@ struct TableSink {
     added: Vec<(Record, i64)>,
     /// The call that fails, and whether it has an effect.
     fails: (u64, bool),
+    interval: Duration,
 }
 
 impl TableSink {
@@ -69,7 +71,7 @@ impl Sink for TableSink {
     }
 
     fn is_due(&self, since: Duration) -> bool {
-        self.added.len() >= 20 || since > Duration::from_millis(200)
+        self.added.len() >= 20 || since > self.interval
     }
 
     async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused>, Lost> {
@@ -113,6 +115,7 @@ fn check(faults: Faults, fails: (u64, bool)) -> (u64, u64) {
             table: table.clone(),
             added: Vec::new(),
             fails,
+            interval: Duration::from_millis(200),
         };
         block_on(run_sink(&mut client, &job, sink, &status)).unwrap();
         calls = calls.max(client.calls());
@@ -169,6 +172,32 @@ fn many_crashes_change_nothing() {
             (seed % 10, seed % 2 == 0),
         );
     }
+}
+
+#[test]
+fn a_sink_with_a_long_interval_recovers_at_once() {
+    let (log, job) = (totals::log(5), Job::new("copy", &["numbers"]));
+    let (status, table) = (Status::default(), Arc::<Mutex<Table>>::default());
+    let sink = || TableSink {
+        table: table.clone(),
+        added: Vec::new(),
+        fails: (0, false),
+        interval: Duration::MAX,
+    };
+    let (mut client, mut clock) = (log.client(Faults::None), log.client(Faults::None));
+    let script = async {
+        status.catch_up().await;
+        status.interrupt("the cluster was down".to_owned());
+        totals::write(&log, 5..10);
+        let end = clock.now() + 10_000;
+        while clock.now() < end {
+            clock.sleep(Duration::ZERO).await;
+        }
+        status.stop();
+    };
+    let (done, ()) = block_on(join(run_sink(&mut client, &job, sink, &status), script));
+    done.unwrap();
+    assert!(!status.is_retrying());
 }
 
 /// Responds only after a while.
