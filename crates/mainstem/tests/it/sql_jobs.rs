@@ -117,7 +117,7 @@ fn a_sink_runs_where_its_certificates_may_be_read() {
         let members = node.run("group describe mainstem-jobs --json").out;
         members.contains("trusted")
     });
-    // Without the rule, the workers would share these sinks.
+    // If the certificates played no part, some of these sinks would run on the node.
     for name in ["a", "b", "c", "d"] {
         let created = sql(&node, &[], &sink(name, directory));
         assert_eq!(created.code, Some(0), "{created:?}");
@@ -129,6 +129,21 @@ fn a_sink_runs_where_its_certificates_may_be_read() {
     });
     worker.kill().unwrap();
     worker.wait().unwrap();
+}
+
+#[test]
+fn a_retrying_view_warns_its_readers_and_obeys_commands() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    node.run_with(&["produce", "e"], "{}\n");
+    let view = "CREATE SOURCE e (id INT); CREATE MATERIALIZED VIEW v AS SELECT id FROM e";
+    check(&node, view, &[]);
+    node.must("topic delete e --yes");
+    await_jobs(&node, "retrying: v: topic e doesn't exist");
+    let stale = sql(&node, &[], "SELECT id FROM v");
+    assert!(stale.err.contains("v is retrying"), "{stale:?}");
+    let done = sql(&node, &[], "PAUSE v; RESUME v; RESTART v");
+    assert_eq!(done.code, Some(0), "{done:?}");
 }
 
 #[test]

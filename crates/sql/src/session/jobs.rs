@@ -298,7 +298,9 @@ impl Session {
         self.audit(what, &name.text, None, None);
         let began = Instant::now();
         let run = self.catalog().await?.get(&name.text).map(Definition::run);
-        while began.elapsed() < STOP {
+        let mut is_late = false;
+        while !is_late {
+            is_late = began.elapsed() >= STOP;
             let reports = self.reports().await?;
             let report = reports
                 .get(&name.text)
@@ -306,10 +308,10 @@ impl Session {
             if let Some(cause) = report.and_then(Report::failure) {
                 return Err(SqlError::new(format!("{} has failed: {cause}", name.text)));
             }
-            // A large state may take longer to read than this waits, and a database may be down.
-            let is_late = began.elapsed() + GLANCE > STOP;
             let is_done = |report: &Report| match report.state {
-                JobState::Starting | JobState::Retrying => is_late,
+                // A large state takes longer to read than this waits.
+                JobState::Starting => is_late,
+                JobState::Retrying => state == JobState::Running,
                 reached => reached == state,
             };
             if report.is_some_and(is_done) {
