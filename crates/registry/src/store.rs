@@ -9,7 +9,7 @@ mod snapshot;
 mod writer;
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use mainstem_client::{Cluster, ClusterOptions, OffsetSpec, TransactionError};
@@ -110,7 +110,7 @@ impl Store {
         }
         let write = async {
             let mut slot = self.writer.lock().await;
-            let mut backoff = fenced_backoff(slot.as_ref());
+            let mut backoff = fenced_backoff(slot.as_ref().and_then(Writer::first_write_time));
             loop {
                 match self.write(options, &mut slot, &decide).await {
                     Err(RegistryError::Store(StoreError::Write(TransactionError::Fenced {
@@ -197,12 +197,30 @@ impl Store {
     }
 }
 
-/// The pauses after another registry has claimed the topic.
+/// The pauses after another registry has claimed the topic. `turn` is how long a claim and a write have taken here.
 ///
 /// The first one leaves that registry enough time for a write. Otherwise a busy registry would keep taking the claim back, and starve it.
-fn fenced_backoff(fenced: Option<&Writer>) -> Backoff {
+fn fenced_backoff(turn: Option<Duration>) -> Backoff {
     let (shortest, longest) = FENCED_BACKOFF;
-    let turn = fenced.and_then(Writer::first_write_time);
     let first = turn.map_or(shortest, |turn| (2 * turn).clamp(shortest, longest));
     Backoff::new(first, longest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fenced_registry_waits_for_two_turns() {
+        const NO_JITTER: u64 = 20;
+        for (turn, pause) in [
+            (None, 10),
+            (Some(1), 10),
+            (Some(70), 140),
+            (Some(900), 1000),
+        ] {
+            let mut backoff = fenced_backoff(turn.map(Duration::from_millis));
+            assert_eq!(backoff.next(NO_JITTER).as_millis(), pause, "{turn:?}");
+        }
+    }
 }

@@ -119,8 +119,8 @@ fn status_says_how_to_clear_a_warning() {
     node.run_with(&["produce", "words"], "b\n");
     let command = with_console(&node);
     let status = || node.run(&command);
-    until("the warning", || status().out.contains("created again"));
-    shows(&status(), 1, &["[job-problem]", "-e 'RESTART \"copied\"'"]);
+    until("the warning", || status().out.contains("[job-problem]"));
+    shows(&status(), 1, &["created again", "-e 'RESTART \"copied\"'"]);
     until("the new record", || {
         node.run("consume copied -e").out.contains("\"b\"")
     });
