@@ -20,7 +20,7 @@ const SKIPPED: &str = "likely deleted already and hence can be skipped";
 /// The bug strikes in about one of three runs of `copier`.
 const ATTEMPTS: usize = 5;
 
-/// A check owns its systems, and deletes their logs when it fails. So they report here.
+/// Global, because a failed check deletes its logs.
 static ARE_LOST: AtomicBool = AtomicBool::new(false);
 
 pub(super) fn look_in(log: &str) {
