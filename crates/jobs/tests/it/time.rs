@@ -353,10 +353,16 @@ fn a_job_recovers_while_a_partition_waits() {
     };
     job.write_with(("a", 0), 10..200, &vec![0; 1 << 19]);
     job.write(("b", 0), 0..10);
-    job.run(Faults::None, async |status| {
+    let small_pieces = Faults::Once {
+        seed: 1,
+        call: u64::MAX,
+        has_effect: false,
+    };
+    job.run(small_pieces, async |status| {
         job.pass(10).await;
         status.interrupt("the cluster was down".to_owned());
         job.pass(10).await;
-        assert!(status.lag() > 0 && !status.is_retrying());
+        assert_ne!(status.lag(), 0);
+        assert!(!status.is_retrying());
     });
 }

@@ -114,8 +114,8 @@ fn a_sink_runs_where_its_certificates_may_be_read() {
     let worker = ["worker", "--name", "trusted", "--with-parent", "--files"];
     let mut worker = node.command(&worker).arg(directory).spawn().unwrap();
     until("the worker", || {
-        let members = node.run("group describe mainstem-jobs --json").out;
-        members.contains("trusted")
+        let group = node.run("group describe mainstem-jobs").err;
+        group.contains("stable") && group.contains("2 members")
     });
     // If the certificates played no part, some of these sinks would run on the node.
     for name in ["a", "b", "c", "d"] {

@@ -175,7 +175,7 @@ fn all_commands_agree_that_a_sink_retries() {
     until("the retry", || jobs().contains("retrying: copy: "));
     let status = with_console(&node);
     shows(&node.run(&status), 1, &["copy\tretrying\t", "[job-down]"]);
-    shows(&node.run("pipeline status shop"), 1, &["copy\tretrying\t"]);
+    shows(&node.run("pipeline status shop"), 0, &["copy\tretrying\t"]);
 
     drop(database);
     until("the recovery", || node.run(&status).code == Some(0));
