@@ -18,7 +18,7 @@ pub use database::claims::{Input, InputPositions};
 pub use database::dialect::Dialect;
 pub use database::plan::{Action, Change};
 pub use database::postgres::{PostgresOptions, PostgresSink, query_postgres};
-pub use database::server::{PostgresServer, ssl_mode};
+pub use database::server::{PostgresServer, ssl_mode, without_ssl_mode};
 pub use database::sqlite::{SqliteOptions, SqliteSink};
 pub use database::table::{RowColumn, Table};
 pub use database::tables::{Database, Permits};

@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use mainstem_sinks::{PostgresServer, SinkError};
+use mainstem_sinks::{PostgresServer, SinkError, without_ssl_mode};
 
 /// Where a secret is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,8 +106,11 @@ impl SecretUrl {
     pub(crate) fn database(&self) -> String {
         let written = self.with(|reference| Ok(reference.to_string()));
         let written = written.unwrap_or_default();
-        // The whole URL or its port may be a secret.
-        PostgresServer::from_url(&written, None).map_or(written, |server| server.database())
+        match PostgresServer::from_url(&written, None) {
+            Ok(server) => server.database(),
+            // The whole URL or its port is a secret, so only the text can be compared.
+            Err(_) => without_ssl_mode(&written),
+        }
     }
 
     /// True if the whole URL is a secret.
@@ -233,6 +236,9 @@ mod tests {
         ] {
             assert_eq!(database_of(url), wanted, "{url}");
         }
+        let secret_port = "postgres://db:${env:PORT}/shop";
+        let with_tls = format!("{secret_port}?sslmode=require");
+        assert_eq!(database_of(&with_tls), database_of(secret_port));
     }
 
     #[test]

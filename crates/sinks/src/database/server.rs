@@ -144,7 +144,8 @@ impl PostgresServer {
     }
 }
 
-fn without_ssl_mode(url: &str) -> String {
+/// Removes `sslmode` from a URL.
+pub fn without_ssl_mode(url: &str) -> String {
     let (place, query) = split_query(url);
     let is_kept = |pair: &&str| !pair.is_empty() && !pair.starts_with("sslmode=");
     match Vec::from_iter(query.split('&').filter(is_kept)).join("&") {
