@@ -223,11 +223,8 @@ impl<'a, W: Work> Task<'a, W> {
             let step = self.work.step(log, &mut self.session, &records, is_awaited);
             let pending = step.await?;
             status.set_lag(self.session.inputs.lag() + u64::try_from(pending).unwrap_or(0));
-            // Lag remains while a partition is paused, or behind an open transaction. The first polls may be empty by chance.
-            let is_quiet = records.is_empty()
-                && pending == 0
-                && (log.now() - self.started_at).abs() >= ms(LOOK);
-            if status.lag() == 0 || is_quiet {
+            if status.lag() == 0 || (records.is_empty() && pending == 0 && self.is_past_start(log))
+            {
                 status.recover();
             }
             drop(records);
@@ -240,6 +237,13 @@ impl<'a, W: Work> Task<'a, W> {
                 return Ok(());
             }
         }
+    }
+
+    /// True once an empty poll means that there is nothing to read. The first polls may be empty by chance.
+    ///
+    /// The lag alone can't tell. A paused partition or an open transaction keeps it above 0.
+    fn is_past_start(&self, log: &impl Log) -> bool {
+        (log.now() - self.started_at).abs() >= ms(LOOK)
     }
 
     /// Tells those who wait how far the job is. Returns true if the last request is done.

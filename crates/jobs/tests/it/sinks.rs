@@ -8,9 +8,10 @@ use std::time::Duration;
 use futures::executor::block_on;
 use futures::future::join;
 use mainstem_client::Record;
-use mainstem_jobs::{Faults, Job, Log, Position, Refused, Sink, Status, Topic, run_sink};
+use mainstem_jobs::{Faults, Job, Position, Refused, Sink, Status, Topic, run_sink};
 use mainstem_protocol::Str;
 
+use crate::time::pass;
 use crate::totals;
 
 /// A database.
@@ -184,15 +185,12 @@ fn a_sink_with_a_long_interval_recovers_at_once() {
         fails: (0, false),
         interval: Duration::MAX,
     };
-    let (mut client, mut clock) = (log.client(Faults::None), log.client(Faults::None));
+    let mut client = log.client(Faults::None);
     let script = async {
         status.catch_up().await;
         status.interrupt("the cluster was down".to_owned());
         totals::write(&log, 5..10);
-        let end = clock.now() + 10_000;
-        while clock.now() < end {
-            clock.sleep(Duration::ZERO).await;
-        }
+        pass(&log, 10).await;
         status.stop();
     };
     let (done, ()) = block_on(join(run_sink(&mut client, &job, sink, &status), script));

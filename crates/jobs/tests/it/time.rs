@@ -81,6 +81,15 @@ impl Body for &Sorter {
     }
 }
 
+/// Lets the jobs of a log run for a while.
+pub(crate) async fn pass(log: &MemoryLog, seconds: i64) {
+    let mut client = log.client(Faults::None);
+    let end = client.now() + seconds * 1000;
+    while client.now() < end {
+        client.sleep(Duration::ZERO).await;
+    }
+}
+
 impl Sorter {
     /// Topic `a` has `partitions`, and `b` has one.
     fn new(partitions: usize) -> Self {
@@ -134,13 +143,8 @@ impl Sorter {
         self.run(faults, async |status| status.catch_up().await)
     }
 
-    /// Lets the job run for a while.
     async fn pass(&self, seconds: i64) {
-        let mut client = self.log.client(Faults::None);
-        let end = client.now() + seconds * 1000;
-        while client.now() < end {
-            client.sleep(Duration::ZERO).await;
-        }
+        pass(&self.log, seconds).await;
     }
 
     fn times(&self, topic: &str) -> Vec<i64> {
