@@ -199,7 +199,7 @@ impl Store {
 
 /// The pauses after another registry has claimed the topic. `turn` is how long a claim and a write have taken here.
 ///
-/// The first one leaves that registry enough time for a write. Otherwise a busy registry would keep taking the claim back, and starve it.
+/// The first one leaves that registry enough time for a write. Otherwise a busy registry could take the claim back again and again.
 fn fenced_backoff(turn: Option<Duration>) -> Backoff {
     let (shortest, longest) = FENCED_BACKOFF;
     let first = turn.map_or(shortest, |turn| (2 * turn).clamp(shortest, longest));

@@ -127,7 +127,7 @@ pub struct JobEventTime {
 }
 
 impl Job {
-    /// The figures for time series and alerts. A starting or retrying job is down, because it may wait for its target for ever.
+    /// The figures for time series and alerts. A starting or retrying job counts as down. Its target may never respond.
     pub fn samples(&self, at_ms: i64) -> impl Iterator<Item = (Metric, &str, f64)> {
         let is_up = matches!(self.state, JobState::Running | JobState::Paused);
         let time = self.event_time.as_ref();

@@ -326,7 +326,7 @@ impl Session {
                     Ok(()) if self.may_work && self.worker.is_none() => {
                         self.worker = Some(self.start_worker()?);
                     }
-                    // Without any worker, one may still come that may use the file.
+                    // If the cluster has no worker yet, a suitable one may still start.
                     Err(cause) if self.may_work || !workers.is_empty() => {
                         return Ok(Report {
                             state: JobState::Failed,

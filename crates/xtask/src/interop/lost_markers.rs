@@ -1,7 +1,7 @@
-//! Repeats a check that failed because of KAFKA-20734, a bug of Apache Kafka 4.4.0.
+//! Repeats a check that may have failed because of KAFKA-20734, a bug of Apache Kafka 4.4.0.
 //!
-//! While a killed broker restarts, its partitions have no leader. The coordinator takes them for deleted, and completes prepared transactions
-//! without their markers. Readers of committed records then wait for ever.
+//! While a killed broker restarts, its partitions have no leader. The coordinator treats them as deleted, and completes prepared transactions
+//! without their markers. Readers of committed records then hang.
 //!
 //! Invariant: a check is repeated only if Apache Kafka itself has logged that it skipped markers. The check must still pass in the end.
 
