@@ -2,7 +2,7 @@
 
 #![no_main]
 
-#[path = "../../crates/broker/tests/it/login_messages.rs"]
+#[path = "../../crates/log/broker/tests/it/login_messages.rs"]
 mod login_messages;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| login_messages::login_messages(bytes));

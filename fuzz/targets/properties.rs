@@ -2,7 +2,7 @@
 
 #![no_main]
 
-#[path = "../../crates/broker/tests/it/properties.rs"]
+#[path = "../../crates/log/broker/tests/it/properties.rs"]
 mod properties;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| properties::properties(bytes));

@@ -56,7 +56,7 @@ fn build<T: ?Sized>(table: &[Plugin<T>], name: &str, options: &[(&str, &str)]) -
 
 /// The inputs of the crate's own tests.
 fn samples() -> Vec<Vec<u8>> {
-    let blocks = transcript::parse(include_str!("../../crates/convert/cases.txt"));
+    let blocks = transcript::parse(include_str!("../../crates/dataflow/convert/cases.txt"));
     let definitions = blocks
         .iter()
         .filter_map(|block| block.command.strip_prefix("define\n"));

@@ -53,8 +53,8 @@ fn check_payload(schema: &Schema, bytes: &[u8]) {
 
 /// The inputs of the crate's own tests.
 fn samples() -> Vec<Vec<u8>> {
-    let avro = include_str!("../../crates/schema/src/avro/cases.txt");
-    let json = include_str!("../../crates/schema/src/json_schema/cases.txt");
+    let avro = include_str!("../../crates/dataflow/schema/src/avro/cases.txt");
+    let json = include_str!("../../crates/dataflow/schema/src/json_schema/cases.txt");
     [cases(0, avro), cases(1, json), protobuf_cases()].concat()
 }
 
@@ -81,10 +81,10 @@ fn cases(format: u8, text: &str) -> Vec<Vec<u8>> {
 
 fn protobuf_cases() -> Vec<Vec<u8>> {
     let files = [
-        include_str!("../../crates/schema/src/protobuf/testdata/order.proto"),
-        include_str!("../../crates/schema/src/protobuf/testdata/legacy.proto"),
+        include_str!("../../crates/dataflow/schema/src/protobuf/testdata/order.proto"),
+        include_str!("../../crates/dataflow/schema/src/protobuf/testdata/legacy.proto"),
     ];
-    let changes = include_str!("../../crates/schema/src/protobuf/testdata/changes.txt");
+    let changes = include_str!("../../crates/dataflow/schema/src/protobuf/testdata/changes.txt");
     let file = |body: &str| match body.contains("required") {
         true => format!("syntax = 'proto2'; {body}"),
         false => format!("syntax = 'proto3'; {body}"),

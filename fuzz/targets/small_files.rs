@@ -3,9 +3,9 @@
 #![no_main]
 #![allow(dead_code)]
 
-#[path = "../../crates/protocol/tests/it/checksum.rs"]
+#[path = "../../crates/kafka/protocol/tests/it/checksum.rs"]
 mod checksum;
-#[path = "../../crates/storage/tests/it/targets.rs"]
+#[path = "../../crates/log/storage/tests/it/targets.rs"]
 mod targets;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| targets::small_files(bytes));

@@ -3,16 +3,16 @@
 #![no_main]
 #![allow(dead_code)]
 
-#[path = "../../crates/protocol/tests/it/catalogue.rs"]
+#[path = "../../crates/kafka/protocol/tests/it/catalogue.rs"]
 mod catalogue;
-#[path = "../../crates/protocol/tests/it/checksum.rs"]
+#[path = "../../crates/kafka/protocol/tests/it/checksum.rs"]
 mod checksum;
-#[path = "../../crates/protocol/tests/it/sample.rs"]
+#[path = "../../crates/kafka/protocol/tests/it/sample.rs"]
 mod sample;
 #[rustfmt::skip]
-#[path = "../../crates/protocol/tests/it/samples/mod.rs"]
+#[path = "../../crates/kafka/protocol/tests/it/samples/mod.rs"]
 mod samples;
-#[path = "../../crates/protocol/tests/it/targets.rs"]
+#[path = "../../crates/kafka/protocol/tests/it/targets.rs"]
 mod targets;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| targets::unpack(bytes));

@@ -1,4 +1,4 @@
-// Runs commands in the format of crates/convert/cases.txt through Apache's and Debezium's classes. check_transforms.py compares the output.
+// Runs commands in the format of crates/dataflow/convert/cases.txt through Apache's and Debezium's classes. check_transforms.py compares the output.
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 

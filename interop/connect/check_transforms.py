@@ -1,4 +1,4 @@
-"""Runs crates/convert/cases.txt through Apache's and Debezium's Java classes. `cargo test` runs the same file through ours.
+"""Runs crates/dataflow/convert/cases.txt through Apache's and Debezium's Java classes. `cargo test` runs the same file through ours.
 
 Every line of output must be the same. In a case whose comment starts with "Differs", every line must differ.
 """
@@ -14,7 +14,7 @@ from harness import JAVA, KAFKA, ROOT, check, jars
 def read_cases():
     """Yields the comment, the command and the expected lines of each case, with names expanded."""
     names = []
-    for block in (ROOT / "crates/convert/cases.txt").read_text(encoding="utf-8").split("\n\n"):
+    for block in (ROOT / "crates/dataflow/convert/cases.txt").read_text(encoding="utf-8").split("\n\n"):
         for name, text in reversed(names):
             block = block.replace(name, text)
         lines = block.splitlines()

@@ -1,6 +1,6 @@
 // Checks Mainstem's codec against Apache Kafka's own code. Run it with `cargo xtask codegen --oracle`.
 //
-// The input contains messages that Mainstem encoded; crates/protocol/tests/it/codec_claims.rs describes the format. This program decodes each
+// The input contains messages that Mainstem encoded; crates/kafka/protocol/tests/it/codec_claims.rs describes the format. This program decodes each
 // message, encodes it, converts it to JSON and back, and encodes it again. All bytes must match. It prints one line per difference, and the
 // totals at the end.
 

@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import requests
 from harness import DIR, ROOT, Server, check, free_port
 
-GOLDEN = ROOT / "crates/monitor/src/alerts/notifications.json"
+GOLDEN = ROOT / "crates/products/monitor/src/alerts/notifications.json"
 bodies = queue.Queue()
 
 

@@ -8,8 +8,8 @@ use anyhow::{Context, Result, ensure};
 
 use crate::interop::{Profile, binary, must, target_dir};
 
-const SOURCES: &str = "crates/console/web";
-const ASSETS: &str = "crates/console/assets";
+const SOURCES: &str = "crates/products/console/web";
+const ASSETS: &str = "crates/products/console/assets";
 
 /// Options of `cargo xtask console`.
 #[derive(Debug, clap::Args)]

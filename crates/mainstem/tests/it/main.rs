@@ -38,7 +38,7 @@ mod many_connections;
 #[cfg(feature = "products")]
 mod metric_names;
 mod node;
-#[path = "../../../broker/tests/it/offsets.rs"]
+#[path = "../../../log/broker/tests/it/offsets.rs"]
 mod offsets;
 mod outputs;
 #[cfg(feature = "products")]

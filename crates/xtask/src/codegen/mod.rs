@@ -23,9 +23,9 @@ use anyhow::{Context, Result, bail};
 pub use jars::{KAFKA_VERSION, cache_dir, fetch, fetch_flink, fetch_logger, fetch_streams};
 
 /// Directory of the generated messages.
-const MESSAGES: &str = "crates/protocol/src/generated";
+const MESSAGES: &str = "crates/kafka/protocol/src/generated";
 /// Directory of the generated random samples for codec tests.
-const SAMPLES: &str = "crates/protocol/tests/it/samples";
+const SAMPLES: &str = "crates/kafka/protocol/tests/it/samples";
 
 /// Options of `cargo xtask codegen`.
 #[derive(Debug, clap::Args)]

@@ -9,7 +9,7 @@ use super::running::Process;
 use super::systems::{Profile, Settings, System, TempDir, Which, binary};
 
 /// The queries of our own tests, which compare views with DataFusion.
-const QUERIES: &str = "crates/sql/testdata/views.sql";
+const QUERIES: &str = "crates/products/sql/testdata/views.sql";
 
 pub fn run(which: Which, profile: Profile) -> Result<()> {
     let dir = TempDir::new("duckdb")?;

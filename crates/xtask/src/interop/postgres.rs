@@ -1,6 +1,6 @@
 //! `cargo xtask interop postgres`: checks the sink for PostgreSQL with a real server, then with `mainstem sql`.
 //!
-//! It needs Debian's package `postgresql`. The checks themselves are in `crates/sinks/examples/postgres/`.
+//! It needs Debian's package `postgresql`. The checks themselves are in `crates/dataflow/sinks/examples/postgres/`.
 
 mod tls;
 

@@ -75,7 +75,7 @@ fn first_names(path: &str) -> Vec<&str> {
 }
 
 /// Reports one cycle, if there is any.
-pub(super) fn check(name: &str, imports: &Imports) -> Option<Finding> {
+pub(super) fn check(directory: &str, imports: &Imports) -> Option<Finding> {
     let mut done = BTreeSet::new();
     let cycle = imports
         .keys()
@@ -84,7 +84,7 @@ pub(super) fn check(name: &str, imports: &Imports) -> Option<Finding> {
     let steps = steps.map(|(from, to)| format!("{} imports {to}", imports[*from][*to]));
     let steps: Vec<String> = steps.collect();
     Some(Finding::new(
-        format!("crates/{name}/src"),
+        format!("{directory}/src"),
         format!(
             "modules import each other in a circle: {}",
             steps.join(", ")

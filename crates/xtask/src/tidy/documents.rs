@@ -100,8 +100,8 @@ fn external(root: &Path) -> Result<Vec<Finding>> {
         .flat_map(|row| row.split([',', ' ', '(', ')']))
         .collect();
     let mut found = Vec::new();
-    for name in read(root)?.keys() {
-        let manifest = manifest(root, name)?;
+    for (name, layer) in &read(root)? {
+        let manifest = manifest(root, &layer.directory(name))?;
         for section in ["dependencies", "dev-dependencies"] {
             for dependency in dependencies(&manifest, section) {
                 if !dependency.starts_with("mainstem-") && !listed.contains(&dependency.as_str()) {

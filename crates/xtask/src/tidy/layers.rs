@@ -6,12 +6,14 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use serde::Deserialize;
 
-use super::{Finding, cycles, sources};
+use super::{Finding, cycles, files, sources};
 
 /// A crate in `layers.toml`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Layer {
+    /// Its folder in `crates/`. The binary and the tools have none.
+    folder: Option<String>,
     /// Its layer. Crates depend on lower layers only. Tools have none.
     pub(super) layer: Option<u8>,
     /// Crates of the workspace that it can use.
@@ -20,6 +22,16 @@ pub(super) struct Layer {
     /// Words that its product code must not contain.
     #[serde(default)]
     banned: Vec<String>,
+}
+
+impl Layer {
+    /// The directory of the crate, relative to the root.
+    pub(super) fn directory(&self, name: &str) -> String {
+        match &self.folder {
+            Some(folder) => format!("crates/{folder}/{name}"),
+            None => format!("crates/{name}"),
+        }
+    }
 }
 
 /// All crates, by directory name.
@@ -37,8 +49,8 @@ pub(super) fn dependencies(manifest: &toml::Table, section: &str) -> Vec<String>
         .collect()
 }
 
-pub(super) fn manifest(root: &Path, name: &str) -> Result<toml::Table> {
-    let path = root.join("crates").join(name).join("Cargo.toml");
+pub(super) fn manifest(root: &Path, directory: &str) -> Result<toml::Table> {
+    let path = root.join(directory).join("Cargo.toml");
     let text = std::fs::read_to_string(&path).with_context(|| path.display().to_string())?;
     text.parse().with_context(|| path.display().to_string())
 }
@@ -46,18 +58,21 @@ pub(super) fn manifest(root: &Path, name: &str) -> Result<toml::Table> {
 pub(super) fn check(root: &Path) -> Result<Vec<Finding>> {
     let layers = read(root)?;
     let mut found = Vec::new();
-    for entry in std::fs::read_dir(root.join("crates"))? {
-        let name = entry?.file_name().to_string_lossy().into_owned();
-        if !layers.contains_key(&name) {
+    for path in files(root, "crates", &["toml"])? {
+        let is_listed = layers
+            .iter()
+            .any(|(name, layer)| path.parent() == Some(Path::new(&layer.directory(name))));
+        if path.ends_with("Cargo.toml") && !is_listed {
             found.push(Finding::new(
                 "layers.toml",
-                format!("crate {name} is missing"),
+                format!("the crate of {} is missing", path.display()),
             ));
         }
     }
     for (name, layer) in &layers {
-        let place = format!("crates/{name}/Cargo.toml");
-        for dependency in dependencies(&manifest(root, name)?, "dependencies") {
+        let directory = layer.directory(name);
+        let place = format!("{directory}/Cargo.toml");
+        for dependency in dependencies(&manifest(root, &directory)?, "dependencies") {
             let Some(ours) = dependency.strip_prefix("mainstem-") else {
                 continue;
             };
@@ -78,16 +93,16 @@ pub(super) fn check(root: &Path) -> Result<Vec<Finding>> {
                 ));
             }
         }
-        found.extend(modules(root, name, layer)?);
+        found.extend(modules(root, &directory, layer)?);
     }
     Ok(found)
 }
 
 /// Checks the product code of a crate.
-fn modules(root: &Path, name: &str, layer: &Layer) -> Result<Vec<Finding>> {
+fn modules(root: &Path, directory: &str, layer: &Layer) -> Result<Vec<Finding>> {
     let mut found = Vec::new();
     let mut imports = cycles::Imports::new();
-    let prefix = format!("crates/{name}/src/");
+    let prefix = format!("{directory}/src/");
     for path in sources(root)? {
         let shown = path.to_string_lossy().into_owned();
         let Some(file) = shown.strip_prefix(&prefix) else {
@@ -102,7 +117,7 @@ fn modules(root: &Path, name: &str, layer: &Layer) -> Result<Vec<Finding>> {
     }
     let library = std::fs::read_to_string(root.join(prefix).join("lib.rs"));
     cycles::follow_exports(&mut imports, &library.unwrap_or_default());
-    found.extend(cycles::check(name, &imports));
+    found.extend(cycles::check(directory, &imports));
     Ok(found)
 }
 

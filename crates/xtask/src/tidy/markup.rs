@@ -2,7 +2,7 @@
 
 use super::Finding;
 
-pub(super) const FOLDER: &str = "crates/console/web/src";
+pub(super) const FOLDER: &str = "crates/products/console/web/src";
 
 const SINKS: &[&str] = &[
     "innerHTML",

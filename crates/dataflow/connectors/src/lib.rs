@@ -1,0 +1,38 @@
+//! The built-in connectors, one folder each. `docs/write-a-connector.md` shows how to add one.
+//!
+//! Invariant: a connector talks only to its own system. The runtime reads and writes the log.
+
+mod bridge;
+mod columns;
+mod datagen;
+mod elasticsearch;
+mod file;
+#[cfg(test)]
+mod fixtures;
+mod http;
+mod iceberg;
+mod jdbc;
+mod postgres;
+mod redis;
+mod s3;
+mod text;
+mod unsupported;
+
+use mainstem_plugin::Connector;
+
+/// All connectors, in the order of the docs.
+pub static CONNECTORS: &[&Connector] = &[
+    &postgres::CONNECTOR,
+    &jdbc::CONNECTOR,
+    &iceberg::CONNECTOR,
+    &s3::CONNECTOR,
+    &elasticsearch::CONNECTOR,
+    &redis::CONNECTOR,
+    &file::SOURCE,
+    &file::SINK,
+    &datagen::CONNECTOR,
+];
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../../docs/write-a-connector.md")]
+struct Tutorial;

@@ -1,0 +1,110 @@
+//! Checks `docs/compatibility.md` against the dispatch table. `UPDATE=1 cargo test --release` rewrites the page.
+
+use std::fmt::Write as _;
+use std::path::Path;
+
+use mainstem_broker::{api_ranges, not_served};
+use mainstem_protocol::ApiKey;
+
+const HEAD: &str = "# Compatibility with Apache Kafka 4.4
+
+Mainstem speaks the Apache Kafka protocol, so Kafka's clients and tools connect to it unchanged. This page lists what doesn't work yet, and
+where defaults and behaviour differ. [Configuration](configuration.md) lists the properties that have an effect.
+
+This page is generated from the source code.
+
+";
+
+const DIFFERENCES: &str = "
+## Different defaults
+
+| | Mainstem | Apache Kafka |
+|---|---|---|
+| `acks=all` waits until the records are | on disk (`durability=page-cache` restores Kafka's behaviour) | in the page cache |
+| `listeners` | port 9092, loopback only; other addresses need [TLS and logins](security/tls.md), or `--insecure` | port 9092, all interfaces |
+| `advertised.listeners`, if the node listens on all addresses | the address on which the client reached the node ([more](network.md)) | the host name |
+| replication factor of internal topics | 1 | 3, which needs three brokers |
+| `process.roles` | `broker,controller` | must be set |
+| `node.id` | 1 | must be set |
+| `queued.max.request.bytes` | 512 MiB, for requests and responses | no limit, for requests only |
+
+## Different behaviour
+
+| | Mainstem | Apache Kafka |
+|---|---|---|
+| produced batches | checks every record of uncompressed batches, and the header of compressed ones; `record.validation=full` checks everything ([why](adr/0002-batches-are-opaque.md)) | checks every record |
+| compaction | takes internal topics first, then the dirtiest log | takes the dirtiest log first |
+| a log that can't be compacted | is tried again once retention has removed the bad segment, or the topic has a new configuration | is tried again after a restart |
+| `delete.retention.ms` | begins once compaction has removed the records before the tombstone | can begin earlier, if a pass ends before it gets to the tombstone |
+| deleted segments | removes the files at once, in the background | removes the files after `file.delete.delay.ms` |
+| full disk | rejects producers until there is room, and reports 0 usable bytes meanwhile; reads, groups and deletions go on | takes the directory offline, and stops if it has no other |
+| `max.connections` | never exceeds the limit on open files | can exhaust open files |
+| `queued.max.request.bytes` below `socket.request.max.bytes` | accepted | rejected |
+| thread counts (except `log.cleaner.threads`) and `listeners`, changed while the node runs | checked and stored, without effect | take effect |
+| configuration of groups, client metrics and loggers | not available | available |
+| feature levels | `metadata.version` and `transaction.version`; others set by Apache Kafka are kept | several more features |
+| `metadata.version` of a new cluster | only the newest | any since 3.3 |
+| names longer than 32,767 bytes in JoinGroup | rejected at once | accepted, but SyncGroup and ListGroups then fail |
+
+## Schema registry and Kafka Connect
+
+Each link leads to the whole list.
+
+| | not served |
+|---|---|
+| [registry](schemas.md#not-supported) | exporters, field encryption, tags, writing associations, mode FORWARD |
+| [Avro](avro.md#not-supported), [JSON Schema](json-schema.md#not-supported), [Protobuf](protobuf.md#not-supported) | recursive types in converters; Protobuf editions and groups |
+| [contracts](contracts.md#not-supported) | on Apache Kafka; remove the `mainstem.contract` properties before a directory moves there |
+| [Connect](connect.md#differences-from-kafka-connect) | Java plugins, plugin versions, most client overrides, JMX |
+| [converters and transforms](transforms.md#not-supported) | `use.latest.version`; look-around in patterns |
+| [PostgreSQL source](connectors/postgres-source.md#not-supported) | incremental snapshots, signals, transaction metadata, column masks |
+| [JDBC sink](connectors/jdbc-sink.md#not-supported) | databases other than PostgreSQL and SQLite |
+| [Iceberg sink](connectors/iceberg-sink.md#not-supported) | upserts; Hive and Glue catalogues; several tables per connector with a REST catalogue; object stores without the S3 API |
+| [S3 sink](connectors/s3-sink.md#not-supported) | instance roles; files for keys and headers |
+| [search sink](connectors/elasticsearch-sink.md#not-supported) | data streams, API keys |
+| [Redis sink](connectors/redis-sink.md#not-supported) | Redis Cluster, streams, lists, sets |
+";
+
+fn page() -> String {
+    let mut out = HEAD.to_owned();
+    out.push_str("## Unsupported APIs\n\n| why | APIs, with their keys |\n|---|---|\n");
+    for (reason, apis) in unsupported() {
+        writeln!(out, "| {reason} | {} |", apis.join(", ")).unwrap();
+    }
+    out.push_str(DIFFERENCES);
+    out.push_str("\n## Supported APIs\n\n| key | API | versions |\n|--:|---|---|\n");
+    for range in api_ranges() {
+        let (key, api) = (range.api.code(), range.api);
+        writeln!(out, "| {key} | {api} | {}-{} |", range.min, range.max).unwrap();
+    }
+    out
+}
+
+/// Unsupported APIs, by reason.
+fn unsupported() -> Vec<(&'static str, Vec<String>)> {
+    let mut reasons: Vec<(&str, Vec<String>)> = Vec::new();
+    for api in ApiKey::all() {
+        let Some(reason) = not_served(api) else {
+            continue;
+        };
+        let api = format!("{api} ({})", api.code());
+        match reasons.iter_mut().find(|(known, _)| *known == reason) {
+            Some((_, apis)) => apis.push(api),
+            None => reasons.push((reason, vec![api])),
+        }
+    }
+    reasons
+}
+
+#[test]
+fn the_page_matches_the_dispatch_table() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/compatibility.md");
+    if std::env::var_os("UPDATE").is_some() {
+        std::fs::write(&path, page()).unwrap();
+    }
+    let there = std::fs::read_to_string(&path).unwrap_or_default();
+    assert!(
+        there == page(),
+        "docs/compatibility.md is out of date; UPDATE=1 cargo test --release writes it"
+    );
+}

@@ -1,0 +1,53 @@
+// Takes the pictures in docs/pictures, from the running demo.
+
+import { before, describe, test } from "node:test";
+import { setTimeout } from "node:timers/promises";
+import type { Page } from "playwright-core";
+import { settle, useDemo, visit } from "./harness";
+import { press } from "./sections";
+import { GROUP, PIPELINE, addReader } from "./story";
+
+const FOLDER = process.env.PICTURES ?? "../../../../docs/pictures";
+/** How long the demo runs first, so that the charts are full. */
+const MINUTES = Number(process.env.MINUTES ?? 2);
+const QUERY = `SELECT customer, status, count(*) AS orders, sum(amount) AS total
+FROM order_payment_status
+GROUP BY customer, status
+ORDER BY total DESC
+LIMIT 20`;
+
+const firstRow = (page: Page) => page.locator("main tbody tr").first();
+
+async function runQuery(page: Page) {
+  await page.locator(".cm-content").waitFor();
+  await press(page, "Control+Enter");
+  await firstRow(page).waitFor();
+}
+
+const PICTURES: [name: string, path: string, prepare?: (page: Page) => Promise<void>][] = [
+  ["overview", "/"],
+  ["pipeline", `${PIPELINE}&view=dead`, (page) => page.getByRole("link", { name: "DECIMAL" }).click()],
+  ["topic", "/topics/order_payment_status", (page) => firstRow(page).click()],
+  ["group", `/groups/${GROUP}`],
+  ["sql", `/sql?q=${encodeURIComponent(QUERY)}`, runQuery],
+];
+
+describe("pictures", () => {
+  const site = useDemo(Number(process.env.RATE ?? 1000));
+  before(async () => {
+    await addReader(site);
+    // The monitor samples every second only while somebody asks.
+    for (const end = Date.now() + MINUTES * 60_000; Date.now() < end; await setTimeout(1000))
+      await site.api("/api/counts");
+  });
+
+  for (const [name, path, prepare] of PICTURES) {
+    test(name, () =>
+      visit(site, path, async (page) => {
+        await prepare?.(page);
+        await settle(page);
+        await page.screenshot({ path: `${FOLDER}/${name}.png`, caret: "initial" });
+      }),
+    );
+  }
+});
