@@ -55,7 +55,7 @@ pub fn run(options: &Options) -> Result<()> {
     let mainstem = options
         .built
         .clone()
-        .map_or_else(|| binary(Profile::Release), Ok)?;
+        .map_or_else(|| binary(Profile::Checked), Ok)?;
     let mut failed = Vec::new();
     for which in options.against.systems() {
         for check in chosen

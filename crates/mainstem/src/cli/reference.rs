@@ -7,7 +7,7 @@ use clap::{Arg, ArgAction, Command};
 use super::proposed;
 
 const HEAD: &str = "\
-<!-- Generated from the code. `UPDATE=1 cargo test --release -p mainstem --bin mainstem reference` writes this page. -->
+<!-- Generated from the code. `UPDATE=1 cargo tests --bin mainstem reference` writes this page. -->
 <!-- No test runs these examples: they need topics and files. A test parses them. -->
 
 # Commands
@@ -175,6 +175,6 @@ fn the_page_about_commands_is_up_to_date() {
     }
     assert!(
         std::fs::read_to_string(path).unwrap() == page,
-        "docs/commands.md is out of date; UPDATE=1 cargo test --release -p mainstem --bin mainstem reference writes it"
+        "docs/commands.md is out of date; UPDATE=1 cargo tests --bin mainstem reference writes it"
     );
 }

@@ -69,7 +69,7 @@ pub(crate) fn check_file(path: &str, expected: &str) {
         .find(|(found, expected)| found != expected);
     assert!(
         found == expected,
-        "{} differs; UPDATE=1 cargo test --release writes it: {difference:#?}",
+        "{} differs; UPDATE=1 cargo tests writes it: {difference:#?}",
         path.display()
     );
 }

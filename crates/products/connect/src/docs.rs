@@ -8,7 +8,7 @@ use mainstem_plugin::{Connector, OptionDef, OptionType, Plugin};
 use crate::plan::{classes, options};
 
 const NOTICE: &str =
-    "<!-- Generated from the code. `UPDATE=1 cargo test --release` writes this page. -->\n\n";
+    "<!-- Generated from the code. `UPDATE=1 cargo tests` writes this page. -->\n\n";
 const INDEX: &str = "# Connectors
 
 [Run connectors](../connect.md) shows how to use them. All take the [common options](options.md), [converters](converters.md) and

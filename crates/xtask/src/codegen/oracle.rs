@@ -22,14 +22,7 @@ pub fn run(root: &Path, libs: &Path) -> Result<()> {
     std::fs::write(&claims, "")?;
     // The options of the README's test command, so nothing is built again.
     let status = crate::cargo()
-        .args([
-            "test",
-            "--quiet",
-            "--release",
-            "--workspace",
-            "--test",
-            "it",
-        ])
+        .args(["tests", "--quiet", "--test", "it"])
         .args(["--", "--exact", TEST])
         .env("MAINSTEM_CODEC_CLAIMS", &claims)
         .current_dir(root)

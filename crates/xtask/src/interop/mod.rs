@@ -58,7 +58,7 @@ pub struct Options {
     #[arg(long, default_value = "both")]
     against: Against,
     /// Build profile of the node.
-    #[arg(long, default_value = "release")]
+    #[arg(long, default_value = "checked")]
     profile: Profile,
     /// Rewrite the transcript of Apache Kafka's tools from their output.
     #[arg(long)]

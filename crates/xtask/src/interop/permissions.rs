@@ -37,16 +37,9 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
 
 /// The test that runs the table against a cluster.
 fn table(bootstrap: &str) -> Command {
-    let mut test = Command::new("cargo");
-    test.args([
-        "test",
-        "--quiet",
-        "--release",
-        "--package",
-        "mainstem-broker",
-    ])
-    .args(["--test", "it", "permissions::table"])
-    .env("PERMISSIONS_OF", bootstrap)
-    .current_dir(crate::root());
+    let mut test = crate::cargo();
+    test.args(["tests", "--quiet", "--test", "it", "permissions::table"])
+        .env("PERMISSIONS_OF", bootstrap)
+        .current_dir(crate::root());
     test
 }

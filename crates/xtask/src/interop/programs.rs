@@ -209,7 +209,7 @@ impl Program {
             Self::Compaction => tool("LogCompactionTester", "--bootstrap-server")?,
             Self::Copier => tool("TransactionalMessageCopier", "--broker-list")?,
             Self::Verify => {
-                let mut command = Command::new(binary(Profile::Release)?);
+                let mut command = Command::new(binary(Profile::Checked)?);
                 command.args(["verify", "--bootstrap"]);
                 command
             }
@@ -227,12 +227,13 @@ pub fn example(name: &str) -> Result<Command> {
     let example = ["--example", name];
     must(
         crate::cargo()
-            .args(["build", "--quiet", "--release"])
+            .args(["build", "--quiet"])
+            .args(crate::CHECKED)
             .args(example)
             .current_dir(crate::root()),
     )?;
     Ok(Command::new(
-        target_dir().join("release/examples").join(name),
+        crate::checked_dir().join("examples").join(name),
     ))
 }
 

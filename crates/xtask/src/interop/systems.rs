@@ -35,9 +35,11 @@ pub enum Which {
 pub enum Profile {
     /// Unoptimised.
     Debug,
-    /// The everyday build, with assertions.
+    /// The build of the tests, with assertions.
+    Checked,
+    /// What `cargo install` gives.
     Release,
-    /// As shipped.
+    /// What the packages have.
     Dist,
 }
 
@@ -135,7 +137,7 @@ pub fn free_port() -> Result<u16> {
 
 /// The Mainstem binary. Builds it only once, so that restarts don't wait for a build.
 pub fn binary(profile: Profile) -> Result<PathBuf> {
-    static BUILT: [OnceLock<PathBuf>; 3] = [const { OnceLock::new() }; 3];
+    static BUILT: [OnceLock<PathBuf>; 4] = [const { OnceLock::new() }; 4];
     let built = &BUILT[profile as usize];
     if let Some(binary) = built.get() {
         return Ok(binary.clone());
@@ -145,18 +147,19 @@ pub fn binary(profile: Profile) -> Result<PathBuf> {
 }
 
 fn build(profile: Profile) -> Result<PathBuf> {
-    let (name, folder) = match profile {
-        Profile::Debug => ("dev", "debug"),
-        Profile::Release => ("release", "release"),
-        Profile::Dist => ("dist", "dist"),
+    let (options, folder): (&[&str], _) = match profile {
+        Profile::Debug => (&[], target_dir().join("debug")),
+        Profile::Checked => (&crate::CHECKED, crate::checked_dir()),
+        Profile::Release => (&["--release"], target_dir().join("release")),
+        Profile::Dist => (&["--profile", "dist"], target_dir().join("dist")),
     };
     let mut build = crate::cargo();
     build
         .args(["build", "--quiet", "--bin", "mainstem"])
-        .args(["--profile", name])
+        .args(options)
         .current_dir(crate::root());
     super::programs::must(&mut build)?;
-    Ok(target_dir().join(folder).join("mainstem"))
+    Ok(folder.join("mainstem"))
 }
 
 fn spawn(which: Which, dir: &Path, settings: &Settings, port: u16) -> Result<Child> {

@@ -39,7 +39,7 @@ pub struct Options {
     #[arg(long, default_value = "mainstem")]
     against: Which,
     /// Build profile of the node.
-    #[arg(long, default_value = "release")]
+    #[arg(long, default_value = "checked")]
     profile: Profile,
 }
 

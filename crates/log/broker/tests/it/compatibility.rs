@@ -1,4 +1,4 @@
-//! Checks `docs/compatibility.md` against the dispatch table. `UPDATE=1 cargo test --release` rewrites the page.
+//! Checks `docs/compatibility.md` against the dispatch table. `UPDATE=1 cargo tests` rewrites the page.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -105,6 +105,6 @@ fn the_page_matches_the_dispatch_table() {
     let there = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         there == page(),
-        "docs/compatibility.md is out of date; UPDATE=1 cargo test --release writes it"
+        "docs/compatibility.md is out of date; UPDATE=1 cargo tests writes it"
     );
 }

@@ -1,5 +1,5 @@
 //! Checks `docs/configuration.md` against the tables of properties, and the tables against the code.
-//! `UPDATE=1 cargo test --release` rewrites the page.
+//! `UPDATE=1 cargo tests` rewrites the page.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ fn the_page_matches_the_tables() {
     let there = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         there == markdown(),
-        "docs/configuration.md is out of date; UPDATE=1 cargo test --release writes it"
+        "docs/configuration.md is out of date; UPDATE=1 cargo tests writes it"
     );
 }
 

@@ -1,6 +1,6 @@
 //! Transcripts of the group state machine: each command with the resulting records, replies and timers.
 //!
-//! Every transcript is also replayed from its records and must end in the same state. `UPDATE=1 cargo test --release` rewrites the
+//! Every transcript is also replayed from its records and must end in the same state. `UPDATE=1 cargo tests` rewrites the
 //! transcripts.
 
 #![allow(
