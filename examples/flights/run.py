@@ -3,7 +3,7 @@
 
 Usage: run.py --mainstem PATH_TO_BINARY [--cache DIR] [--rows N]
 
-Requires confluent-kafka. docs/flights.md describes the steps.
+Requires confluent-kafka. examples/flights/README.md describes the steps.
 """
 import argparse
 import csv

@@ -1,4 +1,4 @@
-//! `cargo xtask flights`: runs the flights example on a new node, as `docs/flights.md` describes it.
+//! `cargo xtask flights`: runs the flights example on a new node, as `examples/flights/README.md` describes it.
 
 use std::process::Command;
 

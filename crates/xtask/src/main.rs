@@ -45,7 +45,7 @@ enum Task {
     Bench(bench::Options),
     /// Run the demo with a kill in between, and check its results with other tools.
     Demo(demo::Options),
-    /// Run the flights example (docs/flights.md).
+    /// Run the flights example (examples/flights/README.md).
     Flights(flights::Options),
     /// Make the archive, the Debian package and the container image (docs/install.md).
     Package(package::Options),

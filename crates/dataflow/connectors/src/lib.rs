@@ -1,4 +1,4 @@
-//! The built-in connectors, one folder each. `docs/write-a-connector.md` shows how to add one.
+//! The built-in connectors, one folder each. `docs/connectors/write-a-connector.md` shows how to add one.
 //!
 //! Invariant: a connector talks only to its own system. The runtime reads and writes the log.
 
@@ -34,5 +34,5 @@ pub static CONNECTORS: &[&Connector] = &[
 ];
 
 #[cfg(doctest)]
-#[doc = include_str!("../../../../docs/write-a-connector.md")]
+#[doc = include_str!("../../../../docs/connectors/write-a-connector.md")]
 struct Tutorial;

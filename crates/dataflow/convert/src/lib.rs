@@ -1,6 +1,6 @@
 //! Converters, transforms and predicates of Kafka Connect.
 //!
-//! They take the class names and options of the Java originals, and give the same results. docs/transforms.md lists the exceptions.
+//! They take the class names and options of the Java originals, and give the same results. docs/connectors/differences.md lists the exceptions.
 
 pub mod avro;
 mod cache;

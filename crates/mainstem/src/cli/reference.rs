@@ -27,7 +27,7 @@ const SHARED: &str = "
 ## Shared options
 
 Every command accepts these options, so that scripts can always pass them. Each command below names those that it uses.
-[Secure a node](security.md#options-of-every-command) has more about logins.
+[Secure a node](security/README.md#options-of-every-command) has more about logins.
 ";
 
 fn page() -> String {

@@ -286,7 +286,7 @@ fn the_readme_works() {
 
 #[test]
 fn the_page_on_connectors_works() {
-    check("docs/connect.md", 1);
+    check("docs/connectors/run.md", 1);
 }
 
 #[test]
@@ -343,7 +343,7 @@ fn the_tutorial_works() {
 
 #[test]
 fn the_page_about_schemas_works() {
-    check("docs/schemas.md", 0);
+    check("docs/schemas/README.md", 0);
 }
 
 #[test]
@@ -353,7 +353,7 @@ fn the_page_about_apply_works() {
 
 #[test]
 fn the_page_about_security_works() {
-    check("docs/security.md", 4);
+    check("docs/security/README.md", 4);
 }
 
 #[test]
@@ -371,7 +371,7 @@ fn the_pages_about_the_console_and_alerts_work() {
 
 #[test]
 fn the_page_about_groups_works() {
-    check("docs/groups.md", 0);
+    check("docs/how-to/groups.md", 0);
 }
 
 #[test]
@@ -386,7 +386,7 @@ fn the_reference_of_sql_works() {
 
 #[test]
 fn the_page_about_contracts_works() {
-    check("docs/contracts.md", 0);
+    check("docs/schemas/contracts.md", 0);
 }
 
 #[test]
@@ -405,8 +405,8 @@ fn time_in_sql_works() {
 }
 
 #[test]
-fn the_guarantees_of_sql_work() {
-    check("docs/sql/guarantees.md", 0);
+fn the_page_about_guarantees_works() {
+    check("docs/guarantees.md", 1);
 }
 
 #[test]

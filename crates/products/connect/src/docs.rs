@@ -11,8 +11,8 @@ const NOTICE: &str =
     "<!-- Generated from the code. `UPDATE=1 cargo tests` writes this page. -->\n\n";
 const INDEX: &str = "# Connectors
 
-[Run connectors](../connect.md) shows how to use them. All take the [common options](options.md), [converters](converters.md) and
-[transforms](transforms.md). If one is missing, [write it](../write-a-connector.md).
+[Run connectors](run.md) shows how to use them. All take the [common options](options.md), [converters](converters.md) and
+[transforms](transforms.md). If one is missing, [write it](write-a-connector.md).
 
 | connector | type | `connector.class` |
 |---|---|---|

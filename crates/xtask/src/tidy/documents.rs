@@ -8,10 +8,11 @@ use anyhow::Result;
 use super::layers::{dependencies, manifest, read};
 use super::{Finding, examples, files, reachable};
 
-const OUTSIDE_DOCS: [&str; 7] = [
+const OUTSIDE_DOCS: [&str; 8] = [
     "README.md",
     "ARCHITECTURE.md",
     "CHANGELOG.md",
+    "examples/flights/README.md",
     "examples/postgres-to-lake/README.md",
     "interop/README.md",
     "interop/judges/README.md",

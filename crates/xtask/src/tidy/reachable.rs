@@ -34,7 +34,7 @@ pub(super) fn targets(line: &str) -> impl Iterator<Item = &str> {
     targets.filter(|target| !target.contains("://"))
 }
 
-/// In `docs/sql/time.md`, the target `../groups.md#read-again` is `docs/groups.md`. `None` for a heading of the same page.
+/// In `docs/sql/time.md`, the target `../how-to/groups.md#read-again` is `docs/how-to/groups.md`. `None` for a heading of the same page.
 fn resolve(page: &Path, target: &str) -> Option<PathBuf> {
     let file = target.split('#').next().filter(|file| !file.is_empty())?;
     let mut path = page.with_file_name("");

@@ -60,7 +60,7 @@ fn own(out: &mut String) {
 
 fn topics(out: &mut String) {
     out.push_str("\n## Topic properties\n\n");
-    out.push_str("Those that start with `mainstem.` set a [contract](contracts.md). Apache Kafka doesn't have them.\n\n");
+    out.push_str("Those that start with `mainstem.` set a [contract](schemas/contracts.md). Apache Kafka doesn't have them.\n\n");
     out.push_str("| property | type | default | description |\n|---|---|---|---|\n");
     for row in listed_topic_configs(|_| true) {
         let Some(text) = description(topic_doc(row.name).unwrap_or(""), row.served) else {

@@ -52,11 +52,11 @@ Each link leads to the whole list.
 
 | | not served |
 |---|---|
-| [registry](schemas.md#not-supported) | exporters, field encryption, tags, writing associations, mode FORWARD |
-| [Avro](avro.md#not-supported), [JSON Schema](json-schema.md#not-supported), [Protobuf](protobuf.md#not-supported) | recursive types in converters; Protobuf editions and groups |
-| [contracts](contracts.md#not-supported) | on Apache Kafka; remove the `mainstem.contract` properties before a directory moves there |
-| [Connect](connect.md#differences-from-kafka-connect) | Java plugins, plugin versions, most client overrides, JMX |
-| [converters and transforms](transforms.md#not-supported) | `use.latest.version`; look-around in patterns |
+| [registry](schemas/README.md#not-supported) | exporters, field encryption, tags, writing associations, mode FORWARD |
+| [Avro](schemas/avro.md#not-supported), [JSON Schema](schemas/json-schema.md#not-supported), [Protobuf](schemas/protobuf.md#not-supported) | recursive types in converters; Protobuf editions and groups |
+| [contracts](schemas/contracts.md#not-supported) | on Apache Kafka; remove the `mainstem.contract` properties before a directory moves there |
+| [Connect](connectors/run.md#differences-from-kafka-connect) | Java plugins, plugin versions, most client overrides, JMX |
+| [converters and transforms](connectors/differences.md#not-supported) | `use.latest.version`; look-around in patterns |
 | [PostgreSQL source](connectors/postgres-source.md#not-supported) | incremental snapshots, signals, transaction metadata, column masks |
 | [JDBC sink](connectors/jdbc-sink.md#not-supported) | databases other than PostgreSQL and SQLite |
 | [Iceberg sink](connectors/iceberg-sink.md#not-supported) | upserts; Hive and Glue catalogues; several tables per connector with a REST catalogue; object stores without the S3 API |

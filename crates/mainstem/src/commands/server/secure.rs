@@ -34,7 +34,7 @@ pub(super) fn expand(options: &mut ServerOptions) -> Result<(), Failure> {
     if let Some(name) = own_keys.find(|name| properties.given(name).is_some()) {
         return Err(Failure::usage(
             format!("--secure makes its own certificate, but {name} is set"),
-            "to use your certificate, leave out --secure; see docs/security.md",
+            "to use your certificate, leave out --secure; see docs/security/README.md",
         ));
     }
     #[cfg(feature = "products")]
