@@ -1,4 +1,4 @@
-//! The runtime of jobs: queries and connectors that read topics, keep state and write topics.
+//! The runtime of jobs: views and sinks that read topics, keep state and write topics.
 //!
 //! A job computes in steps. A [`Body`] gets the next records, and changes its [`State`] and its [`Output`]. Everything that a step read and
 //! wrote is committed in one transaction. So after a crash, a job continues as if nothing had happened.

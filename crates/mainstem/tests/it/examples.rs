@@ -281,7 +281,7 @@ fn check(path: &str, skipped: usize) {
 
 #[test]
 fn the_readme_works() {
-    check("README.md", 4);
+    check("README.md", 1);
 }
 
 #[test]

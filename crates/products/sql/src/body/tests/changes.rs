@@ -1,4 +1,4 @@
-//! Changes of the tables `a`, `b` and `c`, written by hand or drawn at random.
+//! Changes of the tables `a`, `b` and `c`, fixed or drawn at random.
 
 use mainstem_client::Record;
 use proptest::prelude::*;
