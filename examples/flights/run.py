@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Produces 336,776 real flights to a Mainstem node, reads them with three groups and replays them, while the node is killed twice.
+"""Produces 336,776 real flights to a Mainstem node, reads them with three groups and a view, and replays them, while the node is killed twice.
 
 Usage: run.py --mainstem PATH_TO_BINARY [--cache DIR] [--rows N]
 
@@ -25,6 +25,11 @@ import zipfile
 from confluent_kafka import Consumer, Producer
 
 TEXT = ["carrier", "origin", "dest", "tailnum"]
+DELAYS = """
+CREATE SOURCE flights (carrier TEXT, dep_delay BIGINT);
+CREATE MATERIALIZED VIEW delays_by_carrier AS
+SELECT carrier, count(*) AS flights, count(dep_delay) AS departed, sum(dep_delay) AS minutes FROM flights GROUP BY carrier;
+"""
 
 
 def say(text):
@@ -266,6 +271,22 @@ def tour(node, path, flights, count, want):
     check("replayed flights", len(replayed), count - count // 2)
     got = digest([(record["key"], json.loads(record["value"])) for record in sorted(replayed, key=lambda record: (record["partition"], record["offset"]))])
     check("replayed checksum", got, digest(flights[count // 2:]))
+
+    say("keep the delays of each carrier in a view")
+    sql = ["sql", "--wait", "--quiet", "--json", "-e"]
+    node.run(*sql, DELAYS)
+    out = node.run(*sql, "SELECT * FROM delays_by_carrier", capture_output=True, text=True).stdout
+    rows = [json.loads(line) for line in out.splitlines()]
+    check("flights in the view", sum(row["flights"] for row in rows), count)
+    wrong = [row for row in rows if row != delays(row["carrier"], flights)]
+    check(f"wrong rows among the {len(rows)} carriers", wrong, [])
+
+
+def delays(carrier: str, flights: list[tuple[str | None, dict]]) -> dict:
+    """The row that the view must have for a carrier."""
+    all_delays = [flight["dep_delay"] for _, flight in flights if flight["carrier"] == carrier]
+    known = [delay for delay in all_delays if delay is not None]
+    return {"carrier": carrier, "flights": len(all_delays), "departed": len(known), "minutes": sum(known) if known else None}
 
 
 main()
