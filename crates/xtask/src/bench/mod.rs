@@ -1,12 +1,13 @@
 //! `cargo xtask bench`: compares Mainstem with Apache Kafka, and prints a table of medians, spreads and ratios. `beside` covers plain
 //! producing and consuming, `transactions` covers exactly-once producing, and `load` covers the offsets of groups after a start. `sql`
 //! compares views with Flink, and `connect` compares connectors with Apache Kafka Connect. `console` measures what the
-//! console costs producers, `security` what TLS, logins and ACLs cost, and `idle` what an unused node costs.
+//! console costs producers, `security` what TLS, logins and ACLs cost, and `idle` what an unused node costs. `builds` compares `release` with `dist`.
 //!
 //! All contenders run at the same time and take turns with each load. Compare CPU seconds: on shared cores they vary by less than a
 //! tenth, but wall-clock times vary more. `docs/performance.md` says how to read the table.
 
 mod apache;
+mod builds;
 mod connect;
 mod console;
 mod idle;
@@ -57,6 +58,8 @@ enum Bench {
     Console(console::Options),
     /// Measure the start, the memory and the wake-ups of a node that nobody uses.
     Idle(idle::Options),
+    /// Compare the build that `cargo install` gives with that of the packages.
+    Builds(builds::Options),
 }
 
 /// Options of a comparison.
@@ -156,6 +159,7 @@ pub fn run(options: &Options) -> Result<()> {
             }
         }
         Bench::Security(beside) => run = security::run(beside)?,
+        Bench::Builds(options) => run = builds::run(options)?,
         Bench::Connect(options) => return connect::run(options),
         Bench::Console(options) => return console::run(options),
         Bench::Idle(options) => return idle::run(options),

@@ -25,20 +25,30 @@ fn fields(process: u32) -> Result<Vec<String>> {
     Ok(fields.split_whitespace().map(str::to_owned).collect())
 }
 
-fn cpu_time_of(fields: &[String]) -> Result<CpuTime> {
+/// Where the times of a process start among its fields.
+const OWN_TIMES: usize = 11;
+/// The same for the children that it has waited for.
+const CHILDREN_TIMES: usize = 13;
+
+fn cpu_time_of(fields: &[String], first: usize) -> Result<CpuTime> {
     let seconds = |at: usize| -> Result<f64> {
         let ticks: f64 = fields.get(at).context("a stat line has times")?.parse()?;
         Ok(ticks / TICKS_PER_SECOND)
     };
     Ok(CpuTime {
-        user: seconds(11)?,
-        system: seconds(12)?,
+        user: seconds(first)?,
+        system: seconds(first + 1)?,
     })
 }
 
 /// CPU time of a process so far, in all threads.
 pub fn cpu_time(process: u32) -> Result<CpuTime> {
-    cpu_time_of(&fields(process)?)
+    cpu_time_of(&fields(process)?, OWN_TIMES)
+}
+
+/// CPU time of all commands that this program has run to their end.
+pub fn commands_cpu_time() -> Result<CpuTime> {
+    cpu_time_of(&fields(std::process::id())?, CHILDREN_TIMES)
 }
 
 /// CPU seconds of each kernel thread so far.
@@ -54,7 +64,7 @@ pub fn kernel_threads() -> Result<BTreeMap<u32, f64>> {
             continue;
         };
         if fields.get(1) == Some(&KTHREADD.to_string()) {
-            threads.insert(process, cpu_time_of(&fields)?.system);
+            threads.insert(process, cpu_time_of(&fields, OWN_TIMES)?.system);
         }
     }
     Ok(threads)

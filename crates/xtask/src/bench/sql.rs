@@ -6,22 +6,21 @@
 
 mod delay;
 mod producers;
-mod queries;
+pub(super) mod queries;
 mod state;
+pub(super) mod topics;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use serde_json::json;
 
 use super::process;
 use super::report::Report;
 use crate::interop::flink::Flink;
-use crate::interop::flink::events::{SECOND, closing, event, scattered};
 use crate::interop::running::wait;
 use crate::interop::{Mainstem, Profile, Settings, System, TempDir, Which, binary};
-use queries::{FLINK_TABLES, QUERIES, Query, TABLES};
+use queries::{FLINK_TABLES, QUERIES, Query};
 
 const MAINSTEM: &str = "mainstem";
 const FLINK: &str = "flink and its node";
@@ -62,7 +61,7 @@ pub struct Options {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Case {
+pub(super) enum Case {
     /// A join of two tables, beside Flink.
     Join,
     /// A filter, beside Flink.
@@ -109,7 +108,7 @@ pub fn run(options: &Options) -> Result<()> {
         dir,
     };
     let has = |case| options.only.is_empty() || options.only.contains(&case);
-    bench.fill()?;
+    topics::fill(&bench.mainstem, bench.count(ORDERS))?;
     let queries: Vec<&Query> = QUERIES.iter().filter(|query| has(query.case)).collect();
     if !queries.is_empty() {
         bench.beside_flink(&queries, rounds)?;
@@ -137,48 +136,6 @@ impl Bench {
 
     fn print_table(&self) {
         println!("{}", self.report.table(&CONTENDERS));
-    }
-
-    /// Creates a topic and fills it.
-    fn send(&self, topic: &str, lines: impl Iterator<Item = String>) -> Result<()> {
-        self.mainstem
-            .run(&["topic", "create", topic, "--partitions", "4"])?;
-        self.mainstem.produce(topic, lines)
-    }
-
-    /// Fills and declares the topics that the queries read.
-    fn fill(&self) -> Result<()> {
-        let orders = self.count(ORDERS);
-        let ids = || (0..orders).map(spread);
-        self.send(
-            "orders",
-            ids().map(|id| {
-                let (customer, amount) = (id % 1000, id % 100);
-                format!("{{\"order_id\":{id}}}\t{{\"order_id\":{id},\"customer\":\"c{customer}\",\"amount\":{amount}.50}}")
-            }),
-        )?;
-        self.send(
-            "payments",
-            ids().map(|id| {
-                format!("{{\"order_id\":{id}}}\t{{\"order_id\":{id},\"status\":\"PAID\"}}")
-            }),
-        )?;
-        // An order every millisecond, up to a second out of order. Every third payment comes too late for the join.
-        let time = |at: i64| at + scattered(at, SECOND);
-        let timed = (0..orders).map(|at| {
-            let id = spread(at);
-            let row =
-                json!({"order_id": id, "customer": format!("c{}", id % 1000), "amount": id % 100});
-            event("order_id", time(at), row)
-        });
-        self.send("timed_orders", timed.chain(closing("order_id")))?;
-        let timed = (0..orders).map(|at| {
-            let row = json!({"order_id": spread(at), "status": "PAID"});
-            event("order_id", time(at) + (9 + at % 3) * SECOND, row)
-        });
-        self.send("timed_payments", timed.chain(closing("order_id")))?;
-        self.mainstem.run(&["sql", "-e", TABLES])?;
-        Ok(())
     }
 
     /// Runs each query in both systems, in turns.
@@ -279,11 +236,6 @@ impl Bench {
     fn node_cpu(&self) -> Result<f64> {
         cpu(self.node.process())
     }
-}
-
-/// Turns consecutive numbers into distinct ids that are far apart, like those of many producers.
-fn spread(at: i64) -> i64 {
-    at * 7_919 % 10_000_019
 }
 
 /// The CPU seconds of a process so far.

@@ -28,10 +28,10 @@ WITH ('connector' = 'kafka', 'topic' = 'timed_payments', 'format' = 'json', 'sca
 ";
 
 /// A query that both systems keep up to date, from topic to topic.
-pub(super) struct Query {
+pub struct Query {
     pub(super) case: Case,
-    pub(super) name: &'static str,
-    pub(super) sql: &'static str,
+    pub name: &'static str,
+    pub sql: &'static str,
     /// The query in Flink's spelling, if that differs.
     pub(super) flink_sql: Option<&'static str>,
     /// The statement that lets us read the result of either system.
@@ -42,7 +42,7 @@ pub(super) struct Query {
     pub(super) events: i64,
 }
 
-pub(super) const QUERIES: [Query; 4] = [
+pub const QUERIES: [Query; 4] = [
     Query {
         case: Case::Join,
         name: "orders ⋈ payments",

@@ -6,7 +6,8 @@ use std::time::Instant;
 use anyhow::Result;
 
 use super::super::process;
-use super::{Bench, MAINSTEM, spread};
+use super::topics::{send, spread};
+use super::{Bench, MAINSTEM};
 
 const KEYS: i64 = 10_000_000;
 const WHAT: &str = "a view with ten million keys";
@@ -15,7 +16,7 @@ pub(super) fn measure(bench: &mut Bench) -> Result<()> {
     let line = |key: i64| format!("{key}\t{{\"id\":{key}}}");
     // Keys arrive out of order, which is the expensive case.
     let keys = (0..bench.count(KEYS)).map(|at| line(spread(at)));
-    bench.send("keys", keys)?;
+    send(&bench.mainstem, "keys", keys)?;
     let began = Instant::now();
     let create = "CREATE SOURCE keys (id BIGINT);
         CREATE MATERIALIZED VIEW counts AS SELECT id, count(*) AS n FROM keys GROUP BY id";
