@@ -17,7 +17,7 @@ pub use docs::{
     BrokerDoc, PropertyDoc, broker_areas, broker_doc, own_properties, property_docs, topic_doc,
 };
 pub use markdown::markdown;
-pub use rules::check_broker_together;
+pub use rules::{check_broker_change, check_broker_together};
 
 pub use definitions::{BROKER_CONFIGS, INTERNAL_SEGMENT_BYTES, TOPIC_CONFIGS};
 

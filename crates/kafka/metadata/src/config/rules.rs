@@ -20,12 +20,12 @@ const FAMILIES: &[(&str, &str)] = &[
     ("streams", "assignment.interval.ms"),
 ];
 
-fn refuse(name: &str, value: i64, rule: String) -> Result<(), ConfigError> {
-    Err(ConfigError::Rule {
+fn violation(name: &str, value: i64, rule: String) -> ConfigError {
+    ConfigError::Rule {
         name: name.to_owned(),
         value: value.to_string(),
         rule,
-    })
+    }
 }
 
 /// Checks a value on its own.
@@ -45,13 +45,29 @@ pub(super) fn check_alone(name: &str, value: &str) -> Result<(), ConfigError> {
         }
         _ => return Ok(()),
     };
-    refuse(name, number, rule.to_owned())
+    Err(violation(name, number, rule.to_owned()))
 }
 
 /// Checks broker properties against each other. `given` returns the value of a property, if it was set.
 pub fn check_broker_together<'a>(
     given: &impl Fn(&str) -> Option<&'a str>,
 ) -> Result<(), ConfigError> {
+    violations(given).into_iter().next().map_or(Ok(()), Err)
+}
+
+/// Like [`check_broker_together`], but accepts the violations that `before` has too. A data directory can hold values that are older than a
+/// rule, and they must not block changes of other properties.
+pub fn check_broker_change<'a>(
+    before: &impl Fn(&str) -> Option<&'a str>,
+    after: &impl Fn(&str) -> Option<&'a str>,
+) -> Result<(), ConfigError> {
+    let known = violations(before);
+    let mut found = violations(after).into_iter();
+    found.find(|it| !known.contains(it)).map_or(Ok(()), Err)
+}
+
+fn violations<'a>(given: &impl Fn(&str) -> Option<&'a str>) -> Vec<ConfigError> {
+    let mut found = Vec::new();
     let number = |name: &str| -> i64 {
         let value = given(name).or_else(|| broker_config(name).and_then(|row| row.default));
         value
@@ -68,58 +84,58 @@ pub fn check_broker_together<'a>(
                     false => ("less", high),
                 };
                 let rule = format!("{named} must be {words} than or equal to {other}");
-                return refuse(named, number(named), rule);
+                found.push(violation(named, number(named), rule));
             }
         }
     }
-    check_key_maps(&number)?;
-    check_pairs(
-        &number,
-        given("max.connections.per.ip.overrides").unwrap_or(""),
-    )
+    found.extend(of_key_maps(&number));
+    let overrides = given("max.connections.per.ip.overrides").unwrap_or("");
+    found.extend(of_pairs(&number, overrides));
+    found
 }
 
 /// The cleaner's threads divide the buffer between them.
-fn check_key_maps(number: &impl Fn(&str) -> i64) -> Result<(), ConfigError> {
+fn of_key_maps(number: &impl Fn(&str) -> i64) -> Option<ConfigError> {
     let buffer = "log.cleaner.dedupe.buffer.size";
     if number(buffer) / number("log.cleaner.threads").max(1) > 1 << 20 {
-        return Ok(());
+        return None;
     }
     let rule = format!("{buffer} must be at least 1MB per cleaner thread.");
-    refuse(buffer, number(buffer), rule)
+    Some(violation(buffer, number(buffer), rule))
 }
 
-fn check_pairs(number: &impl Fn(&str) -> i64, overrides: &str) -> Result<(), ConfigError> {
+fn of_pairs(number: &impl Fn(&str) -> i64, overrides: &str) -> Vec<ConfigError> {
+    let mut found = Vec::new();
     let (wait, socket) = ("replica.fetch.wait.max.ms", "replica.socket.timeout.ms");
     if number(wait) > number(socket) {
         let rule = format!(
             "{socket} should always be at least {wait} to prevent unnecessary socket timeouts"
         );
-        return refuse(socket, number(socket), rule);
+        found.push(violation(socket, number(socket), rule));
     }
     let lag = "replica.lag.time.max.ms";
     if number(wait) > number(lag) {
         let rule = format!(
             "{wait} should always be less than or equal to {lag} to prevent frequent changes in ISR"
         );
-        return refuse(wait, number(wait), rule);
+        found.push(violation(wait, number(wait), rule));
     }
     let (own, most) = (
         "group.streams.num.standby.replicas",
         "group.streams.max.standby.replicas",
     );
     if number(own) > number(most) {
-        return refuse(
+        found.push(violation(
             own,
             number(own),
             format!("{own} must be less than or equal to {most}"),
-        );
+        ));
     }
     let per_ip = "max.connections.per.ip";
     if number(per_ip) == 0 && overrides.trim().is_empty() {
         let rule =
             format!("{per_ip} can be set to zero only if {per_ip}.overrides property is set.");
-        return refuse(per_ip, 0, rule);
+        found.push(violation(per_ip, 0, rule));
     }
     let (delay, idle) = (
         "connection.failed.authentication.delay.ms",
@@ -130,7 +146,7 @@ fn check_pairs(number: &impl Fn(&str) -> i64, overrides: &str) -> Result<(), Con
         let rule = format!(
             "{delay}={delayed} should always be less than {idle}={idles} to prevent failed authentication responses from timing out"
         );
-        return refuse(idle, idles, rule);
+        found.push(violation(idle, idles, rule));
     }
-    Ok(())
+    found
 }

@@ -131,6 +131,22 @@ fn invalid_broker_values_get_kafkas_messages() {
 }
 
 #[test]
+fn a_stored_violation_neither_blocks_a_change_nor_hides_a_new_one() {
+    let buffer = "log.cleaner.dedupe.buffer.size";
+    let before = |name: &str| (name == buffer).then_some("1000");
+    for (changed, value, is_valid) in [
+        ("log.retention.ms", "1000", true),
+        (buffer, "2000000", true),
+        (buffer, "2000", false),
+        ("max.connections.per.ip", "0", false),
+    ] {
+        let after = |name: &str| (name == changed).then_some(value).or(before(name));
+        let checked = super::check_broker_change(&before, &after);
+        assert_eq!(checked.is_ok(), is_valid, "{changed}: {checked:?}");
+    }
+}
+
+#[test]
 fn conflicting_broker_properties_get_kafkas_messages() {
     let check = |given: &[(&str, &'static str)], message: &str| {
         let of = |name: &str| {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mainstem_metadata::config::{Served, broker_doc, check_broker_together, own_properties};
+use mainstem_metadata::config::{Served, broker_doc, check_broker_change, own_properties};
 use mainstem_metadata::control::{BrokerConfigError, ThreadLimit};
 use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::Str;
@@ -33,6 +33,8 @@ const LISTENERS: &[&str] = &[
 const READ_AT_START: &[&str] = &["sasl.enabled.mechanisms", "sasl.jaas.config"];
 
 /// Checks the new values of one broker, or of all brokers. `given` has the properties that this node was started with. Returns those after the change.
+///
+/// Stored values that the change doesn't touch can stay, even if they break a rule. Apache Kafka or another release may have stored them.
 pub(crate) fn check_change(
     given: &Properties,
     node_id: i32,
@@ -40,9 +42,12 @@ pub(crate) fn check_change(
     resource: &ConfigResource,
     after: &BTreeMap<Str, Str>,
 ) -> Result<Properties, BrokerConfigError> {
-    check_fixed(image.config(resource).map(|before| &**before), after)?;
-    check_places(resource, after)?;
-    check_placeholders(after)?;
+    let before = image.config(resource);
+    let mut changed = after.clone();
+    changed.retain(|name, value| before.and_then(|before| before.get(name)) != Some(&*value));
+    check_fixed(&changed)?;
+    check_places(resource, &changed)?;
+    check_placeholders(&changed)?;
     let [own, all] = dynamic_configs(image, node_id);
     let layers = match resource.name.is_empty() {
         true => [Some(after), own.map(|own| &**own)],
@@ -52,9 +57,15 @@ pub(crate) fn check_change(
     for values in layers.into_iter().flatten() {
         new = new.overlaid(values);
     }
-    check_broker_together(&|name| new.given(name))?;
-    check_listeners(&new, after)?;
-    check_threads(&effective(given, image, node_id), &new)?;
+    let current = effective(given, image, node_id);
+    check_broker_change(&|name| current.given(name), &|name| new.given(name))?;
+    if LISTENERS
+        .iter()
+        .any(|name| current.given(name) != new.given(name))
+    {
+        check_listeners(&new, after)?;
+    }
+    check_threads(&current, &new)?;
     Ok(new)
 }
 
@@ -67,14 +78,9 @@ fn is_fixed(name: &str) -> bool {
         || definition(name).is_some_and(|row| !row.dynamic)
 }
 
-/// Apache Kafka stores `super.users` and names with a prefix like a plug-in's properties, and ignores them. So its directory may have such values. They
-/// can stay or be deleted.
-fn check_fixed(
-    before: Option<&BTreeMap<Str, Str>>,
-    after: &BTreeMap<Str, Str>,
-) -> Result<(), BrokerConfigError> {
-    let is_new = |name: &Str| before.and_then(|before| before.get(name)) != after.get(name);
-    match after.keys().find(|name| is_fixed(name) && is_new(name)) {
+/// Apache Kafka stores `super.users` and names with a prefix like a plug-in's properties, and ignores them. Here, they are rejected.
+fn check_fixed(changed: &BTreeMap<Str, Str>) -> Result<(), BrokerConfigError> {
+    match changed.keys().find(|name| is_fixed(name)) {
         Some(name) => Err(BrokerConfigError::NotDynamic {
             name: name.to_string(),
         }),
@@ -83,8 +89,8 @@ fn check_fixed(
 }
 
 /// Nothing resolves a placeholder here, so it would become the password that it stands for.
-fn check_placeholders(after: &BTreeMap<Str, Str>) -> Result<(), BrokerConfigError> {
-    match after
+fn check_placeholders(changed: &BTreeMap<Str, Str>) -> Result<(), BrokerConfigError> {
+    match changed
         .iter()
         .find(|(_, value)| placeholders(value).next().is_some())
     {
@@ -154,7 +160,7 @@ fn check_threads(current: &Properties, new: &Properties) -> Result<(), BrokerCon
 /// Rejects properties that can only be set for one listener or one broker.
 fn check_places(
     resource: &ConfigResource,
-    after: &BTreeMap<Str, Str>,
+    changed: &BTreeMap<Str, Str>,
 ) -> Result<(), BrokerConfigError> {
     let is_store = |name: &str| {
         name == "ssl.key.password"
@@ -166,7 +172,7 @@ fn check_places(
         name.starts_with("ssl.") || name.starts_with("sasl.") || LISTENERS.contains(&name)
     };
     let named = |is_wrong: &dyn Fn(&str) -> bool| -> Vec<String> {
-        let names = after.keys().filter(|name| is_wrong(name));
+        let names = changed.keys().filter(|name| is_wrong(name));
         names.map(Str::to_string).collect()
     };
     let names = named(&is_store);
