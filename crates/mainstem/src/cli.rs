@@ -122,6 +122,9 @@ pub(crate) struct Global {
     /// Don't ask for confirmation.
     #[arg(long, global = true, help_heading = GLOBAL)]
     pub(crate) yes: bool,
+    /// Log details, such as retries, to standard error.
+    #[arg(long, short, global = true, help_heading = GLOBAL)]
+    pub(crate) verbose: bool,
     /// How long to wait for a response, and how long `produce` retries a record.
     #[arg(
         long,

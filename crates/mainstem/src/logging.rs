@@ -1,7 +1,8 @@
-//! The log on standard error. `MAINSTEM_LOG` sets its levels, and Connect's `/admin/loggers` changes them later.
+//! The log on standard error. `MAINSTEM_LOG` or `--verbose` sets its levels, and Connect's `/admin/loggers` changes them later.
 
 use std::io::IsTerminal;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -13,8 +14,12 @@ use crate::colour::colours;
 const VARIABLE: &str = "MAINSTEM_LOG";
 
 static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
+static IS_VERBOSE: AtomicBool = AtomicBool::new(false);
 
 fn initial_filter() -> EnvFilter {
+    if IS_VERBOSE.load(Ordering::Relaxed) {
+        return EnvFilter::new("debug");
+    }
     EnvFilter::try_from_env(VARIABLE).unwrap_or_else(|_| EnvFilter::new("info"))
 }
 
@@ -41,9 +46,10 @@ pub(crate) fn start(format: LogFormat) {
     });
 }
 
-/// Commands log only on request. Example: `MAINSTEM_LOG=debug` shows the requests of the client.
-pub(crate) fn start_on_request() {
-    if std::env::var_os(VARIABLE).is_some() {
+/// Commands log only on request. `--verbose` means `MAINSTEM_LOG=debug`, which shows the retries of the client.
+pub(crate) fn start_on_request(is_verbose: bool) {
+    IS_VERBOSE.store(is_verbose, Ordering::Relaxed);
+    if is_verbose || std::env::var_os(VARIABLE).is_some() {
         start(LogFormat::Text);
     }
 }

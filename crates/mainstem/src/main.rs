@@ -97,7 +97,7 @@ fn shown(asked: &clap::Error) -> std::process::ExitCode {
 
 /// Runs a command that talks to a cluster.
 fn run_client(global: &cli::Global, command: Command) -> Result<(), Failure> {
-    logging::start_on_request();
+    logging::start_on_request(global.verbose);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

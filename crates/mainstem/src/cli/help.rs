@@ -7,7 +7,7 @@ use super::Cli;
 /// Whether a command uses a global option. Example of a path: `topic create`.
 fn uses(path: &str, option: &Arg) -> bool {
     match option.get_id().as_str() {
-        "command_config" | "user" | "ca" => connects(path),
+        "command_config" | "user" | "ca" | "verbose" => connects(path),
         other => used(path).contains(&other),
     }
 }
@@ -18,7 +18,7 @@ pub(super) fn connects(path: &str) -> bool {
     used(path).iter().any(is_connection)
 }
 
-/// The global options that a command uses, apart from those for logging in.
+/// The global options that a command uses, apart from those that follow from [`connects`].
 fn used(path: &str) -> &'static [&'static str] {
     match path {
         "server" | "completions" => &[],

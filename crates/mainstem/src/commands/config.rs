@@ -238,20 +238,24 @@ fn changed(global: &Global, changes: &[ConfigChange], dry_run: bool) {
 
 /// Shows the global options of this command line.
 fn origins(global: &Global) -> Result<(), Failure> {
-    let columns = [
+    let mut columns = vec![
         Column("OPTION", "option", false),
         Column("VALUE", "value", false),
         Column("FROM", "source", false),
     ];
+    // Programs read the source under either key.
+    columns.extend(global.json.then_some(Column("", "from", false)));
     let origins = global.origins.iter().cloned();
     #[cfg(feature = "products")]
     let origins = origins.chain(crate::cli::service_urls::origins(global));
     let table = origins.map(|origin| {
-        vec![
+        let mut row = vec![
             json!(origin.option),
             json!(origin.value),
             json!(origin.from),
-        ]
+        ];
+        row.extend(global.json.then(|| json!(origin.from)));
+        row
     });
     Ok(rows(global, &columns, &table.collect::<Vec<_>>())?)
 }

@@ -158,6 +158,7 @@ impl Line {
         if json {
             row.push(json!(self.member.map(|member| member.id)));
             row.push(json!(deleted));
+            row.push(json!(self.behind_ms));
         }
         row
     }
@@ -237,6 +238,7 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
     if global.json {
         columns.push(Column("MEMBER ID", "member_id", false));
         columns.push(Column("DELETED", "deleted", true));
+        columns.push(Column("BEHIND MS", "behind_ms", true));
     }
     let deleted = lines.iter().map(Line::deleted).sum();
     let table: Vec<Vec<Value>> = lines

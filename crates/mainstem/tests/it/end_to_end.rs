@@ -279,6 +279,7 @@ fn a_group_can_be_described_reset_and_deleted() {
     assert_eq!(described["lag"], 1);
     let told = (described["behind_seconds"].as_f64().unwrap() * 1000.0).round() as i64;
     assert!((behind_ms..behind_ms + 100_000).contains(&told), "{told}");
+    assert_eq!(described["behind_ms"], told);
 
     let planned = node.must("group reset g --shift-by -2 --dry-run --json");
     assert_eq!(line(&planned.out)["new"], 1);

@@ -50,8 +50,8 @@ fn help_lists_only_the_options_that_a_command_uses() {
         "--ca",
         "--timeout",
     ];
-    let common = ["--json", "--quiet"];
-    let asking = ["--json", "--quiet", "--yes"];
+    let common = ["--json", "--quiet", "--verbose"];
+    let asking = ["--json", "--quiet", "--yes", "--verbose"];
     check("topic list", &["--internal"], &connection, &common);
     check("topic delete", &[], &connection, &asking);
     check("cluster", &[], &connection, &common);

@@ -55,12 +55,18 @@ pub(super) fn write(text: &mut Text, groups: &[GroupLag]) {
     );
     let series = lags.clone().map(|lag| (lag.labels("group"), [lag.records]));
     text.families("gauge", [family], series);
-    let family = (
-        "mainstem_group_behind_seconds",
-        "Age of the oldest batch that a group hasn't committed.",
-    );
-    let series = lags.filter_map(|lag| Some((lag.labels("group"), [lag.seconds?])));
-    text.families("gauge", [family], series);
+    let families = [
+        (
+            "mainstem_group_behind_seconds",
+            "Age of the oldest batch that a group hasn't committed.",
+        ),
+        (
+            "mainstem_group_lag_seconds",
+            "Another name for mainstem_group_behind_seconds.",
+        ),
+    ];
+    let series = lags.filter_map(|lag| Some((lag.labels("group"), [lag.seconds?; 2])));
+    text.families("gauge", families, series);
 }
 
 /// The lags of all groups. Empty if a shard can't list its groups. Groups whose offsets can't be read are left out.

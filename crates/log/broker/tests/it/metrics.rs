@@ -179,6 +179,7 @@ fn metrics_cover_requests_logs_and_lag() {
     assert_eq!(at(&format!("mainstem_group_lag_records{lag}")), 3.0);
     let behind_s = at(&format!("mainstem_group_behind_seconds{lag}"));
     assert!((3_600.0..3_700.0).contains(&behind_s), "{behind_s}");
+    assert_eq!(at(&format!("mainstem_group_lag_seconds{lag}")), behind_s);
     let produced = "mainstem_request_seconds_count{api=\"Produce\"}";
     assert_eq!(at(produced), 6.0);
     let bucket = "mainstem_request_seconds_bucket{api=\"Produce\",le=\"+Inf\"}";
