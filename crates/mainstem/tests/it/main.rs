@@ -45,6 +45,8 @@ mod outputs;
 mod owned_work;
 #[cfg(feature = "products")]
 mod pipeline_apply;
+#[cfg(feature = "products")]
+mod promises;
 mod prompts;
 mod providers;
 mod records;

@@ -1,0 +1,92 @@
+//! The two promises of a release, as `docs/promises.md` states them. Each folder in `tests/releases` has what one release recorded.
+//!
+//! `RELEASE_BINARY=PATH` tests that binary instead of the one that cargo built.
+
+mod data;
+mod names;
+mod program;
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use crate::node::{BINARY, Done, Node, run};
+
+/// The files of each release, with their CRC-32C. A release is frozen, so rows are only added.
+const FROZEN: &[(&str, u32)] = &[];
+
+fn releases() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases")
+}
+
+/// A working directory, in which shell lines find `mainstem` and the node that runs there.
+struct Shell {
+    node: Option<Node>,
+    dir: TempDir,
+    programs: TempDir,
+}
+
+impl Shell {
+    fn new() -> Self {
+        let [dir, programs] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let binary = std::env::var_os("RELEASE_BINARY").unwrap_or_else(|| BINARY.into());
+        std::os::unix::fs::symlink(binary, programs.path().join("mainstem")).unwrap();
+        Self {
+            node: None,
+            dir,
+            programs,
+        }
+    }
+
+    /// Kills the node, if there is one, and starts another.
+    fn start(&mut self, options: &str) {
+        self.node = None;
+        let addresses = "--listen 127.0.0.1:0 --http 127.0.0.1:0";
+        let mut server = self.command(&format!("exec mainstem server {addresses} {options}"));
+        server.envs(["MAINSTEM_REGISTRY", "MAINSTEM_CONNECT"].map(|name| (name, "127.0.0.1:0")));
+        let mut node = Node::spawn(server);
+        node.listen();
+        self.node = Some(node);
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let functions = include_str!("../releases/functions.sh");
+        let path = std::env::var("PATH").unwrap();
+        let mut command = Command::new("sh");
+        command.args(["-c", &format!("{functions}\n{line}")]);
+        command.current_dir(self.dir.path()).env_clear();
+        command.env("PATH", format!("{}:{path}", self.programs.path().display()));
+        if let Some(node) = &self.node {
+            let http = node.url("metrics").unwrap().trim_end_matches("/metrics");
+            command.env("MAINSTEM_BOOTSTRAP", &node.address);
+            command.env("NODE", http);
+            for (name, variable) in [
+                ("registry", "MAINSTEM_REGISTRY_URL"),
+                ("connect", "MAINSTEM_CONNECT_URL"),
+                ("console", "MAINSTEM_CONSOLE_URL"),
+            ] {
+                command.envs(node.url(name).map(|url| (variable, url)));
+            }
+        }
+        command
+    }
+
+    fn run(&self, line: &str, input: &str) -> Done {
+        run(self.command(line), input)
+    }
+}
+
+#[test]
+fn releases_are_frozen() {
+    let mut found = Vec::new();
+    let entries = |path: PathBuf| path.read_dir().unwrap().map(|it| it.unwrap().path());
+    let is_release = |path: &PathBuf| path.join("program.txt").exists();
+    for file in entries(releases()).filter(is_release).flat_map(entries) {
+        let name = file.strip_prefix(releases()).unwrap().display().to_string();
+        found.push((name, crc32c::crc32c(&std::fs::read(file).unwrap())));
+    }
+    found.sort();
+    let found: Vec<_> = found.iter().map(|(name, sum)| (&**name, *sum)).collect();
+    assert_eq!(found, FROZEN, "only a new release may add rows");
+}

@@ -1,0 +1,104 @@
+//! Promise 2: the data of a release opens, whole. `tests/releases/write_data.py` writes the archives, and the steps in them.
+
+use std::fs::File;
+
+use bytes::BytesMut;
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use super::{Shell, releases};
+use crate::connect::until;
+use crate::wire::{Wire, produce_request};
+
+#[derive(Deserialize)]
+struct Steps {
+    /// The node's properties.
+    options: Vec<String>,
+    steps: Vec<Step>,
+}
+
+#[derive(Deserialize)]
+struct Step {
+    #[serde(flatten)]
+    action: Action,
+    input: String,
+    /// What the action must return, in order. It may return more keys.
+    rows: Vec<Map<String, Value>>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Action {
+    /// A shell line that succeeds.
+    Run(String),
+    /// The same, repeated until it prints enough rows.
+    Until(String),
+    /// A database file. The input is the query.
+    Sqlite(String),
+    /// A topic whose last batch is sent again, as by a producer that missed the response. The input is the last offset.
+    Resend(String),
+}
+
+fn check(archive: &str) {
+    let mut shell = Shell::new();
+    let mut packed = zip::ZipArchive::new(File::open(releases().join(archive)).unwrap()).unwrap();
+    packed.extract(shell.dir.path()).unwrap();
+    let steps = std::fs::read(shell.dir.path().join("steps.json")).unwrap();
+    let Steps { options, steps } = serde_json::from_slice(&steps).unwrap();
+    shell.start(&format!("--data-dir data -o {}", options.join(" -o ")));
+    for step in &steps {
+        let what = format!("{archive}: {:?} {:.200}", step.action, step.input);
+        let lines = perform(&shell, step);
+        for (line, expected) in lines.iter().zip(&step.rows) {
+            let mut found: Map<String, Value> = serde_json::from_str(line).unwrap();
+            found.retain(|key, _| expected.contains_key(key));
+            assert_eq!(&found, expected, "{what}\n{line}");
+        }
+        assert_eq!(lines.len(), step.rows.len(), "{what}\n{lines:?}");
+    }
+}
+
+fn perform(shell: &Shell, step: &Step) -> Vec<String> {
+    match &step.action {
+        Action::Run(line) => {
+            let done = shell.run(line, &step.input);
+            assert_eq!(done.code, Some(0), "{line}: {done:?}");
+            done.out.lines().map(str::to_owned).collect()
+        }
+        Action::Until(line) => {
+            let mut out = String::new();
+            until(line, || {
+                out = shell.run(line, &step.input).out;
+                out.lines().count() >= step.rows.len()
+            });
+            out.lines().map(str::to_owned).collect()
+        }
+        Action::Sqlite(file) => {
+            let database = rusqlite::Connection::open(shell.dir.path().join(file)).unwrap();
+            let mut query = database.prepare(&step.input).unwrap();
+            let rows = query.query_map([], |row| row.get(0)).unwrap();
+            rows.map(Result::unwrap).collect()
+        }
+        Action::Resend(topic) => {
+            let mut wire = Wire::to(shell.node.as_ref().unwrap());
+            resend(&mut wire, topic, step.input.parse().unwrap());
+            Vec::new()
+        }
+    }
+}
+
+/// The node must recognise the batch by the stored state of its producer, and return its first offset.
+fn resend(wire: &mut Wire, topic: &str, offset: i64) {
+    let mut batch = BytesMut::from(wire.fetch(topic, offset).0);
+    let base_offset = i64::from_be_bytes(batch[..8].try_into().unwrap());
+    batch[..8].fill(0);
+    let response = wire.ask(9, &produce_request(topic, batch.freeze()));
+    let result = &response.responses[0].partition_responses[0];
+    assert_eq!((result.error_code, result.base_offset), (0, base_offset));
+}
+
+#[test]
+fn the_data_of_every_release_opens_whole() {
+    let files = super::FROZEN.iter().map(|(name, _)| *name);
+    files.filter(|name| name.contains(".zip")).for_each(check);
+}

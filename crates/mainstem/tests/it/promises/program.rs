@@ -1,0 +1,128 @@
+//! Promise 1: a program written against a release keeps working.
+//!
+//! In a release's `program.txt`, a line is a call. The indented words below it are the names that the release showed for it. A later binary
+//! must show them all, and may show more. `RECORD=VERSION` writes them for a new release.
+//!
+//! | call | names |
+//! |---|---|
+//! | `server OPTIONS` | none: it starts the node for the following calls |
+//! | `run LINE` | the exit code of the shell line, HTTP statuses, and the keys and types of its JSON |
+//! | `until LINE` | the same, once the line succeeds |
+//! | `list KEY LINE` | the values of that key in its JSON |
+//! | `help COMMAND` | subcommands, options, their choices and their variables |
+//! | `metrics LINE` | the families that it prints, with their types and labels |
+//! | `openapi LINE` | the routes, parameters and schemas that it prints |
+
+use super::names::{self, Names};
+use super::{FROZEN, Shell, releases};
+use crate::connect::until;
+
+const INDENT: &str = "    ";
+const WIDTH: usize = 160;
+
+/// The calls and comments of a file, each with its recorded names.
+fn calls(text: &str) -> Vec<(&str, Vec<&str>)> {
+    let mut calls: Vec<(&str, Vec<&str>)> = Vec::new();
+    for line in text.lines() {
+        match line.strip_prefix(INDENT) {
+            Some(names) => calls.last_mut().unwrap().1.extend(names.split(' ')),
+            None => calls.push((line, Vec::new())),
+        }
+    }
+    calls
+}
+
+/// Returns the names that a call shows, and its standard error.
+fn perform(shell: &mut Shell, call: &str) -> (Names, String) {
+    let (kind, rest) = call.split_once(' ').unwrap_or((call, ""));
+    let read = |line: &str, names: &dyn Fn(&str) -> Names| {
+        let done = shell.run(line, "");
+        let mut names = names(&done.out);
+        names.insert(format!("exit={}", done.code.unwrap_or(-1)));
+        (names, done.err)
+    };
+    match kind {
+        "" | "#" => Default::default(),
+        "server" => {
+            shell.start(rest);
+            Default::default()
+        }
+        "run" => read(rest, &names::of_json),
+        "until" => {
+            let mut last = (Names::new(), String::new());
+            until(rest, || {
+                last = read(rest, &names::of_json);
+                last.0.contains("exit=0")
+            });
+            last
+        }
+        "list" => {
+            let (key, line) = rest.split_once(' ').unwrap();
+            read(line, &|out| names::of_key(out, key))
+        }
+        "help" => read(&format!("mainstem {rest} --help"), &names::of_help),
+        "metrics" => read(rest, &names::of_metrics),
+        "openapi" => read(rest, &names::of_openapi),
+        _ => panic!("unknown call: {call}"),
+    }
+}
+
+/// Whether a command accepts an option that its help doesn't show.
+fn accepts(shell: &Shell, call: &str, name: &str) -> bool {
+    let Some(command) = call.strip_prefix("help") else {
+        return false;
+    };
+    let works = |value| shell.run(&format!("mainstem {command} '{name}{value}' --help"), "");
+    name.starts_with('-') && ["", "=1s"].into_iter().any(|it| works(it).code == Some(0))
+}
+
+/// The calls that lost names.
+fn breaks(file: &str) -> Vec<String> {
+    let text = std::fs::read_to_string(releases().join(file)).unwrap();
+    let (mut shell, mut breaks) = (Shell::new(), Vec::new());
+    for (call, mut lost) in calls(&text) {
+        let (found, err) = perform(&mut shell, call);
+        lost.retain(|name| !names::has(&found, name) && !accepts(&shell, call, name));
+        if !lost.is_empty() {
+            breaks.push(format!("{file}: {call}\n  lost {}\n{err}", lost.join(" ")));
+        }
+    }
+    breaks
+}
+
+fn record(file: &str) {
+    let is_frozen = FROZEN.iter().any(|(name, _)| *name == file);
+    assert!(!is_frozen, "{file} is frozen");
+    let text = std::fs::read_to_string(releases().join(file)).unwrap();
+    let (mut shell, mut lines) = (Shell::new(), Vec::<String>::new());
+    // Every command accepts the program's own options, even if its help doesn't show them.
+    let (mut shared, _) = perform(&mut shell, "help");
+    shared.retain(|name| name.starts_with('-') && !name.contains('$'));
+    for (call, _) in calls(&text) {
+        let (mut names, _) = perform(&mut shell, call);
+        if call.starts_with("help") {
+            names.extend(shared.iter().cloned());
+        }
+        lines.push(call.to_owned());
+        for name in names {
+            match lines.last_mut() {
+                Some(line) if line.starts_with(INDENT) && line.len() + name.len() < WIDTH => {
+                    *line += &format!(" {name}");
+                }
+                _ => lines.push(format!("{INDENT}{name}")),
+            }
+        }
+    }
+    std::fs::write(releases().join(file), lines.join("\n") + "\n").unwrap();
+}
+
+#[test]
+fn the_programs_of_every_release_keep_working() {
+    if let Ok(version) = std::env::var("RECORD") {
+        return record(&format!("{version}/program.txt"));
+    }
+    let files = FROZEN.iter().map(|(name, _)| *name);
+    let files = files.filter(|name| name.ends_with("program.txt"));
+    let breaks: Vec<String> = files.flat_map(breaks).collect();
+    assert!(breaks.is_empty(), "{}", breaks.concat());
+}
