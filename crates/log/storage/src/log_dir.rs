@@ -184,6 +184,11 @@ pub fn read_partition_metadata(disk: &dyn Disk, dir: &Path) -> Result<Option<Uui
     })?;
     let Some(bytes) = bytes else { return Ok(None) };
     let text = String::from_utf8_lossy(&bytes);
+    let version = text.lines().find_map(|line| line.strip_prefix("version:"));
+    if let Some(version) = version.map(str::trim).filter(|version| *version != "0") {
+        let what = format!("it has version {version:?}, and this release reads only version 0");
+        return Err(LogDirError::Damaged { path, what });
+    }
     let id = text
         .lines()
         .find_map(|line| line.strip_prefix("topic_id:"))

@@ -5,6 +5,7 @@
 //! - The first batch that is cut off, damaged or out of order ends the log. Its file is truncated there, and later segments are
 //!   removed. This loses no batch that was acknowledged as durable: those were synced, with everything before them.
 //! - Damage below the recovery point isn't a torn write, since that data was synced once. Nothing after it is removed.
+//! - A whole batch of an unknown format isn't a torn write either. The log refuses to open, and keeps it.
 //! - Recovery may itself be interrupted at any point. The next one starts from the same bytes, or fewer torn ones.
 //!
 //! A gap between two segments isn't a reason to delete anything. Compaction leaves gaps when it removes the last batches of a
@@ -19,6 +20,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -32,11 +34,18 @@ use crate::limits::SMALL_FILE_BYTES_MAX;
 use crate::log::Log;
 use crate::marker::is_marker;
 use crate::producers::Producers;
-use crate::scan::{Found, HeaderScan, read_exact};
+use crate::scan::{Found, HeaderScan, read_exact, to_usize};
 use crate::segment::{Segment, file_name, parse_name, paths, remove_files};
 use crate::segments::Segments;
 use crate::transactions::{Sources, Transactions};
 use crate::unsynced::Unsynced;
+
+/// The format of the batches that this build reads.
+const MAGIC: i8 = 2;
+/// Every format starts with an offset and a length. The length counts the bytes after these.
+const FRAME_BYTES: u64 = 12;
+/// Every format has its magic at this byte.
+const MAGIC_AT: usize = 16;
 
 /// What is known about a log before it is opened.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -362,6 +371,12 @@ impl Recovery {
                 self.store_rebuilt_indexes(&mut segment)?;
                 return Ok((segment, next, None));
             }
+            // The recovery point lags, so a newer batch after it may be synced too. Only a lower magic can be a torn write: its zeros.
+            if let Some(magic) = whole_batch_magic(&*file, position..length, end)?
+                && (magic > MAGIC || (magic < MAGIC && was_synced))
+            {
+                return Err(unknown_format(base, position, magic));
+            }
             let refuse = mode.refuse_damage || was_synced;
             if refuse && (is_whole || has_sound_batch(&*file, position, length, end)?) {
                 return Err(damaged(base, position, &what));
@@ -396,6 +411,30 @@ fn damaged(base: i64, position: u64, what: &BatchError) -> io::Error {
     let name = file_name(base, "log");
     let what = format!("{name}, byte {position}: {what}, and sound batches follow");
     io::Error::new(io::ErrorKind::InvalidData, what)
+}
+
+fn unknown_format(base: i64, position: u64, magic: i8) -> io::Error {
+    let (name, what) = (file_name(base, "log"), BatchError::Magic { magic });
+    let what = format!("{name}, byte {position}: {what}; use the release that wrote it");
+    io::Error::new(io::ErrorKind::InvalidData, what)
+}
+
+/// The magic of the batch at the start of `bytes`, if the batch ends inside them and may follow offset `end`.
+fn whole_batch_magic(file: &dyn DiskFile, bytes: Range<u64>, end: i64) -> io::Result<Option<i8>> {
+    let left = bytes.end.saturating_sub(bytes.start);
+    if to_usize(left) <= MAGIC_AT {
+        return Ok(None);
+    }
+    let head = read_exact(file, bytes.start, MAGIC_AT + 1)?;
+    let magic = || {
+        let (offset, rest) = head.split_first_chunk::<8>()?;
+        let length = u64::try_from(i32::from_be_bytes(*rest.first_chunk::<4>()?)).ok()?;
+        let size = FRAME_BYTES + length;
+        let is_whole = to_usize(size) > MAGIC_AT && size <= left;
+        let magic = i8::from_be_bytes([*head.get(MAGIC_AT)?]);
+        (is_whole && i64::from_be_bytes(*offset) >= end).then_some(magic)
+    };
+    Ok(magic())
 }
 
 /// Whether a valid batch that may follow offset `end` starts at any byte after the damaged place. Then the damage isn't a torn

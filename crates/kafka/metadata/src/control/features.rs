@@ -38,6 +38,44 @@ pub const SUPPORTED_FEATURES: &[Feature] = &[
     },
 ];
 
+/// The feature that determines whether the log lists its voters. A control record has its level.
+pub const KRAFT_FEATURE: &str = "kraft.version";
+
+/// The other features of Apache Kafka 4.4, with their highest levels. Their data stays as it is, so a directory can move here and back.
+const KEPT_FEATURES: &[(&str, i16)] = &[
+    ("eligible.leader.replicas.version", 1),
+    ("group.version", 1),
+    (KRAFT_FEATURE, 1),
+    ("share.version", 2),
+    ("streams.version", 1),
+];
+
+/// A stored level is newer than this build.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{feature} is at level {level}, and this release reads levels up to {max}; use the release that set it"
+)]
+pub struct StoredLevelError {
+    pub feature: String,
+    pub level: i16,
+    pub max: i16,
+}
+
+/// Checks that this build can read the data of a cluster with this level. An unknown feature must be off.
+pub fn check_stored_level(feature: &str, level: i16) -> Result<(), StoredLevelError> {
+    let supported = SUPPORTED_FEATURES.iter().map(|row| (row.name, row.max));
+    let mut known = supported.chain(KEPT_FEATURES.iter().copied());
+    let max = known.find(|row| row.0 == feature).map_or(0, |row| row.1);
+    if level <= max {
+        return Ok(());
+    }
+    Err(StoredLevelError {
+        feature: feature.to_owned(),
+        level,
+        max,
+    })
+}
+
 /// A new cluster can't have this level.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{feature}={level} isn't supported for a new cluster")]

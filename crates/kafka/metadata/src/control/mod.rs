@@ -32,8 +32,9 @@ pub use create_topics::{TopicDefaults, check_topic_name, create_topics};
 pub use delete_topics::delete_topics;
 pub use errors::TopicNameError;
 pub use features::{
-    Feature, FirstLevelError, METADATA_FEATURE, METADATA_VERSION, SUPPORTED_FEATURES,
-    TRANSACTION_FEATURE, check_first_levels, first_levels,
+    Feature, FirstLevelError, KRAFT_FEATURE, METADATA_FEATURE, METADATA_VERSION,
+    SUPPORTED_FEATURES, StoredLevelError, TRANSACTION_FEATURE, check_first_levels,
+    check_stored_level, first_levels,
 };
 pub use producer_ids::allocate_producer_ids;
 pub use quotas::alter_client_quotas;

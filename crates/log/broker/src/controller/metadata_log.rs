@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use mainstem_metadata::control::{first_levels, written_version};
+use mainstem_metadata::control::{StoredLevelError, first_levels, written_version};
 use mainstem_metadata::{ApplyError, MetadataImage, OffsetAndEpoch};
 use mainstem_protocol::batch::{
     BatchBuilder, BatchError, BatchOptions, ControlKind, control_batch,
@@ -51,6 +51,9 @@ pub enum MetadataLogError {
     /// A record can't be applied to the image.
     #[error("metadata log in __cluster_metadata-0, offset {offset}: {cause}")]
     Apply { offset: i64, cause: ApplyError },
+    /// A newer release has raised a feature's level.
+    #[error("metadata log in __cluster_metadata-0: {0}")]
+    Level(#[from] StoredLevelError),
     /// A snapshot can't be used.
     #[error("snapshot of the metadata log {}: {what}", path.display())]
     Snapshot { path: PathBuf, what: String },
@@ -138,6 +141,7 @@ impl MetadataLog {
         let dir = log.dir().to_owned();
         let mut replayed = replay(&log, &*disk)?;
         let within_transaction = replayed.roll_back();
+        replayed.check_levels()?;
         let Replayed {
             mut image,
             changed,
@@ -320,6 +324,12 @@ fn stored_state(disk: &dyn Disk, dir: &Path) -> Result<StoredState, MetadataLogE
         )
     })?;
     let number = |value: &serde_json::Value| value.as_i64().and_then(|id| i32::try_from(id).ok());
+    if let Some(version @ 2..) = state.get("data_version").and_then(number) {
+        let what = format!(
+            "{QUORUM_STATE} has data_version {version}, and this release reads only 0 and 1"
+        );
+        return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, what).into());
+    }
     let voters = state.get("currentVoters").and_then(|all| all.as_array());
     let voters = voters.into_iter().flatten();
     Ok(StoredState {

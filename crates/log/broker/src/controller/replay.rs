@@ -11,6 +11,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use mainstem_metadata::control::{KRAFT_FEATURE, StoredLevelError, check_stored_level};
 use mainstem_metadata::{Changed, MetadataImage, OffsetAndEpoch};
 use mainstem_protocol::batch::{BatchHeader, ControlKind, batches, control_kind, records};
 use mainstem_protocol::codec::{Decoder, Message};
@@ -63,6 +64,20 @@ impl Replayed {
         (self.image, self.changed) = (image, changed);
         self.image.at = at;
         true
+    }
+
+    /// Fails if a feature has a level that is newer than this build. Only the last level counts, so lowering it allows a downgrade.
+    pub(super) fn check_levels(&self) -> Result<(), StoredLevelError> {
+        for (name, level) in self.image.features() {
+            check_stored_level(name, level)?;
+        }
+        let is_new = self.image.features().next().is_none();
+        for record in self.first_records.iter().filter(|_| is_new) {
+            if let MetadataRecord::FeatureLevel(fields) = record {
+                check_stored_level(&fields.name, fields.feature_level)?;
+            }
+        }
+        check_stored_level(KRAFT_FEATURE, self.quorum.kraft_version)
     }
 
     /// Applies one batch of the log or of a snapshot. Skips metadata records before offset `from`.

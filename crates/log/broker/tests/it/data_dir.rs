@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use mainstem_broker::{NodeConfig, RunningNode, start};
 
 use super::serving::{fetch_request, fetched};
-use super::wire::{Wire, batch, config, node, produce, topic};
+use super::wire::{Wire, batch, config, node, produce, sequenced, topic};
 
 fn refusal(config: NodeConfig) -> String {
     start(config).map(|_| ()).unwrap_err().to_string()
@@ -72,6 +72,37 @@ fn a_torn_log_is_repaired_and_reported() {
         1
     );
     second.stop().unwrap();
+}
+
+#[test]
+fn a_newer_file_of_a_partition_is_refused_and_kept() {
+    let dir = tempfile::tempdir().unwrap();
+    let first = node(dir.path());
+    let mut wire = Wire::to(&first);
+    topic(&mut wire, "orders");
+    produce(&mut wire, "orders", sequenced(7, 0, 0));
+    first.stop().unwrap();
+    let clean = tree(dir.path());
+    let mut crashed = clean.clone();
+    crashed.remove(&dir.path().join(".kafka_cleanshutdown"));
+    crashed.remove(&dir.path().join("recovery-point-offset-checkpoint"));
+    for (name, at, byte, words) in [
+        ("00000000000000000000.log", 16, 3, "batch format 3"),
+        ("00000000000000000001.snapshot", 1, 2, "has version 2"),
+        ("partition.metadata", 9, b'1', "has version \"1\""),
+    ] {
+        for files in [&clean, &crashed] {
+            restore(dir.path(), files);
+            let path = dir.path().join("orders-0").join(name);
+            let mut newer = files[&path].clone();
+            newer[at] = byte;
+            std::fs::write(&path, &newer).unwrap();
+            let message = refusal(config(dir.path(), &[]));
+            let is_named = message.contains("orders-0") && message.contains(name);
+            assert!(is_named && message.contains(words), "{message}");
+            assert_eq!(std::fs::read(&path).unwrap(), newer, "{name}");
+        }
+    }
 }
 
 #[test]

@@ -294,3 +294,39 @@ fn an_unusable_metadata_log_is_rejected() {
         "node 3 is also a voter",
     );
 }
+
+#[test]
+fn newer_metadata_is_refused_and_kept() {
+    const LOG: &str = "00000000000000000000.log";
+    let check = |name: &str, bytes: &[u8], words: &str| {
+        let dir = directory(&[(name, bytes)]);
+        let message = refusal(dir.path());
+        assert!(message.contains(words), "{message}");
+        let path = dir.path().join("__cluster_metadata-0").join(name);
+        assert_eq!(std::fs::read(path).unwrap(), bytes, "{words}");
+    };
+    for (name, level) in [
+        ("metadata.version", 34),
+        ("transaction.version", 3),
+        ("group.version", 2),
+        ("unheard.version", 1),
+    ] {
+        let records = [feature("metadata.version", 33), feature(name, level)];
+        let words = format!("{name} is at level {level}");
+        check(LOG, &metadata(0, &records), &words);
+        let first = "00000000000000000000-0000000000.checkpoint";
+        check(first, &snapshot(&[], &records), &words);
+    }
+    let mut unknown = BatchBuilder::new(options(0, 6));
+    unknown.append(1_000, None, Some(&[1, 99, 0, 0]), &[]);
+    check(LOG, &unknown.build().unwrap(), "99");
+    check("quorum-state", br#"{"data_version":2}"#, "data_version 2");
+}
+
+#[test]
+fn a_level_that_was_lowered_again_is_accepted() {
+    let mut records = image();
+    records.extend([3, 2].map(|level| feature("transaction.version", level)));
+    let dir = directory(&[("00000000000000000000.log", &metadata(0, &records))]);
+    node(dir.path()).stop().unwrap();
+}

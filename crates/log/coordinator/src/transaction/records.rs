@@ -55,7 +55,9 @@ impl TransactionRecord {
         Ok((key.encode_key()?, value.transpose()?))
     }
 
-    /// Decodes a record. `None` if its type or version is newer than this build. Apache Kafka skips such records, too.
+    /// Decodes a record. `None` if its type is newer than this build: nothing here writes its key.
+    ///
+    /// A newer version of a known type is an error. If it were skipped, an older state of the transaction would overwrite it.
     pub fn decode(
         key: Bytes,
         value: Option<Bytes>,
@@ -76,10 +78,7 @@ impl TransactionRecord {
         };
         let is_plain = value.starts_with(&[0, 0]);
         let TransactionValue::TransactionLogValue(fields) =
-            match TransactionValue::decode_value(kind, value) {
-                Err(DecodeError::Version { .. }) => return Ok(None),
-                value => value?,
-            };
+            TransactionValue::decode_value(kind, value)?;
         let Some(status) = status_of(fields.transaction_status) else {
             return Err(TransactionRecordError::Status {
                 transactional_id,
@@ -167,5 +166,22 @@ fn from_fields(fields: TransactionLogValue, status: Status) -> Transaction {
         started_ms: fields.transaction_start_timestamp_ms,
         changed_ms: fields.transaction_last_update_timestamp_ms,
         client_version: TransactionVersion::from_level(fields.client_transaction_version),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_newer_version_is_refused_and_a_newer_type_is_skipped() {
+        let decode = |key| {
+            TransactionRecord::decode(Bytes::from_static(key), Some(Bytes::from_static(&[0, 99])))
+        };
+        assert!(matches!(
+            decode(&[0, 0, 0, 1, b't']),
+            Err(TransactionRecordError::Decode(DecodeError::Version { .. }))
+        ));
+        assert_eq!(decode(&[0, 99]), Ok(None));
     }
 }

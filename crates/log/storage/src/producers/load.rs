@@ -10,6 +10,7 @@ use std::path::Path;
 
 use super::EndedTransaction;
 use super::Producers;
+use super::snapshot::newer_version;
 use crate::disk::Disk;
 use crate::limits::{LOOK_BACK_BYTES, PRODUCER_SNAPSHOT_BYTES_MAX};
 use crate::marker::Marker;
@@ -163,7 +164,7 @@ pub(crate) fn remove_snapshots_after(
     }
 }
 
-/// Reads a snapshot. `None` if it is damaged, or larger than any that is written.
+/// Reads a snapshot. `None` if it is damaged, or larger than any that is written. Fails if it has a newer format.
 fn read_snapshot(disk: &dyn Disk, path: &Path) -> io::Result<Option<Producers>> {
     let file = disk.open(path, false)?;
     let length = file.length()?;
@@ -171,5 +172,12 @@ fn read_snapshot(disk: &dyn Disk, path: &Path) -> io::Result<Option<Producers>> 
         return Ok(None);
     }
     let bytes = read_exact(&*file, 0, to_usize(length))?;
+    if let Some(version) = newer_version(&bytes) {
+        let name = path.file_name().unwrap_or_default().display();
+        let what = format!(
+            "{name} has version {version}, which this release can't read; use the release that wrote it"
+        );
+        return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+    }
     Ok(Producers::from_snapshot(&bytes))
 }

@@ -50,13 +50,7 @@ impl Producers {
 
     /// Decodes a snapshot. `None` if the bytes aren't one.
     pub(crate) fn from_snapshot(bytes: &[u8]) -> Option<Self> {
-        let (version, rest) = bytes.split_first_chunk::<2>()?;
-        let (crc, body) = rest.split_first_chunk::<4>()?;
-        if i16::from_be_bytes(*version) != SNAPSHOT_VERSION
-            || u32::from_be_bytes(*crc) != crc32c::crc32c(body)
-        {
-            return None;
-        }
+        let (_, body) = split(bytes).filter(|(version, _)| *version == SNAPSHOT_VERSION)?;
         let (count, mut entries) = body.split_first_chunk::<4>()?;
         let count = usize::try_from(i32::from_be_bytes(*count)).ok()?;
         if bytes.len() != SNAPSHOT_HEAD_BYTES + count.checked_mul(SNAPSHOT_ENTRY_BYTES)? {
@@ -71,6 +65,21 @@ impl Producers {
         }
         Some(producers)
     }
+}
+
+/// The version of an intact snapshot that is newer than this build.
+pub(super) fn newer_version(bytes: &[u8]) -> Option<i16> {
+    let (version, body) = split(bytes)?;
+    // The checksum of no bytes is 0, so it proves nothing.
+    (version > SNAPSHOT_VERSION && !body.is_empty()).then_some(version)
+}
+
+/// The version, and the bytes after the checksum. `None` if the checksum is wrong.
+fn split(bytes: &[u8]) -> Option<(i16, &[u8])> {
+    let (version, rest) = bytes.split_first_chunk::<2>()?;
+    let (crc, body) = rest.split_first_chunk::<4>()?;
+    let is_intact = u32::from_be_bytes(*crc) == crc32c::crc32c(body);
+    is_intact.then_some((i16::from_be_bytes(*version), body))
 }
 
 fn read_entry(mut bytes: &[u8]) -> Option<(i64, ProducerEntry)> {
