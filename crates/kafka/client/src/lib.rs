@@ -31,6 +31,7 @@ mod quota_admin;
 mod reset;
 mod security;
 mod state;
+pub mod stored;
 mod table;
 mod transaction;
 mod transaction_admin;
