@@ -205,6 +205,16 @@ impl ViewBody {
     }
 
     fn check_layout(&self, state: &mut State) -> Result<(), BodyError> {
+        // Keys are sorted, and each starts with the version of its format.
+        let first = state.scan_before(&[]).next();
+        let is_older = first.is_some_and(|(key, _)| !key.starts_with(&[codec::VERSION]));
+        let is_newer = state
+            .scan_before_from(&[codec::VERSION + 1])
+            .next()
+            .is_some();
+        if is_older || is_newer || (first.is_some() && state.get(&LAYOUT).is_none()) {
+            return Err(BodyError::OtherLayout);
+        }
         match state.get(&LAYOUT) {
             Some(layout) if !self.pipeline.can_read(&String::from_utf8_lossy(layout)) => {
                 return Err(BodyError::OtherLayout);

@@ -129,6 +129,9 @@ impl Draft<'_> {
 }
 
 pub(crate) fn unknown(name: &Name, catalog: &Catalog) -> SqlError {
+    if let Err(error) = catalog.check_readable(&name.text) {
+        return error.at(name.place);
+    }
     if let Some(found) = catalog.get(&name.text) {
         let message = format!(
             "{} is a {}, not a source, table or view",
@@ -150,6 +153,7 @@ pub(crate) fn unknown(name: &Name, catalog: &Catalog) -> SqlError {
 
 /// Fails if a query can't write to this source or table.
 fn check_target(catalog: &Catalog, into: &Name, reads: &[String]) -> Result<(), SqlError> {
+    catalog.check_readable(&into.text)?;
     let Some(target) = catalog.get(&into.text) else {
         return Err(unknown(into, catalog));
     };

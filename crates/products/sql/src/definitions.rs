@@ -1,11 +1,13 @@
 //! The definitions of a cluster: sources, tables, views and sinks, in a compacted topic.
 //!
 //! Every session and worker reads the same ones. Each definition has a number, and uses only definitions with lower numbers.
+//! A definition that this release can't read keeps its name, counts as a failed job, and is never changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
+use mainstem_client::stored::{Unreadable, Version, field};
 use mainstem_client::{Cluster, LogTable, TableError};
 use mainstem_stdx::Backoff;
 use serde::{Deserialize, Serialize};
@@ -16,6 +18,8 @@ use crate::statement::Kind;
 
 /// The topic with all definitions. It is also the transactional id of those who change it.
 pub const DEFINITIONS: &str = "mainstem.definitions";
+
+const VERSION: Version = Version(1);
 
 const ONLY_ADMINS: &str = "only admins may read the definitions; others log in and let the node run their SQL: mainstem sql --console-url URL";
 
@@ -57,6 +61,9 @@ pub(crate) struct Definition {
     /// The id of the only topic that a sink with `refill` may empty its table for: the one that it had when it was created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) refills_from: Option<String>,
+    /// Set if this only stands in for a stored definition that this release can't read.
+    #[serde(skip)]
+    pub(crate) unreadable: Option<Unreadable>,
 }
 
 impl Definition {
@@ -78,7 +85,19 @@ impl Definition {
             owner: None,
             has_late_topic: false,
             refills_from: None,
+            unreadable: None,
         }
+    }
+
+    /// Reads a stored definition. An unreadable one becomes a job without rows, which still protects the names that it uses.
+    fn decode(stored: &[u8]) -> Self {
+        VERSION.decode(stored).unwrap_or_else(|cause| Self {
+            number: field(stored, "number"),
+            reads: field(stored, "reads"),
+            writes: field(stored, "writes"),
+            unreadable: Some(cause),
+            ..Self::new(Kind::View)
+        })
     }
 
     /// The names that it reads or writes.
@@ -105,17 +124,10 @@ pub(crate) struct Catalog {
 }
 
 impl Catalog {
-    /// Leaves out what this version can't read.
     pub(crate) fn read(table: &LogTable) -> Self {
         let read = |(name, value): (&bytes::Bytes, &bytes::Bytes)| {
             let name = std::str::from_utf8(name).ok()?.to_owned();
-            match serde_json::from_slice(value) {
-                Ok(definition) => Some((name, definition)),
-                Err(error) => {
-                    tracing::warn!(%error, "definition {name} can't be read");
-                    None
-                }
-            }
+            Some((name, Definition::decode(value)))
         };
         Self {
             definitions: table.read(|entries| entries.iter().filter_map(read).collect()),
@@ -130,6 +142,21 @@ impl Catalog {
 
     pub(crate) fn get(&self, name: &str) -> Option<&Definition> {
         self.definitions.get(name)
+    }
+
+    /// Fails if the name has a definition that this release can't read.
+    pub(crate) fn check_readable(&self, name: &str) -> Result<(), SqlError> {
+        match self.get(name).and_then(|found| found.unreadable.as_ref()) {
+            Some(cause) => Err(unreadable(name, cause)),
+            None => Ok(()),
+        }
+    }
+
+    /// The same for a job and for the names that it uses.
+    pub(crate) fn check_runnable(&self, name: &str) -> Result<(), SqlError> {
+        self.check_readable(name)?;
+        let mut used = self.get(name).into_iter().flat_map(Definition::uses);
+        used.try_for_each(|used| self.check_readable(used))
     }
 
     /// The topic of a source, table or view.
@@ -274,13 +301,15 @@ impl Definitions {
         let mut backoff = Backoff::new(RETRY.0, RETRY.1);
         loop {
             let mut writer = table.claim(DEFINITIONS).await.map_err(failed)?;
-            let changes = decide(&Catalog::read(table)).await?;
-            let values = changes.iter().map(|(_, definition)| {
-                let value = definition.as_ref().map(serde_json::to_vec);
-                value.transpose()
-            });
-            let values = values.collect::<Result<Vec<_>, _>>();
-            let values = values.map_err(|error| SqlError::new(error.to_string()))?;
+            let catalog = Catalog::read(table);
+            let changes = decide(&catalog).await?;
+            let mut values = Vec::new();
+            for (name, new) in &changes {
+                catalog.check_readable(name)?;
+                let old = table.get(name.as_bytes());
+                let value = new.as_ref().map(|new| encode(name, old.as_deref(), new));
+                values.push(value.transpose()?);
+            }
             let names = changes.iter().map(|(name, _)| name.as_bytes());
             let entries: Vec<_> = names.zip(values.iter().map(Option::as_deref)).collect();
             match writer.write(&entries).await {
@@ -292,6 +321,22 @@ impl Definitions {
             }
         }
     }
+}
+
+fn encode(name: &str, old: Option<&[u8]>, new: &Definition) -> Result<Vec<u8>, SqlError> {
+    match old {
+        Some(old) => VERSION
+            .rewrite(old, new)
+            .map_err(|cause| unreadable(name, &cause)),
+        None => VERSION
+            .encode(new)
+            .map_err(|error| SqlError::new(error.to_string())),
+    }
+}
+
+pub(crate) fn unreadable(name: &str, cause: &Unreadable) -> SqlError {
+    SqlError::new(format!("the definition of {name} can't be read: {cause}"))
+        .hint("use the release that wrote it")
 }
 
 fn failed(error: TableError) -> SqlError {

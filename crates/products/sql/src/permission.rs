@@ -234,6 +234,10 @@ pub(crate) fn visible(rights: &Rights, catalog: Catalog) -> Catalog {
         operations.any(|operation| allows_topic(rights, operation, topic))
     };
     catalog.filter_map(|found| {
+        // Its topics are unknown, so no ACL can open it.
+        if found.unreadable.is_some() {
+            return None;
+        }
         if owns(rights, found) {
             return Some(found.clone());
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use mainstem_client::stored::{Version, field};
 use mainstem_client::{
     ClientError, Cluster, Deliveries, LogTable, NewRecord, Producer, ProducerOptions,
 };
@@ -9,12 +10,14 @@ use mainstem_jobs::{EventTime, Status};
 use mainstem_protocol::Str;
 use serde::{Deserialize, Serialize};
 
-use crate::definitions::Definition;
+use crate::definitions::{Definition, unreadable};
 use crate::error::SqlError;
 use crate::topics::create_topic;
 
 /// The topic with the newest report of each job.
 pub(crate) const REPORTS: &str = "mainstem.status";
+
+const VERSION: Version = Version(1);
 
 /// Small segments: the active one isn't compacted, and every reader starts with the first record.
 const CONFIGS: [(&str, &str); 3] = [
@@ -114,6 +117,28 @@ impl Report {
         problem.filter(|_| self.state == JobState::Failed)
     }
 
+    /// The failure of a definition that this release can't read. It needs no worker.
+    pub(crate) fn of_unreadable(name: &str, definition: &Definition) -> Option<Self> {
+        Some(Self {
+            run: definition.run(),
+            state: JobState::Failed,
+            problem: Some(unreadable(name, definition.unreadable.as_ref()?).message),
+            ..Self::default()
+        })
+    }
+
+    /// Reads a stored report. An unreadable one counts as a failure, so that nobody waits for it.
+    fn decode(stored: &[u8]) -> Self {
+        VERSION.decode(stored).unwrap_or_else(|cause| Self {
+            worker_id: field(stored, "worker_id"),
+            worker: field(stored, "worker"),
+            run: field(stored, "run"),
+            state: JobState::Failed,
+            problem: Some(format!("its report in {REPORTS} can't be read: {cause}")),
+            ..Self::default()
+        })
+    }
+
     pub(crate) fn new(
         (worker_id, worker): &(String, String),
         definition: &Definition,
@@ -161,7 +186,7 @@ pub(crate) async fn read_reports(
     Ok(table.read(|entries| {
         let reports = entries.iter().filter_map(|(name, report)| {
             let name = std::str::from_utf8(name).ok()?.to_owned();
-            Some((name, serde_json::from_slice(report).ok()?))
+            Some((name, Report::decode(report)))
         });
         reports.collect()
     }))
@@ -211,7 +236,7 @@ impl Reporter {
                 create_topic(&self.cluster, REPORTS, &CONFIGS).await?;
                 self.topic_exists = true;
             }
-            let value = serde_json::to_vec(report).unwrap_or_default(); // all keys are text
+            let value = VERSION.encode(report).unwrap_or_default(); // all keys are text
             let record = NewRecord::new(&topic, Some(name.as_bytes()), Some(&value));
             deliveries.push(self.producer.send(record).await?);
             self.published.insert(name.clone(), report.clone());
@@ -230,5 +255,18 @@ impl Reporter {
             self.published.remove(&name);
         }
         Ok(deliveries.settle().await?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_newer_report_is_a_failure_of_its_run() {
+        let report = Report::decode(br#"{"version":2,"worker_id":"w","run":[7,1]}"#);
+        assert_eq!((report.worker_id.as_str(), report.run), ("w", (7, 1)));
+        let failure = report.failure().expect("failed");
+        assert!(failure.contains("format version 2"), "{failure}");
     }
 }

@@ -73,6 +73,7 @@ impl JobWatch {
                 .filter(|report| report.run.0 == definition.number);
             let causes = last.as_ref().map(|report| report.dead_letters.clone());
             let current = last.filter(|report| report.run == definition.run() && is_alive(report));
+            let current = Report::of_unreadable(name, definition).or(current);
             WatchedJob {
                 name: name.to_owned(),
                 kind: definition.kind,

@@ -7,6 +7,8 @@
 //!
 //! The first line has the watermark of the job. The others have a topic, a partition, its watermark, the bytes that were read ahead, the
 //! wall clock at its last event, and whether it is idle.
+//!
+//! This is version 1. A later one starts with a line such as `version 2`, which every release refuses.
 
 use std::fmt::Write;
 
@@ -58,7 +60,13 @@ mod tests {
         let clock = Clock::decode(text.as_bytes()).expect("valid");
         assert_eq!((clock.watermark(), clock.highest()), (7, 9));
         assert_eq!(clock.encode(), text);
-        for text in ["", "x\n", "7\norders 0 9\n", "7\norders 0 9 1 1 maybe\n"] {
+        for text in [
+            "",
+            "version 2\n7\n",
+            "x\n",
+            "7\norders 0 9\n",
+            "7\norders 0 9 1 1 maybe\n",
+        ] {
             assert_eq!(Clock::decode(text.as_bytes()), None, "{text:?}");
         }
     }

@@ -9,7 +9,7 @@ use mainstem_jobs::{Body, Job, grow_topic};
 use mainstem_protocol::ErrorCode;
 use mainstem_registry::Registry;
 
-use super::{GLANCE, Outcome, Session, places};
+use super::{GLANCE, Outcome, Session, check_inputs, places};
 use crate::abilities::is_lacking;
 use crate::define::{Draft, Query, check_dead_letters, free_insert_name};
 use crate::definitions::{Catalog, Change, Definition, Definitions};
@@ -98,6 +98,7 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         let same = |old: &Definition| same_text(&old.statement, &statement);
         let new = |draft: Draft<'_>| {
+            check_inputs(&query, draft.catalog)?;
             let (definition, query) = draft.view(name, query.clone(), options.clone())?;
             Ok((definition, Some(query)))
         };
@@ -120,6 +121,7 @@ impl Session {
             name.text = free_insert_name(&into.text, |name| all.get(name).is_some());
         }
         let new = |draft: Draft<'_>| {
+            check_inputs(&query, draft.catalog)?;
             let (definition, query) =
                 draft.insert(&name.text, into, query.clone(), options.clone())?;
             Ok((definition, Some(query)))
@@ -352,6 +354,8 @@ fn exists(
     same: impl Fn(&Definition) -> bool,
     (all, shown): (&Catalog, &Catalog),
 ) -> Result<bool, SqlError> {
+    let readable = shown.check_readable(&name.text);
+    readable.map_err(|error| error.at(name.place))?;
     match shown.get(&name.text) {
         Some(old) if same(old) => Ok(true),
         Some(old) => {

@@ -90,6 +90,14 @@ impl Session {
         Ok(all.collect())
     }
 
+    /// Fails if one of these names has a definition that this release can't read.
+    pub async fn check_readable(&mut self, names: &[&str]) -> Result<(), SqlError> {
+        let catalog = self.catalog().await?;
+        names
+            .iter()
+            .try_for_each(|name| catalog.check_readable(name))
+    }
+
     /// Where the relative paths of each sink start.
     pub async fn sink_directories(&mut self) -> Result<BTreeMap<String, PathBuf>, SqlError> {
         let catalog = self.catalog().await?;

@@ -46,6 +46,10 @@ fn check_unused(name: &Name, catalog: &Catalog, rights: &Rights) -> Result<(), S
         let message = format!("a job that you may not see uses {}", name.text);
         return Err(SqlError::new(message).hint("ask an admin"));
     };
+    if let Err(error) = shown.check_readable(reader) {
+        let message = format!("{reader} uses {}, and {}", name.text, error.message);
+        return Err(SqlError { message, ..error });
+    }
     let kind = shown.get(reader).map_or(Kind::View, |reader| reader.kind);
     Err(SqlError::new(format!("{reader} uses {}", name.text))
         .hint(format!("first: DROP {kind} {reader}")))
@@ -95,12 +99,13 @@ impl Session {
         let mut reports = self.reports().await?;
         let listing = |(name, definition): (&str, &Definition)| {
             let run = definition.run();
+            let report = reports.remove(name).filter(|report| report.run == run);
             JobListing {
                 name: name.to_owned(),
                 kind: definition.kind,
                 dead_letters: definition.dead_letters.clone(),
                 late: late_topic(name),
-                report: reports.remove(name).filter(|report| report.run == run),
+                report: Report::of_unreadable(name, definition).or(report),
             }
         };
         Ok(catalog.jobs().into_iter().map(listing).collect())
@@ -331,6 +336,7 @@ impl Session {
         if_exists: bool,
     ) -> Result<Outcome, SqlError> {
         let catalog = self.catalog().await?;
+        catalog.check_readable(&name.text)?;
         match catalog.get(&name.text) {
             Some(found) if found.kind == kind => {
                 self.remove(name).await?;

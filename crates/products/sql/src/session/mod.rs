@@ -212,6 +212,7 @@ impl Session {
 
     async fn query(&mut self, query: Box<ast::Query>) -> Result<Rows, SqlError> {
         let catalog = self.catalog().await?;
+        check_inputs(&query, &catalog)?;
         let mut topics = catalog.topics();
         let all = catalog.in_order().into_iter().map(|(name, _)| name);
         let read: Vec<&str> = all.filter(|name| names_table(&query, name)).collect();
@@ -285,6 +286,13 @@ async fn places(cluster: &Cluster, topic: &str) -> Result<Vec<(Str, i32)>, Clien
     let partitions = found.flat_map(|found| found.partitions);
     let places = partitions.map(|partition| (Str::from(topic), partition.index));
     Ok(places.collect())
+}
+
+/// Fails if a query reads a name whose definition this release can't read.
+fn check_inputs(query: &ast::Query, catalog: &Catalog) -> Result<(), SqlError> {
+    let all = catalog.in_order().into_iter();
+    all.filter(|(name, found)| found.unreadable.is_some() && names_table(query, name))
+        .try_for_each(|(name, _)| catalog.check_readable(name))
 }
 
 /// True if a query reads this table.

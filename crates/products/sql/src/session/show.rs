@@ -81,13 +81,18 @@ impl Session {
     }
 
     pub(super) async fn show_jobs(&mut self) -> Result<Outcome, SqlError> {
+        let catalog = self.catalog().await?;
         let row = |job: JobListing| {
+            let kind = match catalog.check_readable(&job.name) {
+                Ok(()) => job.kind.to_string().to_lowercase(),
+                Err(_) => "unknown".to_owned(),
+            };
             let report = job.report.unwrap_or_default();
             let delay = Duration::from_millis(report.delay_ms).as_secs_f64();
             let state = match (&report.problem, report.worker.is_empty()) {
-                (_, true) => "unassigned: waits for a worker".to_owned(),
+                (None, true) => "unassigned: waits for a worker".to_owned(),
                 (None, false) => report.state.to_string(),
-                (Some(problem), false) => format!("{}: {problem}", report.state),
+                (Some(problem), _) => format!("{}: {problem}", report.state),
             };
             // A job that doesn't read doesn't know what it has missed.
             let lag = (report.state == JobState::Running).then_some(report.lag);
@@ -95,7 +100,7 @@ impl Session {
             let watermark = time.and_then(|time| time.watermark_ms);
             vec![
                 job.name.into(),
-                job.kind.to_string().to_lowercase().into(),
+                kind.into(),
                 report.worker.into(),
                 report.read.into(),
                 report.written.into(),
@@ -133,6 +138,7 @@ impl Session {
         let catalog = self.catalog().await?;
         let found = catalog.get(&name.text);
         let found = found.ok_or_else(|| missing(name, &catalog))?;
+        catalog.check_readable(&name.text)?;
         if found.statement.is_empty() {
             let name = name.text.clone();
             return Err(Refusal::Inputs { name }.into());

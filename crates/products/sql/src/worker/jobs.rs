@@ -63,7 +63,9 @@ impl Running {
             .setback
             .get()
             .is_some_and(|(_, at)| at.elapsed() > RETRY.1);
-        self.definition.run() == definition.run() && !is_due
+        self.definition.run() == definition.run()
+            && self.definition.unreadable == definition.unreadable
+            && !is_due
     }
 
     fn is_taken(&self) -> bool {
@@ -262,6 +264,7 @@ fn start(
     setback: Arc<OnceLock<(Setback, Instant)>>,
 ) -> Result<RunningJob, String> {
     let explain = |error: SqlError| error.message;
+    catalog.check_runnable(name).map_err(explain)?;
     let parsed = statement::parse(&definition.statement).map_err(explain)?;
     let statement = parsed.into_iter().next().map(|parsed| parsed.statement);
     let (cluster, is_owned) = (cluster.clone(), owner.caller().is_some());

@@ -53,3 +53,26 @@ fn only_the_numbers_of_stages_may_differ() {
         assert_eq!(pipeline.can_read(&stored), can_read, "{stored}");
     }
 }
+
+#[test]
+fn entries_without_a_known_layout_are_refused() {
+    use mainstem_jobs::{Body, Clock, Output};
+    for (has_layout, key) in [
+        (false, [2, 0xFF, 0xFF]),
+        (false, [1, 0, 0]),
+        (true, [2, 0, 0]),
+        (true, [0, 0, 0]),
+    ] {
+        let mut view = Running::new("SELECT k, count(*) AS n FROM s GROUP BY k");
+        if has_layout {
+            view.step(&[]);
+        }
+        let Running { body, state, .. } = &mut view;
+        state.put(Bytes::copy_from_slice(&key), Bytes::from_static(b"x"));
+        state.commit();
+        let stepped = body.step(&[], &mut Clock::at(0), state, &mut Output::default());
+        let is_refused = matches!(stepped, Err(crate::body::BodyError::OtherLayout));
+        assert!(is_refused, "{key:?}");
+        assert_eq!(state.changed(b"").count(), 0, "{key:?}");
+    }
+}
