@@ -41,6 +41,7 @@ impl<T> Decision<T> {
 }
 
 fn check_writable(state: &State, scope: Option<&str>) -> Result<(), RegistryError> {
+    state.check_scope(scope)?;
     match state.mode(scope) {
         Mode::ReadOnly | Mode::ReadOnlyOverride => {
             Err(RegistryError::ReadOnly(scope.map(str::to_owned)))

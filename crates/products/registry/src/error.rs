@@ -116,6 +116,10 @@ pub enum RegistryError {
     /// The path, the method, a parameter or the body is wrong.
     #[error("{}", .0.message)]
     Request(ApiError),
+    #[error(
+        "This release can't read the record {key} of _schemas: {cause}. Use the registry that wrote it."
+    )]
+    Unreadable { key: String, cause: String },
     #[error("The registry can't use its topic _schemas: {0}")]
     Store(#[from] StoreError),
 }
@@ -178,7 +182,7 @@ impl RegistryError {
             Self::ContextNotEmpty(_) => 42211,
             Self::Request(error) => error.error_code,
             Self::Store(StoreError::Timeout) => 50002,
-            Self::Store(_) => 50001,
+            Self::Store(_) | Self::Unreadable { .. } => 50001,
         }
     }
 

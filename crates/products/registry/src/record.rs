@@ -76,9 +76,14 @@ impl Key {
         }
     }
 
+    /// The version of the record's format.
+    pub(crate) fn magic(&self) -> u8 {
+        u8::from(matches!(self, Self::Schema { .. }))
+    }
+
     pub(crate) fn encode(&self) -> String {
         let mut key = json!(self);
-        key["magic"] = u8::from(matches!(self, Self::Schema { .. })).into();
+        key["magic"] = self.magic().into();
         key.to_string()
     }
 }

@@ -4,6 +4,7 @@
 
 mod apply;
 mod references;
+mod unreadable;
 
 use std::sync::Arc;
 
@@ -32,6 +33,8 @@ pub(crate) struct State {
     max_id: i32,
     /// The highest id according to the latest `NOOP` record.
     reserved_id: i32,
+    /// The keys whose latest record this release can't read.
+    unreadable: OrdMap<Key, unreadable::Entry>,
     /// The sizes of the records that the state holds, and their sum.
     sizes: OrdMap<Key, usize>,
     bytes: usize,
@@ -56,6 +59,7 @@ impl State {
 
     pub(crate) fn latest(&self, subject: &str, deleted: bool) -> Result<&Version, RegistryError> {
         let latest = self.versions(subject, deleted).next_back();
+        self.check_versions(subject, latest.map_or(0, |it| it.number)..=i32::MAX)?;
         latest.ok_or_else(|| RegistryError::SubjectNotFound(subject.to_owned()))
     }
 
@@ -66,9 +70,16 @@ impl State {
         number: i32,
         deleted: bool,
     ) -> Result<&Version, RegistryError> {
-        let latest = self.latest(subject, deleted)?;
         if number == LATEST {
-            return Ok(self.latest(subject, false).unwrap_or(latest));
+            let latest = self.latest(subject, deleted)?;
+            return match self.latest(subject, false) {
+                Err(RegistryError::SubjectNotFound(_)) => Ok(latest),
+                live => live,
+            };
+        }
+        self.check_versions(subject, number..=number)?;
+        if self.versions(subject, deleted).next().is_none() {
+            return Err(RegistryError::SubjectNotFound(subject.to_owned()));
         }
         match self.versions.get(&(subject.to_owned(), number)) {
             Some(version) if deleted || version.is_live() => Ok(version),
@@ -86,7 +97,7 @@ impl State {
         let found = self
             .with_id(id)
             .find(|version| version.context() == context);
-        found.ok_or(RegistryError::IdNotFound(id))
+        found.ok_or_else(|| self.missing_id(id))
     }
 
     pub(crate) fn with_guid(&self, guid: Uuid) -> impl Iterator<Item = &Version> {

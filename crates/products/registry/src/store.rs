@@ -101,6 +101,13 @@ impl Store {
         &self,
         decide: impl Fn(&State) -> Decided<T>,
     ) -> Result<T, RegistryError> {
+        let decide = |state: &State| -> Decided<T> {
+            let decision = decide(state)?;
+            for record in &decision.records {
+                state.check_key(&record.key)?;
+            }
+            Ok(decision)
+        };
         let Some(options) = &self.options else {
             return self.run_in_memory(decide).await;
         };

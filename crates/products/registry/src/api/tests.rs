@@ -6,6 +6,7 @@
 use std::fmt::Write;
 use std::path::Path;
 
+use mainstem_client::stored::Unreadable;
 use mainstem_stdx::transcript;
 
 use super::*;
@@ -19,7 +20,7 @@ struct Harness {
 }
 
 impl Harness {
-    fn append(&mut self, key: &str, value: Option<&str>) -> serde_json::Result<()> {
+    fn append(&mut self, key: &str, value: Option<&str>) -> Result<(), Unreadable> {
         self.state.apply(key.as_bytes(), value.map(str::as_bytes))?;
         self.compacted.retain(|(old, _)| old != key);
         self.compacted
@@ -172,5 +173,27 @@ fn random_changes_survive_compaction() {
             });
             harness.check_compaction();
         }
+    }
+}
+
+#[test]
+fn an_unreadable_version_keeps_its_id_and_its_subject() {
+    let register =
+        |subject: &str| format!(r#"POST /subjects/{subject}/versions {{"schema":`"int"`}}"#);
+    for (magic, fields, of_other_subject) in [
+        (1, r#""id":7,"schemaType":"XML""#, r#""id":8"#),
+        (2, r#""id":7"#, r#""id":8"#),
+        (1, r#""number":7"#, "error 50001"),
+    ] {
+        let mut harness = Harness::default();
+        let key = format!(r#"{{"keytype":"SCHEMA","subject":"a","version":1,"magic":{magic}}}"#);
+        let value = format!(r#"{{"subject":"a","version":1,"schema":"x",{fields}}}"#);
+        assert!(harness.append(&key, Some(&value)).is_err(), "{value}");
+        for line in [register("a"), "GET /subjects/a/versions/latest".to_owned()] {
+            let out = harness.run(&line);
+            assert!(out.starts_with("error 50001"), "{line}: {out}");
+        }
+        let out = harness.run(&register("b"));
+        assert!(out.contains(of_other_subject), "{value}: {out}");
     }
 }

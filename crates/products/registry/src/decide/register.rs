@@ -103,7 +103,8 @@ fn imported(
     let definition = match state.by_id(subject::context(name), id) {
         Ok(owner) if candidate.is_equivalent(owner) => owner.definition.clone(),
         Ok(_) => return Err(RegistryError::IdTaken(id)),
-        Err(_) => candidate.definition,
+        Err(RegistryError::IdNotFound(_)) => candidate.definition,
+        Err(error) => return Err(error),
     };
     let number = match number {
         Some(number @ 1..) => number,
@@ -145,6 +146,7 @@ fn id_for(state: &State, context: &str, definition: &Definition) -> Result<i32, 
 fn records(state: &State, new: &Version) -> Result<Vec<Record>, RegistryError> {
     let record = Record::version(new);
     check_room(state, &record)?;
+    state.check_ids()?;
     let mut records = Vec::from_iter(reservation(state, state.max_id().max(new.id)));
     if !state.contexts().any(|context| context == new.context()) {
         records.push(Record::context(new.context(), true));

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use mainstem_client::stored::{Unreadable, Version as Magic, field};
 use serde::de::DeserializeOwned;
 
 use super::{Place, State};
@@ -11,10 +12,38 @@ use crate::model::{Version, subject};
 use crate::record::{DeleteSubjectValue, Key, ModeValue, NoopValue};
 
 impl State {
-    /// Applies a record. An unreadable one changes nothing.
-    pub(crate) fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> serde_json::Result<()> {
-        let bytes = value.map(|value| key.len() + value.len());
-        let key: Key = serde_json::from_slice(key)?;
+    /// Applies a record. An unreadable one blocks its key and its id.
+    pub(crate) fn apply(&mut self, raw_key: &[u8], value: Option<&[u8]>) -> Result<(), Unreadable> {
+        let key: Key = match serde_json::from_slice(raw_key) {
+            Ok(Key::Unknown) => {
+                self.note_id(value);
+                return Ok(());
+            }
+            Ok(key) => key,
+            Err(error) => {
+                self.note_id(value);
+                return Err(error.into());
+            }
+        };
+        self.unreadable.remove(&key);
+        let magic = value.map_or(0, |_| field(raw_key, "magic"));
+        let bytes = value.map(|value| raw_key.len() + value.len());
+        let applied = Magic(key.magic().into())
+            .check(magic)
+            .and_then(|()| self.replace(key.clone(), value, bytes));
+        if let Err(cause) = &applied {
+            self.replace(key.clone(), None, None)?;
+            self.set_unreadable(key, value, cause.to_string());
+        }
+        applied
+    }
+
+    fn replace(
+        &mut self,
+        key: Key,
+        value: Option<&[u8]>,
+        bytes: Option<usize>,
+    ) -> Result<(), Unreadable> {
         match key.clone() {
             Key::Schema { subject, version } => {
                 let stored: Option<Version> = decode(value)?;

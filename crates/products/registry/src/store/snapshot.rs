@@ -115,7 +115,7 @@ impl Snapshot {
             for record in records.iter().take_while(|record| record.offset < end) {
                 let key = record.key.as_deref().unwrap_or_default();
                 if let Err(error) = self.state.apply(key, record.value.as_deref()) {
-                    tracing::warn!(%error, offset = record.offset, "skipping an unreadable record of {TOPIC}");
+                    tracing::warn!(%error, offset = record.offset, "a record of {TOPIC} can't be read; it stays as it is");
                 }
             }
             if !records.is_empty() {
