@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use mainstem_access::Denied;
+use mainstem_client::stored::Unreadable;
 use mainstem_client::{ClientError, ReadError, SendError, TransactionError};
 use mainstem_plugin::Problem;
 
@@ -65,6 +66,8 @@ pub(crate) enum RequestError {
     Conflict,
     #[error("topic {topic} can't hold the state of connectors; it needs {needs}")]
     Unsuitable { topic: String, needs: &'static str },
+    #[error("the stored record {key} can't be read: {cause}. Use the release that wrote it")]
+    Unreadable { key: String, cause: Unreadable },
     #[error("Request timed out")]
     TimedOut(#[from] tokio::time::error::Elapsed),
     #[error("topic {0} can't be read any more; try again")]
@@ -102,6 +105,7 @@ impl RequestError {
             | Self::NoLetters(_) => StatusCode::BAD_REQUEST,
             Self::Offsets { .. }
             | Self::Unsuitable { .. }
+            | Self::Unreadable { .. }
             | Self::TimedOut(_)
             | Self::Interrupted(_)
             | Self::Request(_)

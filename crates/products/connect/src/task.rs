@@ -62,6 +62,7 @@ impl TaskError {
     fn is_retriable(&self) -> bool {
         match self {
             Self::Log(error) => error.is_retriable(),
+            Self::Configs(RequestError::Unreadable { .. }) => false,
             // A fenced task may be the rightful one. If it isn't, its worker stops it.
             Self::Plugin(Error::Retry(_) | Error::Fenced)
             | Self::Configs(_)
@@ -191,6 +192,7 @@ impl Task {
                 .for_each(|record| offsets.apply(record));
         }
         log.assign(&BTreeMap::new(), &BTreeMap::new());
+        offsets.check_readable()?;
         Ok(offsets)
     }
 

@@ -7,6 +7,7 @@ mod follower;
 pub(crate) mod offsets;
 pub(crate) mod statuses;
 
+use mainstem_client::stored::{Unreadable, Version};
 use mainstem_client::{
     Cluster, NewRecord, NewTopic, OffsetSpec, Outcome, Producer, ProducerOptions, Record,
     TransactionError, TransactionalWriter, WriterOptions,
@@ -25,7 +26,7 @@ use statuses::Statuses;
 /// Small segments, so that compaction soon removes old offsets. Every start of a task reads them all.
 const PROPERTIES: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("segment.bytes", "8388608")];
 
-/// The state that the records of a topic add up to. It skips records that it can't read, as Kafka Connect does.
+/// The state that the records of a topic add up to.
 pub(crate) trait Fold {
     fn apply(&mut self, record: &Record);
 }
@@ -51,6 +52,15 @@ impl Entry {
             Some(self.key.as_bytes()),
             self.value.as_deref().map(str::as_bytes),
         )
+    }
+}
+
+/// Fails if a record has a newer format. The version is the value of our header, which Apache's workers ignore. Without a value, it is 1.
+fn check_version(record: &Record) -> Result<(), Unreadable> {
+    let header = record.headers.iter().find(|(name, _)| name == OUR_HEADER);
+    match header.and_then(|(_, value)| value.as_deref()) {
+        None | Some([]) => Ok(()),
+        Some(version) => Version(1).check(serde_json::from_slice(version)?),
     }
 }
 
@@ -212,7 +222,11 @@ impl Topics {
         if self.configs.read(|configs| configs.owner == Owner::Apache) {
             self.check_abandoned().await?;
         }
-        for entry in self.configs.read(decide)? {
+        let entries = self.configs.read(decide)?;
+        for entry in &entries {
+            self.configs.read(|configs| configs.check_change(entry))?;
+        }
+        for entry in entries {
             let record = NewRecord {
                 headers: &[(OUR_HEADER, None)],
                 ..entry.record(&self.names.configs)

@@ -195,7 +195,7 @@ impl Worker {
             return Ok(());
         };
         // With another number of tasks, their shares change. So a task must fence more than its own predecessor (KIP-618).
-        if definition.unfenced_tasks != definition.tasks() {
+        if definition.check_readable().is_ok() && definition.unfenced_tasks != definition.tasks() {
             topics.fence(name, definition.unfenced_tasks).await?;
             let is_current = |configs: &Configs| {
                 configs

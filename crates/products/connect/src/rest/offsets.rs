@@ -99,6 +99,7 @@ pub(super) async fn get(call: Call, Path(name): Path<String>) -> Reply {
         let stored =
             Follower::open(&topics.cluster, &topics.names.offsets, Offsets::new(&name)).await?;
         stored.reach(mainstem_client::OffsetSpec::Latest).await?;
+        stored.read(Offsets::check_readable)?;
         stored
             .read(Offsets::all)
             .iter()

@@ -148,6 +148,7 @@ impl Progress for Stored {
 
     async fn read(&self) -> Reply<Marks> {
         self.offsets.reach(OffsetSpec::Latest).await?;
+        self.offsets.read(Offsets::check_readable)?;
         let mark = |stored: &SourceOffset| {
             let partition = stored
                 .partition

@@ -7,10 +7,12 @@ use std::collections::BTreeMap;
 
 use mainstem_access::Caller;
 use mainstem_client::Record;
+use mainstem_client::stored::Unreadable;
 use mainstem_plugin::Properties;
 use serde_json::json;
 
-use super::{Entry, Fold, TaskId, parse};
+use super::{Entry, Fold, TaskId, check_version, parse};
+use crate::error::RequestError;
 use crate::limits::TASKS_MAX;
 
 /// Tells our records from those of Apache's workers, which ignore headers.
@@ -58,9 +60,19 @@ pub(crate) struct Definition {
     pub(crate) unfenced_tasks: usize,
     /// The offset after the last restart of each kind.
     restarts: BTreeMap<Restart, i64>,
+    /// The keys whose latest record this release can't read.
+    unreadable: BTreeMap<String, Unreadable>,
 }
 
 impl Definition {
+    /// Fails if this release can't read one of its records. The connector then neither runs nor changes.
+    pub(crate) fn check_readable(&self) -> Result<(), RequestError> {
+        match self.unreadable.clone().pop_first() {
+            Some((key, cause)) => Err(RequestError::Unreadable { key, cause }),
+            None => Ok(()),
+        }
+    }
+
     pub(crate) fn tasks(&self) -> usize {
         match self.target {
             Target::Stopped => 0,
@@ -111,6 +123,32 @@ impl Configs {
             .filter(|(_, found)| !found.properties.is_empty())
     }
 
+    /// Fails if the entry would change a connector with an unreadable record.
+    pub(super) fn check_change(&self, entry: &Entry) -> Result<(), RequestError> {
+        let found = defined_by(&entry.key).and_then(|name| self.definitions.get(name));
+        found.map_or(Ok(()), Definition::check_readable)
+    }
+
+    /// Notes whether a record that defines a connector is readable. Returns false if it isn't.
+    fn admit(&mut self, record: &Record) -> bool {
+        let key = String::from_utf8_lossy(record.key.as_deref().unwrap_or_default());
+        let Some(name) = defined_by(&key) else {
+            return true;
+        };
+        let Err(cause) = check_record(&key, record) else {
+            self.of(name).unreadable.remove(&*key);
+            return true;
+        };
+        let definition = self.changing(name, record.offset + 1);
+        definition.unreadable.insert(key.to_string(), cause);
+        if key.starts_with("connector-") {
+            // Its name stays taken.
+            definition.properties = [("name".to_owned(), name.to_owned())].into();
+            definition.runs_as = None;
+        }
+        false
+    }
+
     fn of(&mut self, name: &str) -> &mut Definition {
         self.definitions.entry(name.to_owned()).or_default()
     }
@@ -124,10 +162,13 @@ impl Configs {
 
 impl Fold for Configs {
     fn apply(&mut self, record: &Record) {
-        let Some((key, value)) = parse(record) else {
+        let is_ours = record.headers.iter().any(|(name, _)| name == OUR_HEADER);
+        let Some((key, value)) = self.admit(record).then(|| parse(record)).flatten() else {
+            if is_ours {
+                self.owner = Owner::Mainstem;
+            }
             return;
         };
-        let is_ours = record.headers.iter().any(|(name, _)| name == OUR_HEADER);
         self.owner = if is_ours {
             Owner::Mainstem
         } else {
@@ -180,6 +221,30 @@ impl Fold for Configs {
                 .insert(logger.to_owned(), (next, level.to_owned()));
         }
     }
+}
+
+/// The connector whose properties, number of tasks or target state a key has.
+fn defined_by(key: &str) -> Option<&str> {
+    let mut prefixes = ["connector-", "commit-", "target-state-"].into_iter();
+    prefixes.find_map(|prefix| key.strip_prefix(prefix))
+}
+
+fn check_record(key: &str, record: &Record) -> Result<(), Unreadable> {
+    let Some(value) = &record.value else {
+        return Ok(());
+    };
+    check_version(record)?;
+    let value: serde_json::Value = serde_json::from_slice(value)?;
+    let state = value["state.v2"].as_str().or(value["state"].as_str());
+    let cause = match state {
+        _ if value.is_null() => return Ok(()),
+        _ if key.starts_with("connector-") && !value["properties"].is_object() => {
+            "it has no properties".to_owned()
+        }
+        None | Some("STARTED" | "PAUSED" | "STOPPED") => return Ok(()),
+        Some(state) => format!("it has the target state {state:?}"),
+    };
+    Err(Unreadable::Unknown { cause })
 }
 
 /// Apache's workers ignore the owner.

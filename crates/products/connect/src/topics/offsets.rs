@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use mainstem_client::Record;
+use mainstem_client::stored::Unreadable;
 use mainstem_plugin::SourceOffset;
 use serde_json::{Map, Value as Json, json};
 
-use super::{Entry, Fold};
+use super::{Entry, Fold, check_version};
+use crate::error::RequestError;
 
 pub(crate) type Object = Map<String, Json>;
 
@@ -18,6 +20,8 @@ pub(crate) struct Offsets {
     prefix: String,
     /// The partition and the value of each key. Most values are replaced at once, so they are parsed on demand.
     entries: BTreeMap<String, (Object, Vec<u8>)>,
+    /// The keys whose latest record has a newer format.
+    newer: BTreeMap<String, Unreadable>,
 }
 
 impl Offsets {
@@ -26,9 +30,23 @@ impl Offsets {
             connector: connector.to_owned(),
             prefix: format!("[{},", json!(connector)),
             entries: BTreeMap::new(),
+            newer: BTreeMap::new(),
         }
     }
 
+    /// Fails if this release can't read an offset. Without it, a source would start from the beginning.
+    pub(crate) fn check_readable(&self) -> Result<(), RequestError> {
+        let malformed = self.entries.iter().filter_map(|(key, (_, value))| {
+            let error = serde_json::from_slice::<Option<Object>>(value).err()?;
+            Some((key.clone(), Unreadable::from(error)))
+        });
+        match self.newer.clone().into_iter().chain(malformed).next() {
+            Some((key, cause)) => Err(RequestError::Unreadable { key, cause }),
+            None => Ok(()),
+        }
+    }
+
+    /// The readable offsets.
     pub(crate) fn all(&self) -> Vec<SourceOffset> {
         let parse = |(partition, value): &(Object, Vec<u8>)| {
             Some(SourceOffset {
@@ -62,6 +80,10 @@ impl Fold for Offsets {
             .and_then(|key| std::str::from_utf8(key).ok());
         let Some(key) = key.filter(|key| key.starts_with(&self.prefix)) else {
             return;
+        };
+        match check_version(record) {
+            Err(cause) if record.value.is_some() => self.newer.insert(key.to_owned(), cause),
+            _ => self.newer.remove(key),
         };
         match (record.value.as_deref(), self.entries.get_mut(key)) {
             (None, _) => drop(self.entries.remove(key)),

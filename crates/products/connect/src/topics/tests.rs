@@ -168,3 +168,48 @@ fn an_offset_keeps_the_bytes_of_its_key() {
         stored[0]
     );
 }
+
+fn versioned(key: &'static str, value: &'static str, version: &'static str) -> Record {
+    Record {
+        topic: "t".into(),
+        partition: 0,
+        offset: 9,
+        timestamp: 0,
+        key: Some(key.into()),
+        value: Some(value.into()),
+        headers: vec![(Bytes::from_static(OUR_HEADER), Some(version.into()))],
+    }
+}
+
+#[test]
+fn a_connector_with_an_unreadable_record_keeps_its_name_and_refuses_changes() {
+    let own = [configs::connector("a", &properties("v"), None)];
+    for (key, value, version) in [
+        ("connector-a", r#"{"properties":{"k":"v"}}"#, "2"),
+        ("connector-a", r#"{"options":[]}"#, "1"),
+        ("target-state-a", r#"{"state.v2":"DRAINING"}"#, "1"),
+    ] {
+        let mut stored = fold(Configs::default(), &own);
+        stored.apply(&versioned(key, value, version));
+        let refusal = stored.get("a").unwrap().check_readable().unwrap_err();
+        assert!(refusal.to_string().contains(key), "{refusal}");
+        assert!(stored.check_change(&own[0]).is_err(), "{value}");
+        let other = configs::target("b", Target::Paused);
+        assert!(stored.check_change(&other).is_ok(), "{value}");
+    }
+}
+
+#[test]
+fn an_unreadable_offset_is_refused() {
+    for (value, version, is_readable) in
+        [("{}", "1", true), ("{}", "2", false), ("[7]", "1", false)]
+    {
+        let mut offsets = Offsets::new("a");
+        offsets.apply(&versioned(r#"["a",{"x":1}]"#, value, version));
+        assert_eq!(
+            offsets.check_readable().is_ok(),
+            is_readable,
+            "{value} {version}"
+        );
+    }
+}

@@ -180,6 +180,10 @@ pub(crate) fn spawn(
 ) -> std::io::Result<RunningJob> {
     let service = service.clone();
     RunningJob::start(&id.to_string(), async move |status| {
+        let readable = definition
+            .check_readable()
+            .map_err(|error| error.to_string());
+        readable.inspect_err(|cause| tracing::error!(task = %id, "{cause}"))?;
         let rights = rights_of(&service.options, &definition).map_err(|error| error.to_string())?;
         let registry = service.options.registry.as_ref();
         let environment = Environment {
