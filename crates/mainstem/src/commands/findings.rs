@@ -81,11 +81,11 @@ pub(super) async fn alerts(
     rules: RuleSet,
     snapshot: &Snapshot,
 ) -> Result<Vec<Alert>, StoreError> {
-    let (stored, silences) = RuleStore::open(cluster)
+    let (stored, silences, unreadable) = RuleStore::open(cluster)
         .await?
-        .map(|store| (store.rules(), store.silences()))
+        .map(|store| (store.rules(), store.silences(), store.unreadable()))
         .unwrap_or_default();
-    let seen = Observation::new(snapshot.at_ms, snapshot.samples());
+    let seen = Observation::new(snapshot.at_ms, snapshot.samples()).with_unreadable(&unreadable);
     Ok(rules.with_stored(stored).check(&seen, &silences))
 }
 

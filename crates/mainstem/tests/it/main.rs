@@ -22,6 +22,8 @@ mod end_to_end;
 mod errors;
 #[cfg(feature = "products")]
 mod examples;
+#[cfg(feature = "products")]
+mod formats;
 mod help;
 #[cfg(feature = "products")]
 mod http_rights;

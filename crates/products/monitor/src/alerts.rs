@@ -33,4 +33,4 @@ pub use quantity::{parse as parse_quantity, threshold_examples};
 pub use rule::{Rule, RuleError, RuleOrigin};
 pub use rule_set::{RuleSet, RulesFileError};
 pub use silence::Silence;
-pub use store::{RULES_TOPIC, RuleStore, StoreError};
+pub use store::{RULES_TOPIC, RuleStore, StoreError, UnreadableEntry};

@@ -185,7 +185,10 @@ impl Monitor {
         self.series().record(snapshot.at_ms, &samples);
         self.0.has_recorded.store(true, Ordering::Relaxed);
         let failed = snapshot.failures.iter().map(|(part, _)| *part);
-        let seen = Observation::new(snapshot.at_ms, samples).without(failed);
+        let unreadable = self.0.alerts.unreadable();
+        let seen = Observation::new(snapshot.at_ms, samples)
+            .without(failed)
+            .with_unreadable(&unreadable);
         self.0.alerts.evaluate(&seen.with_feeds(&feeds));
         Ok(Arc::new(snapshot))
     }

@@ -37,9 +37,10 @@ impl SeriesStore {
     /// Loads every intact series from `directory`. Without a directory, the history ends with the process.
     pub fn open(directory: Option<&Path>) -> Self {
         let path = directory.map(|directory| directory.join(FILE_NAME));
+        let history = path.as_deref().and_then(load);
         Self {
-            history: Mutex::new(path.as_deref().map(load).unwrap_or_default()),
-            path,
+            path: path.filter(|_| history.is_some()),
+            history: Mutex::new(history.unwrap_or_default()),
             save_failed: Mutex::new(false),
         }
     }
@@ -76,10 +77,18 @@ impl SeriesStore {
     }
 }
 
-fn load(path: &Path) -> History {
+/// `None` if the file has a newer format, and so must stay as it is.
+fn load(path: &Path) -> Option<History> {
     let mut bytes = Vec::new();
     let read =
         File::open(path).and_then(|file| file.take(limits::FILE_BYTES_MAX).read_to_end(&mut bytes));
+    if let Some(version) = format::newer_version(&bytes) {
+        let path = path.display();
+        tracing::warn!(
+            "{path} has format version {version}, which this release can't read; it stays as it is, and the charts aren't saved"
+        );
+        return None;
+    }
     let (history, is_intact) = format::decode(&bytes);
     let (path, kept) = (path.display(), history.len());
     match read {
@@ -90,7 +99,7 @@ fn load(path: &Path) -> History {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => tracing::warn!("can't read {path}: {error}; the charts lose their history"),
     }
-    history
+    Some(history)
 }
 
 /// Doesn't sync, because that would delay the syncs of the logs. Checksums detect what a power cut tears.

@@ -205,6 +205,7 @@ fn refused(error: StoreError) -> ApiError {
     let what = "The change can't be stored.";
     match error {
         StoreError::TooLarge | StoreError::Full => ApiError::bad_request(what).why(error),
+        StoreError::Unreadable { .. } => ApiError::conflict(what).why(error),
         StoreError::Table(_) => ApiError::unavailable(what).why(error).remedy("Try again."),
     }
 }

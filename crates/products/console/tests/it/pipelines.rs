@@ -144,7 +144,23 @@ async fn redrives_each_letter_once(site: &Site, owner: &str, others: &[&str]) {
 
 #[tokio::test]
 async fn a_job_redrives_each_letter_once() {
-    redrives_each_letter_once(&shop().await, "job/totals", &["billing"]).await;
+    let site = shop().await;
+    redrives_each_letter_once(&site, "job/totals", &["billing"]).await;
+
+    let table = mainstem_client::LogTable::open(&site.cluster, "__mainstem_redrives");
+    let table = table.await.unwrap();
+    let mut writer = table.claim("newer").await.unwrap();
+    let key = table
+        .read(|entries| entries.keys().next().cloned())
+        .unwrap();
+    let newer = br#"{"version":2}"#;
+    writer.write(&[(&key[..], Some(&newer[..]))]).await.unwrap();
+    let (path, preview) = (
+        "/api/dead-letters/job/totals/redrive",
+        json!({"dry_run": true}),
+    );
+    let (_, body) = site.call(Method::POST, path, preview).await;
+    assert!(body.to_string().contains("can't read the entry"), "{body}");
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::{fs, io};
 
 use futures::{StreamExt, stream};
+use mainstem_client::stored::{Unreadable, Version};
 use mainstem_client::{Cluster, TableError};
 use mainstem_stdx::{Backoff, lock};
 use serde::{Deserialize, Serialize};
@@ -17,11 +18,14 @@ use super::limits::{RETRY_FIRST, RETRY_LONGEST, STORE_TIMEOUT};
 use super::observation::Observation;
 use super::tracker::{Tracker, is_due};
 use super::webhook::Webhook;
-use super::{Alert, AlertOptions, RuleDefinition, RuleSet, RuleStore, Silence, payload};
+use super::{
+    Alert, AlertOptions, RuleDefinition, RuleSet, RuleStore, Silence, UnreadableEntry, payload,
+};
 use crate::Snapshot;
 use crate::limits::REQUESTS_IN_FLIGHT;
 
 const FILE: &str = "monitor.alerts";
+const VERSION: Version = Version(1);
 /// The name of the log as a receiver.
 const LOG: &str = "log";
 
@@ -40,6 +44,7 @@ struct State {
     saved: Saved,
     rules: RuleSet,
     store: Option<RuleStore>,
+    unreadable: Vec<UnreadableEntry>,
 }
 
 /// The file's contents. It has a copy of the stored rules and silences, because the cluster may be down after a restart.
@@ -58,12 +63,14 @@ impl Alerts {
     /// Continues from the state that is saved in the directory.
     pub fn new(options: AlertOptions, directory: Option<&Path>) -> Self {
         let file = directory.map(|directory| directory.join(FILE));
-        let saved = file.as_deref().and_then(load).unwrap_or_default();
+        let saved = file.as_deref().and_then(load);
+        let (file, saved) = (file.filter(|_| saved.is_some()), saved.unwrap_or_default());
         let rules = options.rules.clone().with_stored(saved.rules.clone());
         let state = State {
             saved,
             rules,
             store: None,
+            unreadable: Vec::new(),
         };
         Self {
             options,
@@ -88,6 +95,11 @@ impl Alerts {
     /// The rules in effect.
     pub fn rules(&self) -> RuleSet {
         self.state().rules.clone().explained()
+    }
+
+    /// The stored rules and silences that this release can't read.
+    pub(crate) fn unreadable(&self) -> Vec<UnreadableEntry> {
+        self.state().unreadable.clone()
     }
 
     /// The silences that haven't ended.
@@ -127,7 +139,18 @@ impl Alerts {
             .as_ref()
             .map(|store| (store.rules_and_authors(), store.silences()))
             .unwrap_or_default();
+        let unreadable = store
+            .as_ref()
+            .map(RuleStore::unreadable)
+            .unwrap_or_default();
         let mut state = self.state();
+        for entry in unreadable
+            .iter()
+            .filter(|it| !state.unreadable.contains(it))
+        {
+            tracing::warn!(key = entry.key, cause = %entry.cause, "a stored alert rule or silence can't be read, so it has no effect");
+        }
+        state.unreadable = unreadable;
         let saved = &state.saved;
         if (&rules, &authors, &silences) != (&saved.rules, &saved.authors, &saved.silences) {
             state.rules = self.options.rules.clone().with_stored(rules.clone());
@@ -291,17 +314,27 @@ fn log(tracker: &mut Tracker, now_ms: i64) {
     tracker.record(&due, LOG, now_ms, None);
 }
 
+/// `None` if another release wrote the file, and so it must stay as it is.
 fn load(file: &Path) -> Option<Saved> {
-    let saved = serde_json::from_slice(&fs::read(file).ok()?);
-    saved
-        .inspect_err(
-            |error| tracing::warn!(%error, "{} is damaged; alerts start anew", file.display()),
-        )
-        .ok()
+    let Ok(stored) = fs::read(file) else {
+        return Some(Saved::default());
+    };
+    let file = file.display();
+    match VERSION.decode(&stored) {
+        Ok(saved) => Some(saved),
+        Err(error @ Unreadable::Damaged { .. }) => {
+            tracing::warn!(%error, "{file} is damaged; alerts start anew");
+            Some(Saved::default())
+        }
+        Err(error) => {
+            tracing::warn!(%error, "{file} can't be read; it stays as it is, and alerts aren't saved");
+            None
+        }
+    }
 }
 
 fn write(file: &Path, saved: &Saved) -> io::Result<()> {
     let temporary = file.with_extension("alerts.tmp");
-    fs::write(&temporary, serde_json::to_vec(saved)?)?;
+    fs::write(&temporary, VERSION.encode(saved)?)?;
     fs::rename(temporary, file)
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::Rule;
 use super::feed::{Feeds, Fields};
+use super::{Rule, UnreadableEntry};
 use crate::Metric;
 use crate::model::Part;
 
@@ -50,6 +50,13 @@ impl<'a> Observation<'a> {
         let values =
             Part::ALL.map(|part| (part.name(), f64::from(!self.unreadable.contains(&part))));
         self.values.insert(Metric::PartUp, values.into());
+        self
+    }
+
+    /// Notes stored rules and silences that can't be read. Each counts as a part that is down, so it raises an alert.
+    pub fn with_unreadable(mut self, entries: &'a [UnreadableEntry]) -> Self {
+        let parts = self.values.entry(Metric::PartUp).or_default();
+        parts.extend(entries.iter().map(|entry| (entry.subject.as_str(), 0.0)));
         self
     }
 

@@ -251,3 +251,16 @@ async fn a_webhook_gets_what_alertmanager_would_send() {
         () = script => {}
     }
 }
+
+#[test]
+fn a_newer_file_is_not_overwritten() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("monitor.alerts");
+    for newer in [r#"{"version":2}"#, r#"{"rules":[{"name":"a","unless":1}]}"#] {
+        std::fs::write(&path, newer).unwrap();
+        let alerts = Alerts::new(AlertOptions::default(), Some(directory.path()));
+        (0..3).for_each(|minute| alerts.evaluate(&seen(minute, '+')));
+        assert_eq!(alerts.active().len(), 1);
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), newer);
+    }
+}

@@ -20,6 +20,13 @@ use crate::Metric;
 /// Change the digit when the format or [`TIERS`] change.
 const MARKER: &[u8] = b"MTS1";
 
+/// The version of a file that a newer release wrote. Every version has its first marker at the same place.
+pub(super) fn newer_version(file: &[u8]) -> Option<char> {
+    let (ours, name) = MARKER.split_last()?;
+    let digit = file.get(size_of::<u32>()..)?.strip_prefix(name)?.first()?;
+    (digit.is_ascii_digit() && digit > ours).then_some(char::from(*digit))
+}
+
 pub(super) fn encode(history: &History) -> Vec<u8> {
     let (mut file, mut body) = (Vec::new(), Vec::new());
     file.put_u32(history.len() as u32);

@@ -234,3 +234,14 @@ fn a_full_disk_keeps_the_old_file() {
     store.save();
     assert_eq!(chart(&open(), 20), "1s: 1*1 2*20");
 }
+
+#[test]
+fn a_newer_file_is_not_overwritten() {
+    let directory = tempfile::tempdir().unwrap();
+    let (path, newer) = (directory.path().join(FILE_NAME), b"\0\0\0\x01MTS2 and more");
+    fs::write(&path, newer).unwrap();
+    let store = SeriesStore::open(Some(directory.path()));
+    feed(&store, [(0, 1.)]);
+    store.save();
+    assert_eq!(fs::read(path).unwrap(), newer);
+}

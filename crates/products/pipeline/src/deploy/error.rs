@@ -1,5 +1,6 @@
 //! Why a pipeline can't be planned, applied or deleted.
 
+use mainstem_client::stored::Unreadable;
 use mainstem_client::{ClientError, TableError, TransactionError};
 use mainstem_monitor::alerts::StoreError;
 use mainstem_monitor::connect::ConnectError;
@@ -32,10 +33,7 @@ pub enum DeployError {
     #[error(
         "the record of pipeline {name} can't be read: {cause}; use the version of Mainstem that applied it"
     )]
-    Unreadable {
-        name: String,
-        cause: serde_json::Error,
-    },
+    Unreadable { name: String, cause: Unreadable },
     #[error("the pipeline has schemas, so it needs a registry of this cluster: --registry-url URL")]
     NoRegistry,
     #[error("the pipeline has connectors, so it needs Connect of this cluster: --connect-url URL")]

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+use mainstem_client::stored::Unreadable;
 use mainstem_jobs::{dead_letter_topic, late_topic};
 use mainstem_metadata::config::default_divert_topic;
 use mainstem_monitor::alerts::RuleDefinition;
@@ -243,6 +244,9 @@ pub(super) struct Applied {
     pub removed: Vec<Writer>,
     /// Relative paths of sinks start here. The first apply fixes it, so another checkout doesn't move a database.
     pub directory: String,
+    /// Set if this only stands in for a record that this release can't read. It then has a name and claims, and nothing else.
+    #[serde(skip)]
+    pub unreadable: Option<Unreadable>,
 }
 
 impl Applied {

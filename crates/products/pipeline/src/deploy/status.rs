@@ -105,6 +105,10 @@ impl Status {
             .max()
             .unwrap_or_default();
         match drift {
+            Err(cause) if applied.unreadable.is_some() => {
+                health = Health::Broken;
+                notes.push(cause);
+            }
             _ if applied.previous.is_some() => {
                 health = Health::Broken;
                 notes.push(UNFINISHED.to_owned());

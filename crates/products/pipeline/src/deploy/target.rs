@@ -18,8 +18,9 @@ use mainstem_sql::Session;
 use super::error::DeployError;
 use super::guarantee;
 use super::manifest::{Applied, Manifest};
+use super::observed::Observed;
 use super::plan::{Consent, Goal, Plan, UNFINISHED};
-use super::step::Step;
+use super::step::{Operation, Step};
 use crate::model::Pipeline;
 use store::Lease;
 pub use store::PIPELINES;
@@ -121,10 +122,9 @@ impl Target {
         let (manifest, pipelines) = (Manifest::empty(name), store::read(&self.cluster).await?);
         store::find(&pipelines, name)?;
         let observed = self.observe(&manifest, pipelines).await?;
-        accepted(
-            Plan::new(deletion(with_data), &manifest, &observed),
-            Consent::default(),
-        )
+        let plan = Plan::new(deletion(with_data), &manifest, &observed);
+        check_deletions(&plan, &observed)?;
+        accepted(plan, Consent::default())
     }
 
     /// Removes a pipeline's definitions, connectors and alerts. Its topics and schemas go only `with_data`.
@@ -156,9 +156,9 @@ impl Target {
         })
         .await?;
         let changed = Box::pin(async {
-            let pipelines = lease.pipelines()?;
+            let pipelines = lease.pipelines();
             let mut applied = match store::find(&pipelines, &manifest.name) {
-                Err(_) if goal == Goal::Apply => Applied::default(),
+                Err(DeployError::Unknown { .. }) if goal == Goal::Apply => Applied::default(),
                 found => found?.clone(),
             };
             let observed = lease.during(self.observe(manifest, pipelines)).await?;
@@ -166,6 +166,7 @@ impl Target {
             let mut plan = Plan::new(goal, manifest, &observed);
             lease.during(self.review(&mut plan)).await?;
             let plan = accepted(plan, consent)?;
+            check_deletions(&plan, &observed)?;
             if goal != Goal::Apply || !plan.is_empty() {
                 self.run((goal, consent), &plan, applied, &mut lease, report)
                     .await?;
@@ -230,6 +231,20 @@ impl Target {
             self.options.timeout,
             &self.http,
         )?)
+    }
+}
+
+/// A pipeline with an unreadable record may read any topic, so no plan may delete one.
+fn check_deletions(plan: &Plan, observed: &Observed) -> Result<(), DeployError> {
+    let deletes = |step: &Step| {
+        matches!(
+            step.operation,
+            Operation::DeleteTopic | Operation::DeleteSubject
+        )
+    };
+    match plan.steps.iter().any(deletes) {
+        true => store::check_readable(observed.pipelines.values()),
+        false => Ok(()),
     }
 }
 

@@ -11,7 +11,7 @@ use super::OwnerPath;
 use crate::http::ApiError;
 use crate::limits::CLUSTER_TIMEOUT;
 
-/// A key is the owner, the id of its topic of dead letters and a partition. Its value is the next offset.
+/// A key is the owner, the id of its topic of dead letters and a partition. Its value is the next offset: format version 1 is a bare number.
 pub(super) const REDRIVES: &str = "__mainstem_redrives";
 
 #[derive(Debug, thiserror::Error)]
@@ -26,13 +26,20 @@ pub(super) enum RedriveError {
     Table(#[from] TableError),
     #[error("another redrive has an open transaction")]
     Busy(#[from] Elapsed),
+    /// Starting at the first letter instead would repeat records.
+    #[error("this release can't read the entry \"{key}\" of topic {REDRIVES}")]
+    Unreadable { key: String },
 }
 
 impl From<RedriveError> for ApiError {
     fn from(error: RedriveError) -> Self {
+        let remedy = match error {
+            RedriveError::Unreadable { .. } => "Use the release that wrote it.",
+            _ => "Request a new preview. It leaves out what was put back already.",
+        };
         Self::unavailable("The redrive didn't finish.")
             .why(error)
-            .remedy("Request a new preview. It leaves out what was put back already.")
+            .remedy(remedy)
     }
 }
 
@@ -83,10 +90,13 @@ impl Progress for StoredProgress<'_> {
             tokio::time::timeout(CLUSTER_TIMEOUT, table.changed(end - 1)).await??;
         }
         let mark = |&partition: &i32| {
-            let next = table.get(self.key(partition).as_bytes())?;
-            Some((partition, std::str::from_utf8(&next).ok()?.parse().ok()?))
+            let key = self.key(partition);
+            let stored = table.get(key.as_bytes())?;
+            let next = serde_json::from_slice::<i64>(&stored);
+            let mark = next.map(|next| (partition, next));
+            Some(mark.map_err(|_| RedriveError::Unreadable { key }))
         };
-        Ok(self.mailbox.ends.keys().filter_map(mark).collect())
+        self.mailbox.ends.keys().filter_map(mark).collect()
     }
 
     fn entry(&self, partition: i32, next: i64) -> (String, String) {

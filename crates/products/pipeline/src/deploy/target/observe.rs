@@ -10,7 +10,7 @@ use mainstem_monitor::alerts::RuleStore;
 use mainstem_protocol::ErrorCode;
 use reqwest::Method;
 
-use super::store::Pipelines;
+use super::store::{Pipelines, check_readable};
 use super::{Target, sample};
 use crate::deploy::error::DeployError;
 use crate::deploy::limits::GROUPS;
@@ -23,6 +23,7 @@ impl Target {
         wanted: &Manifest,
         pipelines: Pipelines,
     ) -> Result<Observed, DeployError> {
+        check_readable(pipelines.get(&wanted.name))?;
         let scope = pipelines
             .get(&wanted.name)
             .cloned()
@@ -33,6 +34,8 @@ impl Target {
             .map(|store| store.rules());
         let all_topics = self.cluster.topics().await?;
         let mut session = self.session(PathBuf::new());
+        let names: Vec<&str> = scope.claimed(ResourceKind::Definition).collect();
+        session.check_readable(&names).await?;
         let mut observed = Observed {
             directory: match pipelines.get(&wanted.name) {
                 Some(applied) => PathBuf::from(&applied.directory),

@@ -4,8 +4,9 @@
 //! when it has seen no change for a while, so clocks needn't agree. That fences the old holder, which renews before every step.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, RandomState};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, RandomState};
 
+use mainstem_client::stored::{Unreadable, Version, field};
 use mainstem_client::{ClientError, Cluster, ClusterOptions, LogTable, TableError, TableWriter};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
@@ -14,10 +15,12 @@ use crate::deploy::error::DeployError;
 use crate::deploy::limits::{
     GLANCE, LEASE_EXPIRY, LEASE_RENEWAL, LEASE_RETURN, LEASE_WAIT, RECORD_BYTES,
 };
-use crate::deploy::manifest::Applied;
+use crate::deploy::manifest::{Applied, Manifest};
 
 /// The topic of applied pipelines, and the transactional id of its writers.
 pub const PIPELINES: &str = "mainstem.pipelines";
+
+const VERSION: Version = Version(1);
 
 const LEASE: &[u8] = b"lease";
 const RECORD: &str = "pipeline/";
@@ -46,15 +49,29 @@ pub(super) struct Lease {
 pub(super) async fn read(cluster: &Cluster) -> Result<Pipelines, DeployError> {
     match LogTable::open(cluster, PIPELINES).await {
         Err(TableError::Missing { .. }) => Ok(Pipelines::new()),
-        table => records(&table?),
+        table => Ok(records(&table?)),
     }
 }
 
 pub(super) fn find<'a>(pipelines: &'a Pipelines, name: &str) -> Result<&'a Applied, DeployError> {
+    check_readable(pipelines.get(name))?;
     pipelines.get(name).ok_or_else(|| DeployError::Unknown {
         name: name.to_owned(),
         near: mainstem_stdx::nearest(name, pipelines.keys().map(String::as_str)).map(str::to_owned),
     })
+}
+
+/// Fails if one of the records is unreadable.
+pub(super) fn check_readable<'a>(
+    records: impl IntoIterator<Item = &'a Applied>,
+) -> Result<(), DeployError> {
+    for applied in records {
+        if let Some(cause) = applied.unreadable.clone() {
+            let name = applied.manifest.name.clone();
+            return Err(DeployError::Unreadable { name, cause });
+        }
+    }
+    Ok(())
 }
 
 impl Lease {
@@ -117,7 +134,7 @@ impl Lease {
         Ok(lease)
     }
 
-    pub fn pipelines(&self) -> Result<Pipelines, DeployError> {
+    pub fn pipelines(&self) -> Pipelines {
         records(self.writer.table())
     }
 
@@ -138,8 +155,14 @@ impl Lease {
     /// Stores or removes the record of the holder's pipeline.
     pub async fn record(&mut self, applied: Option<&Applied>) -> Result<(), DeployError> {
         let key = format!("{RECORD}{}", self.holder.pipeline);
-        self.write(key.as_bytes(), applied.map(encode).as_deref())
-            .await
+        let value = match (self.writer.table().get(key.as_bytes()), applied) {
+            (Some(old), Some(new)) => Some(VERSION.rewrite(&old, new).map_err(|cause| {
+                let name = self.holder.pipeline.clone();
+                DeployError::Unreadable { name, cause }
+            })?),
+            (_, new) => new.map(encode),
+        };
+        self.write(key.as_bytes(), value.as_deref()).await
     }
 
     pub async fn give_back(mut self) {
@@ -174,24 +197,41 @@ impl Lease {
     }
 }
 
+/// An unreadable lease counts as held for as long as its bytes keep changing.
 fn holder(table: &LogTable) -> Option<Holder> {
-    serde_json::from_slice(&table.get(LEASE)?).ok()
+    let stored = table.get(LEASE)?;
+    Some(VERSION.decode(&stored).unwrap_or_else(|_| Holder {
+        id: BuildHasherDefault::<DefaultHasher>::default().hash_one(&stored),
+        pipeline: field(&stored, "pipeline"),
+        renewals: 0,
+    }))
 }
 
-/// Fails on a record that it can't read. Skipping it would leave the pipeline's topics without protection.
-fn records(table: &LogTable) -> Result<Pipelines, DeployError> {
+/// Keeps the claims of an unreadable record, so that no other pipeline takes its resources.
+fn stand_in(name: &str, stored: &[u8], cause: Unreadable) -> Applied {
+    let claims = field::<Vec<serde_json::Value>>(stored, "claims").into_iter();
+    Applied {
+        manifest: Manifest::empty(name),
+        claims: claims
+            .filter_map(|claim| serde_json::from_value(claim).ok())
+            .collect(),
+        unreadable: Some(cause),
+        ..Applied::default()
+    }
+}
+
+fn records(table: &LogTable) -> Pipelines {
     table.read(|entries| {
         let records = entries.iter().filter_map(|(key, value)| {
             let name = str::from_utf8(key).ok()?.strip_prefix(RECORD)?.to_owned();
-            Some(match serde_json::from_slice(value) {
-                Ok(applied) => Ok((name, applied)),
-                Err(cause) => Err(DeployError::Unreadable { name, cause }),
-            })
+            let applied = VERSION.decode(value);
+            let applied = applied.unwrap_or_else(|cause| stand_in(&name, value, cause));
+            Some((name, applied))
         });
         records.collect()
     })
 }
 
 fn encode(entry: &impl Serialize) -> Vec<u8> {
-    serde_json::to_vec(entry).expect("all keys are text")
+    VERSION.encode(entry).expect("all keys are text")
 }
