@@ -129,6 +129,17 @@ catalog.drop_table("shop.vended")
 send("vended")
 check("a dropped table is named", "table shop.vended was dropped" in worker.wait_for("vended", "FAILED")[0]["trace"])
 worker.delete("vended")
+for version in (1, 2):
+    name = f"retained{version}"
+    theirs = catalog.create_table(f"shop.{name}", arrow.schema({"id": arrow.int64()}), properties={"format-version": str(version)})
+    theirs.append(arrow.table({"id": [0]}))
+    refs = lake.add_refs(theirs)
+    sent[name] = [0]
+    send(name)
+    sink(name, S3 | KEYS | {"token": "lasting"})
+    exact(f"rows arrive in a table of version {version}", name)
+    check("it keeps its tag, its branch and its retention", lake.refs(theirs), refs)
+    worker.delete(name)
 send("denied")
 sink("denied", {"credential": "me:guessed"})
 trace = worker.wait_for("denied", "FAILED")[0]["trace"]

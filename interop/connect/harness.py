@@ -283,9 +283,9 @@ class Postgres(Server):
 
     PASSWORD = "open-sesame"
 
-    def __init__(self, *settings):
+    def __init__(self, *settings, initdb=None):
         # Debian doesn't put the server into the path, and the server refuses to run as root.
-        initdb = shutil.which("initdb") or max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=None)
+        initdb = initdb or shutil.which("initdb") or max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=None)
         assert initdb, "PostgreSQL isn't installed: apt-get install postgresql"
         self.programs = Path(initdb).resolve().parent
         user = "postgres" if os.geteuid() == 0 else None

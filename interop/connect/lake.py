@@ -21,3 +21,17 @@ def duck(table, query="FROM changes"):
     with duckdb.connect() as connection:
         connection.read_parquet(files, union_by_name=True, hive_partitioning=False).create_view("changes")
         return connection.sql(query).to_arrow_table().to_pylist()
+
+
+def add_refs(table):
+    """Gives a table a tag, a branch, and retention on `main`. Returns `refs`."""
+    first = table.current_snapshot().snapshot_id
+    table.manage_snapshots().create_tag(first, "audit").commit()
+    table.manage_snapshots().create_branch(first, "work", min_snapshots_to_keep=7).commit()
+    table.manage_snapshots().create_branch(first, "main", max_snapshot_age_ms=10**10, min_snapshots_to_keep=500).commit()
+    return refs(table)
+
+
+def refs(table):
+    """The refs of a table, without the snapshot that `main` points to."""
+    return {name: ref.model_dump(exclude={"snapshot_id"} if name == "main" else None) for name, ref in table.refresh().refs().items()}

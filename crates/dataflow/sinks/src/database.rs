@@ -14,6 +14,7 @@ pub(crate) mod plan;
 pub(crate) mod postgres;
 pub(crate) mod server;
 pub(crate) mod sqlite;
+mod stored;
 pub(crate) mod table;
 pub(crate) mod tables;
 mod topic;
@@ -29,6 +30,12 @@ use table::{Column, Table};
 #[async_trait]
 pub(crate) trait Driver: Send {
     fn dialect(&self) -> Dialect;
+
+    /// Begins a transaction.
+    async fn begin(&mut self) -> Result<(), SinkError>;
+
+    /// Begins a transaction that may create or widen tables. Two at a time would fail, even with `IF NOT EXISTS`.
+    async fn begin_definition(&mut self) -> Result<(), SinkError>;
 
     /// Runs statements without parameters.
     async fn script(&mut self, sql: &str) -> Result<(), SinkError>;
@@ -72,7 +79,7 @@ async fn create_own(driver: &mut dyn Driver, table: &Table, script: &str) -> Res
     if !driver.columns(table).await?.is_empty() {
         return Ok(());
     }
-    driver.script(driver.dialect().begin_definition()).await?;
+    driver.begin_definition().await?;
     let created = driver.script(script).await;
     end(driver, created).await
 }

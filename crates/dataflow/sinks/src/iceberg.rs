@@ -3,12 +3,15 @@
 //! A commit adds the rows, and sets a property of the table to the job's positions. The catalogue rejects it if another worker has claimed the job.
 
 mod catalog;
+mod document;
 mod durable;
 mod lake;
 mod local;
+mod mark;
 mod partition;
 mod read;
 mod remote;
+mod upkeep;
 mod write;
 
 use std::path::{Path, PathBuf};
@@ -36,10 +39,6 @@ pub const DELETED: &str = "_deleted";
 pub const CATALOG_FILE: &str = "catalog.db";
 /// The name that readers must use for the catalogue.
 pub const CATALOG_NAME: &str = "iceberg";
-
-/// How many snapshots and versions of its metadata a table keeps. Each commit writes the whole list, so it must stay short.
-const SNAPSHOTS_KEPT: usize = 100;
-const VERSIONS: &str = "write.metadata.previous-versions-max";
 
 /// Where the table is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,7 +79,6 @@ pub struct IcebergSink {
     job: Job,
     /// The columns of the layout, then [`DELETED`].
     schema: SchemaRef,
-    snapshots_kept: usize,
 }
 
 impl IcebergSink {
@@ -100,17 +98,15 @@ impl IcebergSink {
                 options.table.clone(),
             ),
             job,
-            snapshots_kept: SNAPSHOTS_KEPT,
             schema: Arc::new(Schema::new(fields.chain([deleted]).collect::<Vec<_>>())),
         })
     }
 
-    /// The property of the table that holds the job's positions.
-    fn property(&self) -> String {
-        format!("mainstem.job.{}", self.job.name)
-    }
-
     async fn take_over(&mut self) -> Result<Positions, SinkError> {
+        // A refusal must change nothing, not even the claim.
+        if self.catalog.table_exists(&self.table).await? {
+            mark::read(&self.catalog.load_table(&self.table).await?, &self.job)?;
+        }
         self.catalog
             .claim(&format!("{}/{}", self.table, self.job.name))?;
         let namespace = self.table.namespace();
@@ -120,22 +116,14 @@ impl IcebergSink {
                 let creation = TableCreation::builder()
                     .name(self.table.name().to_owned())
                     .schema(arrow_schema_to_schema_auto_assign_ids(&self.schema)?)
-                    .properties([(VERSIONS.to_owned(), self.snapshots_kept.to_string())])
                     .build();
                 self.catalog.create_table(namespace, creation).await?
             }
         };
         self.check_columns(&table)?;
-        let table = self
-            .commit_transaction(write::widen(&table, &self.schema)?)
+        let positions = mark::read(&table, &self.job)?;
+        self.commit_transaction(write::widen(&table, &self.schema)?)
             .await?;
-        let Some(stored) = table.metadata().properties().get(&self.property()) else {
-            return Ok(Positions::new());
-        };
-        let (topic_id, positions) = parse(stored);
-        if topic_id != self.job.topic_id {
-            return Err(SinkError::topic_replaced(&self.job));
-        }
         Ok(positions)
     }
 
@@ -171,22 +159,23 @@ impl IcebergSink {
         let table = self.catalog.load_table(&self.table).await?;
         let files = self.write(&table, changes).await?;
         let transaction = write::append(&table, files)?;
-        let positions = format(&self.job.topic_id, positions);
-        let store = transaction
-            .update_table_properties()
-            .set(self.property(), positions);
-        let transaction = store.apply(transaction)?;
-        let table = self.commit_transaction(transaction).await?;
-        let transaction = write::expire(&table, self.snapshots_kept)?;
-        self.commit_transaction(transaction).await.map(|_| ())
+        let (property, mark) = mark::format(&self.job, positions);
+        let store = transaction.update_table_properties().set(property, mark);
+        let table = self.commit_transaction(store.apply(transaction)?).await?;
+        let expired = self.catalog.expire(&table).await;
+        expired.map_err(|error| self.failure(error))
     }
 
     async fn commit_transaction(&self, transaction: Transaction) -> Result<Table, SinkError> {
         let committed = transaction.commit(&self.catalog).await;
-        committed.map_err(|error| match error.kind() {
+        committed.map_err(|error| self.failure(error))
+    }
+
+    fn failure(&self, error: ::iceberg::Error) -> SinkError {
+        match error.kind() {
             ErrorKind::PreconditionFailed => SinkError::fenced(&self.job.name),
             _ => error.into(),
-        })
+        }
     }
 
     async fn write(&self, table: &Table, changes: &[Changes]) -> Result<Vec<DataFile>, SinkError> {
@@ -227,23 +216,6 @@ impl Sink for IcebergSink {
     ) -> BoxFuture<'a, Result<(), SinkError>> {
         Box::pin(self.append(changes, positions))
     }
-}
-
-/// Writes positions as text. Example: `<topic id> 0:123 1:44`.
-fn format(topic_id: &str, positions: &Positions) -> String {
-    let positions = positions
-        .iter()
-        .map(|(partition, offset)| format!(" {partition}:{offset}"));
-    positions.fold(topic_id.to_owned(), |mark, position| mark + &position)
-}
-
-fn parse(mark: &str) -> (&str, Positions) {
-    let (topic_id, rest) = mark.split_once(' ').unwrap_or((mark, ""));
-    let positions = rest.split(' ').filter_map(|position| {
-        let (partition, offset) = position.split_once(':')?;
-        Some((partition.parse().ok()?, offset.parse().ok()?))
-    });
-    (topic_id, positions.collect())
 }
 
 #[cfg(test)]

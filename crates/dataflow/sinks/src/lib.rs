@@ -25,6 +25,9 @@ pub use database::tables::{Database, Permits};
 pub use iceberg::{Append, Lake, LakeOptions, NewTable, PartitionField, RemoteCatalog, Target};
 pub use iceberg::{IcebergOptions, IcebergSink, LakeTable, read_lake};
 
+/// The format of the positions that this release reads and writes, in every kind of sink.
+pub const POSITIONS_VERSION: u32 = 1;
+
 /// The next offset to read, by partition.
 pub type Positions = BTreeMap<i32, i64>;
 
@@ -89,6 +92,16 @@ pub enum SinkError {
         "{job} copied another topic before, or an earlier {topic}; its table may be the last copy of those rows, so rename or drop it, then RESTART {job}; or choose another: WITH (table = '...')"
     )]
     TopicReplaced { job: String, topic: String },
+    /// A later release has stored the positions.
+    #[error(
+        "the positions in {place} have format version {version}, and this release reads only version {POSITIONS_VERSION}; run the release that wrote them"
+    )]
+    NewerPositions { place: String, version: u32 },
+    /// Starting without the positions would write rows twice.
+    #[error(
+        "the positions in {place} can't be read: {cause}; restore them, or copy to a new table"
+    )]
+    UnreadablePositions { place: String, cause: String },
     /// A column has a type that the sink can't store.
     #[error("column \"{column}\" has type {data_type}, which this sink can't store")]
     Type { column: String, data_type: String },
@@ -220,11 +233,33 @@ impl SinkError {
         }
     }
 
+    fn unreadable(place: &str, cause: &str) -> Self {
+        Self::UnreadablePositions {
+            place: place.to_owned(),
+            cause: cause.to_owned(),
+        }
+    }
+
     fn topic_replaced(job: &Job) -> Self {
         Self::TopicReplaced {
             job: job.name.clone(),
             topic: job.topic.clone(),
         }
+    }
+}
+
+/// Refuses stored positions unless they have our format. `place` names them in the error.
+pub fn check_version(place: &str, version: &str) -> Result<(), SinkError> {
+    match version.parse() {
+        Ok(POSITIONS_VERSION) => Ok(()),
+        Ok(version) if version > POSITIONS_VERSION => Err(SinkError::NewerPositions {
+            place: place.to_owned(),
+            version,
+        }),
+        _ => Err(SinkError::unreadable(
+            place,
+            "the format version is invalid",
+        )),
     }
 }
 

@@ -18,6 +18,8 @@ pub const TABLES_MAX: usize = 10_000;
 pub const COLUMNS_MAX: usize = 1600;
 /// PostgreSQL cuts longer names off.
 pub const POSTGRES_NAME_BYTES: usize = 63;
+/// How many snapshots one of our Iceberg tables keeps by default. Each commit writes the whole list, so it must stay short.
+pub const SNAPSHOTS_KEPT: usize = 100;
 /// How far from 1970 the date of a partition may be: about 10,000 years.
 pub const PARTITION_DAYS_MAX: i64 = 3_650_000;
 /// The percent-encoded text in the name of a partition's folder. File systems allow 255 bytes for the whole name.

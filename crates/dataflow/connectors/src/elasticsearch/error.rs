@@ -18,6 +18,8 @@ pub enum SearchError {
         "the index {index} has the offsets of an earlier topic named {topic}, so records would be lost; delete the index, or route the topic to another"
     )]
     TopicRecreated { index: String, topic: String },
+    #[error(transparent)]
+    Positions(#[from] mainstem_sinks::SinkError),
 }
 
 impl SearchError {
@@ -51,7 +53,7 @@ impl SearchError {
                     || reason.starts_with("index_closed_")
                     || reason.starts_with("cluster_block_")
             }
-            Self::Unreadable | Self::TopicRecreated { .. } => false,
+            Self::Unreadable | Self::TopicRecreated { .. } | Self::Positions(_) => false,
         }
     }
 }

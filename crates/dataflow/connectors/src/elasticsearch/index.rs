@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mainstem_plugin::{BadRecord, Kind, Schema, logical};
+use mainstem_sinks::{SinkError, check_version};
 use serde_json::{Map, Value as Json, json};
 
 use super::client::Client;
@@ -12,6 +13,8 @@ use super::limits::{INDEX_BYTES_MAX, MAPPING_DEPTH_MAX};
 
 /// The key in the `_meta` of an index under which it has the ids of its topics.
 const TOPIC_IDS: &str = "mainstem_topic_ids";
+/// The key of their format version. Without it, they have version 1.
+const VERSION: &str = "mainstem_positions_version";
 
 pub struct Index {
     pub name: Arc<str>,
@@ -86,6 +89,7 @@ impl Index {
         };
         let entries = |object: &Json| object.as_object().cloned().unwrap_or_default();
         let meta = &index["mappings"]["_meta"];
+        self.check_format(meta)?;
         // An update replaces all of `_meta`, so it repeats the user's entries.
         let (mut ids, mut meta) = (entries(&meta[TOPIC_IDS]), entries(meta));
         let known = ids.len();
@@ -101,6 +105,20 @@ impl Index {
             meta.insert(TOPIC_IDS.to_owned(), ids.into());
             json!({ "_meta": meta })
         }))
+    }
+
+    fn check_format(&self, meta: &Json) -> Result<(), SinkError> {
+        let place = |key| format!("index {}, _meta.{key}", self.name);
+        if let Some(version) = meta.get(VERSION) {
+            check_version(&place(VERSION), &version.to_string())?;
+        }
+        match meta[TOPIC_IDS] {
+            Json::Null | Json::Object(_) => Ok(()),
+            _ => Err(SinkError::UnreadablePositions {
+                place: place(TOPIC_IDS),
+                cause: "expected an object".to_owned(),
+            }),
+        }
     }
 
     async fn create(&self, client: &mut Client) -> Result<(), SearchError> {

@@ -86,10 +86,15 @@ fn any_index_remembers_the_ids_of_its_topics() {
     let meta = |ids| json!({ "_meta": { "owner": "shop", "mainstem_topic_ids": ids } });
     let update = |ids| index.missing_ids(&json!({ "real": { "mappings": meta(ids) } }));
     let both = json!({ "a": "1", "b": "2" });
-    for stored in [json!(null), json!("broken"), json!({ "a": "1" })] {
+    for stored in [json!(null), json!({ "a": "1" })] {
         assert_eq!(update(stored).unwrap(), Some(meta(both.clone())));
     }
     assert_eq!(update(both).unwrap(), None);
+    let broken = update(json!("broken")).unwrap_err().to_string();
+    assert!(broken.contains("index alias, _meta.mainstem_topic_ids can't be read"));
+    let newer = json!({ "real": { "mappings": { "_meta": { "mainstem_positions_version": 2 } } } });
+    let newer = index.missing_ids(&newer).unwrap_err().to_string();
+    assert!(newer.contains("have format version 2"));
     let replaced = update(json!({ "a": "1", "b": "0" })).unwrap_err();
     assert!(replaced.to_string().contains("earlier topic named b"));
     assert_eq!(

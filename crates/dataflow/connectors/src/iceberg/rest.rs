@@ -20,10 +20,19 @@ use super::catalog::RestOptions;
 use super::objects::Objects;
 use crate::http::{self, HttpError, Response};
 
+/// The settings of a branch. An update that omits one erases it.
+const RETENTION: [&str; 3] = [
+    "min-snapshots-to-keep",
+    "max-snapshot-age-ms",
+    "max-ref-age-ms",
+];
+
 pub(super) struct Rest {
     http: Client,
     options: RestOptions,
     token: Mutex<Option<String>>,
+    /// The refs of the table at its last load. Each commit loads the table first.
+    refs: Mutex<Value>,
 }
 
 #[derive(Deserialize)]
@@ -46,6 +55,18 @@ struct Loaded {
     storage_credentials: Option<Vec<StorageCredential>>,
 }
 
+/// [`TableMetadata`] hides its refs, and drops those of a version 1 table.
+#[derive(Deserialize)]
+struct LoadedRefs {
+    metadata: Refs,
+}
+
+#[derive(Deserialize)]
+struct Refs {
+    #[serde(default)]
+    refs: Value,
+}
+
 #[derive(Deserialize)]
 struct StorageCredential {
     prefix: String,
@@ -60,6 +81,7 @@ impl Rest {
             http,
             options,
             token,
+            refs: Mutex::default(),
         };
         if rest.token.get_mut().is_none() {
             rest.log_in().await?;
@@ -171,9 +193,11 @@ impl Rest {
 impl RemoteCatalog for Rest {
     async fn load(&self, name: &TableIdent) -> Result<Option<Table>> {
         let response = self.call(&self.table_url(name), None).await?;
-        (response.status != 404)
-            .then(|| self.table(name, &response))
-            .transpose()
+        if response.status == 404 {
+            return Ok(None);
+        }
+        *self.refs.lock().await = parse::<LoadedRefs>(&response)?.metadata.refs;
+        self.table(name, &response).map(Some)
     }
 
     async fn create(&self, namespace: &NamespaceIdent, table: TableCreation) -> Result<Table> {
@@ -200,8 +224,9 @@ impl RemoteCatalog for Rest {
     }
 
     async fn update(&self, mut commit: TableCommit) -> Result<Table> {
-        let body =
-            json!({"requirements": commit.take_requirements(), "updates": commit.take_updates()});
+        let mut updates = json!(commit.take_updates());
+        keep_retention(&mut updates, &*self.refs.lock().await);
+        let body = json!({"requirements": commit.take_requirements(), "updates": updates});
         let name = commit.identifier();
         let response = self.call(&self.table_url(name), Some(&body)).await?;
         self.table(name, &response)
@@ -218,6 +243,19 @@ impl fmt::Debug for Rest {
 impl From<HttpError> for Error {
     fn from(cause: HttpError) -> Self {
         Self::new(ErrorKind::Unexpected, cause.to_string()).with_retryable(true)
+    }
+}
+
+/// The iceberg crate moves a branch with an update that has no retention.
+pub(super) fn keep_retention(updates: &mut Value, refs: &Value) {
+    for update in updates.as_array_mut().into_iter().flatten() {
+        if update["action"] == "set-snapshot-ref"
+            && let Some(stored) = update["ref-name"].as_str().and_then(|name| refs.get(name))
+        {
+            for setting in RETENTION.into_iter().filter(|name| !stored[name].is_null()) {
+                update[setting] = stored[setting].clone();
+            }
+        }
     }
 }
 

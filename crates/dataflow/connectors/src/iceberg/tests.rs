@@ -2,6 +2,7 @@
 
 use mainstem_plugin::{Error, Sink};
 use mainstem_sinks::{IcebergOptions, read_lake};
+use serde_json::json;
 use tempfile::TempDir;
 
 use super::CONNECTOR;
@@ -133,4 +134,18 @@ async fn rows(dir: &TempDir) -> String {
         .collect();
     rows.sort();
     rows.join(" ")
+}
+
+#[test]
+fn a_commit_repeats_the_retention_of_its_branch() {
+    let moved = json!({"action": "set-snapshot-ref", "ref-name": "main", "type": "branch", "snapshot-id": 2});
+    let mut updates = json!([{"action": "add-snapshot"}, moved]);
+    let mut expected = updates.clone();
+    super::rest::keep_retention(&mut updates, &json!(null));
+    assert_eq!(updates, expected);
+    let refs =
+        json!({"main": {"snapshot-id": 1, "min-snapshots-to-keep": 500, "max-ref-age-ms": null}});
+    super::rest::keep_retention(&mut updates, &refs);
+    expected[1]["min-snapshots-to-keep"] = json!(500);
+    assert_eq!(updates, expected);
 }

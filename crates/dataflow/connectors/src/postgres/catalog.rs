@@ -1,16 +1,16 @@
 //! Queries of PostgreSQL's catalog.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
-use super::error::Result;
+use super::error::{CaptureError, Result};
 use super::pgoutput::{Relation, RelationColumn};
 use super::session::{Session, commas, identifier, literal};
 use super::settings::Settings;
 
 /// A table that can be published.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 pub struct TableEntry {
     pub oid: u32,
     pub schema: String,
@@ -19,13 +19,48 @@ pub struct TableEntry {
     pub is_partition: bool,
     /// `pg_class.relreplident`.
     pub identity: char,
-    /// False if the table, or one of its partitions, can't be updated while it is published.
-    pub has_identity: bool,
+    /// The table of which this one is a partition.
+    pub parent: Option<u32>,
+    /// The indexes that can be a replica identity.
+    pub keys: Vec<KeyEntry>,
+    /// `pg_attribute.attgenerated` of the generated columns, by name. Empty before PostgreSQL 18, which allows them in any identity.
+    pub generated: BTreeMap<String, char>,
     /// True if the user may add the table to the existing publication, and read all its rows.
     pub is_permitted: bool,
     pub published: Option<Published>,
     /// The publication's `publish_via_partition_root`, if it exists.
-    via_root: Option<bool>,
+    pub via_root: Option<bool>,
+}
+
+#[derive(Deserialize)]
+pub struct KeyEntry {
+    pub name: String,
+    pub is_primary: bool,
+    /// True if `REPLICA IDENTITY USING INDEX` names it.
+    pub is_chosen: bool,
+    pub columns: Vec<String>,
+}
+
+/// A publication of any owner.
+#[derive(Default, Deserialize)]
+pub struct PublicationEntry {
+    pub name: String,
+    /// True if it publishes updates or deletes.
+    pub needs_identity: bool,
+    pub sends_stored_columns: bool,
+    pub is_via_root: bool,
+    pub has_all_tables: bool,
+    pub schemas: BTreeSet<String>,
+    pub tables: BTreeMap<u32, Listing>,
+}
+
+/// How a publication lists a table.
+#[derive(Default, Deserialize)]
+pub struct Listing {
+    /// Empty without a column list.
+    pub columns: Vec<String>,
+    /// The columns that the row filter reads.
+    pub filtered: Vec<String>,
 }
 
 /// The part of a table that is published. Before PostgreSQL 15, it is always the whole.
@@ -98,13 +133,20 @@ impl TableEntry {
     }
 
     /// True if the options ask for this table, whether it is published or not.
-    pub fn is_wanted(&self, settings: &Settings) -> bool {
+    fn is_wanted(&self, settings: &Settings) -> bool {
         let configured = settings.config.boolean("publish.via.partition.root");
         let has_own_topic = match self.via_root.unwrap_or(configured) {
             true => !self.is_partition,
             false => !self.is_partitioned,
         };
         has_own_topic && settings.captures(&self.schema, &self.name)
+    }
+
+    /// True if it is the connector's job to add this table to the publication.
+    pub fn is_due(&self, settings: &Settings) -> bool {
+        settings.publication_mode() == "filtered"
+            && self.published.is_none()
+            && self.is_wanted(settings)
     }
 
     /// The table as the stream would describe it.
@@ -149,20 +191,57 @@ pub async fn tables(session: &mut Session, publication: &str) -> Result<Vec<Tabl
              ((SELECT pg_has_role(pubowner, 'USAGE') FROM pg_publication WHERE pubname = {publication}) AND pg_has_role(relowner, 'USAGE')
                  AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT') AND NOT row_security_active(c.oid)
              ) IS TRUE AS is_permitted,
-             NOT EXISTS (
-                 SELECT FROM pg_class t
-                 WHERE t.oid = ANY (ARRAY(
-                     WITH RECURSIVE tree (id) AS (SELECT c.oid UNION SELECT inhrelid FROM pg_inherits, tree WHERE inhparent = id AND c.relkind = 'p')
-                     TABLE tree
-                 ))
-                     AND t.relkind = 'r' AND t.relreplident <> 'f' AND NOT EXISTS (SELECT FROM pg_index i WHERE {IS_IDENTITY})
-             ) AS has_identity
+             (SELECT inhparent::int8 FROM pg_inherits WHERE inhrelid = c.oid AND c.relispartition) AS parent,
+             ARRAY(
+                 SELECT json_build_object(
+                     'name', (SELECT relname FROM pg_class WHERE oid = indexrelid), 'is_primary', indisprimary, 'is_chosen', indisreplident,
+                     'columns', ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum = ANY ({INDEXED}))
+                 )
+                 FROM pg_index i WHERE indrelid = c.oid AND indisunique AND indisvalid AND indimmediate AND indpred IS NULL
+             ) AS keys,
+             (SELECT coalesce(json_object_agg(attname, attgenerated), '{{}}') FROM pg_attribute
+              WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped AND current_setting('server_version_num')::int >= 180000
+             ) AS generated
          FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
              LEFT JOIN published ON schemaname = nspname AND tablename = relname
          WHERE relkind IN ('r', 'p') AND relpersistence = 'p' AND nspname NOT IN ('pg_catalog', 'information_schema')
          ORDER BY c.oid"
     );
     session.select(&sql).await
+}
+
+/// All publications of the database. Unlike `pg_publication_tables`, this locks no table.
+pub async fn publications(session: &mut Session) -> Result<Vec<PublicationEntry>> {
+    let names = |test: &str| {
+        format!("ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = prrelid AND {test})")
+    };
+    // Older servers have no schemas, column lists or row filters in a publication.
+    let (schemas, listed, filtered) = match version(session).await? {
+        ..15 => ("'{}'::text[]", "false", "false"),
+        _ => (
+            "ARRAY(SELECT nspname FROM pg_publication_namespace JOIN pg_namespace n ON n.oid = pnnspid WHERE pnpubid = p.oid)",
+            "attnum = ANY (prattrs::int2[])",
+            "strpos(prqual::text, ':varattno ' || attnum || ' ') > 0",
+        ),
+    };
+    let (listed, filtered) = (names(listed), names(filtered));
+    let sql = format!(
+        "SELECT pubname AS name, pubupdate OR pubdelete AS needs_identity, pubviaroot AS is_via_root, puballtables AS has_all_tables,
+             (to_json(p) ->> 'pubgencols' = 's') IS TRUE AS sends_stored_columns, {schemas} AS schemas,
+             (SELECT coalesce(json_object_agg(prrelid, json_build_object('columns', {listed}, 'filtered', {filtered})), '{{}}')
+              FROM pg_publication_rel WHERE prpubid = p.oid) AS tables
+         FROM pg_publication p"
+    );
+    session.select(&sql).await
+}
+
+/// The server's major version.
+pub async fn version(session: &mut Session) -> Result<u32> {
+    let sql = "SELECT current_setting('server_version_num')::int / 10000";
+    let [version] = session.row(sql).await?;
+    version
+        .parse()
+        .map_err(|_| CaptureError::Malformed("version"))
 }
 
 /// The columns of a table, without generated ones, which the stream lacks. Empty if the table was dropped.

@@ -4,6 +4,7 @@ use mainstem_plugin::Error;
 use pgwire_replication::protocol::ErrorFields;
 use pgwire_replication::{Lsn, PgWireError};
 
+use super::identity::Hazard;
 use super::limits::{LISTED_MAX, MESSAGE_BYTES_MAX};
 
 pub type Result<T, E = CaptureError> = std::result::Result<T, E>;
@@ -61,11 +62,8 @@ pub enum CaptureError {
         "the publication {0} was dropped, so the changes since then can't be read. {START_OVER}"
     )]
     PublicationDropped(String),
-    #[error(
-        "publishing {} would make every UPDATE and DELETE there fail, because a replica identity is missing. \
-         Add a primary key, run ALTER TABLE ... REPLICA IDENTITY FULL, or leave the table out", list(.0)
-    )]
-    NoIdentity(Vec<String>),
+    #[error("publishing {} would make every UPDATE and DELETE there fail, because {hazard}, or leave the table out", list(.tables))]
+    Unpublishable { tables: Vec<String>, hazard: Hazard },
     #[error(
         "deletes from {table} would lack the key column {column}. Run ALTER TABLE {table} REPLICA IDENTITY FULL, or change message.key.columns"
     )]

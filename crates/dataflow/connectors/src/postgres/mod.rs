@@ -2,13 +2,14 @@
 //!
 //! Invariant: the topics hold the copied rows exactly as they were at the stored [`position::Position`].
 //!
-//! `pgoutput`, `values`, `table`, `envelope`, `events` and `position` are pure. `startup`, `snapshot`, `stream` and `monitor` drive them over a `session`.
+//! `pgoutput`, `values`, `table`, `envelope`, `events`, `identity` and `position` are pure. `startup`, `snapshot`, `stream` and `monitor` drive them over a `session`.
 
 mod catalog;
 mod config;
 mod envelope;
 mod error;
 mod events;
+mod identity;
 mod limits;
 mod monitor;
 mod pgoutput;

@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use super::catalog::{self, SlotEntry, TableEntry};
 use super::error::{CaptureError, LOCK_TIMEOUT, Result, list};
+use super::identity::Survey;
 use super::limits::MONITOR_INTERVAL;
 use super::publication;
 use super::session::Session;
@@ -36,16 +37,16 @@ impl Monitor {
         }
         let slot = catalog::slot(session, &settings.slot).await?;
         let mut warnings = Vec::from_iter(slot.and_then(|slot| slot_warning(settings, &slot)));
-        let tables = tables_unless_locked(session, settings).await?;
-        if let Some(tables) = &tables {
-            warnings.extend(self.table_warnings(settings, tables));
+        let mut new = Vec::new();
+        if let Some(survey) = survey_unless_locked(session, settings).await? {
+            warnings.extend(survey.warnings());
+            warnings.extend(self.table_warnings(settings, &survey.tables));
+            let obstacles = survey.obstacles();
+            new = survey.tables;
+            new.retain(|table| {
+                table.is_due(settings) && !obstacles.contains_key(&table.oid) && table.is_permitted
+            });
         }
-        let mut new = tables.unwrap_or_default();
-        new.retain(|table| {
-            publication::lacks(settings, table)
-                && publication::gets_identity(settings, table)
-                && table.is_permitted
-        });
         // A snapshot would wait for a long transaction, and the changes of all other tables would wait with it.
         let earlier = std::mem::replace(&mut self.writers, catalog::writers(session).await?);
         if let Some(id) = earlier.intersection(&self.writers).next()
@@ -96,14 +97,7 @@ impl Monitor {
                 "dropped, renamed or removed from the publication. If that was intended, restart the task",
             ),
             (
-                names(&|table| {
-                    publication::lacks(settings, table)
-                        && !publication::gets_identity(settings, table)
-                }),
-                "not captured, because a replica identity is missing. Add a primary key or REPLICA IDENTITY FULL",
-            ),
-            (
-                names(&|table| publication::lacks(settings, table) && !table.is_permitted),
+                names(&|table| table.is_due(settings) && !table.is_permitted),
                 "not captured, because database.user must own the table and the publication, and be able to read all rows",
             ),
             (
@@ -115,10 +109,6 @@ impl Monitor {
                 }),
                 "partitioned, and no partition is captured. Include the partitions, or set publish.via.partition.root=true",
             ),
-            (
-                names(&|table| !table.has_identity && table.is_captured(settings)),
-                "published without a replica identity, so UPDATE and DELETE may fail. Add a primary key or REPLICA IDENTITY FULL",
-            ),
         ];
         let found = findings.iter().filter(|(names, _)| !names.is_empty());
         found
@@ -128,14 +118,14 @@ impl Monitor {
 }
 
 /// Listing a publication can wait for an `ALTER TABLE`, which waits for our snapshot. PostgreSQL can't detect that deadlock.
-async fn tables_unless_locked(
+async fn survey_unless_locked<'a>(
     session: &mut Session,
-    settings: &Settings,
-) -> Result<Option<Vec<TableEntry>>> {
+    settings: &'a Settings,
+) -> Result<Option<Survey<'a>>> {
     session
         .execute("BEGIN; SET LOCAL lock_timeout = '50ms'")
         .await?;
-    let tables = match catalog::tables(session, &settings.publication).await {
+    let survey = match publication::survey(session, settings).await {
         Err(CaptureError::Server { code, .. }) if code == LOCK_TIMEOUT => {
             session.finish().await?;
             None
@@ -143,7 +133,7 @@ async fn tables_unless_locked(
         listed => Some(listed?),
     };
     session.execute("ROLLBACK").await?;
-    Ok(tables)
+    Ok(survey)
 }
 
 fn slot_warning(settings: &Settings, slot: &SlotEntry) -> Option<String> {

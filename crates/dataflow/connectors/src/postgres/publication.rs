@@ -1,16 +1,19 @@
 //! Prepares the publication.
 //!
-//! Invariant: the connector never publishes a table without a replica identity, because the application's updates would fail.
+//! Invariant: the connector never publishes a table, or sets a replica identity, if the application's updates would then fail.
 //! It never removes a table either, because other connectors may share the publication.
 //!
 //! Invariant: a table is published only if the stored position says that it is still to be copied. Otherwise, after a kill, nothing would
 //! show that its earlier rows are missing.
 
+use std::collections::BTreeMap;
+
 use super::catalog::{self, TableEntry};
 use super::error::{CaptureError, Result};
+use super::identity::{Hazard, Survey, by_hazard};
 use super::position::Position;
 use super::session::{Session, commas, identifier, literal};
-use super::settings::{Identity, Settings};
+use super::settings::Settings;
 use super::table;
 
 pub async fn exists(session: &mut Session, settings: &Settings) -> Result<bool> {
@@ -23,15 +26,13 @@ pub async fn exists(session: &mut Session, settings: &Settings) -> Result<bool> 
     Ok(count != "0")
 }
 
-/// True if it is the connector's job to add this table.
-pub fn lacks(settings: &Settings, table: &TableEntry) -> bool {
-    mode(settings) == "filtered" && table.published.is_none() && table.is_wanted(settings)
-}
-
-/// True if the table has a replica identity, or [`prepare`] will give it one.
-pub fn gets_identity(settings: &Settings, table: &TableEntry) -> bool {
-    let is_full = |wanted: &Identity| wanted.code == 'f' && !table.is_partitioned;
-    table.has_identity || wanted_identity(settings, table).is_some_and(is_full)
+pub async fn survey<'a>(session: &mut Session, settings: &'a Settings) -> Result<Survey<'a>> {
+    let tables = catalog::tables(session, &settings.publication).await?;
+    Ok(Survey::new(
+        settings,
+        tables,
+        catalog::publications(session).await?,
+    ))
 }
 
 pub async fn prepare(
@@ -40,7 +41,7 @@ pub async fn prepare(
     resumed: Option<&Position>,
 ) -> Result<()> {
     // Connectors that start together take turns. The timeout limits how long our locks can block the application.
-    session.execute("BEGIN; SET LOCAL lock_timeout = '5s'; SELECT pg_advisory_xact_lock(hashtext('mainstem publication'))").await?;
+    session.execute("BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '5s'; SELECT pg_advisory_xact_lock(hashtext('mainstem publication'))").await?;
     set_identities(session, settings)
         .await
         .map_err(CaptureError::of_listed_table)?;
@@ -49,7 +50,7 @@ pub async fn prepare(
         .map_err(CaptureError::of_listed_table)?;
     let mut tables = catalog::tables(session, &settings.publication).await?;
     tables.retain(|table| table.is_captured(settings));
-    if tables.is_empty() && resumed.is_none() && mode(settings) == "filtered" {
+    if tables.is_empty() && resumed.is_none() && settings.publication_mode() == "filtered" {
         return Err(CaptureError::NoTables);
     }
     // A wrong key is easy to fix now. Once the WAL has changes without it, only a new snapshot helps.
@@ -63,30 +64,18 @@ pub async fn prepare(
     session.execute("COMMIT").await
 }
 
+/// Skips an identity that would harm the application. The monitor warns about it.
 async fn set_identities(session: &mut Session, settings: &Settings) -> Result<()> {
-    for table in catalog::tables(session, &settings.publication).await? {
-        if let Some(wanted) = wanted_identity(settings, &table)
-            && wanted.code != table.identity
-            && settings.captures(&table.schema, &table.name)
-        {
+    let survey = survey(session, settings).await?;
+    for table in &survey.tables {
+        if let Some(Ok(wanted)) = survey.autoset(table) {
+            let (table, identity) = (table.sql(), &wanted.sql);
             session
-                .execute(&format!(
-                    "ALTER TABLE {} REPLICA IDENTITY {}",
-                    table.sql(),
-                    wanted.sql
-                ))
+                .execute(&format!("ALTER TABLE {table} REPLICA IDENTITY {identity}"))
                 .await?;
         }
     }
     Ok(())
-}
-
-fn wanted_identity<'a>(settings: &'a Settings, table: &TableEntry) -> Option<&'a Identity> {
-    let name = table.full_name();
-    settings
-        .identities
-        .iter()
-        .find(|wanted| wanted.tables.is_match(&name))
 }
 
 async fn publish(
@@ -95,11 +84,12 @@ async fn publish(
     resumed: Option<&Position>,
 ) -> Result<()> {
     let name = identifier(&settings.publication);
-    let mut tables = catalog::tables(session, &settings.publication).await?;
+    let survey = survey(session, settings).await?;
+    let obstacles = survey.obstacles();
     if !exists(session, settings).await? {
-        let scope = match mode(settings) {
+        let scope = match settings.publication_mode() {
             "disabled" => return Err(CaptureError::NoPublication(settings.publication.clone())),
-            "all_tables" => require_identities(&tables).map(|()| "FOR ALL TABLES")?,
+            "all_tables" => refuse(&obstacles, survey.leaves()).map(|()| "FOR ALL TABLES")?,
             _ => "",
         };
         let via_root = settings.config.boolean("publish.via.partition.root");
@@ -109,15 +99,17 @@ async fn publish(
             ))
             .await?;
     }
-    tables.retain(|table| lacks(settings, table));
+    let mut tables = Vec::from_iter(survey.tables.iter().filter(|table| table.is_due(settings)));
     if let Some(Position { copied, .. }) = resumed {
         let is_ahead = |oid| copied.as_ref().is_some_and(|copied| !copied.has_begun(oid));
         // A new table that can't be published must not stop the others. The monitor warns about it.
-        tables.retain(|table| is_ahead(table.oid) && table.has_identity && table.is_permitted);
+        tables.retain(|table| {
+            is_ahead(table.oid) && !obstacles.contains_key(&table.oid) && table.is_permitted
+        });
     }
     if !tables.is_empty() {
-        require_identities(&tables)?;
-        let added = commas(tables.iter().map(TableEntry::sql));
+        refuse(&obstacles, tables.iter().copied())?;
+        let added = commas(tables.iter().map(|table| table.sql()));
         session
             .execute(&format!("ALTER PUBLICATION {name} ADD TABLE {added}"))
             .await?;
@@ -125,14 +117,13 @@ async fn publish(
     Ok(())
 }
 
-fn require_identities(tables: &[TableEntry]) -> Result<()> {
-    let lacking = tables.iter().filter(|table| !table.has_identity);
-    match Vec::from_iter(lacking.map(TableEntry::full_name)) {
-        names if names.is_empty() => Ok(()),
-        names => Err(CaptureError::NoIdentity(names)),
+/// Fails if one of the tables has an obstacle.
+fn refuse<'a>(
+    obstacles: &BTreeMap<u32, Hazard>,
+    tables: impl Iterator<Item = &'a TableEntry>,
+) -> Result<()> {
+    match by_hazard(tables, |table| obstacles.get(&table.oid).copied()).pop_first() {
+        Some((hazard, tables)) => Err(CaptureError::Unpublishable { tables, hazard }),
+        None => Ok(()),
     }
-}
-
-fn mode(settings: &Settings) -> &str {
-    settings.config.text("publication.autocreate.mode")
 }

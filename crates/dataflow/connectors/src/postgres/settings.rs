@@ -32,6 +32,8 @@ pub struct Identity {
     /// As in `pg_class.relreplident`.
     pub code: char,
     pub sql: String,
+    /// Empty unless the identity is an index.
+    pub index: String,
 }
 
 pub struct Settings {
@@ -123,6 +125,10 @@ impl Settings {
             database: self.database.clone(),
             tls,
         })
+    }
+
+    pub fn publication_mode(&self) -> &str {
+        self.config.text("publication.autocreate.mode")
     }
 }
 
@@ -242,6 +248,7 @@ fn identities(config: &Config) -> Result<Vec<Identity>, Problem> {
             tables: pattern(OPTION, tables)?,
             code,
             sql,
+            index: index.trim().to_owned(),
         })
     };
     config.list(OPTION).into_iter().map(parse).collect()

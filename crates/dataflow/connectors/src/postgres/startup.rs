@@ -61,9 +61,9 @@ pub async fn check_slot(
 }
 
 pub async fn check_server(session: &mut Session) -> Result<()> {
-    let [version, level] = session.row("SELECT current_setting('server_version_num')::int / 10000, current_setting('wal_level')").await?;
-    match version.parse() {
-        Ok(version @ ..13) => Err(CaptureError::OldServer(version)),
+    let [level] = session.row("SHOW wal_level").await?;
+    match catalog::version(session).await? {
+        version @ ..13 => Err(CaptureError::OldServer(version)),
         _ if level != "logical" => Err(CaptureError::WalLevel(level)),
         _ => Ok(()),
     }

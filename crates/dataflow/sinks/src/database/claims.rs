@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::cell::Cell;
 use super::commit::Seal;
 use super::plan::{Action, Step};
+use super::stored::Stored;
 use super::table::Table;
 use super::{Driver, create_own, end};
 use crate::SinkError;
@@ -17,7 +18,8 @@ const CREATE: &str = "CREATE TABLE IF NOT EXISTS mainstem_connector_positions (
 )";
 
 /// Claims and reads in one statement. If it read first, an old worker could still commit afterwards.
-const CLAIM: &str = "INSERT INTO mainstem_connector_positions AS claimed VALUES ($1, $2, $3, CAST($4 AS INTEGER), 1, NULL)
+const CLAIM: &str = "INSERT INTO mainstem_connector_positions AS claimed (connector, topic, topic_id, partition, epoch, next_offset)
+    VALUES ($1, $2, $3, CAST($4 AS INTEGER), 1, NULL)
     ON CONFLICT (connector, topic_id, partition) DO UPDATE SET epoch = claimed.epoch + 1 RETURNING epoch, next_offset";
 
 /// A partition that a connector reads.
@@ -71,8 +73,14 @@ impl Claims {
         // Two claims in different orders would deadlock.
         inputs.sort();
         let (mut epochs, mut positions) = (BTreeMap::new(), InputPositions::new());
-        driver.script(driver.dialect().begin()).await?;
+        let stored = Stored {
+            table: &self.table,
+            owner: &self.connector,
+        };
+        driver.begin().await?;
         let claim = async {
+            stored.check_version(driver).await?;
+            stored.positions(driver).await?;
             for input in inputs {
                 let partition = input.partition.to_string();
                 let parameters = [&*self.connector, &input.topic, &input.topic_id, &partition];
@@ -83,7 +91,8 @@ impl Claims {
                 positions.extend(next.map(|next| (input.clone(), next)));
                 epochs.insert(input, epoch);
             }
-            Ok(())
+            // A newer release may have changed the rows before the claim locked them.
+            stored.check_version(driver).await
         };
         let claimed = claim.await;
         end(driver, claimed).await?;

@@ -37,12 +37,11 @@ impl Commit<'_> {
     }
 
     async fn attempt(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
-        let begin = driver.dialect().begin();
-        driver.script(begin).await?;
+        driver.begin().await?;
         let written = self.write_net(driver).await;
         match end(driver, written).await {
             Err(error) if self.is_refusal(&error) => {
-                driver.script(begin).await?;
+                driver.begin().await?;
                 let written = self.write_history(driver).await;
                 end(driver, written).await
             }

@@ -1,4 +1,4 @@
-//! Where the SQL of PostgreSQL and SQLite differs: transactions, names and types.
+//! Where the SQL of PostgreSQL and SQLite differs: names and types.
 
 use arrow_schema::DataType;
 
@@ -11,21 +11,6 @@ pub enum Dialect {
 }
 
 impl Dialect {
-    pub(crate) fn begin(self) -> &'static str {
-        match self {
-            Self::Postgres => "BEGIN",
-            Self::Sqlite => "BEGIN IMMEDIATE",
-        }
-    }
-
-    /// Only one sink at a time may create or widen tables. Two would fail, even with `IF NOT EXISTS`.
-    pub(super) fn begin_definition(self) -> &'static str {
-        match self {
-            Self::Postgres => "BEGIN; SELECT pg_advisory_xact_lock(hashtext('mainstem'))",
-            Self::Sqlite => self.begin(),
-        }
-    }
-
     /// A name in the form in which the database compares it.
     pub(super) fn fold(self, name: &str) -> String {
         match self {

@@ -2,6 +2,8 @@
 //!
 //! Each column goes to the server as one array of texts. PostgreSQL reads them exactly, whatever type the column has. So a commit takes a few
 //! round trips, however many rows it has.
+//!
+//! Invariant: nothing outlives a transaction: no setting, lock or named statement. A pooler may give the connection to another client after each one.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -119,6 +121,8 @@ pub(super) struct Postgres {
     client: Client,
     /// The server ends statements that take too long. This is for a server that doesn't respond.
     limit: Duration,
+    /// The statements that begin a transaction.
+    begin: String,
 }
 
 impl Postgres {
@@ -130,12 +134,15 @@ impl Postgres {
         let client = within(CONNECT_PATIENCE.min(patience), server.connect()).await?;
         let (limit, patience) = (patience * 2, patience.as_millis());
         // Without the limits, a lost worker could hold locks for hours. And each statement must see what was committed before it.
-        let settings = format!(
-            "SET statement_timeout = {patience}; SET idle_in_transaction_session_timeout = {patience};
-             SET default_transaction_isolation = 'read committed'"
+        let begin = format!(
+            "BEGIN ISOLATION LEVEL READ COMMITTED;
+             SET LOCAL statement_timeout = {patience}; SET LOCAL idle_in_transaction_session_timeout = {patience}"
         );
-        within(limit, client.batch_execute(&settings)).await?;
-        Ok(Self { client, limit })
+        Ok(Self {
+            client,
+            limit,
+            begin,
+        })
     }
 }
 
@@ -143,6 +150,16 @@ impl Postgres {
 impl Driver for Postgres {
     fn dialect(&self) -> Dialect {
         Dialect::Postgres
+    }
+
+    async fn begin(&mut self) -> Result<(), SinkError> {
+        within(self.limit, self.client.batch_execute(&self.begin)).await
+    }
+
+    async fn begin_definition(&mut self) -> Result<(), SinkError> {
+        self.begin().await?;
+        self.script("SELECT pg_advisory_xact_lock(hashtext('mainstem'))")
+            .await
     }
 
     async fn script(&mut self, sql: &str) -> Result<(), SinkError> {

@@ -104,6 +104,14 @@ impl Driver for Sqlite {
         Dialect::Sqlite
     }
 
+    async fn begin(&mut self) -> Result<(), SinkError> {
+        self.script("BEGIN IMMEDIATE").await
+    }
+
+    async fn begin_definition(&mut self) -> Result<(), SinkError> {
+        self.begin().await
+    }
+
     async fn script(&mut self, sql: &str) -> Result<(), SinkError> {
         // SQLite would write to a deleted file without an error. So each transaction checks this as it begins.
         if self.connection.is_autocommit() && file_at(&self.path) != self.file {

@@ -123,7 +123,7 @@ impl Database {
             return Ok(());
         }
         let driver = &mut *self.driver;
-        driver.script(driver.dialect().begin_definition()).await?;
+        driver.begin_definition().await?;
         let define = async {
             let has_existed = !table.found.is_empty();
             table.found = driver.columns(table).await?.into();

@@ -4,6 +4,7 @@ use super::cell::Cell;
 use super::commit::{Commit, Seal};
 use super::dialect::Dialect;
 use super::plan::{Action, Change, Statement, Step};
+use super::stored::Stored;
 use super::table::Table;
 use super::{Driver, create_own, end};
 use crate::{Changes, Job, Layout, Positions, SinkError};
@@ -18,13 +19,11 @@ CREATE TABLE IF NOT EXISTS mainstem_positions (
 );";
 
 /// Parameters: job, topic, topic id. The epoch never falls, or an old worker could have the same one. The second result is null for another topic.
-const RAISE_EPOCH: &str = "INSERT INTO mainstem_jobs VALUES ($1, $2, $3, 1)
+const RAISE_EPOCH: &str = "INSERT INTO mainstem_jobs (job, topic, topic_id, epoch) VALUES ($1, $2, $3, 1)
     ON CONFLICT (job) DO UPDATE SET epoch = mainstem_jobs.epoch + 1 RETURNING epoch, CASE WHEN topic_id = $3 THEN epoch END";
 /// Parameters: topic, topic id, job.
 const SET_TOPIC: &str = "UPDATE mainstem_jobs SET topic = $1, topic_id = $2 WHERE job = $3";
 const FORGET_POSITIONS: &str = "DELETE FROM mainstem_positions WHERE job = $1";
-const READ_POSITIONS: &str =
-    "SELECT CAST(partition AS BIGINT), next_offset FROM mainstem_positions WHERE job = $1";
 
 pub(super) struct TopicCopy {
     job: Job,
@@ -63,26 +62,53 @@ impl TopicCopy {
     }
 
     pub(super) async fn claim(&mut self, driver: &mut dyn Driver) -> Result<Positions, SinkError> {
+        self.check_version(driver).await?;
         create_own(driver, &self.positions, JOB_TABLES).await?;
-        driver.script(driver.dialect().begin()).await?;
+        driver.begin().await?;
         let raised = self.raise_epoch(driver).await;
         let epoch = end(driver, raised).await?;
         // From here on, an old worker can't commit. So the positions are final.
-        driver.script(driver.dialect().begin_definition()).await?;
-        let prepared = self.prepare_table(driver).await;
-        end(driver, prepared).await?;
-        let rows = driver.query(READ_POSITIONS, &[&self.id]).await?;
+        driver.begin_definition().await?;
+        let prepare = async {
+            self.prepare_table(driver).await?;
+            self.read_positions(driver).await
+        };
+        let prepared = prepare.await;
+        let positions = end(driver, prepared).await?;
         self.epoch = epoch;
-        let position = |row: Vec<Option<i64>>| Some((row[0]?.try_into().ok()?, row[1]?));
-        Ok(rows.into_iter().filter_map(position).collect())
+        Ok(positions)
+    }
+
+    async fn check_version(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        for table in [&self.jobs, &self.positions] {
+            let owner = &self.id;
+            Stored { table, owner }.check_version(driver).await?;
+        }
+        Ok(())
+    }
+
+    async fn read_positions(&self, driver: &mut dyn Driver) -> Result<Positions, SinkError> {
+        let stored = Stored {
+            table: &self.positions,
+            owner: &self.id,
+        };
+        let rows = stored.positions(driver).await?.into_iter();
+        let positions: Option<_> = rows
+            .map(|(partition, next)| Some((partition, next?)))
+            .collect();
+        positions.ok_or_else(|| stored.unreadable("an offset is null"))
     }
 
     async fn raise_epoch(&self, driver: &mut dyn Driver) -> Result<i64, SinkError> {
         let parameters = [&*self.id, &self.job.topic, &self.job.topic_id];
         let raised = driver.query(RAISE_EPOCH, &parameters).await?.concat();
+        // A newer release may have changed the rows before this locked them.
+        self.check_version(driver).await?;
         let is_new = driver.columns(&self.table).await?.is_empty();
         match raised[..] {
-            [Some(epoch), same_topic] if is_new || same_topic.is_some() => Ok(epoch),
+            [Some(epoch), _] if is_new => Ok(epoch),
+            // If the positions are refused, the epoch is rolled back.
+            [Some(epoch), Some(_)] => self.read_positions(driver).await.map(|_| epoch),
             [Some(epoch), None] if self.job.refills => {
                 driver
                     .script(&format!("DELETE FROM {}", self.table.quoted))

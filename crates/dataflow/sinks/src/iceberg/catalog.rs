@@ -1,6 +1,6 @@
 //! A catalogue in a SQLite file, with the tables that PyIceberg's and Java's SQL catalogues use.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
@@ -9,12 +9,13 @@ use iceberg::spec::{TableMetadata, TableMetadataBuilder};
 use iceberg::table::Table;
 use iceberg::{
     Catalog, Error, ErrorKind, MetadataLocation, Namespace, NamespaceIdent, Result, Runtime,
-    TableCommit, TableCreation, TableIdent,
+    TableCommit, TableCreation, TableIdent, TableUpdate,
 };
 use rusqlite::{OptionalExtension, params};
 
-use super::LakeOptions;
+use super::document::Document;
 use super::durable::{self, sync};
+use super::{LakeOptions, upkeep};
 use crate::database::sqlite::Sqlite;
 use crate::{SinkError, is_busy};
 
@@ -131,6 +132,61 @@ impl SqliteCatalog {
         found.optional().map_err(failed)
     }
 
+    fn existing_location(&self, table: &TableIdent) -> Result<String> {
+        self.location(table)?.ok_or_else(|| {
+            Error::new(
+                ErrorKind::TableNotFound,
+                format!("there is no table {table}"),
+            )
+        })
+    }
+
+    async fn document(&self, table: &TableIdent) -> Result<Document> {
+        Document::read(&self.files, &self.existing_location(table)?).await
+    }
+
+    /// Drops the old snapshots of a table that was just committed, if its properties allow that.
+    pub(super) async fn expire(&self, table: &Table) -> Result<()> {
+        if !upkeep::may_expire(table.metadata()) {
+            return Ok(());
+        }
+        let old = self.document(table.identifier()).await?;
+        let snapshot_ids = upkeep::expired(&old, jiff::Timestamp::now().as_millisecond());
+        if snapshot_ids.is_empty() {
+            return Ok(());
+        }
+        let updates = vec![TableUpdate::RemoveSnapshots { snapshot_ids }];
+        match self.replace(table.identifier(), &old, updates).await {
+            // Another writer came first, maybe with a new tag. The next commit decides again.
+            Err(error) if error.kind() == ErrorKind::CatalogCommitConflicts => Ok(()),
+            replaced => replaced.map(drop),
+        }
+    }
+
+    /// Writes the next version of a table's metadata, and points the table to it.
+    async fn replace(
+        &self,
+        ident: &TableIdent,
+        old: &Document,
+        mut updates: Vec<TableUpdate>,
+    ) -> Result<Table> {
+        let missing = upkeep::missing_properties(&old.metadata);
+        updates.push(TableUpdate::SetProperties { updates: missing });
+        let new = old.apply(updates)?;
+        new.write(&self.files).await?;
+        let location = new.location().to_owned();
+        let table = self.table(ident, new.metadata, location.clone())?;
+        let files = durable::new_metadata(&table).await?;
+        sync(files.iter().map(String::as_str)).map_err(not_synced)?;
+        let swapped = self.swap(ident, old.location(), &location);
+        self.resolve(ident, &location, swapped)?;
+        lock(&self.unused).extend(upkeep::unused_files(&old.metadata, table.metadata()));
+        if !self.is_enclosed {
+            self.delete_unused().await;
+        }
+        Ok(table)
+    }
+
     fn table(
         &self,
         ident: &TableIdent,
@@ -206,19 +262,6 @@ impl SqliteCatalog {
     }
 }
 
-fn unused_files(old: &TableMetadata, new: &TableMetadata) -> Vec<String> {
-    let logged = |metadata: &TableMetadata| -> BTreeSet<String> {
-        let log = metadata.metadata_log().iter();
-        let lists = metadata
-            .snapshots()
-            .map(|snapshot| snapshot.manifest_list());
-        log.map(|entry| entry.metadata_file.clone())
-            .chain(lists.map(str::to_owned))
-            .collect()
-    };
-    logged(old).difference(&logged(new)).cloned().collect()
-}
-
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -290,6 +333,10 @@ impl Catalog for SqliteCatalog {
         );
         let creation = TableCreation {
             location: Some(location),
+            properties: upkeep::properties()
+                .into_iter()
+                .chain(creation.properties)
+                .collect(),
             ..creation
         };
         let metadata = TableMetadataBuilder::from_table_creation(creation)?
@@ -320,13 +367,7 @@ impl Catalog for SqliteCatalog {
     }
 
     async fn load_table(&self, ident: &TableIdent) -> Result<Table> {
-        let missing = || {
-            Error::new(
-                ErrorKind::TableNotFound,
-                format!("there is no table {ident}"),
-            )
-        };
-        let location = self.location(ident)?.ok_or_else(missing)?;
+        let location = self.existing_location(ident)?;
         let metadata = TableMetadata::read_from(&self.files, &location).await?;
         self.table(ident, metadata, location)
     }
@@ -351,24 +392,13 @@ impl Catalog for SqliteCatalog {
         unsupported("registering a table")
     }
 
-    async fn update_table(&self, commit: TableCommit) -> Result<Table> {
-        let ident = commit.identifier().clone();
-        let current = self.load_table(&ident).await?;
-        let old = current.metadata_location_result()?.to_owned();
-        let old_metadata = current.metadata_ref();
-        let new = commit.apply(current)?;
-        let location = new.metadata_location_result()?;
-        let parsed: MetadataLocation = location.parse()?;
-        new.metadata().write_to(new.file_io(), &parsed).await?;
-        let files = durable::new_metadata(&new).await?;
-        sync(files.iter().map(String::as_str)).map_err(not_synced)?;
-        let swapped = self.swap(&ident, &old, location);
-        self.resolve(&ident, location, swapped)?;
-        lock(&self.unused).extend(unused_files(&old_metadata, new.metadata()));
-        if !self.is_enclosed {
-            self.delete_unused().await;
+    async fn update_table(&self, mut commit: TableCommit) -> Result<Table> {
+        let old = self.document(commit.identifier()).await?;
+        for requirement in commit.take_requirements() {
+            requirement.check(Some(&old.metadata))?;
         }
-        Ok(new)
+        let updates = commit.take_updates();
+        self.replace(commit.identifier(), &old, updates).await
     }
 }
 

@@ -8,13 +8,10 @@ use iceberg::table::Table;
 use iceberg::{Catalog, NamespaceIdent, TableCreation, TableIdent};
 
 use super::catalog::SqliteCatalog;
-use super::{Append, LakeOptions, SNAPSHOTS_KEPT, Target, write};
+use super::{Append, LakeOptions, Target, write};
 use crate::database::claims::Claims;
 use crate::database::{Driver, end};
-use crate::{Dialect, Input, InputPositions, SinkError};
-
-/// Only tables with this property lose old snapshots. The history of other tables belongs to their owners.
-const KEPT: &str = "mainstem.snapshots-kept";
+use crate::{Input, InputPositions, SinkError};
 
 pub(super) struct Local {
     catalog: SqliteCatalog,
@@ -43,10 +40,8 @@ impl Local {
     pub(super) async fn create(
         &self,
         namespace: &NamespaceIdent,
-        mut table: TableCreation,
+        table: TableCreation,
     ) -> iceberg::Result<Table> {
-        let kept = table.properties.entry(KEPT.to_owned());
-        kept.or_insert_with(|| SNAPSHOTS_KEPT.to_string());
         self.catalog.create_table(namespace, table).await
     }
 
@@ -80,7 +75,7 @@ impl Local {
     }
 
     async fn lock(&mut self) -> Result<(), SinkError> {
-        self.catalog.driver().script(Dialect::Sqlite.begin()).await
+        self.catalog.driver().begin().await
     }
 
     async fn append(
@@ -99,14 +94,7 @@ impl Local {
                 let table = table.identifier().to_string();
                 return Err(SinkError::Dropped { table });
             }
-            if let Some(Ok(kept)) = new
-                .metadata()
-                .properties()
-                .get(KEPT)
-                .map(|kept| kept.parse())
-            {
-                write::expire(&new, kept)?.commit(&self.catalog).await?;
-            }
+            self.catalog.expire(&new).await?;
         }
         Ok(())
     }

@@ -21,7 +21,7 @@ use iceberg::{
 use uuid::Uuid;
 
 use super::catalog::unsupported;
-use super::write;
+use super::{mark, write};
 use crate::{Input, InputPositions, SinkError};
 
 const COMMIT_ID: &str = "commit-id";
@@ -72,6 +72,7 @@ impl Remote {
             let table = self.name.to_string();
             return Err(SinkError::Dropped { table });
         }
+        table.iter().try_for_each(mark::check_version)?;
         Ok(table)
     }
 
@@ -81,21 +82,26 @@ impl Remote {
         if !inputs.is_empty()
             && let Some(table) = self.load().await?
         {
+            // A refusal must change nothing, and the claim is a commit.
+            self.positions(&table, &inputs)?;
             let table = self.append(&table, Vec::new(), &inputs, &positions).await?;
-            for input in &inputs {
-                let key = self.key(input, NEXT_OFFSET);
-                if let Some(next) = table.metadata().properties().get(&key) {
-                    let invalid = |_| {
-                        Error::new(
-                            ErrorKind::DataInvalid,
-                            format!("the table's property {key} isn't a number"),
-                        )
-                    };
-                    positions.insert(input.clone(), next.parse().map_err(invalid)?);
-                }
-            }
+            positions = self.positions(&table, &inputs)?;
         }
         self.claimed = inputs;
+        Ok(positions)
+    }
+
+    fn positions(&self, table: &Table, inputs: &[Input]) -> Outcome<InputPositions> {
+        mark::check_version(table)?;
+        let mut positions = InputPositions::new();
+        for input in inputs {
+            let key = self.key(input, NEXT_OFFSET);
+            if let Some(next) = table.metadata().properties().get(&key) {
+                let invalid =
+                    |_| SinkError::unreadable(&mark::place(table, &key), "expected a number");
+                positions.insert(input.clone(), next.parse().map_err(invalid)?);
+            }
+        }
         Ok(positions)
     }
 

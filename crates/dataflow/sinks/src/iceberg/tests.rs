@@ -6,7 +6,9 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use arrow_array::{Array, ArrayRef, BooleanArray, Int64Array, RecordBatch, StringArray};
 use arrow_schema::{DataType, Field, Schema};
+use serde_json::{Value, json};
 
+use super::upkeep::{KEPT, VERSIONS};
 use super::{IcebergOptions, IcebergSink};
 use crate::{Changes, Job, Layout, Positions, Sink, SinkError};
 
@@ -142,26 +144,171 @@ async fn a_column_with_another_type_is_refused() {
     );
 }
 
-#[tokio::test]
-async fn files_of_old_versions_are_deleted() {
+/// The metadata file that the catalogue points to.
+fn current(dir: &tempfile::TempDir) -> String {
+    let catalog = rusqlite::Connection::open(dir.path().join("lake/catalog.db")).expect("opens");
+    let sql = "SELECT metadata_location FROM iceberg_tables";
+    let location: String = catalog
+        .query_row(sql, [], |row| row.get(0))
+        .expect("a table");
+    location.replace("file://", "")
+}
+
+fn metadata(dir: &tempfile::TempDir) -> Value {
+    serde_json::from_slice(&std::fs::read(current(dir)).expect("a file")).expect("JSON")
+}
+
+/// Changes the metadata as another program would.
+fn edit(dir: &tempfile::TempDir, change: impl FnOnce(&mut Value)) {
+    let mut json = metadata(dir);
+    change(&mut json);
+    std::fs::write(current(dir), json.to_string()).expect("writes");
+}
+
+async fn table_with(properties: Value) -> (tempfile::TempDir, IcebergSink) {
     let dir = tempfile::tempdir().expect("a directory");
     let mut sink = open(&dir);
-    sink.snapshots_kept = 3;
     sink.claim().await.expect("claims");
-    for id in 0..12 {
+    edit(&dir, |json| json["properties"] = properties);
+    (dir, sink)
+}
+
+async fn append(sink: &mut IcebergSink, ids: std::ops::Range<i64>) {
+    for id in ids {
         let positions = Positions::from([(0, id + 1)]);
         let committed = sink.commit(&[changes(&[id])], &positions).await;
         committed.expect("commits");
     }
-    let metadata = dir.path().join("lake/demo/orders/metadata");
-    let files = std::fs::read_dir(&metadata).expect("a folder");
-    let files = files.map(|file| file.expect("a file").file_name().into_string());
-    let files: Vec<String> = files.collect::<Result<_, _>>().expect("names");
-    let count = |is_counted: fn(&str) -> bool| files.iter().filter(|name| is_counted(name)).count();
-    assert_eq!(count(|name| name.ends_with("metadata.json")), 1 + 3);
-    let lists = count(|name| name.starts_with("snap-"));
-    assert!((3..=6).contains(&lists), "{lists}");
-    let options = options(&dir);
-    let rows = super::read_lake(&options).await.expect("reads");
-    assert_eq!(rows.iter().map(RecordBatch::num_rows).sum::<usize>(), 12);
+}
+
+fn count_files(dir: &tempfile::TempDir, part: &str) -> usize {
+    let files = std::fs::read_dir(dir.path().join("lake/demo/orders/metadata"));
+    let names = files
+        .expect("a folder")
+        .map(|file| file.expect("a file").file_name());
+    names
+        .filter(|name| name.to_string_lossy().contains(part))
+        .count()
+}
+
+#[tokio::test]
+async fn properties_decide_which_old_files_are_deleted() {
+    let deletes = "write.metadata.delete-after-commit.enabled";
+    // After six commits: the metadata files and the snapshots. An expiry writes a metadata file, too.
+    for (mut properties, expected) in [
+        (json!({}), (7, 6)),
+        (json!({deletes: "true"}), (2, 6)),
+        (json!({KEPT: "2"}), (2, 3)),
+        (json!({KEPT: "2", deletes: "false"}), (8, 3)),
+        (json!({KEPT: "2", "gc.enabled": "false"}), (2, 6)),
+        (
+            json!({KEPT: "2", "history.expire.min-snapshots-to-keep": "5"}),
+            (2, 6),
+        ),
+        (
+            json!({KEPT: "2", "history.expire.max-snapshot-age-ms": "86400000"}),
+            (2, 6),
+        ),
+    ] {
+        properties[VERSIONS] = json!("1");
+        let (dir, mut sink) = table_with(properties.clone()).await;
+        append(&mut sink, 0..6).await;
+        let found = (
+            count_files(&dir, "metadata.json"),
+            count_files(&dir, "snap-"),
+        );
+        assert_eq!(found, expected, "{properties}");
+        let rows = super::read_lake(&options(&dir)).await.expect("reads");
+        assert_eq!(rows.iter().map(RecordBatch::num_rows).sum::<usize>(), 6);
+    }
+}
+
+#[tokio::test]
+async fn our_own_tables_get_the_properties_that_keep_them_tidy() {
+    let is_tidy = |dir: &tempfile::TempDir| {
+        let found = &metadata(dir)["properties"];
+        let wanted = super::upkeep::properties();
+        wanted.iter().all(|(name, value)| found[name] == *value)
+    };
+    let dir = tempfile::tempdir().expect("a directory");
+    open(&dir).claim().await.expect("claims");
+    assert!(is_tidy(&dir));
+    // The first is a table of release 6ac3f61d.
+    for (versions, expected) in [("100", true), ("50", false)] {
+        let (dir, mut sink) = table_with(json!({VERSIONS: versions})).await;
+        append(&mut sink, 0..2).await;
+        assert_eq!(is_tidy(&dir), expected, "{versions}");
+    }
+}
+
+#[tokio::test]
+async fn commits_keep_what_others_have_stored() {
+    for version in [1, 2] {
+        let (dir, mut sink) = table_with(json!({KEPT: "1"})).await;
+        edit(&dir, |json| json["format-version"] = json!(version));
+        append(&mut sink, 0..1).await;
+        edit(&dir, |json| {
+            let first = json["current-snapshot-id"].clone();
+            json["refs"]["main"]["min-snapshots-to-keep"] = json!(2);
+            json["refs"]["audit"] =
+                json!({"type": "tag", "snapshot-id": first, "max-ref-age-ms": 1});
+            json["statistics"] = json!([{
+                "snapshot-id": first, "statistics-path": "s.puffin", "file-size-in-bytes": 1, "file-footer-size-in-bytes": 1, "blob-metadata": [],
+            }]);
+            for place in [
+                "",
+                "/snapshots/0",
+                "/schemas/0/fields/0",
+                "/refs/main",
+                "/statistics/0",
+            ] {
+                json.pointer_mut(place).expect("exists")["unknown"] = json!([1]);
+            }
+        });
+        let mut before = metadata(&dir);
+        append(&mut sink, 1..5).await;
+        let wider = fields(&[("id", DataType::Int64), ("note", DataType::Utf8)]);
+        open_with(&dir, &wider).claim().await.expect("widens");
+        let after = metadata(&dir);
+        before["refs"]["main"]["snapshot-id"] = after["current-snapshot-id"].clone();
+        for place in [
+            "/unknown",
+            "/refs",
+            "/statistics",
+            "/snapshots/0",
+            "/schemas/0",
+        ] {
+            assert_eq!(
+                after.pointer(place),
+                before.pointer(place),
+                "version {version}: {place}"
+            );
+        }
+        // The tagged snapshot, and the two that the branch demands.
+        assert_eq!(after["snapshots"].as_array().map(Vec::len), Some(3));
+    }
+}
+
+#[tokio::test]
+async fn positions_that_cannot_be_read_are_refused() {
+    let unreadable = "table demo.orders, property mainstem.job.lake can't be read";
+    for (property, value, expected) in [
+        ("mainstem.job.lake", "a 0:1 1=7", unreadable),
+        ("mainstem.job.lake", "a 0:1:9", unreadable),
+        ("mainstem.job.lake", "a 0:1 0:2", unreadable),
+        ("mainstem.job.lake", "{\"0\":1}", unreadable),
+        ("mainstem.job.lake", "", unreadable),
+        ("mainstem.positions-version", "2", "have format version 2"),
+        ("mainstem.positions-version", "x", "version is invalid"),
+    ] {
+        let (dir, mut owner) = table_with(json!({property: value})).await;
+        let before = current(&dir);
+        let wider = fields(&[("id", DataType::Int64), ("note", DataType::Utf8)]);
+        let error = open_with(&dir, &wider).claim().await.expect_err(value);
+        assert!(error.to_string().contains(expected), "{error}");
+        assert!(!error.is_retriable());
+        assert_eq!(current(&dir), before);
+        // The refused claim hasn't fenced the worker that has the job.
+        append(&mut owner, 0..1).await;
+    }
 }

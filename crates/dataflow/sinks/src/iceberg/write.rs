@@ -73,18 +73,6 @@ pub(super) fn append(table: &Table, files: Vec<DataFile>) -> iceberg::Result<Tra
     append.add_data_files(files).apply(transaction)
 }
 
-/// Drops old snapshots once there are twice as many as `kept`.
-pub(super) fn expire(table: &Table, kept: usize) -> iceberg::Result<Transaction> {
-    let transaction = Transaction::new(table);
-    if table.metadata().snapshots().len() <= kept.saturating_mul(2) {
-        return Ok(transaction);
-    }
-    let expire = transaction
-        .expire_snapshots()
-        .expire_older_than_ms(i64::MAX);
-    expire.retain_last(kept).apply(transaction)
-}
-
 /// Adds the columns of `wanted` that the table lacks, also inside structs.
 pub(super) fn widen(table: &Table, wanted: &Schema) -> iceberg::Result<Transaction> {
     let wanted = arrow_schema_to_schema_auto_assign_ids(wanted)?;

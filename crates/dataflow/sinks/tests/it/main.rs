@@ -3,7 +3,7 @@
 mod scenarios;
 
 use anyhow::{Result, bail, ensure};
-use mainstem_sinks::{Job, Layout, Sink, SinkError, SqliteOptions, SqliteSink};
+use mainstem_sinks::{Database, Input, Job, Layout, Sink, SinkError, SqliteOptions, SqliteSink};
 use rusqlite::types::ValueRef;
 use scenarios::{Rows, Target, at, changes, job, orders};
 
@@ -107,5 +107,77 @@ async fn a_column_that_nothing_fills_is_named() -> Result<()> {
         matches!(&claimed, Err(SinkError::Required { column, .. }) if column == "shop"),
         "{claimed:?}"
     );
+    Ok(())
+}
+
+/// Statements on a table of positions, and the error after them.
+const UNREADABLE: [(&str, &str); 4] = [
+    (
+        "ALTER TABLE ? ADD version INT DEFAULT 2",
+        "have format version 2",
+    ),
+    ("UPDATE ? SET next_offset = '4:1'", "can't be read"),
+    (
+        "UPDATE ? SET partition = 'x'",
+        "a partition isn't a valid number",
+    ),
+    (
+        "UPDATE ? SET partition = 1 << 40",
+        "a partition isn't a valid number",
+    ),
+];
+
+#[tokio::test]
+async fn positions_of_a_job_that_cannot_be_read_are_refused() -> Result<()> {
+    let in_positions = UNREADABLE.map(|case| ("mainstem_positions", case));
+    for (table, (damage, expected)) in [("mainstem_jobs", UNREADABLE[0])]
+        .into_iter()
+        .chain(in_positions)
+    {
+        let target = Sqlite(tempfile::tempdir()?);
+        let mut sink = target.open("copy", job("copy"), orders(&[]))?;
+        sink.claim().await?;
+        sink.commit(&[], &at(4)).await?;
+        target.query(&damage.replace('?', table)).await?;
+        let before = target.query("SELECT * FROM mainstem_jobs").await?;
+        let error = sink.claim().await.expect_err(damage).to_string();
+        ensure!(error.contains(expected) && error.contains(table), "{error}");
+        ensure!(target.query("SELECT * FROM mainstem_jobs").await? == before);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn positions_of_a_connector_that_cannot_be_read_are_refused() -> Result<()> {
+    const TABLE: &str = "mainstem_connector_positions";
+    let input = Input {
+        topic: "t".into(),
+        topic_id: "a".into(),
+        partition: 0,
+    };
+    for (damage, expected) in UNREADABLE {
+        let target = Sqlite(tempfile::tempdir()?);
+        let mut database = Database::sqlite(&target.0.path().join("live.db"), "c").await?;
+        database.claim(vec![input.clone()]).await?;
+        target.query(&damage.replace('?', TABLE)).await?;
+        let all = format!("SELECT * FROM {TABLE}");
+        let before = target.query(&all).await?;
+        let claimed = database.claim(vec![input.clone()]).await;
+        let error = claimed.expect_err(damage).to_string();
+        ensure!(error.contains(expected) && error.contains(TABLE), "{error}");
+        ensure!(target.query(&all).await? == before);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_newer_positions_of_another_job_do_not_matter() -> Result<()> {
+    let target = Sqlite(tempfile::tempdir()?);
+    target.open("new", job("new"), orders(&[]))?.claim().await?;
+    target
+        .query("ALTER TABLE mainstem_jobs ADD version INT")
+        .await?;
+    target.query("UPDATE mainstem_jobs SET version = 2").await?;
+    target.open("old", job("old"), orders(&[]))?.claim().await?;
     Ok(())
 }

@@ -76,3 +76,34 @@ async fn only_the_owner_commits_and_only_once() {
     assert_eq!(snapshots(after), snapshots(before) + 2);
     assert_eq!(claim(dir.path(), 0).await.1, at(0, -1));
 }
+
+#[tokio::test(start_paused = true)]
+async fn positions_that_cannot_be_read_are_refused() {
+    for (property, expected) in [
+        (
+            "mainstem.connector.c.id.0.next-offset",
+            "next-offset can't be read",
+        ),
+        (
+            "mainstem.positions-version",
+            "positions-version can't be read",
+        ),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut lake, _) = claim(dir.path(), 0).await;
+        let table = NewTable {
+            schema: &Schema::new(vec![Field::new("x", DataType::Int64, true)]),
+            partition_by: &[],
+            properties: &BTreeMap::from([(property.to_owned(), "2.1".to_owned())]),
+        };
+        let created = lake.create("n.a", table).await.unwrap().0;
+        let error = lake
+            .claim(at(0, 0).into_keys().collect())
+            .await
+            .unwrap_err();
+        assert!(error.to_string().contains(expected), "{error}");
+        let catalog = SqliteCatalog::open(&LakeOptions::at(dir.path())).unwrap();
+        let now = catalog.load_table(created.identifier()).await.unwrap();
+        assert_eq!(now.metadata_location(), created.metadata_location());
+    }
+}

@@ -43,7 +43,7 @@ impl Database {
         };
         let client = connect(&server).await?;
         if client
-            .query(IS_SUITABLE, &[])
+            .query_typed(IS_SUITABLE, &[])
             .await
             .map_err(refused)?
             .is_empty()
@@ -98,9 +98,9 @@ impl Database {
         self.client.batch_execute(script).await.map_err(refused)
     }
 
-    /// Runs a query with one text column.
+    /// Runs a query with one text column. Unlike `query`, `query_typed` leaves no named statement on a pooler's connection.
     pub(super) async fn texts(&self, query: &str) -> Result<Vec<String>, Failure> {
-        let rows = self.client.query(query, &[]).await.map_err(refused)?;
+        let rows = self.client.query_typed(query, &[]).await.map_err(refused)?;
         rows.iter()
             .map(|row| row.try_get(0).map_err(refused))
             .collect()

@@ -1,0 +1,257 @@
+//! Predicts when PostgreSQL refuses the application's UPDATE and DELETE because of a publication.
+//!
+//! The rules are those of `CheckCmdReplicaIdentity` in PostgreSQL's `execReplication.c`. They apply to each table that holds rows, and to each
+//! publication that contains it or one of its ancestors.
+
+use std::collections::BTreeMap;
+
+use super::catalog::{KeyEntry, Listing, PublicationEntry, TableEntry};
+use super::error::list;
+use super::settings::{Identity, Settings};
+
+/// Why UPDATE and DELETE fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+pub enum Hazard {
+    #[error(
+        "a replica identity is missing. Add a primary key that isn't deferrable, or set REPLICA IDENTITY FULL"
+    )]
+    NoIdentity,
+    #[error(
+        "the replica identity has a generated column that isn't published. Use a primary key or REPLICA IDENTITY USING INDEX without generated columns"
+    )]
+    Generated,
+    #[error(
+        "a publication's column list doesn't cover the replica identity, and no list covers REPLICA IDENTITY FULL. Change the list or the identity"
+    )]
+    ColumnList,
+    #[error(
+        "a publication's row filter reads a column outside the replica identity. Change the filter or the identity"
+    )]
+    RowFilter,
+}
+
+/// The columns that identify an old row.
+#[derive(Clone, Copy)]
+enum OldRow<'a> {
+    Missing,
+    Full,
+    Key(&'a [String]),
+}
+
+/// The tables and publications of a database.
+pub struct Survey<'a> {
+    settings: &'a Settings,
+    /// In the order of their oids.
+    pub tables: Vec<TableEntry>,
+    /// If the connector's publication doesn't exist yet, this is the one that it will create.
+    ours: PublicationEntry,
+    others: Vec<PublicationEntry>,
+}
+
+static WHOLE: Listing = Listing {
+    columns: Vec::new(),
+    filtered: Vec::new(),
+};
+
+impl<'a> Survey<'a> {
+    pub fn new(
+        settings: &'a Settings,
+        tables: Vec<TableEntry>,
+        mut publications: Vec<PublicationEntry>,
+    ) -> Self {
+        let mut names = publications.iter().map(|found| &found.name);
+        let ours = match names.position(|name| *name == settings.publication) {
+            Some(at) => publications.swap_remove(at),
+            None => PublicationEntry {
+                needs_identity: true,
+                has_all_tables: settings.publication_mode() == "all_tables",
+                ..PublicationEntry::default()
+            },
+        };
+        Self {
+            settings,
+            tables,
+            ours,
+            others: publications,
+        }
+    }
+
+    /// The tables that hold rows.
+    pub fn leaves(&self) -> impl Iterator<Item = &TableEntry> {
+        self.tables.iter().filter(|table| !table.is_partitioned)
+    }
+
+    /// The identity that `replica.identity.autoset.values` wants for a table, or why it must not get it. `None` if nothing is to change.
+    pub fn autoset(&self, table: &TableEntry) -> Option<Result<&'a Identity, Hazard>> {
+        let (settings, name) = (self.settings, table.full_name());
+        let mut identities = settings.identities.iter();
+        let wanted = identities.find(|wanted| wanted.tables.is_match(&name))?;
+        let lost_its_index = table.identity == 'i' && matches!(present(table), OldRow::Missing);
+        if !settings.captures(&table.schema, &table.name)
+            || (wanted.code == table.identity && !lost_its_index)
+        {
+            return None;
+        }
+        let old_row = altered(table, wanted);
+        let mut others = self.others.iter();
+        let hazard = self.planned_hazard(table, old_row).or_else(|| {
+            others.find_map(|other| hazard(table, old_row, other, self.listing(other, table)?))
+        });
+        Some(hazard.map_or(Ok(wanted), Err))
+    }
+
+    /// The tables that the connector must not publish, by oid. A partitioned table has the obstacle of one of its partitions.
+    pub fn obstacles(&self) -> BTreeMap<u32, Hazard> {
+        let mut obstacles = BTreeMap::new();
+        for leaf in self.leaves() {
+            let found = self.planned_hazard(leaf, present(leaf));
+            let obstacle = match self.autoset(leaf) {
+                None => found,
+                Some(Ok(wanted)) => self.planned_hazard(leaf, altered(leaf, wanted)),
+                Some(Err(refusal)) => found.and(Some(refusal)),
+            };
+            if let Some(hazard) = obstacle {
+                obstacles.extend(self.lineage(leaf).map(|table| (table.oid, hazard)));
+            }
+        }
+        obstacles
+    }
+
+    /// The first ones are about tables that the publication harms already, whether they are captured or not.
+    pub fn warnings(&self) -> Vec<String> {
+        let (ours, obstacles) = (&self.ours, self.obstacles());
+        let due = self
+            .tables
+            .iter()
+            .filter(|table| table.is_due(self.settings));
+        let findings = [
+            (
+                format!("UPDATE and DELETE fail while the publication {} contains the table", self.settings.publication),
+                by_hazard(self.leaves(), |leaf| hazard(leaf, present(leaf), ours, self.listing(ours, leaf)?)),
+            ),
+            (
+                "not captured".to_owned(),
+                by_hazard(due, |table| obstacles.get(&table.oid).copied()),
+            ),
+            (
+                "replica.identity.autoset.values isn't applied. With it, UPDATE and DELETE would fail".to_owned(),
+                by_hazard(self.leaves(), |leaf| self.autoset(leaf)?.err()),
+            ),
+        ];
+        let warnings = findings.iter().flat_map(|(finding, groups)| {
+            let groups = groups.iter();
+            groups
+                .map(move |(hazard, names)| format!("{}: {finding}, because {hazard}", list(names)))
+        });
+        warnings.collect()
+    }
+
+    /// The hazard in our publication, once it has all the tables that are due.
+    fn planned_hazard(&self, table: &TableEntry, old_row: OldRow) -> Option<Hazard> {
+        let is_due = self.lineage(table).any(|table| table.is_due(self.settings));
+        let listing = self.listing(&self.ours, table).or(is_due.then_some(&WHOLE));
+        hazard(table, old_row, &self.ours, listing?)
+    }
+
+    /// The column list and row filter that apply to a table. `None` if the publication doesn't contain it.
+    fn listing<'p>(
+        &self,
+        publication: &'p PublicationEntry,
+        table: &TableEntry,
+    ) -> Option<&'p Listing> {
+        let topmost = self.lineage(table).filter(|table| {
+            publication.has_all_tables
+                || publication.tables.contains_key(&table.oid)
+                || publication.schemas.contains(&table.schema)
+        });
+        let topmost = topmost.last()?;
+        let published_as = if publication.is_via_root {
+            topmost
+        } else {
+            table
+        };
+        Some(publication.tables.get(&published_as.oid).unwrap_or(&WHOLE))
+    }
+
+    /// A table, then the partitioned tables above it.
+    fn lineage<'t>(&'t self, table: &'t TableEntry) -> impl Iterator<Item = &'t TableEntry> {
+        std::iter::successors(Some(table), |table| {
+            let at = self
+                .tables
+                .binary_search_by_key(&table.parent?, |table| table.oid);
+            self.tables.get(at.ok()?)
+        })
+    }
+}
+
+/// The names of the tables that have a hazard.
+pub fn by_hazard<'a>(
+    tables: impl Iterator<Item = &'a TableEntry>,
+    find: impl Fn(&TableEntry) -> Option<Hazard>,
+) -> BTreeMap<Hazard, Vec<String>> {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for table in tables {
+        if let Some(hazard) = find(table) {
+            groups.entry(hazard).or_default().push(table.full_name());
+        }
+    }
+    groups
+}
+
+fn hazard(
+    table: &TableEntry,
+    old_row: OldRow,
+    publication: &PublicationEntry,
+    listing: &Listing,
+) -> Option<Hazard> {
+    if table.is_partitioned || !publication.needs_identity {
+        return None;
+    }
+    // No publication can send a virtual column.
+    let is_unsent = |kind: &char| *kind != 's' || !publication.sends_stored_columns;
+    let covers = |all: &[String], some: &[String]| some.iter().all(|name| all.contains(name));
+    let has_list = !listing.columns.is_empty();
+    match old_row {
+        OldRow::Missing => Some(Hazard::NoIdentity),
+        OldRow::Full if has_list => Some(Hazard::ColumnList),
+        OldRow::Full => table
+            .generated
+            .values()
+            .any(is_unsent)
+            .then_some(Hazard::Generated),
+        OldRow::Key(key) if !covers(key, &listing.filtered) => Some(Hazard::RowFilter),
+        OldRow::Key(key) if has_list => {
+            (!covers(&listing.columns, key)).then_some(Hazard::ColumnList)
+        }
+        OldRow::Key(key) => {
+            let mut kinds = key.iter().filter_map(|name| table.generated.get(name));
+            kinds.any(is_unsent).then_some(Hazard::Generated)
+        }
+    }
+}
+
+fn present(table: &TableEntry) -> OldRow<'_> {
+    old_row(table, table.identity, |key| key.is_chosen)
+}
+
+/// The old row after `ALTER TABLE`. That statement fails for an unknown index.
+fn altered<'a>(table: &'a TableEntry, wanted: &Identity) -> OldRow<'a> {
+    match old_row(table, wanted.code, |key| key.name == wanted.index) {
+        OldRow::Missing if wanted.code == 'i' => present(table),
+        found => found,
+    }
+}
+
+fn old_row(table: &TableEntry, code: char, is_chosen: impl Fn(&KeyEntry) -> bool) -> OldRow<'_> {
+    let mut keys = table.keys.iter();
+    let key = match code {
+        'f' => return OldRow::Full,
+        'd' => keys.find(|key| key.is_primary),
+        'i' => keys.find(|key| is_chosen(key)),
+        _ => None,
+    };
+    key.map_or(OldRow::Missing, |key| OldRow::Key(&key.columns))
+}
+
+#[cfg(test)]
+mod tests;

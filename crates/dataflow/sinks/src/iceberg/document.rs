@@ -1,0 +1,160 @@
+//! A table's metadata file, as JSON.
+//!
+//! Invariant: a commit changes only the parts that its updates name. The iceberg crate drops every field that it doesn't model, such as the refs
+//! of a version 1 table. So a commit edits the stored JSON, and takes only those parts from the crate.
+
+use std::collections::BTreeSet;
+use std::io::{Read, Write};
+
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use iceberg::compression::CompressionCodec;
+use iceberg::io::FileIO;
+use iceberg::spec::{MAIN_BRANCH, TableMetadata};
+use iceberg::{Error, ErrorKind, MetadataLocation, Result, TableUpdate};
+use serde_json::{Value, json};
+
+use super::catalog::unsupported;
+
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+
+/// The fields that a commit replaces.
+const REPLACED: [&str; 7] = [
+    "last-updated-ms",
+    "last-sequence-number",
+    "last-column-id",
+    "next-row-id",
+    "current-schema-id",
+    "current-snapshot-id",
+    "properties",
+];
+/// The lists that gain or lose entries, and the fields that identify an entry. An entry itself never changes.
+const LISTS: [(&str, &[&str]); 4] = [
+    ("schemas", &["schema-id"]),
+    ("snapshots", &["snapshot-id"]),
+    ("snapshot-log", &["snapshot-id", "timestamp-ms"]),
+    ("metadata-log", &["metadata-file"]),
+];
+
+pub(super) struct Document {
+    location: String,
+    json: Value,
+    /// The part of the JSON that the crate models.
+    pub(super) metadata: TableMetadata,
+}
+
+impl Document {
+    pub(super) async fn read(files: &FileIO, location: &str) -> Result<Self> {
+        let mut bytes = files.new_input(location)?.read().await?.to_vec();
+        if bytes.starts_with(&GZIP_MAGIC) {
+            let packed = std::mem::take(&mut bytes);
+            GzDecoder::new(&packed[..]).read_to_end(&mut bytes)?;
+        }
+        let json: Value = serde_json::from_slice(&bytes)?;
+        if !json["refs"].is_null() && !refs_are_objects(&json["refs"]) {
+            let message = format!("{location} has invalid refs");
+            return Err(Error::new(ErrorKind::DataInvalid, message));
+        }
+        Ok(Self {
+            location: location.to_owned(),
+            metadata: serde_json::from_slice(&bytes)?,
+            json,
+        })
+    }
+
+    pub(super) fn location(&self) -> &str {
+        &self.location
+    }
+
+    /// The branches and tags, by name.
+    pub(super) fn refs(&self) -> impl Iterator<Item = (&String, &Value)> {
+        self.json["refs"].as_object().into_iter().flatten()
+    }
+
+    /// The next version. It isn't written yet.
+    pub(super) fn apply(&self, updates: Vec<TableUpdate>) -> Result<Self> {
+        let previous = Some(self.location.clone());
+        let mut builder = self.metadata.clone().into_builder(previous);
+        for update in updates {
+            check_supported(&update)?;
+            builder = update.apply(builder)?;
+        }
+        let metadata = builder.build()?.metadata;
+        let location = self.location.parse::<MetadataLocation>()?;
+        let location = location.with_next_version();
+        Ok(Self {
+            location: location.try_with_new_metadata(&metadata)?.to_string(),
+            json: merge(self.json.clone(), serde_json::to_value(&metadata)?),
+            metadata,
+        })
+    }
+
+    pub(super) async fn write(&self, files: &FileIO) -> Result<()> {
+        let mut bytes = serde_json::to_vec(&self.json)?;
+        if let CompressionCodec::Gzip(_) = self.metadata.metadata_compression_codec()? {
+            let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+            encoder.write_all(&bytes)?;
+            bytes = encoder.finish()?;
+        }
+        files.new_output(&self.location)?.write(bytes.into()).await
+    }
+}
+
+fn refs_are_objects(refs: &Value) -> bool {
+    refs.as_object()
+        .is_some_and(|refs| refs.values().all(Value::is_object))
+}
+
+/// [`merge`] would silently drop any other update.
+fn check_supported(update: &TableUpdate) -> Result<()> {
+    match update {
+        TableUpdate::SetSnapshotRef { ref_name, .. } if ref_name == MAIN_BRANCH => Ok(()),
+        TableUpdate::AddSchema { .. }
+        | TableUpdate::SetCurrentSchema { .. }
+        | TableUpdate::AddSnapshot { .. }
+        | TableUpdate::RemoveSnapshots { .. }
+        | TableUpdate::SetProperties { .. } => Ok(()),
+        other => unsupported(&format!("{other:?}")),
+    }
+}
+
+/// Both are objects, because the crate has read the first and written the second.
+fn merge(mut stored: Value, mut new: Value) -> Value {
+    // Version 1 repeats the current schema.
+    if !new["schema"].is_null() && stored["current-schema-id"] != new["current-schema-id"] {
+        stored["schema"] = new["schema"].take();
+    }
+    for name in REPLACED {
+        if let Some(value) = new.get(name) {
+            stored[name] = value.clone();
+        }
+    }
+    for (name, id) in LISTS {
+        if let Value::Array(entries) = new[name].take() {
+            stored[name] = merge_list(stored[name].take(), entries, id).into();
+        }
+    }
+    if let Some(current) = new.get("current-snapshot-id") {
+        let main = &mut stored["refs"][MAIN_BRANCH];
+        if main.is_null() {
+            *main = json!({"type": "branch"});
+        }
+        main["snapshot-id"] = current.clone();
+    }
+    stored
+}
+
+/// The entries of `new`. Those that are stored keep their form and their order.
+fn merge_list(stored: Value, mut new: Vec<Value>, id: &[&str]) -> Vec<Value> {
+    let id = |entry: &Value| Vec::from_iter(id.iter().map(|field| entry[field].to_string()));
+    let Value::Array(mut stored) = stored else {
+        return new;
+    };
+    let wanted = BTreeSet::from_iter(new.iter().map(id));
+    stored.retain(|entry| wanted.contains(&id(entry)));
+    let kept = BTreeSet::from_iter(stored.iter().map(id));
+    new.retain(|entry| !kept.contains(&id(entry)));
+    stored.append(&mut new);
+    stored
+}
