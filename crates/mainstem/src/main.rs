@@ -24,6 +24,7 @@ mod output;
 mod password;
 mod paste;
 mod profile;
+mod settings_file;
 mod spelling;
 
 use std::io::IsTerminal;

@@ -10,6 +10,8 @@ use crate::defaults::PASSWORD_VARIABLE;
 use crate::failure::Failure;
 use crate::limits::PASSWORD_BYTES_MAX;
 
+const MARK: &[u8] = "\u{feff}".as_bytes();
+
 /// The password for `--user`. Standard input may carry records, so the prompt uses the terminal itself.
 pub(crate) fn of_login(user: &str) -> Result<Secret, Failure> {
     if let Ok(password) = std::env::var(PASSWORD_VARIABLE) {
@@ -38,14 +40,14 @@ pub(crate) fn new(user: &str) -> Result<Secret, Failure> {
     }
 }
 
-/// A line without its end. Files from Windows end their lines with CR LF.
+/// A line without its end. Files from Windows may start with a byte-order mark, and end their lines with CR LF.
 fn first_line(input: impl BufRead) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
-    let mut input = input.take(PASSWORD_BYTES_MAX as u64 + 2);
+    let mut input = input.take((MARK.len() + PASSWORD_BYTES_MAX + 2) as u64);
     input.read_until(b'\n', &mut line)?;
     line.pop_if(|last| *last == b'\n');
     line.pop_if(|last| *last == b'\r');
-    Ok(line)
+    Ok(line.strip_prefix(MARK).unwrap_or(&line).to_vec())
 }
 
 fn checked(bytes: Vec<u8>) -> Result<Secret, Failure> {
@@ -94,7 +96,13 @@ mod tests {
 
     #[test]
     fn line_ends_and_erased_keys_are_not_part_of_a_password() {
-        for piped in ["a b ", "a b \n", "a b \r\n", "a b \r\nmore\r\n"] {
+        for piped in [
+            "a b ",
+            "\u{feff}a b \r",
+            "a b \n",
+            "a b \r\n",
+            "a b \r\nmore\r\n",
+        ] {
             assert_eq!(first_line(piped.as_bytes()).unwrap(), b"a b ");
         }
         assert_eq!(keys("x\x15aö\x7fb\rc".as_bytes()).unwrap(), b"ab");

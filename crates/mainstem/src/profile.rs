@@ -9,9 +9,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use mainstem_client::Security;
-use mainstem_security::properties;
 use mainstem_security::providers::{Providers, Unresolved};
-use mainstem_stdx::Secret;
+use mainstem_stdx::{Secret, properties, text};
 
 const PROTOCOL: &str = "security.protocol";
 /// Only librdkafka has these properties, and a backslash means nothing in its files.
@@ -42,13 +41,20 @@ impl Profile {
 
     pub(crate) fn read(text: &str) -> Self {
         let mut profile = Self::default();
-        for (name, value) in properties::read(text) {
+        // Java's reader must not see these lines: a password that ends with a backslash would take the next line with it.
+        let (mut literal, mut javas) = (Vec::new(), String::new());
+        for line in text::lines(text) {
+            match line.split_once('=') {
+                Some(pair) if WITHOUT_ESCAPES.contains(&pair.0.trim()) => literal.push(pair),
+                _ => javas.push_str(line),
+            }
+            javas.push('\n');
+        }
+        for (name, value) in properties::read(&javas) {
             profile.set(&name, value.trim_end());
         }
-        for (name, value) in text.lines().filter_map(|line| line.split_once('=')) {
-            if WITHOUT_ESCAPES.contains(&name.trim()) {
-                profile.set(name.trim(), value.trim());
-            }
+        for (name, value) in literal {
+            profile.set(name.trim(), value.trim());
         }
         profile
     }
@@ -119,5 +125,8 @@ mod tests {
         let profile = Profile::read("sasl.password=a\\tb\r\nssl.key.password=a\\tb\r\n");
         assert_eq!(profile.get("sasl.password"), Some("a\\tb"));
         assert_eq!(profile.get("ssl.key.password"), Some("a\tb"));
+        let profile = Profile::read("sasl.password=a\\\rsecurity.protocol=SASL_SSL");
+        assert_eq!(profile.get("sasl.password"), Some("a\\"));
+        assert_eq!(profile.get(PROTOCOL), Some("SASL_SSL"));
     }
 }

@@ -4,7 +4,6 @@
 
 pub mod guesses;
 mod network;
-pub mod properties;
 pub mod providers;
 pub mod sasl;
 pub mod tls;

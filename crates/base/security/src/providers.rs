@@ -9,9 +9,10 @@ mod limits;
 
 use std::io::{self, Read};
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use crate::properties;
+use mainstem_stdx::{properties, text};
+
 pub use declared::{PROVIDERS, Providers, Unresolved};
 use limits::FILE_BYTES_MAX;
 
@@ -44,6 +45,8 @@ pub enum ReadError {
     NoFile,
     #[error("the file has no such key")]
     NoKey,
+    #[error(transparent)]
+    Encoding(#[from] text::EncodingError),
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -100,13 +103,13 @@ impl Placeholder<'_> {
             scope.permit_variable(name).map_err(ReadError::Refused)?;
             return std::env::var(name).map_err(|_| ReadError::NoVariable);
         };
-        let text = read_file(&scope.permit_file(&path).map_err(ReadError::Refused)?)?;
         match (source, self.place.split_once(':')) {
             (Source::File, Some((_, key))) => {
+                let text = properties::decode(&read_file(&path, scope)?)?;
                 let found = properties::read(&text).filter(|(name, _)| name == key);
                 Ok(found.last().ok_or(ReadError::NoKey)?.1)
             }
-            _ => Ok(text.trim_end_matches(['\r', '\n']).to_owned()),
+            _ => read_whole(&path, scope),
         }
     }
 
@@ -121,16 +124,23 @@ impl Placeholder<'_> {
     }
 }
 
-fn read_file(path: &Path) -> Result<String, ReadError> {
+/// Reads a file that has nothing but a secret.
+pub fn read_whole(path: &str, scope: &impl Scope) -> Result<String, ReadError> {
+    let text = text::decode(&read_file(path, scope)?)?;
+    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+}
+
+fn read_file(path: &str, scope: &impl Scope) -> Result<Vec<u8>, ReadError> {
+    let path = scope.permit_file(path).map_err(ReadError::Refused)?;
     // Opening a pipe would block.
     let fits = |file: std::fs::Metadata| file.is_file() && file.len() <= FILE_BYTES_MAX;
     if !path.metadata().is_ok_and(fits) {
         return Err(ReadError::NoFile);
     }
-    let mut text = String::new();
+    let mut bytes = Vec::new();
     let file = std::fs::File::open(path)?;
-    file.take(FILE_BYTES_MAX).read_to_string(&mut text)?;
-    Ok(text)
+    file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 #[cfg(test)]

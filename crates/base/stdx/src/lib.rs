@@ -5,7 +5,9 @@ mod dice;
 mod lock;
 mod nearest;
 mod offset_waiters;
+pub mod properties;
 mod secret;
+pub mod text;
 pub mod transcript;
 
 pub use backoff::Backoff;

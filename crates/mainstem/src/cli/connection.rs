@@ -15,7 +15,7 @@ impl Global {
         let Some(file) = &self.command_config else {
             return Ok(());
         };
-        let text = std::fs::read_to_string(file).map_err(|error| {
+        let text = crate::settings_file::properties(file).map_err(|error| {
             Failure::usage(
                 format!("{}: {error}", file.display()),
                 format!("check --command-config and {CONFIG_VARIABLE}"),

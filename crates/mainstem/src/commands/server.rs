@@ -132,7 +132,7 @@ fn refuse(error: PropertyError) -> Failure {
 fn given_properties(file: Option<&Path>, options: &[String]) -> Result<Properties, Failure> {
     let mut properties = Properties::default();
     if let Some(file) = file {
-        let text = std::fs::read_to_string(file).map_err(|error| {
+        let text = crate::settings_file::properties(file).map_err(|error| {
             Failure::usage(
                 format!("{}: {error}", file.display()),
                 "check the path: --config FILE",

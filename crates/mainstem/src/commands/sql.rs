@@ -5,12 +5,14 @@ mod remote;
 mod shell;
 
 use std::collections::BTreeMap;
-use std::io::{IsTerminal, Read};
+use std::io::IsTerminal;
 use std::pin::pin;
 use std::time::Duration;
 
 use futures::StreamExt;
-use mainstem_sql::{BrokenRecords, Outcome, Rows, Session, SqlError, Unavailable, hide_passwords};
+use mainstem_sql::{
+    BrokenRecords, Outcome, Rows, Session, SqlError, Unavailable, hide_passwords, with_line_feeds,
+};
 
 use crate::cli::{Global, SqlOptions};
 use crate::failure::Failure;
@@ -74,18 +76,17 @@ pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Fai
 fn scripts(options: &SqlOptions) -> Result<Vec<String>, Failure> {
     let mut scripts = Vec::new();
     for file in &options.files {
-        let text = std::fs::read_to_string(file);
+        let text = crate::settings_file::text(file);
         let text = text.map_err(|cause| Failure::No {
             message: format!("{}: {cause}", file.display()),
             hint: Some("to run a statement: mainstem sql -e \"SELECT ...\"".to_owned()),
         })?;
-        scripts.push(text);
+        scripts.push(with_line_feeds(&text));
     }
     scripts.extend(options.execute.iter().cloned());
     if scripts.is_empty() && !std::io::stdin().is_terminal() {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text)?;
-        scripts.push(text);
+        let text = mainstem_stdx::text::read(std::io::stdin())?;
+        scripts.push(with_line_feeds(&text));
     }
     Ok(scripts)
 }

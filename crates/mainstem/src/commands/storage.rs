@@ -195,13 +195,13 @@ fn users(arguments: &[String]) -> Result<Vec<ScramUser>, Failure> {
             values.push(argument.clone());
             continue;
         };
-        let text = std::fs::read_to_string(path).map_err(|error| {
+        let text = crate::settings_file::text(path).map_err(|error| {
             Failure::usage(
                 format!("{path}: {error}"),
                 "check the path: --add-scram @FILE",
             )
         })?;
-        let lines = text.lines().filter(|line| !line.trim().is_empty());
+        let lines = mainstem_stdx::text::lines(&text).filter(|line| !line.trim().is_empty());
         values.extend(lines.map(str::to_owned));
     }
     let user = |(number, value): (usize, &String)| {

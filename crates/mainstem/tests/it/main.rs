@@ -52,6 +52,7 @@ mod promises;
 mod prompts;
 mod providers;
 mod records;
+mod saved_files;
 #[cfg(feature = "products")]
 mod schema_records;
 #[cfg(feature = "products")]

@@ -110,9 +110,12 @@ impl Folder {
         if file.metadata().map_err(failed)?.len() > room.min(FILE_BYTES) as u64 {
             return Err(FolderError::TooLarge(path));
         }
-        let text = std::fs::read_to_string(file).map_err(failed)?;
-        self.files
-            .insert(path.clone(), text.trim_start_matches('\u{feff}').to_owned());
+        let text = std::fs::File::open(file).and_then(mainstem_stdx::text::read);
+        let mut text = text.map_err(failed)?;
+        if path.ends_with(".sql") {
+            text = mainstem_sql::with_line_feeds(&text);
+        }
+        self.files.insert(path.clone(), text);
         Ok(path)
     }
 

@@ -75,6 +75,6 @@ pub use script::{Planned, Rehearsal, Scene, Script, ScriptError, TextRow, Troubl
 pub use secret::{database_of, hide_passwords};
 pub use session::{Defined, JobListing, Outcome, Session};
 pub use sink::Destination;
-pub use statement::{Control, Kind, Parsed, Statement, parse};
+pub use statement::{Control, Kind, Parsed, Statement, parse, with_line_feeds};
 pub use watch::{JobWatch, WatchedJob};
 pub use worker::{Reports, Worker, WorkerOptions};

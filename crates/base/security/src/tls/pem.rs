@@ -16,7 +16,7 @@ pub(super) fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, S
 
 /// The content of each block with this label.
 pub(super) fn all(pem: &[u8], wanted: &str) -> Result<Vec<Vec<u8>>, StoreError> {
-    let text = String::from_utf8_lossy(pem);
+    let text = text(pem);
     let blocks = blocks(&text)?
         .into_iter()
         .filter(|(label, _)| *label == wanted);
@@ -25,7 +25,7 @@ pub(super) fn all(pem: &[u8], wanted: &str) -> Result<Vec<Vec<u8>>, StoreError> 
 
 /// The first private key.
 pub(super) fn key(pem: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, StoreError> {
-    let text = String::from_utf8_lossy(pem);
+    let text = text(pem);
     let found = blocks(&text)?
         .into_iter()
         .find(|(label, _)| label.ends_with("PRIVATE KEY"));
@@ -45,6 +45,11 @@ pub(super) fn key(pem: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, 
         "EC PRIVATE KEY" => Ok(PrivateKeyDer::Sec1(der.into())),
         _ => Err(StoreError::KeyKind),
     }
+}
+
+/// Text between the blocks may have any encoding.
+fn text(pem: &[u8]) -> String {
+    mainstem_stdx::text::decode(pem).unwrap_or_else(|_| String::from_utf8_lossy(pem).into_owned())
 }
 
 /// The label and the body of each block.

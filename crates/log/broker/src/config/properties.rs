@@ -10,9 +10,9 @@ use mainstem_metadata::config::{
 };
 
 use mainstem_protocol::Str;
-use mainstem_security::properties as java;
 use mainstem_security::providers::{PROVIDERS, Providers, Unresolved, placeholders};
 use mainstem_security::tls::CRL_FILE;
+use mainstem_stdx::properties as java;
 use mainstem_storage::RecordValidation;
 
 use super::{

@@ -1,8 +1,11 @@
 //! Reads the configuration of a connector, and has the server validate it.
 
+use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 
 use mainstem_monitor::connect::{ConnectClient, items, text};
+use mainstem_stdx::properties;
 use serde_json::{Map, Value};
 
 use crate::cli::ConnectorConfig;
@@ -54,33 +57,32 @@ fn read_file(path: &Path) -> Result<Map<String, Value>, Failure> {
             "give a file with a JSON object, or with KEY=VALUE lines",
         )
     };
-    let text = if path == "-" {
-        std::io::read_to_string(std::io::stdin())
-    } else {
-        std::fs::read_to_string(path)
+    let mut bytes = Vec::new();
+    let read = match path == "-" {
+        true => std::io::stdin().read_to_end(&mut bytes),
+        false => File::open(path).and_then(|mut file| file.read_to_end(&mut bytes)),
     };
-    parse(&text.map_err(|error| invalid(error.to_string()))?).map_err(invalid)
+    read.map_err(|error| invalid(error.to_string()))?;
+    parse(&bytes).map_err(invalid)
 }
 
 /// Accepts the bodies of both `POST /connectors` and `PUT /connectors/NAME/config`, and properties.
-fn parse(text: &str) -> Result<Map<String, Value>, String> {
+fn parse(bytes: &[u8]) -> Result<Map<String, Value>, String> {
+    let text = properties::decode(bytes).map_err(|error| error.to_string())?;
     if !text.trim_start().starts_with('{') {
-        let lines = (1..)
-            .zip(text.lines().map(str::trim))
-            .filter(|(_, line)| !line.is_empty() && !line.starts_with(['#', '!']));
-        let pair = |(number, line): (u32, &str)| {
-            let (option, value) = line
-                .split_once('=')
-                .ok_or(format!("line {number} is not KEY=VALUE"))?;
-            Ok((
-                option.trim().to_owned(),
-                value.trim().replace(r"\\", r"\").into(),
-            ))
+        let pair = |(number, line): (usize, String)| {
+            let (option, value) = properties::name_and_pattern(line.trim_end());
+            match option.is_empty() || (value.is_empty() && !line.contains(['=', ':'])) {
+                true => Err(format!("line {number} is not KEY=VALUE")),
+                false => Ok((option, value.into())),
+            }
         };
-        return lines.map(pair).collect();
+        return properties::lines(&text).map(pair).collect();
     }
+    // JSON is never Latin-1.
+    let text = mainstem_stdx::text::decode(bytes).map_err(|error| error.to_string())?;
     let mut outer: Map<String, Value> =
-        serde_json::from_str(text).map_err(|error| error.to_string())?;
+        serde_json::from_str(&text).map_err(|error| error.to_string())?;
     let Some(Value::Object(mut config)) = outer.remove("config") else {
         return Ok(outer);
     };
@@ -125,16 +127,18 @@ mod tests {
         for text in [
             r#"{"name": "a", "config": {"k": "v=\\."}}"#,
             r#" {"name": "a", "k": "v=\\."}"#,
+            "\u{feff}{\"name\": \"a\", \"k\": \"v=\\\\.\"}",
+            "\u{feff}name: a\rk=v\\\r  \\=\\.",
             "# note\nname = a\n\nk=v=\\\\.\n",
         ] {
             assert_eq!(
-                json!(parse(text).unwrap()),
+                json!(parse(text.as_bytes()).unwrap()),
                 json!({"name": "a", "k": r"v=\."}),
                 "{text}"
             );
         }
         for text in ["name", "{", r#"{"config": {}, "topics": "a"}"#] {
-            assert!(parse(text).is_err(), "{text}");
+            assert!(parse(text.as_bytes()).is_err(), "{text}");
         }
     }
 }

@@ -96,9 +96,10 @@ fn schema_type(file: &SchemaFile, text: &str) -> SchemaType {
     let extension = file
         .file
         .extension()
-        .and_then(|extension| extension.to_str());
+        .and_then(|extension| extension.to_str())
+        .map(str::to_lowercase);
     let is_record = || serde_json::from_str(text).is_ok_and(|json: Value| json["type"] == "record");
-    match (file.schema_type, extension) {
+    match (file.schema_type, extension.as_deref()) {
         (None, Some("json")) if is_record() => SchemaType::Avro,
         (Some(SchemaTypeName::Json), _) | (None, Some("json")) => SchemaType::Json,
         (Some(SchemaTypeName::Protobuf), _) | (None, Some("proto")) => SchemaType::Protobuf,
@@ -113,9 +114,9 @@ fn read(path: &Path) -> Result<String, Failure> {
         false => Box::new(File::open(path).map_err(unreadable)?),
     };
     let mut input = input.take(SCHEMA_BYTES_MAX);
-    let text = io::read_to_string(&mut input).map_err(unreadable)?;
+    let text = mainstem_stdx::text::read(&mut input);
     if input.limit() == 0 {
         return Err(unreadable(io::ErrorKind::FileTooLarge.into()));
     }
-    Ok(text)
+    text.map_err(unreadable)
 }

@@ -51,7 +51,8 @@ impl RuleSet {
         let Some(path) = file else {
             return Ok(Self::default());
         };
-        let text = std::fs::read_to_string(path)
+        let text = std::fs::File::open(path)
+            .and_then(mainstem_stdx::text::read)
             .map_err(|cause| RulesFileError::Read(path.to_owned(), cause))?;
         Self::default()
             .with_yaml(&text, RuleOrigin::File)

@@ -100,7 +100,7 @@ impl Admin {
         let Some(login) = login.or(files::read(&self.dir, name)?) else {
             return Ok(());
         };
-        let login = login.lines().filter(|line| line.starts_with("sasl."));
+        let login = mainstem_stdx::text::lines(&login).filter(|line| line.starts_with("sasl."));
         let login: String = login.flat_map(|line| [line, "\n"]).collect();
         let text = format!(
             "bootstrap.servers={}\nsecurity.protocol=SASL_SSL\n{login}{rest}",

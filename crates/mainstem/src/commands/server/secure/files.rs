@@ -31,7 +31,7 @@ pub(super) fn make_private(dir: &Path) -> Result<(), Failure> {
 /// `None` if the file doesn't exist.
 pub(super) fn read(dir: &Path, name: &str) -> Result<Option<String>, Failure> {
     let path = dir.join(name);
-    match fs::read_to_string(&path) {
+    match crate::settings_file::text(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         read => read.map(Some).map_err(|error| failed(&path, &error)),
     }
