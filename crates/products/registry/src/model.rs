@@ -15,6 +15,9 @@ pub(crate) use rules::{Metadata, RuleSet};
 /// Stands for the latest version in paths and references.
 pub(crate) const LATEST: i32 = -1;
 
+/// This metadata property holds the version number. It gives a schema a new id when a client asks for a new version with an old text.
+pub(crate) const VERSION_PROPERTY: &str = "confluent:version";
+
 /// Everything that a schema id stands for.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]

@@ -3,6 +3,7 @@
 //! Invariants: the compacted topic folds to the same state as the full one. Clones are cheap, so readers use snapshots and take no lock.
 
 mod apply;
+mod equivalents;
 mod references;
 mod unreadable;
 
@@ -14,9 +15,16 @@ use uuid::Uuid;
 use crate::RegistryError;
 use crate::model::{Config, LATEST, Mode, Version, subject};
 use crate::record::Key;
+use equivalents::Equivalents;
 
 /// A subject and a version number.
 type Place = (String, i32);
+
+#[cfg(test)]
+thread_local! {
+    /// The schemas that this thread has parsed.
+    pub(crate) static PARSES: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct State {
@@ -25,6 +33,7 @@ pub(crate) struct State {
     by_guid: OrdSet<(Uuid, Place)>,
     /// Pairs of a version and one that references it.
     by_reference: OrdSet<(Place, Place)>,
+    equivalents: Equivalents,
     configs: OrdMap<Option<String>, Arc<Config>>,
     modes: OrdMap<Option<String>, Mode>,
     /// Without the default context.
@@ -104,6 +113,22 @@ impl State {
         self.indexed(&self.by_guid, guid)
     }
 
+    pub(crate) fn of_subject_with_id(
+        &self,
+        subject: &str,
+        id: i32,
+    ) -> impl Iterator<Item = &Version> + use<'_> {
+        self.indexed_in(&self.by_id, id, subject)
+    }
+
+    pub(crate) fn of_subject_with_guid(
+        &self,
+        subject: &str,
+        guid: Uuid,
+    ) -> impl DoubleEndedIterator<Item = &Version> + use<'_> {
+        self.indexed_in(&self.by_guid, guid, subject)
+    }
+
     /// The versions that reference one directly.
     pub(crate) fn referrers(&self, to: &Version, deleted: bool) -> impl Iterator<Item = &Version> {
         let referrers = self.indexed(&self.by_reference, (to.subject.clone(), to.number));
@@ -117,12 +142,24 @@ impl State {
     ) -> impl Iterator<Item = &'a Version> {
         let entries = index.range((key.clone(), Place::default())..);
         let entries = entries.take_while(move |(found, _)| *found == key);
-        entries.map(|(_, place)| {
-            &**self
-                .versions
-                .get(place)
-                .expect("indexes list only stored versions")
-        })
+        entries.map(|(_, place)| self.listed(place))
+    }
+
+    /// The same for one subject, in ascending order.
+    fn indexed_in<'a, K: Ord + Copy>(
+        &'a self,
+        index: &'a OrdSet<(K, Place)>,
+        key: K,
+        subject: &str,
+    ) -> impl DoubleEndedIterator<Item = &'a Version> + use<'a, K> {
+        let entry = |number| (key, (subject.to_owned(), number));
+        let entries = index.range(entry(0)..=entry(i32::MAX));
+        entries.map(|(_, place)| self.listed(place))
+    }
+
+    fn listed(&self, place: &Place) -> &Version {
+        let version = self.versions.get(place);
+        version.expect("indexes list only stored versions")
     }
 
     /// The config that was set for exactly this scope.

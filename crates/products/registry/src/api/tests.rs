@@ -11,6 +11,7 @@ use mainstem_stdx::transcript;
 
 use super::*;
 use crate::limits::RECORD_BYTES_MAX;
+use crate::state::PARSES;
 
 #[derive(Default)]
 struct Harness {
@@ -138,6 +139,61 @@ fn each_level_checks_its_directions_and_versions() {
             });
         assert_eq!(Vec::from_iter(accepted).join(" "), expected, "{level}");
     }
+}
+
+#[test]
+fn a_registration_parses_the_same_number_of_schemas_at_any_version() {
+    let mut harness = Harness::default();
+    let mut parses = Vec::new();
+    for number in 1..=30 {
+        harness.state = harness.state.clone(); // as each snapshot does
+        let before = PARSES.get();
+        let response = harness.run(&format!(
+            r#"POST /subjects/s/versions {{"schema":`{{"type":"int","n":{number}}}`}}"#
+        ));
+        assert!(
+            response.contains(&format!(r#""id":{number},"#)),
+            "{response}"
+        );
+        parses.push(PARSES.get() - before);
+        if number > 1 {
+            harness.run(&format!("DELETE /subjects/s/versions/{}", number - 1));
+        }
+    }
+    // The new schema, and the latest version for the index and for the comparison.
+    assert_eq!(parses[1..], [3; 29]);
+}
+
+#[test]
+fn another_spelling_is_found_after_any_change_of_the_topic() {
+    let mut harness = Harness::default();
+    let mut check = |(subject, version): (&str, i32), rest: &str, wanted: &str, is_found: bool| {
+        let place = format!(r#""subject":"{subject}","version":{version}"#);
+        let key = format!(r#"{{"keytype":"SCHEMA",{place},"magic":1}}"#);
+        assert_eq!(
+            harness.run(&format!(r#"+ {key} {{{place},"id":{version},{rest}}}"#)),
+            ""
+        );
+        let response = harness.run(&format!("POST /subjects/s {{{wanted}}}"));
+        assert_eq!(
+            !response.starts_with("error"),
+            is_found,
+            "{rest}: {response}"
+        );
+    };
+    let spaced = |name: &str| format!(r#""schema":`{{ "type" : "{name}" }}`"#);
+    let plain = |name: &str| format!(r#""schema":`"{name}"`"#);
+    check(("s", 5), &spaced("int"), &plain("int"), true);
+    check(("s", 6), &spaced("long"), &plain("long"), true);
+    check(("s", 2), &spaced("float"), &plain("float"), true);
+    check(("s", 5), &spaced("bytes"), &plain("bytes"), true);
+    check(("s", 7), &spaced("null"), &plain("int"), false);
+    // A version arrives before the one that it references.
+    let references = r#""references":[{"name":"E","subject":"e","version":1}]"#;
+    let user = |text: &str| format!(r#"{references},"schema":`{text}`"#);
+    let target = r#""schema":`{"type":"enum","name":"E","symbols":["A"]}`"#;
+    check(("s", 8), &user(r#"[ "null", "E" ]"#), &plain("int"), false);
+    check(("e", 1), target, &user(r#"["null","E"]"#), true);
 }
 
 #[test]

@@ -4,11 +4,10 @@ use mainstem_schema::Schema;
 
 use crate::RegistryError;
 use crate::limits::REASONS_MAX;
-use crate::model::{Config, Definition, Level, Metadata, RuleSet, Version, subject};
+use crate::model::{
+    Config, Definition, Level, Metadata, RuleSet, VERSION_PROPERTY, Version, subject,
+};
 use crate::state::State;
-
-/// This metadata property holds the version number. It gives a schema a new id when a client asks for a new version with an old text.
-pub(super) const VERSION_PROPERTY: &str = "confluent:version";
 
 /// A schema as a client sends it.
 #[derive(Clone, Debug, Default)]
@@ -102,9 +101,14 @@ impl<'a> Candidate<'a> {
 
     /// The latest version of the subject that has this schema.
     pub(crate) fn find(&self, deleted: bool) -> Option<&'a Version> {
-        let versions = || self.state.versions(self.subject, deleted).rev();
-        let exact = versions().find(|version| version.definition == self.definition);
-        exact.or_else(|| versions().find(|version| self.is_equivalent(version)))
+        let (state, own) = (self.state, &self.definition);
+        let is_visible = |version: &Version| deleted || version.is_live();
+        let mut exact = state.of_subject_with_guid(self.subject, own.guid()).rev();
+        let exact = exact.find(|version| is_visible(version) && version.definition == *own);
+        exact.or_else(|| {
+            let mut similar = state.maybe_equivalent(self.subject, own).into_iter();
+            similar.find(|version| is_visible(version) && self.is_equivalent(version))
+        })
     }
 
     /// Another registry may have printed the same schema differently, so this parses the stored text.

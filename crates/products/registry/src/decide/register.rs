@@ -2,10 +2,9 @@
 //!
 //! Invariants: within a context, an id stands for one schema. Repeating a registration writes nothing and returns the same version.
 
-use super::candidate::VERSION_PROPERTY;
 use super::{Candidate, Decided, Decision, Proposal, check_room, check_writable, reservation};
 use crate::RegistryError;
-use crate::model::{Definition, Mode, RuleSet, Version, subject};
+use crate::model::{Definition, Mode, RuleSet, VERSION_PROPERTY, Version, subject};
 use crate::record::Record;
 use crate::state::State;
 
@@ -154,8 +153,8 @@ fn records(state: &State, new: &Version) -> Result<Vec<Record>, RegistryError> {
     records.push(record);
     // The new version replaces soft-deleted ones with the same schema.
     let replaced = state
-        .versions(&new.subject, true)
-        .filter(|old| old.deleted && old.id == new.id && old.number < new.number)
+        .of_subject_with_id(&new.subject, new.id)
+        .filter(|old| old.deleted && old.number < new.number)
         .filter(|old| state.referrers(old, true).next().is_none());
     records.extend(replaced.map(Record::remove_version));
     Ok(records)

@@ -47,7 +47,12 @@ impl State {
         match key.clone() {
             Key::Schema { subject, version } => {
                 let stored: Option<Version> = decode(value)?;
-                self.remove(&(subject.clone(), version));
+                let place = (subject.clone(), version);
+                let old = self.versions.get(&place).map(|old| &old.definition);
+                if old != stored.as_ref().map(|new| &new.definition) {
+                    self.outdate_equivalents(&place);
+                }
+                self.remove(&place);
                 if let Some(stored) = stored {
                     self.insert(Version {
                         subject,
@@ -109,6 +114,7 @@ impl State {
     fn clear(&mut self, scope: Option<&str>) {
         for (place, version) in self.versions.clone() {
             if version.deleted && subject::is_in_scope(&version.subject, scope) {
+                self.outdate_equivalents(&place);
                 self.remove(&place);
                 self.resize(Key::of(&version), None);
             }

@@ -56,6 +56,8 @@ impl State {
         context: &str,
         definition: &Definition,
     ) -> Result<Schema, RegistryError> {
+        #[cfg(test)]
+        super::PARSES.set(super::PARSES.get() + 1);
         let imports = self.imports(context, definition)?;
         Ok(Schema::parse(
             definition.schema_type,
