@@ -8,6 +8,7 @@
 
 mod batch;
 mod lane;
+mod schedule;
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Instant;
@@ -19,6 +20,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::{Delivery, NewRecord, ProducerOptions, SendError};
 use crate::ClientError;
 use lane::Lane;
+use schedule::{Schedule, Wait};
 
 pub(super) use batch::Batch;
 
@@ -57,6 +59,9 @@ pub(super) struct Plan {
     pub(super) next: Option<Instant>,
     /// True if batches wait for a producer id.
     pub(super) needs_identity: bool,
+    /// The partitions that were looked at.
+    #[cfg(test)]
+    looks: usize,
 }
 
 #[derive(Debug)]
@@ -67,6 +72,7 @@ pub(super) struct Buffer {
     lanes: HashMap<Place, Lane>,
     /// Partitions that have records.
     active: BTreeSet<Place>,
+    schedule: Schedule,
     /// Where records without a key go until their batch is full.
     sticky: HashMap<Str, i32>,
     /// Why the transaction failed, or the producer stopped. Everything else is refused.
@@ -81,6 +87,7 @@ impl Buffer {
             identity: None,
             lanes: HashMap::new(),
             active: BTreeSet::new(),
+            schedule: Schedule::default(),
             sticky: HashMap::new(),
             failure: None,
         }
@@ -93,6 +100,7 @@ impl Buffer {
 
     pub(super) fn set_identity(&mut self, identity: Identity) {
         self.identity = Some(identity);
+        self.schedule.identity_arrived();
     }
 
     /// Starts a transaction. Sequences continue if the epoch is the same.
@@ -143,6 +151,7 @@ impl Buffer {
             batches.for_each(|batch| batch.fail(error.clone()));
             lane.in_flight
         });
+        self.schedule = Schedule::default(); // only responses are left to wait for
     }
 
     /// Refuses everything from now on, because nobody sends it any more.
@@ -208,6 +217,9 @@ impl Buffer {
             lane.closed.extend(lane.open.take());
             self.sticky.remove(&place.0);
         }
+        if is_news {
+            self.schedule.touch(place);
+        }
         Ok((delivery, is_news))
     }
 
@@ -215,41 +227,55 @@ impl Buffer {
     pub(super) fn plan(&mut self, now: Instant, hurry: bool) -> Plan {
         let mut plan = Plan::default();
         let mut failure = None;
-        let stops_at_failure = self.stops_at_failure();
-        let (lanes, options) = (&mut self.lanes, &self.options);
-        self.active.retain(|place| {
-            let Some(lane) = lanes.get_mut(place) else {
-                return false;
+        let (stops_at_failure, options) = (self.stops_at_failure(), &self.options);
+        for place in self.schedule.take_due(now, hurry) {
+            #[cfg(test)]
+            {
+                plan.looks += 1;
+            }
+            let Some(lane) = self.lanes.get_mut(&place) else {
+                continue;
             };
             if lane.close_due(now, hurry, options) {
                 self.sticky.remove(&place.0);
             }
+            let mut wait = Wait {
+                lingers: lane.open.is_some(),
+                ..Wait::default()
+            };
             if lane.in_flight {
-                return true; // its response comes first
+                self.schedule.wait(place, wait);
+                continue; // its response comes first
             }
-            while let Some((batch, error)) = lane.expire(place, now, options) {
+            while let Some((batch, error)) = lane.expire(&place, now, options) {
                 lane.give_up(&batch, self.is_transactional);
                 batch.fail(error.clone());
                 failure = Some(error);
             }
             if stops_at_failure && failure.is_some() {
-                return !lane.is_empty(); // nothing may be stored after it
+                continue; // nothing may be stored after it
             }
             if std::mem::take(&mut lane.needs_new_id) {
                 self.identity = None;
             }
             lane.identity = lane.identity.or(self.identity);
             if options.idempotent && lane.identity.is_none() {
-                plan.needs_identity = true;
+                wait.needs_identity = true;
             } else if let Some(batch) = lane.take(now, options, self.is_transactional) {
                 plan.batches.push((place.clone(), batch));
             }
-            plan.next = plan.next.into_iter().chain(lane.alarm(now, options)).min();
-            !lane.is_empty()
-        });
+            if lane.is_empty() {
+                self.active.remove(&place);
+            } else {
+                wait.alarm = lane.alarm(now, options);
+                self.schedule.wait(place, wait);
+            }
+        }
         if let Some(failure) = failure.filter(|_| stops_at_failure) {
             self.discard(failure);
         }
+        plan.next = self.schedule.next_alarm();
+        plan.needs_identity = self.schedule.needs_identity();
         plan
     }
 
@@ -265,6 +291,7 @@ impl Buffer {
             return;
         };
         lane.in_flight = false;
+        self.schedule.touch(place);
         let error = match attempt {
             Attempt::Stored { base_offset } => return lane.stored(&batch, place.1, base_offset),
             // An earlier attempt was successful, and its response was lost.

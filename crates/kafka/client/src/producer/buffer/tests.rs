@@ -74,6 +74,50 @@ fn a_batch_lingers_and_goes_alone() {
 }
 
 #[test]
+fn a_plan_looks_only_at_partitions_with_news() {
+    const PARTITIONS: usize = 100;
+    let mut test = Test::new(ProducerOptions::default());
+    test.buffer.identity = None;
+    let mut looks = 0;
+    let mut plan = |test: &mut Test, hurry| {
+        let plan = test.buffer.plan(test.now, hurry);
+        looks += plan.looks;
+        plan
+    };
+    for _ in 0..PARTITIONS {
+        test.place.1 += 1;
+        drop(test.append());
+        assert!(plan(&mut test, false).needs_identity);
+    }
+    test.buffer.set_identity(IDENTITY);
+    let lingering = plan(&mut test, false);
+    assert!(lingering.batches.is_empty() && !lingering.needs_identity);
+    let linger_end = test.now + ProducerOptions::default().linger;
+    assert_eq!(lingering.next, Some(linger_end));
+    let sent = plan(&mut test, true);
+    assert_eq!((sent.batches.len(), sent.next), (PARTITIONS, None));
+    for (place, batch) in sent.batches {
+        test.buffer.settle(&place, batch, STORED, (test.now, 0));
+        assert!(plan(&mut test, true).batches.is_empty());
+    }
+    assert!(test.buffer.is_empty());
+    // For its record, the producer id, the flush and the response.
+    assert_eq!(looks, 4 * PARTITIONS);
+}
+
+#[test]
+fn a_flush_closes_a_batch_that_waits_for_a_response() {
+    let mut test = Test::new(ProducerOptions::default());
+    let _first = test.append();
+    let (_, batch) = test.buffer.plan(test.now, true).batches.remove(0);
+    let _second = test.append();
+    assert!(test.next().is_none());
+    assert!(test.buffer.plan(test.now, true).batches.is_empty());
+    test.settle(batch, STORED);
+    assert!(test.next().is_some(), "it doesn't linger");
+}
+
+#[test]
 fn a_batch_keeps_its_sequence_until_it_is_given_up() {
     let options = ProducerOptions {
         linger: Duration::ZERO,
