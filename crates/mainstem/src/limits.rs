@@ -17,6 +17,9 @@ pub(crate) const SAMPLE_WAIT: Duration = Duration::from_secs(1);
 pub(crate) const PARTITIONS_ASKED: usize = 1_000;
 /// The maximum number of records that `consume --last` sorts in memory.
 pub(crate) const LAST_RECORDS_MAX: u64 = 100_000;
+/// Partitions that `consume --last` reads together, and the bytes of records that they may hold until each is read to its end.
+pub(crate) const LAST_PARTITIONS: usize = 1_000;
+pub(crate) const LAST_BYTES: usize = 64 * 1024 * 1024;
 /// The size of a file with a schema.
 #[cfg(feature = "products")]
 pub(crate) const SCHEMA_BYTES_MAX: u64 = 16 * 1024 * 1024;

@@ -1,107 +1,251 @@
 //! Finds the newest records of a topic across all partitions.
+//!
+//! [`Search`] decides what to read, and does no I/O. It reads many partitions in each round, as long as their records fit into memory.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
+use bytes::Bytes;
 use mainstem_client::{Consumer, OffsetSpec, Record};
 
 use super::WAIT;
-use super::source::Source;
+use super::source::{Offsets, Source};
 use crate::failure::Failure;
+use crate::limits::{LAST_BYTES, LAST_PARTITIONS};
 
-/// A record, and the time to sort it by.
-type Timed = (i64, Record);
+/// The end of one partition.
+struct Tail {
+    partition: i32,
+    start: i64,
+    end: i64,
+    /// How many offsets to read. Compaction and transactions leave offsets without records, so that may be more than the count.
+    back: i64,
+    /// The last records that were read.
+    found: VecDeque<Record>,
+}
+
+struct Search {
+    count: usize,
+    waiting: VecDeque<Tail>,
+    reading: BTreeMap<i32, Tail>,
+    /// The most partitions in a round.
+    width: usize,
+    /// By time, partition and offset.
+    newest: BTreeMap<(i64, i32, i64), Record>,
+}
 
 /// Returns the last `count` records, ordered by time. Records of one partition keep their order.
 pub(super) async fn last(source: &Source, count: usize) -> Result<Vec<Record>, Failure> {
     let ends = source.ends().await?;
     let starts = source.offsets(OffsetSpec::Earliest).await?;
-    let mut newest = Vec::new();
-    for (place, end) in ends {
-        let start = starts.get(&place).copied().unwrap_or(0);
-        let tail = tail(source, place.1, (start, end), count).await?;
-        newest = merge(newest, tail, count);
-    }
-    Ok(newest.into_iter().map(|(_, record)| record).collect())
-}
-
-/// Merges two lists and keeps the last `count` records. Sort times never decrease within a partition, so its records keep their order.
-fn merge(mut newest: Vec<Timed>, tail: VecDeque<Record>, count: usize) -> Vec<Timed> {
-    let mut latest = i64::MIN;
-    newest.extend(tail.into_iter().map(|record| {
-        latest = latest.max(record.timestamp);
-        (latest, record)
-    }));
-    newest.sort_by_key(|(time, _)| *time); // stable
-    newest.drain(..newest.len().saturating_sub(count));
-    newest
-}
-
-/// The last `count` records of a partition. Compaction and transactions leave offsets without records, so this may read further back than `count`.
-async fn tail(
-    source: &Source,
-    partition: i32,
-    (start, end): (i64, i64),
-    count: usize,
-) -> Result<VecDeque<Record>, Failure> {
-    let place = (source.topic.clone(), partition);
-    let mut back = i64::try_from(count).unwrap_or(i64::MAX);
-    loop {
-        let from = end.saturating_sub(back).max(start);
+    let mut search = Search::new(&starts, &ends, count);
+    while !search.waiting.is_empty() {
+        // The previous round's consumer may still wait for a fetch at the ends of its partitions.
         let mut consumer = Consumer::new(&source.cluster, source.reading());
-        consumer.seek(&source.topic, partition, from);
-        let mut found = VecDeque::new();
-        while consumer.positions().get(&place).is_some_and(|at| *at < end) {
-            let records = match consumer.poll(WAIT).await {
-                Ok(records) => records,
-                Err(error) => {
-                    source.recover(error.into()).await?;
-                    continue;
+        for (partition, offset) in search.begin_round() {
+            consumer.seek(&source.topic, partition, offset);
+        }
+        while !search.reading.is_empty() {
+            match consumer.poll(WAIT).await {
+                Ok(records) => {
+                    for partition in search.take(records, consumer.positions(), LAST_BYTES) {
+                        consumer.unassign(&source.topic, partition);
+                    }
                 }
-            };
-            found.extend(records.into_iter().filter(|record| record.offset < end));
-            found.drain(..found.len().saturating_sub(count));
+                Err(error) => source.recover(error.into()).await?,
+            }
         }
-        if found.len() >= count || from == start {
-            return Ok(found);
-        }
-        back = back.saturating_mul(4);
     }
+    Ok(search.newest.into_values().collect())
+}
+
+impl Tail {
+    fn first_offset(&self) -> i64 {
+        self.end.saturating_sub(self.back).max(self.start)
+    }
+
+    fn bytes(&self) -> usize {
+        self.found.iter().map(Record::size).sum()
+    }
+}
+
+impl Search {
+    fn new(starts: &Offsets, ends: &Offsets, count: usize) -> Self {
+        let tails = ends.iter().map(|(place, end)| Tail {
+            partition: place.1,
+            start: starts.get(place).copied().unwrap_or(0),
+            end: *end,
+            back: i64::try_from(count).unwrap_or(i64::MAX),
+            found: VecDeque::new(),
+        });
+        Self {
+            count,
+            waiting: tails
+                .filter(|tail| tail.first_offset() < tail.end)
+                .collect(),
+            reading: BTreeMap::new(),
+            width: LAST_PARTITIONS,
+            newest: BTreeMap::new(),
+        }
+    }
+
+    /// The partitions to read next, and from where.
+    fn begin_round(&mut self) -> Vec<(i32, i64)> {
+        let tails = self.waiting.drain(..self.width.min(self.waiting.len()));
+        self.reading = tails.map(|tail| (tail.partition, tail)).collect();
+        let tails = self.reading.values();
+        tails
+            .map(|tail| (tail.partition, tail.first_offset()))
+            .collect()
+    }
+
+    /// Takes the result of a poll. Returns the partitions that leave the round. Several unfinished ones may hold at most `room` bytes.
+    fn take(&mut self, records: Vec<Record>, positions: &Offsets, room: usize) -> Vec<i32> {
+        for record in records {
+            let tail = self.reading.get_mut(&record.partition);
+            if let Some(tail) = tail.filter(|tail| record.offset < tail.end) {
+                tail.found.push_back(detached(record));
+                if tail.found.len() > self.count {
+                    tail.found.pop_front();
+                }
+            }
+        }
+        let mut leaving = Vec::new();
+        for ((_, partition), position) in positions {
+            if self
+                .reading
+                .get(partition)
+                .is_some_and(|tail| *position >= tail.end)
+                && let Some(tail) = self.reading.remove(partition)
+            {
+                self.finish(tail);
+                leaving.push(*partition);
+            }
+        }
+        let mut bytes: usize = self.reading.values().map(Tail::bytes).sum();
+        while bytes > room
+            && self.reading.len() > 1
+            && let Some((partition, mut tail)) = self.reading.pop_last()
+        {
+            bytes -= tail.bytes();
+            tail.found = VecDeque::new();
+            self.waiting.push_back(tail);
+            self.width = self.reading.len();
+            leaving.push(partition);
+        }
+        leaving
+    }
+
+    /// Merges a partition that was read to its end, or reads further back in a later round.
+    fn finish(&mut self, mut tail: Tail) {
+        let found = std::mem::take(&mut tail.found);
+        if found.len() < self.count && tail.first_offset() > tail.start {
+            tail.back = tail.back.saturating_mul(4);
+            return self.waiting.push_back(tail);
+        }
+        // Sort times never decrease within a partition, so its records keep their order.
+        let mut time = i64::MIN;
+        for record in found {
+            time = time.max(record.timestamp);
+            self.newest
+                .insert((time, record.partition, record.offset), record);
+            if self.newest.len() > self.count {
+                self.newest.pop_first();
+            }
+        }
+    }
+}
+
+/// A copy that doesn't keep the whole response in memory.
+fn detached(mut record: Record) -> Record {
+    let headers = record.headers.iter_mut();
+    let headers = headers.flat_map(|(name, value)| std::iter::once(name).chain(value));
+    for bytes in headers.chain(&mut record.key).chain(&mut record.value) {
+        *bytes = Bytes::copy_from_slice(bytes);
+    }
+    record
 }
 
 #[cfg(test)]
 mod tests {
-    //! How partitions are merged.
+    //! How partitions are read and merged.
 
     use mainstem_protocol::Str;
 
     use super::*;
 
+    /// The timestamp at each offset of a partition. `None` is an offset without a record.
+    type Log = Vec<Option<i64>>;
+
+    /// Each poll reads one offset of each partition. Returns the partitions and offsets of the result, and the number of rounds.
+    fn search(logs: &[Log], count: usize, room: usize) -> (Vec<(i32, i64)>, usize) {
+        let place = |partition| (Str::from("t"), partition);
+        let ends = (0..)
+            .zip(logs)
+            .map(|(at, log)| (place(at), log.len().try_into().unwrap()));
+        let mut search = Search::new(&Offsets::new(), &ends.collect(), count);
+        let mut rounds = 0;
+        while !search.waiting.is_empty() {
+            rounds += 1;
+            let starts = search.begin_round().into_iter();
+            let mut positions: Offsets = starts.map(|(at, offset)| (place(at), offset)).collect();
+            while !search.reading.is_empty() {
+                let records = positions
+                    .iter_mut()
+                    .filter_map(|((topic, partition), next)| {
+                        let offset = std::mem::replace(next, *next + 1);
+                        let log = &logs[usize::try_from(*partition).unwrap()];
+                        Some(Record {
+                            topic: topic.clone(),
+                            partition: *partition,
+                            offset,
+                            timestamp: log[usize::try_from(offset).unwrap()]?,
+                            key: None,
+                            value: None,
+                            headers: Vec::new(),
+                        })
+                    });
+                for partition in search.take(records.collect(), &positions, room) {
+                    positions.remove(&place(partition));
+                }
+                let bytes: usize = search.reading.values().map(Tail::bytes).sum();
+                assert!(bytes <= room || search.reading.len() == 1);
+            }
+        }
+        let found = search.newest.into_values();
+        (
+            found
+                .map(|record| (record.partition, record.offset))
+                .collect(),
+            rounds,
+        )
+    }
+
     #[test]
     fn the_newest_records_keep_the_order_of_their_partition() {
-        let tail = |partition, times: &[i64]| -> VecDeque<Record> {
-            let record = |(offset, timestamp): (i64, &i64)| Record {
-                topic: Str::from("t"),
-                partition,
-                offset,
-                timestamp: *timestamp,
-                key: None,
-                value: None,
-                headers: Vec::new(),
-            };
-            (0..).zip(times).map(record).collect()
-        };
+        let logs = [[10, 30, 20], [15, 25, 40]].map(|times| times.map(Some).to_vec());
         let check = |count: usize, expected: &[(i32, i64)]| {
-            let newest = merge(Vec::new(), tail(0, &[10, 30, 20]), count);
-            let newest = merge(newest, tail(1, &[15, 25, 40]), count);
-            let found: Vec<_> = newest
-                .iter()
-                .map(|(_, record)| (record.partition, record.offset))
-                .collect();
-            assert_eq!(found, expected, "{count}");
+            for room in [0, LAST_BYTES] {
+                assert_eq!(search(&logs, count, room).0, expected, "{count}");
+            }
         };
         check(9, &[(0, 0), (1, 0), (1, 1), (0, 1), (0, 2), (1, 2)]);
         check(3, &[(0, 1), (0, 2), (1, 2)]);
         check(1, &[(1, 2)]);
         check(0, &[]);
+    }
+
+    #[test]
+    fn offsets_without_records_lead_further_back() {
+        let logs = [vec![Some(1), Some(9), None, None, None], vec![Some(5)]];
+        assert_eq!(search(&logs, 2, LAST_BYTES), (vec![(1, 0), (0, 1)], 2));
+    }
+
+    #[test]
+    fn partitions_are_read_together() {
+        let mut logs = vec![vec![Some(7)]; 2 * LAST_PARTITIONS];
+        logs.extend(vec![Log::new(); LAST_PARTITIONS]);
+        logs[3] = vec![Some(8)];
+        let last = i32::try_from(2 * LAST_PARTITIONS - 1).unwrap();
+        assert_eq!(search(&logs, 2, LAST_BYTES), (vec![(last, 0), (3, 0)], 2));
     }
 }
