@@ -3,10 +3,13 @@
 //! It depends on the broker's error code, and on the topic and properties that the user typed. Mainstem sends the same messages as Apache Kafka, so
 //! the advice works for both.
 
+use mainstem_broker::limits::{PARTITIONS_PER_REQUEST_MAX, RECORDS_PER_REQUEST_MAX};
 use mainstem_broker::property_docs;
 use mainstem_client::SecurityError;
 use mainstem_protocol::ErrorCode;
 use mainstem_stdx::nearest;
+
+use crate::output::thousands;
 
 /// What to do without a permission.
 pub(crate) const DENIED: &str = "this user lacks the permission; an admin can grant it with `acl allow`, and explain it with `acl check`";
@@ -59,7 +62,7 @@ impl<'a> Asked<'a> {
             ErrorCode::InvalidRecord if message.contains("violates the contract") => {
                 format!("see the contract: mainstem topic describe {topic}")
             }
-            ErrorCode::PolicyViolation => return of_policy(message),
+            ErrorCode::PolicyViolation => return of_policy(message, self.topic),
             ErrorCode::InvalidConfig => return self.of_property(message),
             // Brokers use this code for their own properties, but not for those of topics.
             ErrorCode::InvalidRequest if self.topic.is_none() => return self.of_property(message),
@@ -156,18 +159,33 @@ pub(crate) fn of_security(cause: &SecurityError) -> &'static str {
 }
 
 /// What to do about a policy violation. Only the message says which policy it is.
-fn of_policy(message: &str) -> Option<String> {
-    let advice = match message {
-        "Excessively large number of partitions per request."
-        | "Excessively large number of additional partitions per request." => {
-            "ask for fewer partitions at once: --partitions N"
-        }
-        "Unable to perform excessively large batch operation." => {
-            "split the request: each topic, partition and property counts"
-        }
-        _ => return None,
+fn of_policy(message: &str, topic: Option<&str>) -> Option<String> {
+    let number = |count: usize| thousands(i64::try_from(count).unwrap_or(i64::MAX));
+    let create = |topic: &str| {
+        // The topic itself takes one record.
+        let most = number(RECORDS_PER_REQUEST_MAX - 1);
+        format!(
+            "a new topic has at most {most} partitions and properties together; create it with fewer, then add the rest: mainstem topic alter {topic} --partitions N"
+        )
     };
-    Some(advice.to_owned())
+    let name = topic.unwrap_or("TOPIC");
+    Some(match message {
+        "Excessively large number of partitions per request." => create(name),
+        "Excessively large number of additional partitions per request." => format!(
+            "add at most {} partitions at a time: mainstem topic alter {name} --partitions N",
+            thousands(i64::from(PARTITIONS_PER_REQUEST_MAX))
+        ),
+        "Unable to perform excessively large batch operation." => topic.map_or_else(
+            || {
+                format!(
+                    "split the request: it may make at most {} changes",
+                    number(RECORDS_PER_REQUEST_MAX)
+                )
+            },
+            create,
+        ),
+        _ => return None,
+    })
 }
 
 /// What to do about a property that doesn't exist.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+pub use mainstem_metadata::limits::{PARTITIONS_PER_REQUEST_MAX, RECORDS_PER_REQUEST_MAX};
+
 /// Requests in flight on one connection.
 pub const REQUESTS_IN_FLIGHT: usize = 64;
 /// Response bytes of one connection that may wait to be written. Beyond this, its next request isn't handled.

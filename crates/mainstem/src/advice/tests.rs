@@ -87,15 +87,19 @@ fn the_message_tells_which_policy_was_violated() {
         let advice = Asked::topic("t").advice(ErrorCode::PolicyViolation, message);
         assert_eq!(advice.unwrap_or_default(), expected, "{message}");
     };
-    let fewer = "ask for fewer partitions at once: --partitions N";
+    let fewer = "a new topic has at most 9,999 partitions and properties together; create it with fewer, then add the rest: mainstem topic alter t --partitions N";
+    let large = "Unable to perform excessively large batch operation.";
     check("Excessively large number of partitions per request.", fewer);
+    check(large, fewer);
     check(
         "Excessively large number of additional partitions per request.",
-        fewer,
+        "add at most 10,000 partitions at a time: mainstem topic alter t --partitions N",
     );
-    check(
-        "Unable to perform excessively large batch operation.",
-        "split the request: each topic, partition and property counts",
+    assert_eq!(
+        Asked::default()
+            .advice(ErrorCode::PolicyViolation, large)
+            .unwrap(),
+        "split the request: it may make at most 10,000 changes"
     );
     // Users can write their own policies, with any message.
     check("topics here have at least 3 partitions", "");
