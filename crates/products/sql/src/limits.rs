@@ -34,8 +34,10 @@ pub const FRAME_ROWS_MAX: usize = 10_000;
 pub const SINK_ROWS_MAX: usize = 100_000;
 /// Bytes of records in one commit of a sink, or in one batch of a table.
 pub const BATCH_BYTES: usize = 64 * 1024 * 1024;
-/// Operators in a statement. The planner recurses over a chain of them.
+/// Operators that can form one chain in a statement. The planner recurses over it.
 pub const OPERATORS_MAX: usize = 500;
+/// Levels of expressions and queries inside each other. The parser and the planner recurse over them.
+pub const DEPTH_MAX: usize = 50;
 /// Parentheses that are open at once.
 pub const PARENTHESES_MAX: usize = 100;
 /// Tables and subqueries in all FROM clauses of a query.

@@ -3,9 +3,15 @@
 use std::any::TypeId;
 
 use datafusion::sql::sqlparser::dialect::{Dialect, GenericDialect, Precedence};
+use datafusion::sql::sqlparser::keywords::Keyword;
 
 #[derive(Debug)]
-pub(super) struct Mainstem;
+pub(super) enum Mainstem {
+    /// `CASE` and `NOT` always begin an expression.
+    Strict,
+    /// They are names of columns if no valid expression follows. That hides any error in the expression, even that it is too deep.
+    Lenient,
+}
 
 macro_rules! enable {
     ($($feature:ident),+ $(,)?) => {
@@ -27,6 +33,13 @@ impl Dialect for Mainstem {
 
     fn is_identifier_part(&self, character: char) -> bool {
         GenericDialect.is_identifier_part(character)
+    }
+
+    fn is_reserved_for_identifier(&self, keyword: Keyword) -> bool {
+        matches!(
+            (self, keyword),
+            (Self::Strict, Keyword::CASE | Keyword::NOT)
+        ) || GenericDialect.is_reserved_for_identifier(keyword)
     }
 
     /// The generic dialect reads `a ->> 'b' = 'c'` as `a ->> ('b' = 'c')`. Here, arrows bind like `||`.

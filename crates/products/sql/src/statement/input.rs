@@ -5,13 +5,11 @@ use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 use datafusion::sql::sqlparser::tokenizer::{Span, Token, TokenWithSpan, Tokenizer};
 
 use super::dialect::Mainstem;
-use super::{Emit, Name, size, windows};
+use super::{Emit, Name, operators, size, windows};
 use crate::error::{Place, SqlError};
-use crate::limits::{OPERATORS_MAX, QUERY_PARTS_MAX, TABLES_MAX};
+use crate::limits::{DEPTH_MAX, OPERATORS_MAX, QUERY_PARTS_MAX, TABLES_MAX};
 
-/// Deeper nesting is rejected, because the parser and the planner are recursive.
-const DEPTH_MAX: usize = 50;
-const TOO_DEEP: &str = "the statement is nested too deeply";
+pub(super) const TOO_DEEP: &str = "the statement is nested too deeply";
 
 pub(super) struct Input<'a> {
     pub(super) parser: Parser<'a>,
@@ -34,6 +32,12 @@ pub(crate) fn place(span: Span) -> Option<Place> {
     })
 }
 
+fn too_deep() -> SqlError {
+    SqlError::new(TOO_DEEP).hint(format!(
+        "nest fewer than {DEPTH_MAX} levels: give one CASE several WHENs, or split the query into views"
+    ))
+}
+
 /// Refuses Flink's temporal join by name. To accept it would promise the row that a table had at an earlier time.
 fn refuse_system_time(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
     let tokens: Vec<_> = tokens
@@ -53,23 +57,25 @@ fn refuse_system_time(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
 }
 
 impl Input<'_> {
-    pub(super) fn new(text: &str) -> Result<Self, SqlError> {
-        let tokens = Tokenizer::new(&Mainstem, text).tokenize_with_location();
+    pub(super) fn new(text: &str, dialect: &'static Mainstem) -> Result<Self, SqlError> {
+        let tokens = Tokenizer::new(dialect, text).tokenize_with_location();
         let mut tokens = tokens.map_err(|error| {
             let at = Span::new(error.location, error.location);
             SqlError::new(lower_first(&error.message)).at(place(at))
         })?;
         if let Some(span) = size::excess_nesting(&tokens) {
-            return Err(SqlError::new(TOO_DEEP).at(place(span)));
+            return Err(too_deep().at(place(span)));
         }
         refuse_system_time(&tokens)?;
         windows::prepare(&mut tokens);
-        let scanner = Parser::new(&Mainstem).with_tokens_with_locations(tokens.clone());
-        if let Some(span) = size::excess_operator(scanner) {
-            let message = format!("the statement has more than {OPERATORS_MAX} operators");
-            return Err(SqlError::new(message).at(place(span)));
+        let scanner = Parser::new(dialect).with_tokens_with_locations(tokens.clone());
+        if let Some(span) = operators::excess(scanner) {
+            let message =
+                format!("the statement has more than {OPERATORS_MAX} operators in a chain");
+            let hint = "write IN (...) for many ORs, or split the query into views";
+            return Err(SqlError::new(message).hint(hint).at(place(span)));
         }
-        let parser = Parser::new(&Mainstem).with_recursion_limit(DEPTH_MAX);
+        let parser = Parser::new(dialect).with_recursion_limit(DEPTH_MAX);
         let text = text.trim_end();
         let last = text.rsplit('\n').next().unwrap_or_default();
         let end = Place {
@@ -174,7 +180,7 @@ impl Input<'_> {
         let message = match error {
             ParserError::TokenizerError(message) | ParserError::ParserError(message) => message,
             ParserError::RecursionLimitExceeded => {
-                return SqlError::new(TOO_DEEP).at(self.place());
+                return too_deep().at(self.place());
             }
         };
         let located = message
@@ -212,7 +218,7 @@ impl Input<'_> {
 /// Whether two statements differ only in white space and comments.
 pub(crate) fn same_text(one: &str, other: &str) -> bool {
     let tokens = |text| {
-        let mut tokens = Tokenizer::new(&Mainstem, text).tokenize().ok()?;
+        let mut tokens = Tokenizer::new(&Mainstem::Lenient, text).tokenize().ok()?;
         tokens.retain(|token| !matches!(token, Token::Whitespace(_)));
         Some(tokens)
     };

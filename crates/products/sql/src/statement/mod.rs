@@ -7,6 +7,7 @@ mod expansion;
 mod input;
 mod line_ends;
 mod named_windows;
+mod operators;
 mod options;
 mod size;
 mod type_names;
@@ -155,7 +156,18 @@ const FIRST_WORDS: [&str; 11] = [
 
 /// Parses statements that are separated by semicolons.
 pub fn parse(text: &str) -> Result<Vec<Parsed>, SqlError> {
-    let mut input = Input::new(text)?;
+    match parse_in(text, &dialect::Mainstem::Strict) {
+        Err(error) if error.message != input::TOO_DEEP => {
+            parse_in(text, &dialect::Mainstem::Lenient)
+        }
+        parsed => parsed,
+    }
+}
+
+fn parse_in(text: &str, dialect: &'static dialect::Mainstem) -> Result<Vec<Parsed>, SqlError> {
+    let mut input = Input::new(text, dialect)?;
+    let line_ends = text.match_indices('\n').map(|(at, _)| at + 1);
+    let lines: Vec<usize> = std::iter::once(0).chain(line_ends).collect();
     let mut statements = Vec::new();
     loop {
         while input.take(";") {}
@@ -167,7 +179,7 @@ pub fn parse(text: &str) -> Result<Vec<Parsed>, SqlError> {
         if !input.is_at_end() && !input.is_next(";") {
             return Err(input.unexpected("the end of the statement, or \";\""));
         }
-        let range = offset(text, place)..offset(text, input.place());
+        let range = offset(text, &lines, place)..offset(text, &lines, input.place());
         let text = text.get(range).unwrap_or_default().trim_end().to_owned();
         statements.push(Parsed {
             statement,
@@ -177,13 +189,12 @@ pub fn parse(text: &str) -> Result<Vec<Parsed>, SqlError> {
     }
 }
 
-/// The byte at which a place begins. After the text if there is no place.
-fn offset(text: &str, place: Option<Place>) -> usize {
+/// The byte at which a place begins. After the text if there is no place. `lines` has the first byte of each line.
+fn offset(text: &str, lines: &[usize], place: Option<Place>) -> usize {
     let Some(place) = place else {
         return text.len();
     };
-    let lines = text.split_inclusive('\n').take(place.line - 1);
-    let line = lines.map(str::len).sum();
+    let line = lines.get(place.line - 1).copied().unwrap_or(text.len());
     let after = text.get(line..).unwrap_or_default();
     let column = after.char_indices().nth(place.column - 1);
     column.map_or(text.len(), |(column, _)| line + column)

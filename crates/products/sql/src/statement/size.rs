@@ -1,35 +1,12 @@
-//! Limits the size of statements. The parser and the planner recurse over chains of operators and tables, and a stack overflow would end the node.
+//! Limits the size of statements. The parser and the planner recurse over nested parts and chains of tables, and a stack overflow would end the node.
 
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{Query, TableFactor, Visit, Visitor};
-use datafusion::sql::sqlparser::keywords::Keyword::{INTERVAL, PIVOT, UNPIVOT};
-use datafusion::sql::sqlparser::parser::Parser;
+use datafusion::sql::sqlparser::keywords::Keyword::INTERVAL;
 use datafusion::sql::sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
-use crate::limits::{OPERATORS_MAX, PARENTHESES_MAX, TABLES_MAX};
-
-/// The first operator that exceeds the limit of its statement.
-pub(super) fn excess_operator(mut tokens: Parser<'_>) -> Option<Span> {
-    let mut operators = 0;
-    loop {
-        let is_infix = tokens.get_next_precedence().is_ok_and(|level| level > 0);
-        let next = tokens.next_token();
-        match &next.token {
-            Token::EOF => return None,
-            Token::SemiColon => operators = 0,
-            // The parts of a name are a flat list.
-            Token::Period => {}
-            token if is_infix || tokens.parse_set_operator(token).is_some() || is_pivot(token) => {
-                operators += 1;
-            }
-            _ => {}
-        }
-        if operators > OPERATORS_MAX {
-            return Some(next.span);
-        }
-    }
-}
+use crate::limits::{PARENTHESES_MAX, TABLES_MAX};
 
 /// The first token that is nested too deeply. The parser's own limit misses types, `JSON_TABLE`, and `INTERVAL INTERVAL ...`.
 pub(super) fn excess_nesting(tokens: &[TokenWithSpan]) -> Option<Span> {
@@ -49,10 +26,6 @@ pub(super) fn excess_nesting(tokens: &[TokenWithSpan]) -> Option<Span> {
         }
     }
     None
-}
-
-fn is_pivot(token: &Token) -> bool {
-    matches!(token, Token::Word(word) if matches!(word.keyword, PIVOT | UNPIVOT))
 }
 
 pub(super) fn has_too_many_tables(query: &Query) -> bool {

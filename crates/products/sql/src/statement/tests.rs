@@ -186,3 +186,73 @@ fn no_nesting_overflows_the_stack() {
         );
     }
 }
+
+#[test]
+fn a_keyword_that_can_be_a_name_hides_no_deep_nesting() {
+    for (open, close) in [("CASE WHEN a THEN 1 ELSE ", " END"), ("NOT ", "")] {
+        let nested = |depth| {
+            parse(&format!(
+                "SELECT {}b{}",
+                open.repeat(depth),
+                close.repeat(depth)
+            ))
+        };
+        assert!(nested(40).is_ok(), "{open}");
+        for depth in [49, 50, 300] {
+            let error = nested(depth).unwrap_err();
+            assert_eq!(
+                error.message, "the statement is nested too deeply",
+                "{open}"
+            );
+        }
+    }
+    assert!(parse("SELECT max(case) FROM t").is_ok());
+}
+
+#[test]
+fn operators_count_by_depth_and_not_by_width() {
+    let (sum, all) = (" + 1".repeat(200), " AND a".repeat(200));
+    for (start, item, end, times, fits) in [
+        ("SELECT a", ", a + 1", " FROM t", 1000, true),
+        ("SELECT a", ", a IS DISTINCT FROM b", "", 1000, true),
+        (
+            "SELECT a",
+            ", sum(a) FILTER (WHERE a > 1 AND b)",
+            "",
+            1000,
+            true,
+        ),
+        ("SELECT a IN (1", ", -1", ")", 1000, true),
+        ("VALUES (1, 1)", ", (1 + 1, -1)", "", 1000, true),
+        ("SELECT a", &format!(", a{sum}"), "", 3, true),
+        ("SELECT a", " + 1", "", 501, false),
+        ("SELECT a", " + f(1, 2)", "", 501, false),
+        ("SELECT a", "[1]", "", 501, false),
+        ("SELECT a", "::STRUCT<a INT, b INT>", "", 501, false),
+        ("SELECT 1, 2", " UNION SELECT 1, 2", "", 501, false),
+        ("SELECT a", &format!(" AND (a{all})"), "", 3, false),
+        ("SELECT true IN (a", &format!(", a{all}"), ")", 3, false),
+        (
+            "SELECT 1 FROM t",
+            &format!(", (t JOIN u ON a{all})"),
+            "",
+            3,
+            false,
+        ),
+        (
+            "WITH t AS (SELECT 1)",
+            &format!(", t AS (SELECT a{sum}, b FROM t)"),
+            " SELECT 1",
+            3,
+            false,
+        ),
+    ] {
+        let error = parse(&format!("{start}{}{end}", item.repeat(times))).err();
+        let wanted = (!fits).then_some("the statement has more than 500 operators in a chain");
+        assert_eq!(
+            error.map(|error| error.message).as_deref(),
+            wanted,
+            "{start}{item}"
+        );
+    }
+}
