@@ -1,6 +1,7 @@
 //! Parses JSON objects. Numbers stay text, so they lose no digits.
 
 use std::borrow::Cow;
+use std::cmp::Ordering;
 
 use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, Visitor};
@@ -54,6 +55,12 @@ impl<'de> Deserialize<'de> for Fields<'de> {
     }
 }
 
+#[cfg(test)]
+thread_local! {
+    /// The pairs of names that this thread has compared.
+    pub(super) static COMPARISONS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
 /// How well a field's name matches a column.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Match {
@@ -64,39 +71,68 @@ enum Match {
     Exact,
 }
 
+/// The names of columns, with an index, so that a wide object takes no time for each pair of a field and a column.
+#[derive(Debug)]
+pub(super) struct Names {
+    /// Each name with its column, in the order of [`compare`].
+    sorted: Vec<(String, usize)>,
+}
+
+impl Names {
+    pub(super) fn new<'a>(names: impl Iterator<Item = &'a str>) -> Self {
+        let mut sorted: Vec<_> = names.map(str::to_owned).zip(0..).collect();
+        sorted.sort_by(|(one, _), (other, _)| compare(one, other));
+        Self { sorted }
+    }
+
+    /// The names that equal this one if case is ignored.
+    fn like(&self, name: &str) -> impl Iterator<Item = &(String, usize)> {
+        let first = self
+            .sorted
+            .partition_point(|(own, _)| compare(own, name).is_lt());
+        let rest = self.sorted[first..].iter();
+        rest.take_while(move |(own, _)| own.eq_ignore_ascii_case(name))
+    }
+}
+
+/// Ignores case. The length comes first, because it decides most pairs at once.
+fn compare(one: &str, other: &str) -> Ordering {
+    #[cfg(test)]
+    COMPARISONS.set(COMPARISONS.get() + 1);
+    let lower = |byte: u8| byte.to_ascii_lowercase();
+    let by_bytes = || one.bytes().map(lower).cmp(other.bytes().map(lower));
+    one.len().cmp(&other.len()).then_with(by_bytes)
+}
+
 /// Finds the columns `names` in an object. A missing field is null. If two fields have the same name, the last one counts.
-pub(super) fn fields<'a, 'b>(
-    value: &'a [u8],
-    names: impl ExactSizeIterator<Item = &'b str> + Clone,
-) -> Result<Vec<Scalar<'a>>, Cause> {
+pub(super) fn fields<'a>(value: &'a [u8], names: &Names) -> Result<Vec<Scalar<'a>>, Cause> {
     let text = std::str::from_utf8(value).map_err(|_| Cause::NotText)?;
     let Fields(fields) = serde_json::from_str(text).map_err(|error| match error.is_data() {
         true => Cause::NotObject,
         false => Cause::NotJson,
     })?;
-    let mut found = vec![(Match::None, None); names.len()];
-    for (name, raw) in fields {
-        for (column, (best, place)) in names.clone().zip(&mut found) {
-            if *name == *column {
-                (*best, *place) = (Match::Exact, Some(raw));
-            } else if *best != Match::Exact && name.eq_ignore_ascii_case(column) {
+    let mut found = vec![(Match::None, None); names.sorted.len()];
+    for (name, raw) in &fields {
+        for (column, at) in names.like(name) {
+            let (best, place) = &mut found[*at];
+            if **name == **column {
+                (*best, *place) = (Match::Exact, Some((column, *raw)));
+            } else if *best != Match::Exact {
                 *best = match best {
                     Match::None => Match::IgnoringCase,
                     _ => Match::Ambiguous,
                 };
-                *place = Some(raw);
+                *place = Some((column, *raw));
             }
         }
     }
-    let scalars = names
-        .zip(found)
-        .map(|(column, (best, raw))| match (best, raw) {
-            (Match::Ambiguous, _) => Err(Cause::Ambiguous {
-                column: column.to_owned(),
-            }),
-            (_, None) => Ok(Scalar::Null),
-            (_, Some(raw)) => scalar(raw.get()),
-        });
+    let scalars = found.into_iter().map(|found| match found {
+        (_, None) => Ok(Scalar::Null),
+        (Match::Ambiguous, Some((column, _))) => Err(Cause::Ambiguous {
+            column: column.clone(),
+        }),
+        (_, Some((_, raw))) => scalar(raw.get()),
+    });
     scalars.collect()
 }
 

@@ -5,11 +5,32 @@ use std::sync::Arc;
 use mainstem_schema::{avro, event};
 use serde_json::Value;
 
+use super::json::Names;
 use super::meaning::Meaning;
 use crate::schema::{Column, TopicSchema};
 
-/// One entry for each declared column.
-pub(super) type Mapping = Arc<[Origin]>;
+#[derive(Clone, Debug)]
+pub(super) struct Mapping(Arc<(Vec<Origin>, Names)>);
+
+impl Mapping {
+    /// One for each declared column.
+    pub(super) fn origins(&self) -> &[Origin] {
+        &self.0.0
+    }
+
+    /// The fields of the origins.
+    pub(super) fn names(&self) -> &Names {
+        &self.0.1
+    }
+}
+
+impl FromIterator<Origin> for Mapping {
+    fn from_iter<I: IntoIterator<Item = Origin>>(origins: I) -> Self {
+        let origins = Vec::from_iter(origins);
+        let names = Names::new(origins.iter().map(|origin| origin.field.as_str()));
+        Self(Arc::new((origins, names)))
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct Origin {

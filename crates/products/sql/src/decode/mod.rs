@@ -140,7 +140,7 @@ impl Decoder {
         let (change, mapping) = self.change(record, json)?;
         let mut values = match change {
             Change::Row(row) => self.row(row, record, &mapping)?,
-            Change::Deleted(key) => self.key(key, &mapping)?,
+            Change::Deleted(key) => self.key(key, mapping.origins())?,
         };
         self.watermark = self.watermark_of(&values, record)?;
         if values.len() < self.builders.len() {
@@ -221,10 +221,15 @@ impl Decoder {
         &self,
         value: &'a [u8],
         record: &'a Record,
-        mapping: &'a [Origin],
+        mapping: &'a Mapping,
     ) -> Result<Vec<Value<'a>>, Cause> {
         let scalars = scalars(&self.schema, value, mapping)?;
-        let columns = self.schema.columns.iter().zip(mapping).zip(scalars);
+        let columns = self
+            .schema
+            .columns
+            .iter()
+            .zip(mapping.origins())
+            .zip(scalars);
         columns
             .map(|((column, origin), scalar)| match scalar {
                 Scalar::Null => self.value(column, origin, stand_in(origin, record)?),
@@ -268,7 +273,7 @@ impl Decoder {
         let columns: Vec<(usize, &Column)> = columns.collect();
         let names = columns.iter().map(|(_, column)| column.name.as_str());
         let fields = columns.iter().map(|(at, _)| mapping[*at].field.as_str());
-        let scalars = match (json::fields(key, fields), &columns[..]) {
+        let scalars = match (json::fields(key, &json::Names::new(fields)), &columns[..]) {
             (Err(_), [_]) => json::text(key).map(|text| vec![text]),
             (fields, _) => fields,
         };
@@ -335,11 +340,11 @@ fn readable(key: &[u8]) -> Cow<'_, str> {
 fn scalars<'a>(
     schema: &TopicSchema,
     value: &'a [u8],
-    mapping: &[Origin],
+    mapping: &Mapping,
 ) -> Result<Vec<Scalar<'a>>, Cause> {
     match schema.format {
         Format::Json | Format::Debezium | Format::Registry(_) | Format::DebeziumAvro => {
-            json::fields(value, mapping.iter().map(|origin| origin.field.as_str()))
+            json::fields(value, mapping.names())
         }
         Format::Text => {
             let text = std::str::from_utf8(value).map_err(|_| Cause::NotText)?;

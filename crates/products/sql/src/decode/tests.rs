@@ -368,3 +368,25 @@ fn a_value_with_a_schema_id_asks_for_another_format() {
         assert_eq!(decode(topic, &["\0\0\0\0\x01\x02"]).1, [Cause::HasSchemaId]);
     }
 }
+
+#[test]
+fn a_field_of_a_wide_object_is_compared_with_few_columns() {
+    use super::json::{COMPARISONS, Names, fields};
+    let columns: Vec<String> = (0..1000).map(|at| format!("c{at}")).collect();
+    let names = Names::new(columns.iter().map(String::as_str));
+    let object: Vec<String> = (0..1000)
+        .rev()
+        .map(|at| format!(r#""C{at}":"c{at}""#))
+        .collect();
+    let object = format!("{{{}}}", object.join(","));
+    COMPARISONS.set(0);
+    let found = fields(object.as_bytes(), &names).unwrap();
+    assert!((1000..=12_000).contains(&COMPARISONS.get()));
+    assert_eq!(found.len(), columns.len());
+    for (scalar, column) in found.iter().zip(&columns) {
+        assert!(
+            matches!(scalar, super::Scalar::Text(text) if text == column),
+            "{column}"
+        );
+    }
+}

@@ -10,10 +10,10 @@ use crate::schema::{Column, ColumnType, SYSTEM_COLUMNS};
 
 /// Returns the columns of a result. Fails if a topic can't store one of them.
 pub(crate) fn columns(schema: &Schema, never_null: &[usize]) -> Result<Vec<Column>, SqlError> {
-    let mut columns = Vec::<Column>::new();
+    let (mut columns, mut names) = (Vec::new(), std::collections::BTreeSet::new());
     for (at, field) in schema.fields().iter().enumerate() {
         let name = field.name();
-        let taken = if columns.iter().any(|column| column.name == *name) {
+        let taken = if !names.insert(name) {
             Some(format!("the result has two columns \"{name}\""))
         } else if SYSTEM_COLUMNS.iter().any(|(system, _)| system == name) {
             Some(format!("every view has the column \"{name}\" already"))
