@@ -52,8 +52,8 @@ impl Pipeline {
 
     /// The topic whose partitions a view keeps in `topic`.
     pub(crate) fn followed_by(&self, topic: &str) -> Option<&str> {
-        let over = self.script.definitions().iter();
-        over.filter(|view| view.topic() == Some(topic))
+        self.script
+            .over(topic)
             .find_map(|view| view.schema.as_ref()?.follows.as_deref())
     }
 

@@ -1,6 +1,6 @@
 //! Turns a statement into a definition, with every check that needs no cluster. Sessions and scripts share it.
 
-use std::collections::BTreeMap;
+use std::cell::LazyCell;
 use std::path::Path;
 
 use datafusion::sql::sqlparser::ast;
@@ -46,7 +46,7 @@ impl Draft<'_> {
         options: Options,
     ) -> Result<(Definition, Query), SqlError> {
         let view = View::new(name, query, options, self.catalog.topics())?;
-        check_topic(name, &view.topic, &view.topics)?;
+        check_topic(name, &view.topic, self.catalog)?;
         let (body, result) = view.plan()?;
         let definition = Definition {
             schema: Some(result.clone()),
@@ -61,7 +61,7 @@ impl Draft<'_> {
 
     /// The name of the job with this statement, or else a free one.
     pub(crate) fn name_of_insert(&self, into: &Name) -> Name {
-        let mut jobs = self.catalog.jobs().into_iter();
+        let mut jobs = self.catalog.inserts_into(&into.text);
         let running = jobs.find(|(_, job)| same_text(&job.statement, self.statement));
         let running = running.map(|(name, _)| name.to_owned());
         let is_taken = |name: &str| self.catalog.get(name).is_some();
@@ -160,8 +160,11 @@ fn check_target(catalog: &Catalog, into: &Name, reads: &[String]) -> Result<(), 
     let topics = catalog.topics();
     let topic_of = |name: &str| topics.get(name).map(|schema| &schema.topic);
     let topic = topic_of(&into.text);
-    let mut views = catalog.jobs().into_iter();
-    let is_written = views.any(|(name, job)| job.kind == Kind::View && topic_of(name) == topic);
+    let is_written = topic.is_some_and(|topic| {
+        catalog
+            .over(topic)
+            .any(|(_, other)| other.kind == Kind::View)
+    });
     if !matches!(target.kind, Kind::Source | Kind::Table) || is_written {
         let message = format!("a view writes to {}, so nothing else can", into.text);
         return Err(SqlError::new(message).at(into.place));
@@ -176,8 +179,8 @@ fn check_target(catalog: &Catalog, into: &Name, reads: &[String]) -> Result<(), 
 
 /// Fails if another sink writes to the same table. Every row would be there twice, or one would undo what the other does.
 fn check_alone(name: &Name, sink: &SinkJob, catalog: &Catalog) -> Result<(), SqlError> {
-    for (other, definition) in catalog.jobs() {
-        if definition.kind != Kind::Sink || other == name.text {
+    for (other, definition) in catalog.sinks_to(&sink.table()) {
+        if other == name.text {
             continue;
         }
         let stored = SinkJob::stored(definition, catalog);
@@ -192,11 +195,17 @@ fn check_alone(name: &Name, sink: &SinkJob, catalog: &Catalog) -> Result<(), Sql
 
 /// Fails if a job's dead letters would flow back into it, or mix with its result.
 pub(crate) fn check_dead_letters(job: &Definition, catalog: &Catalog) -> Result<(), SqlError> {
-    let topics = catalog.topics();
-    let origins = catalog.origins(job.reads.clone());
-    let names = origins.iter().chain(&job.writes);
-    let mut used = names.filter_map(|name| topics.get(name)).chain(&job.schema);
-    if !used.any(|schema| schema.topic == job.dead_letters) {
+    let origins = LazyCell::new(|| catalog.origins(job.reads.clone()));
+    let is_used = |name: &str| job.writes.as_deref() == Some(name) || origins.contains(name);
+    let is_own = job
+        .schema
+        .as_ref()
+        .is_some_and(|own| own.topic == job.dead_letters);
+    if !is_own
+        && !catalog
+            .over(&job.dead_letters)
+            .any(|(name, _)| is_used(name))
+    {
         return Ok(());
     }
     let topic = &job.dead_letters;
@@ -206,12 +215,8 @@ pub(crate) fn check_dead_letters(job: &Definition, catalog: &Catalog) -> Result<
 }
 
 /// Fails if a view would write to the topic of something else.
-fn check_topic(
-    name: &Name,
-    topic: &str,
-    topics: &BTreeMap<String, TopicSchema>,
-) -> Result<(), SqlError> {
-    if topics.values().all(|schema| schema.topic != topic) {
+fn check_topic(name: &Name, topic: &str, catalog: &Catalog) -> Result<(), SqlError> {
+    if catalog.over(topic).next().is_none() {
         return Ok(());
     }
     let message = format!("topic {topic} is used by a source or table");

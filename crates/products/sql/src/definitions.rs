@@ -3,8 +3,11 @@
 //! Every session and worker reads the same ones. Each definition has a number, and uses only definitions with lower numbers.
 //! A definition that this release can't read keeps its name, counts as a failed job, and is never changed.
 
+mod index;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
 
 use mainstem_client::stored::{Unreadable, Version, field};
@@ -121,6 +124,8 @@ impl Definition {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Catalog {
     definitions: BTreeMap<String, Definition>,
+    index: OnceLock<index::Index>,
+    sinks: OnceLock<index::Sinks>,
 }
 
 impl Catalog {
@@ -131,12 +136,14 @@ impl Catalog {
         };
         Self {
             definitions: table.read(|entries| entries.iter().filter_map(read).collect()),
+            ..Self::default()
         }
     }
 
     /// Adds a definition after all others, in memory only.
     pub(crate) fn push(&mut self, name: String, mut definition: Definition) {
         definition.number = self.definitions.len() as u64;
+        self.add_to_indexes(&name, &definition);
         self.definitions.insert(name, definition);
     }
 
@@ -169,6 +176,7 @@ impl Catalog {
         let kept = all.filter_map(|(name, found)| Some((name.clone(), map(found)?)));
         Self {
             definitions: kept.collect(),
+            ..Self::default()
         }
     }
 
@@ -189,37 +197,11 @@ impl Catalog {
         jobs
     }
 
-    /// Everything that a query can read.
-    pub(crate) fn topics(&self) -> BTreeMap<String, TopicSchema> {
-        let definitions = self.definitions.iter();
-        let schemas =
-            definitions.filter_map(|(name, found)| Some((name.clone(), found.schema.clone()?)));
-        schemas.collect()
-    }
-
     /// The names of definitions that read `name`.
     pub(crate) fn readers(&self, name: &str) -> Vec<&str> {
         let mut readers = self.in_order();
         readers.retain(|(_, definition)| definition.uses().any(|used| used == name));
         readers.into_iter().map(|(name, _)| name).collect()
-    }
-
-    /// These names, everything that they are computed from, and the jobs that compute it.
-    pub(crate) fn origins(&self, names: impl IntoIterator<Item = String>) -> BTreeSet<String> {
-        let mut found: BTreeSet<String> = names.into_iter().collect();
-        loop {
-            let before = found.len();
-            for (name, definition) in &self.definitions {
-                let result = definition.writes.as_ref().unwrap_or(name);
-                if found.contains(result) {
-                    found.insert(name.clone());
-                    found.extend(definition.reads.iter().cloned());
-                }
-            }
-            if found.len() == before {
-                return found;
-            }
-        }
     }
 
     /// The number of the next definition. It contains the time, because the number of a removed definition must not come back.

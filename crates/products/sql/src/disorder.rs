@@ -26,7 +26,7 @@ impl Disorder {
 
     /// `partitions` counts the partitions of a source's topic.
     pub(crate) fn find(catalog: &Catalog, partitions: impl Fn(&str) -> usize) -> Vec<Self> {
-        let (topics, sequences) = (catalog.topics(), sequences(catalog, partitions));
+        let sequences = sequences(catalog, partitions);
         let mut found = Vec::new();
         for (source, definition) in catalog.in_order() {
             let timed = definition
@@ -36,15 +36,14 @@ impl Disorder {
             let (Kind::Source, Some(rows)) = (definition.kind, timed) else {
                 continue;
             };
-            let mut writers = catalog.jobs();
-            writers.retain(|(name, job)| {
-                let keeps_order = job
-                    .schema
+            let mut writers: Vec<_> = catalog.writers(&rows.topic).collect();
+            // A view that has a watermark keeps the order.
+            writers.retain(|(_, job)| {
+                job.schema
                     .as_ref()
-                    .is_some_and(|own| own.watermark.is_some());
-                let written = topics.get(job.writes.as_deref().unwrap_or(name));
-                !keeps_order && written.is_some_and(|written| written.topic == rows.topic)
+                    .is_none_or(|own| own.watermark.is_none())
             });
+            writers.sort_by_key(|(_, job)| job.number);
             let writers: Vec<String> = writers.iter().map(|(name, _)| (*name).to_owned()).collect();
             if total(&sequences, &writers) > 1 {
                 found.push(Self {

@@ -167,7 +167,7 @@ impl SinkJob {
         else {
             return Err(SqlError::new("this isn't a sink"));
         };
-        let source = catalog.topics().remove(&from.text);
+        let source = catalog.topics().get(&from.text).cloned();
         let source = source.ok_or_else(|| SqlError::new(format!("{} doesn't exist", from.text)))?;
         Ok(Self {
             refills_from: definition.refills_from.clone(),
@@ -194,6 +194,13 @@ impl SinkJob {
         match &self.target {
             Target::Iceberg(options) => Some(options),
             Target::Sqlite(_) | Target::Postgres { .. } => None,
+        }
+    }
+
+    /// The name of the table that it writes to.
+    pub(crate) fn table(&self) -> String {
+        match self.destination() {
+            Destination::Table { table: name, .. } | Destination::Topic(name) => name,
         }
     }
 

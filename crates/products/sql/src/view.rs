@@ -36,7 +36,7 @@ pub(crate) struct View {
     idle: Option<Duration>,
     pub(crate) query: Box<ast::Query>,
     /// All sources, tables and views that the query can use.
-    pub(crate) topics: BTreeMap<String, TopicSchema>,
+    pub(crate) topics: Arc<BTreeMap<String, TopicSchema>>,
     /// The source or table that gets the result, if it isn't a topic of the view's own.
     pub(crate) into: Option<(Name, TopicSchema)>,
 }
@@ -47,7 +47,7 @@ impl View {
         name: &Name,
         query: Box<ast::Query>,
         mut options: Options,
-        topics: BTreeMap<String, TopicSchema>,
+        topics: Arc<BTreeMap<String, TopicSchema>>,
     ) -> Result<Self, SqlError> {
         let topic = Self::topic(name, &mut options);
         let format = options.choose("format", &[("json", Format::Json), ("avro", Format::AVRO)])?;
@@ -66,7 +66,7 @@ impl View {
         name: &str,
         query: Box<ast::Query>,
         mut options: Options,
-        topics: BTreeMap<String, TopicSchema>,
+        topics: Arc<BTreeMap<String, TopicSchema>>,
     ) -> Result<Self, SqlError> {
         let dead_letters = options.dead_letters(name);
         let lateness = options.span("lateness")?.unwrap_or(0);
@@ -100,7 +100,7 @@ impl View {
         into: &Name,
         query: Box<ast::Query>,
         options: Options,
-        topics: BTreeMap<String, TopicSchema>,
+        topics: Arc<BTreeMap<String, TopicSchema>>,
     ) -> Result<Self, SqlError> {
         let target = topics.get(&into.text).cloned();
         let missing = || SqlError::new(format!("there is no source or table \"{}\"", into.text));

@@ -15,10 +15,7 @@ pub(super) struct Subject<'a> {
 
 impl<'a> Subject<'a> {
     pub(super) fn new(pipeline: &'a Pipeline, topic: &'a Topic) -> Self {
-        let definitions = pipeline.script.definitions().iter();
-        let relations: Vec<_> = definitions
-            .filter(|planned| planned.topic() == Some(&topic.name))
-            .collect();
+        let relations: Vec<_> = pipeline.script.over(&topic.name).collect();
         let mut schemas = relations
             .iter()
             .filter_map(|planned| planned.schema.as_ref());
@@ -29,8 +26,7 @@ impl<'a> Subject<'a> {
         let is_copied = schemas
             .any(|schema| matches!(schema.format, Format::Debezium | Format::DebeziumAvro))
             || sources.any(|source| source.topics.contains(&topic.name));
-        let is_derived =
-            is_side_topic(&topic.name) || pipeline.derived_topics().any(|name| name == topic.name);
+        let is_derived = is_side_topic(&topic.name) || pipeline.script.writes(&topic.name);
         // A connector also delivers the events of an outbox.
         let is_designed = !is_derived && (!is_copied || !topic.events.is_empty());
         Self {

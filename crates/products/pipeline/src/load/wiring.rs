@@ -91,9 +91,10 @@ fn writers(reader: &mut Reader, pipeline: &Pipeline) {
                 "write to a topic that this pipeline owns",
             );
         }
-        let view = definitions
-            .iter()
-            .find(|view| view.kind == Kind::View && view.topic() == Some(topic));
+        let view = pipeline
+            .script
+            .over(topic)
+            .find(|view| view.kind == Kind::View);
         if let Some(view) =
             view.filter(|view| (&view.name, &pipeline.places[&view.name]) != (name, place))
         {

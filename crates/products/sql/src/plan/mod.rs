@@ -25,6 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
+use datafusion::common::TableReference;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::datasource::MemTable;
 use datafusion::logical_expr::LogicalPlan;
@@ -44,6 +45,12 @@ use fragment::{Fragment, Growth};
 pub use lineage::{ColumnLineage, Origin};
 pub(crate) use result::{columns, storable};
 use walk::{Relation, Walker, failed};
+
+#[cfg(test)]
+thread_local! {
+    /// The tables that this thread has declared to the planner.
+    pub(crate) static DECLARED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
 
 /// A planned view.
 pub(crate) struct Plan {
@@ -72,10 +79,10 @@ pub(crate) async fn plan(
     query: &ast::Query,
     topics: &BTreeMap<String, TopicSchema>,
 ) -> Result<Plan, SqlError> {
-    let names: Vec<&str> = topics.keys().map(String::as_str).collect();
     let context = planner_with(memory::for_view().map_err(failed)?);
     let plan = optimized(&context, query, topics).await;
-    let plan = plan.map_err(|error| explain(&error, &names))?;
+    let plan =
+        plan.map_err(|error| explain(&error, &Vec::from_iter(topics.keys().map(String::as_str))))?;
     let (before, plan) = plan;
     check::check(&before)?;
     check::check_distinct(&before, topics)?;
@@ -130,17 +137,21 @@ async fn optimized(
     topics: &BTreeMap<String, TopicSchema>,
 ) -> datafusion::common::Result<(LogicalPlan, LogicalPlan)> {
     let with_system_columns = names_system_column(query);
-    for (name, schema) in topics {
-        let schema = visible(schema, with_system_columns);
-        let table = MemTable::try_new(schema, vec![vec![]])?;
-        context.register_table(quoted(name), Arc::new(table))?;
-    }
     let state = context.state();
     let mut query = Box::new(query.clone());
     if with_system_columns {
         hide_system_columns(&mut query);
     }
     let statement = Statement::Statement(Box::new(ast::Statement::Query(query)));
+    let named = state.resolve_table_references(&statement)?;
+    let named: BTreeSet<&str> = named.iter().map(TableReference::table).collect();
+    for (name, schema) in named.iter().filter_map(|name| topics.get_key_value(*name)) {
+        #[cfg(test)]
+        DECLARED.set(DECLARED.get() + 1);
+        let schema = visible(schema, with_system_columns);
+        let table = MemTable::try_new(schema, vec![vec![]])?;
+        context.register_table(quoted(name), Arc::new(table))?;
+    }
     let plan = state.statement_to_plan(statement).await?;
     let optimized = memory::optimize(&state, &storable(plan.clone())?)?;
     Ok((plan, optimized))

@@ -29,6 +29,9 @@ pub use rows::{TextRow, text_row};
 #[derive(Clone, Debug)]
 pub struct Script {
     definitions: Vec<Planned>,
+    /// The index of each definition, by name.
+    indexes: BTreeMap<String, usize>,
+    /// Their `topics` are left empty, because the catalog would have to copy them for each new definition.
     views: Vec<View>,
     catalog: Catalog,
     registry: Registry,
@@ -72,6 +75,7 @@ impl Default for Script {
     fn default() -> Self {
         Self {
             definitions: Vec::new(),
+            indexes: BTreeMap::new(),
             views: Vec::new(),
             catalog: Catalog::default(),
             registry: Registry::in_memory(),
@@ -126,7 +130,19 @@ impl Script {
     }
 
     pub fn get(&self, name: &str) -> Option<&Planned> {
-        self.definitions.iter().find(|found| found.name == name)
+        self.definitions.get(*self.indexes.get(name)?)
+    }
+
+    /// The sources, tables and views over a topic.
+    pub fn over(&self, topic: &str) -> impl Iterator<Item = &Planned> + use<'_> {
+        self.catalog
+            .over(topic)
+            .filter_map(|(name, _)| self.get(name))
+    }
+
+    /// Whether a view or an `INSERT` writes to a topic.
+    pub fn writes(&self, topic: &str) -> bool {
+        self.catalog.writers(topic).next().is_some()
     }
 
     /// The given schemas, and those of views that write Avro.
@@ -180,12 +196,15 @@ impl Script {
         check_dead_letters(&definition, &self.catalog)?;
         let mut planned = Planned::new(index, &name, parsed, &definition);
         planned.destination = destination;
-        if let Some(Query { view, body, .. }) = query {
+        if let Some(Query { mut view, body, .. }) = query {
             planned.explained = body.explain().to_vec();
             planned.lineage.clone_from(&body.lineage);
             run_now(view.register(body, self.registry.clone()))?;
+            view.topics = Arc::default();
             self.views.push(view);
         }
+        self.indexes
+            .insert(name.text.clone(), self.definitions.len());
         self.definitions.push(planned);
         self.catalog.push(name.text, definition);
         Ok(())
@@ -242,4 +261,24 @@ fn new_name(draft: &Draft<'_>, statement: &Statement) -> Result<Name, SqlError> 
 fn defines_nothing() -> SqlError {
     SqlError::new("this statement defines nothing")
         .hint("use only CREATE and INSERT INTO here; run other statements with mainstem sql")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::DECLARED;
+
+    #[test]
+    fn a_view_is_planned_with_only_the_tables_that_it_reads() {
+        let pair = |at| {
+            format!(
+                "CREATE MATERIALIZED VIEW v{at} AS SELECT a FROM s{at}; CREATE SOURCE s{at} (a INT);"
+            )
+        };
+        let statements = crate::parse(&(0..10).map(pair).collect::<String>()).unwrap();
+        DECLARED.set(0);
+        let script = Script::plan(statements, &BTreeMap::new()).unwrap();
+        assert_eq!(DECLARED.get(), 10);
+        assert!(script.writes("v9") && !script.writes("s9"));
+    }
 }

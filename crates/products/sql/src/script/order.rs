@@ -1,6 +1,6 @@
 //! Sorts statements so that each comes after those that it uses.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{self, Visit, Visitor};
@@ -24,15 +24,17 @@ pub(super) fn created(statement: &Statement) -> Option<&Name> {
 
 /// For each statement, the indexes of those that it uses.
 pub(super) fn needs(statements: &[Parsed]) -> Vec<Vec<usize>> {
-    let creator = |name: &String| {
-        let mut names = statements.iter().map(|parsed| created(&parsed.statement));
-        names.position(|created| created.is_some_and(|created| created.text == *name))
-    };
+    let (mut creators, mut writers) = (BTreeMap::new(), BTreeMap::new());
+    // In reverse, so that the first of several wins.
+    for (at, parsed) in statements.iter().enumerate().rev() {
+        creators.extend(created(&parsed.statement).map(|name| (&name.text, at)));
+        writers.extend(written(&parsed.statement).map(|topic| (topic, at)));
+    }
+    let creator = |name: &String| creators.get(name).copied();
     let needs = |parsed: &Parsed| match &parsed.statement {
         // A view must exist before a source over its topic.
         Statement::CreateTopic { schema, .. } | Statement::CreateFromRegistry { schema, .. } => {
-            let writes = |other: &Parsed| written(&other.statement).as_ref() == Some(&schema.topic);
-            statements.iter().position(writes).into_iter().collect()
+            writers.get(&schema.topic).copied().into_iter().collect()
         }
         other => uses(other).iter().filter_map(creator).collect(),
     };
@@ -45,18 +47,23 @@ pub(super) fn sort(statements: &[Parsed], needs: &[Vec<usize>]) -> Result<Vec<us
     let is_input =
         |at: &usize| needs[*at].is_empty() && uses(&statements[*at].statement).is_empty();
     let mut sorted: Vec<usize> = left.extract_if(.., is_input).collect();
-    while let Some(&first) = left.first() {
-        let awaited = |at: usize| needs[at].iter().copied().find(|need| left.contains(need));
-        let (mut path, mut last) = (vec![first], first);
-        while let Some(next) = awaited(last) {
-            if let Some(start) = path.iter().position(|at| *at == next) {
+    // Each statement on the path waits for the next one.
+    let (mut path, mut on_path) = (Vec::new(), BTreeMap::new());
+    while let Some(&last) = path.last().or(left.first()) {
+        if path.is_empty() {
+            on_path.insert(last, 0);
+            path.push(last);
+        }
+        if let Some(&next) = needs[last].iter().find(|need| left.contains(*need)) {
+            if let Some(start) = on_path.insert(next, path.len()) {
                 return Err(cycle(statements, &path[start..]));
             }
             path.push(next);
-            last = next;
+        } else {
+            path.pop();
+            left.remove(&last);
+            sorted.push(last);
         }
-        left.remove(&last);
-        sorted.push(last);
     }
     Ok(sorted)
 }

@@ -82,7 +82,8 @@ impl Scene {
 impl Rehearsal {
     pub fn new(script: &Script) -> Result<Self, SqlError> {
         let mut left = Vec::new();
-        for view in &script.views {
+        for mut view in script.views.iter().cloned() {
+            view.topics = script.catalog.topics();
             let (body, result) = view.plan()?;
             left.push(Prepared {
                 job: view.job(&body),

@@ -213,7 +213,7 @@ impl Session {
     async fn query(&mut self, query: Box<ast::Query>) -> Result<Rows, SqlError> {
         let catalog = self.catalog().await?;
         check_inputs(&query, &catalog)?;
-        let mut topics = catalog.topics();
+        let mut topics = (*catalog.topics()).clone();
         let all = catalog.in_order().into_iter().map(|(name, _)| name);
         let read: Vec<&str> = all.filter(|name| names_table(&query, name)).collect();
         for topic in read.iter().filter_map(|name| catalog.topic_of(name)) {
