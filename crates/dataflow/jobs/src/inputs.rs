@@ -10,7 +10,7 @@ use mainstem_protocol::Str;
 
 use crate::job::{Job, JobError};
 use crate::log::{Log, LogError, Place, Topic};
-use crate::progress::{Position, next};
+use crate::progress::{Position, Stored};
 use crate::status::Status;
 
 /// Log ends that are to be reached.
@@ -90,6 +90,7 @@ impl Inputs {
             paused: BTreeSet::new(),
             topics,
         };
+        let known = Stored::new(stored);
         for topic in inputs.topics.values() {
             let is_other = |old: &&Position| old.topic == topic.name && old.topic_id != topic.id;
             let replaced = stored.iter().filter(is_other);
@@ -105,7 +106,7 @@ impl Inputs {
                 ));
             }
             for (partition, range) in &topic.partitions {
-                let next = next(stored, topic, *partition).unwrap_or(range.start);
+                let next = known.next(topic, *partition).unwrap_or(range.start);
                 let possible = next.clamp(range.start, range.end);
                 if next != possible {
                     inputs.skipped += (possible - next).max(0).unsigned_abs();

@@ -13,6 +13,7 @@ use mainstem_protocol::Str;
 use crate::clock::{Clock, EventTime};
 use crate::job::{Job, JobError};
 use crate::limits::{CAUSE_CHARS, CAUSES_MAX, IDLE_WAIT};
+use crate::lines::Lines;
 use crate::log::{Log, LogError};
 use crate::progress::{Position, Progress};
 use crate::state::State;
@@ -22,8 +23,14 @@ use crate::status::Status;
 const RUNTIME: u8 = 0;
 const BODY: u8 = 1;
 
-const PROGRESS: &[u8] = b"progress";
-const CLOCK: &[u8] = b"clock";
+const PROGRESS: Lines = Lines {
+    key: b"progress",
+    words: 3,
+};
+const CLOCK: Lines = Lines {
+    key: b"clock",
+    words: 2,
+};
 const LATE: &[u8] = b"late";
 /// A cause of dead letters follows.
 const CAUSE: &[u8] = b"dead letters/";
@@ -100,12 +107,12 @@ impl Ledger {
             status.set_state_bytes(ledger.state.memory());
         }
         log.assign(&BTreeMap::new(), &BTreeMap::new());
-        if let Some(progress) = ledger.runtime.get(PROGRESS) {
-            let progress = Progress::decode(progress);
+        if let Some(progress) = PROGRESS.get(&ledger.runtime) {
+            let progress = Progress::decode(&progress);
             ledger.progress = progress.ok_or_else(|| ledger.unreadable(range.end))?;
         }
-        if let Some(clock) = ledger.runtime.get(CLOCK) {
-            ledger.clock = Clock::decode(clock).ok_or_else(|| ledger.unreadable(range.end))?;
+        if let Some(clock) = CLOCK.get(&ledger.runtime) {
+            ledger.clock = Clock::decode(&clock).ok_or_else(|| ledger.unreadable(range.end))?;
         }
         Ok(ledger)
     }
@@ -129,11 +136,10 @@ impl Ledger {
     pub(crate) fn set_progress(&mut self, skipped: u64, positions: Vec<Position>) {
         self.progress.skipped = skipped;
         self.progress.positions = positions;
-        let text = Bytes::from(self.progress.encode());
-        self.runtime.put(Bytes::from_static(PROGRESS), text);
+        let is_split = self.progress.is_split();
+        PROGRESS.put(&mut self.runtime, &self.progress.encode(), is_split);
         if self.clock.is_used() {
-            let text = Bytes::from(self.clock.encode());
-            self.runtime.put(Bytes::from_static(CLOCK), text);
+            CLOCK.put(&mut self.runtime, &self.clock.encode(), is_split);
         }
     }
 

@@ -3,16 +3,20 @@
 //! A job computes in steps. A [`Body`] gets the next records, and changes its [`State`] and its [`Output`]. Everything that a step read and
 //! wrote is committed in one transaction. So after a crash, a job continues as if nothing had happened.
 //!
-//! [`run`] runs a job on any [`Log`]: a cluster, or a [`MemoryLog`] that fails as planned. [`RunningJob`] gives it a thread.
+//! [`run`] runs a job on any [`Log`]: a cluster, or a [`MemoryLog`] that fails as planned. [`RunningJob`] gives it a thread. The jobs of a worker
+//! share a [`Host`].
 
 pub mod background;
 mod body;
 mod clock;
+mod descriptors;
+mod host;
 mod inputs;
 mod job;
 mod ledger;
 mod letters;
 pub mod limits;
+mod lines;
 mod log;
 mod memory;
 mod output;
@@ -20,6 +24,7 @@ mod packed;
 mod problems;
 mod progress;
 mod query;
+mod reactor;
 pub mod redrive;
 mod running;
 mod session;
@@ -34,6 +39,8 @@ pub mod workers;
 
 pub use body::{Body, SamePartitions};
 pub use clock::{Clock, EventTime, Timing};
+pub use descriptors::{Descriptors, Needs, NoDescriptors};
+pub use host::Host;
 pub use job::{Job, JobError, dead_letter_topic, late_topic};
 pub use log::{ClusterLog, Log, LogError, Place, Topic, grow_topic};
 pub use memory::{Faults, MemoryClient, MemoryLog};

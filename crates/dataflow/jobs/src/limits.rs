@@ -16,8 +16,32 @@ pub const STEP_TIME: Duration = Duration::from_millis(100);
 pub const COMMIT_PAUSE: Duration = Duration::from_millis(5);
 /// How long to wait for records while something else is left to do.
 pub const IDLE_WAIT: Duration = Duration::from_millis(100);
-/// How often a job looks for new partitions and log ends.
+/// How often a job looks for new partitions and log ends, unless it rests.
 pub const LOOK: Duration = Duration::from_secs(1);
+/// The longest rest of a job beside the cluster. Only a look tells it of new partitions.
+pub const REST: Duration = Duration::from_secs(10);
+/// The longest rest of a job on a node. A change of the metadata ends it.
+pub const NODE_REST: Duration = Duration::from_secs(300);
+/// How long a broker holds the fetch of an idle job.
+pub const IDLE_FETCH: Duration = Duration::from_secs(10);
+/// How often a worker looks at jobs that work.
+pub const GLANCE: Duration = Duration::from_millis(100);
+/// How often a worker looks at jobs that all rest.
+pub const IDLE_GLANCE: Duration = Duration::from_secs(1);
+/// Threads that serve the sockets and timers of all jobs of a process.
+pub const REACTORS: usize = 4;
+/// The jobs of a node get one in so many of its file descriptors. The others are for clients and log files.
+pub const DESCRIPTOR_SHARE: u64 = 4;
+/// File descriptors that jobs leave free even under a low limit. The broker needs them to accept any clients.
+pub const DESCRIPTORS_LEFT: u64 = 400;
+/// File descriptors that jobs get under any limit.
+pub const DESCRIPTORS_MIN: u64 = 10;
+/// File descriptors that count for what a sink or a connector opens itself. SQLite needs three.
+pub const OUTSIDE_DESCRIPTORS: u64 = 3;
+/// A job with more partitions writes only the positions and offsets that have changed.
+pub const FEW_PARTITIONS: usize = 64;
+/// Such a job still commits all offsets of its group after this time, in case somebody has deleted them.
+pub const ALL_OFFSETS_AGE: Duration = Duration::from_secs(60);
 /// How long to wait for the offsets of a topic before the job starts again.
 pub const FIND_TIME: Duration = Duration::from_secs(3);
 /// The shortest time between two commits of the consumer group's offsets.

@@ -18,6 +18,8 @@ pub(crate) struct Problems {
     last: Option<String>,
     /// Oldest first, without duplicates.
     open: Vec<(String, Lasts)>,
+    /// Why the offsets of the job's group can't be committed. The job works meanwhile, so a recovery doesn't end this.
+    pub(crate) unpublished: Option<String>,
 }
 
 impl Problems {
@@ -26,11 +28,12 @@ impl Problems {
         self.last.as_deref()
     }
 
-    /// The newest interruption, or else the newest warning. It counts the other warnings, so that none goes unnoticed.
+    /// The newest interruption, or else why offsets are missing, or else the newest warning. It counts the other warnings, so that none goes unnoticed.
     pub(crate) fn summary(&self) -> Option<String> {
         let mut warnings = self.lasting(Lasts::UntilRestart);
         let interruption = self.lasting(Lasts::UntilRecovery).next_back();
-        let newest = interruption.or_else(|| warnings.next_back())?;
+        let newest = interruption.or(self.unpublished.as_deref());
+        let newest = newest.or_else(|| warnings.next_back())?;
         Some(match warnings.count() {
             0 => newest.to_owned(),
             1 => format!("{newest} (and 1 warning in the log)"),

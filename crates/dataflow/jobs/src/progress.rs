@@ -9,14 +9,20 @@
 //!
 //! The first line has the version of the format, the number of the worker, and the number of skipped records. The others have a topic id, a
 //! topic, a partition, and the next offset to read.
+//!
+//! A job with many partitions writes version 2. Its text is the same, but each further line is a record of its own, and so is each further
+//! line of the clock: see [`crate::lines`]. A reader of version 1 would miss those records and start over, so it must refuse.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use mainstem_protocol::Str;
 
+use crate::limits::FEW_PARTITIONS;
 use crate::log::Topic;
 
-const VERSION: u64 = 1;
+const WHOLE: u64 = 1;
+const SPLIT: u64 = 2;
 
 /// The next offset to read of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,11 +34,20 @@ pub struct Position {
     pub next: i64,
 }
 
-/// The next offset to read of a partition, if one is stored.
-pub(crate) fn next(stored: &[Position], topic: &Topic, partition: i32) -> Option<i64> {
-    let mut stored = stored.iter();
-    let found = stored.find(|old| old.topic_id == topic.id && old.partition == partition);
-    found.map(|old| old.next)
+/// Stored positions by topic id and partition.
+#[derive(Debug, Default)]
+pub(crate) struct Stored(BTreeMap<(Str, i32), i64>);
+
+impl Stored {
+    pub(crate) fn new(positions: &[Position]) -> Self {
+        let entry = |old: &Position| ((old.topic_id.clone(), old.partition), old.next);
+        Self(positions.iter().map(entry).collect())
+    }
+
+    /// The next offset to read of a partition, if one is stored.
+    pub(crate) fn next(&self, topic: &Topic, partition: i32) -> Option<i64> {
+        self.0.get(&(topic.id.clone(), partition)).copied()
+    }
 }
 
 /// How far a job is.
@@ -46,8 +61,14 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
+    /// True if each position is a record of its own.
+    pub(crate) fn is_split(&self) -> bool {
+        self.positions.len() > FEW_PARTITIONS
+    }
+
     pub(crate) fn encode(&self) -> String {
-        let mut text = format!("{VERSION} {} {}\n", self.worker, self.skipped);
+        let version = if self.is_split() { SPLIT } else { WHOLE };
+        let mut text = format!("{version} {} {}\n", self.worker, self.skipped);
         for Position {
             topic_id,
             topic,
@@ -66,7 +87,7 @@ impl Progress {
         let mut lines = std::str::from_utf8(text).ok()?.lines();
         let mut first = lines.next()?.split(' ').map(str::parse);
         let mut number = || first.next()?.ok();
-        if number()? != VERSION {
+        if !matches!(number()?, WHOLE | SPLIT) {
             return None;
         }
         let (worker, skipped) = (number()?, number()?);
@@ -107,7 +128,7 @@ mod tests {
         let text = "1 7 3\nAAAAAAAAAAAAAAAAAAAAAQ orders 0 1200\n";
         assert_eq!(progress.encode(), text);
         assert_eq!(Progress::decode(text.as_bytes()), Some(progress));
-        for text in ["", "2 7 3\n", "1 7\n", "1 7 3\nid orders 0\n", "\u{1}"] {
+        for text in ["", "3 7 3\n", "1 7\n", "1 7 3\nid orders 0\n", "\u{1}"] {
             assert_eq!(Progress::decode(text.as_bytes()), None, "{text:?}");
         }
     }

@@ -11,7 +11,7 @@ use crate::job::{Job, JobError};
 use crate::limits::{OUTPUT_BYTES, RECORD_OUTPUT_BYTES};
 use crate::log::{Log, Topic};
 use crate::output::Output;
-use crate::progress::Position;
+use crate::progress::{Position, Stored};
 use crate::session::Session;
 use crate::share::Reserved;
 use crate::status::Status;
@@ -176,7 +176,7 @@ impl<B: Body> Work for Query<B> {
     ) -> Result<Claimed, JobError> {
         Ok(Claimed {
             positions: stored.to_vec(),
-            least: Vec::new(),
+            least: Stored::default(),
         })
     }
 

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use crate::background;
 use crate::limits::STOP_TIME;
 use crate::status::Status;
+use crate::{background, reactor};
 
 /// A running job. It ends when this is dropped.
 #[derive(Debug)]
@@ -27,7 +27,9 @@ impl Drop for Ending {
 }
 
 impl RunningJob {
-    /// Starts a thread with a Tokio runtime for `work`, which is usually [`crate::run`] with a [`crate::ClusterLog`].
+    /// Starts a thread for `work`, which is usually [`crate::run`] with a [`crate::ClusterLog`].
+    ///
+    /// `work` may block its thread. Tasks that it spawns must not, because they run on a Tokio runtime that jobs share. They outlive the job.
     pub fn start<F, E>(
         name: &str,
         work: impl FnOnce(Arc<Status>) -> F + Send + 'static,
@@ -38,9 +40,7 @@ impl RunningJob {
     {
         let status = Arc::new(Status::default());
         let ending = Ending(status.clone());
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
+        let runtime = reactor::next()?;
         let body = move || {
             let status = &ending.0;
             let overdue = async {
@@ -56,8 +56,6 @@ impl RunningJob {
             if let Err(error) = done {
                 status.fail(error.to_string());
             }
-            // This waits for blocking calls, such as a DNS lookup. Whoever sees the end must be able to join the thread at once.
-            drop(runtime);
         };
         let thread = background::spawn_low(name, body)?;
         Ok(Self {

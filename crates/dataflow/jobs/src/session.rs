@@ -12,7 +12,7 @@ use crate::ledger::{Ledger, new_topic};
 use crate::letters::{Letter, copy, headers_of};
 use crate::log::Log;
 use crate::output::{Output, Rejected};
-use crate::progress::{Position, next};
+use crate::progress::Stored;
 use crate::status::Status;
 use crate::upstream::Upstream;
 
@@ -25,7 +25,7 @@ pub(crate) struct Session<'a> {
     pub(crate) inputs: Inputs,
     pub(crate) upstream: Upstream,
     /// What the stored positions must not fall below. Empty, unless a sink keeps the real ones.
-    pub(crate) least: Vec<Position>,
+    pub(crate) least: Stored,
     /// When the last transaction ended.
     pub(crate) committed_at: i64,
     /// The topics for dead letters and late records, once they exist.
@@ -38,7 +38,7 @@ impl<'a> Session<'a> {
         status: &'a Status,
         ledger: Ledger,
         inputs: Inputs,
-        least: Vec<Position>,
+        least: Stored,
     ) -> Self {
         status.set_dead_letters(ledger.dead_letters());
         Self {
@@ -55,11 +55,14 @@ impl<'a> Session<'a> {
 
     /// Continues with the stored clock. Call it before the first commit.
     pub(crate) fn start_clock(&mut self, timing: Timing, now: i64) {
-        let (stored, topics) = (&self.ledger.progress.positions, self.inputs.topics());
+        let (stored, topics) = (
+            Stored::new(&self.ledger.progress.positions),
+            self.inputs.topics(),
+        );
         let is_same = |name: &Str| {
             topics
                 .get(name)
-                .is_some_and(|topic| next(stored, topic, 0).is_some())
+                .is_some_and(|topic| stored.next(topic, 0).is_some())
         };
         self.ledger.clock.retain(is_same);
         self.upstream = Upstream::new(timing.relays.clone());
@@ -105,7 +108,7 @@ impl<'a> Session<'a> {
         let mut positions = self.inputs.progress(unprocessed);
         for position in &mut positions {
             if let Some(topic) = self.inputs.topics().get(&position.topic)
-                && let Some(least) = next(&self.least, topic, position.partition)
+                && let Some(least) = self.least.next(topic, position.partition)
             {
                 position.next = position.next.max(least);
             }

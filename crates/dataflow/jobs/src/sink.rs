@@ -18,7 +18,7 @@ use crate::job::{Job, JobError};
 use crate::limits::SINK_SLOW;
 use crate::log::{Log, Topic};
 use crate::output::Rejected;
-use crate::progress::{Position, next};
+use crate::progress::{Position, Stored};
 use crate::session::Session;
 use crate::status::Status;
 use crate::task::{self, Claimed, Work};
@@ -180,7 +180,7 @@ impl<S: Sink> Work for Copying<S> {
         let positions = claimed.map_err(|error| self.failed(error))?;
         Ok(Claimed {
             positions,
-            least: stored.to_vec(),
+            least: Stored::new(stored),
         })
     }
 
@@ -201,7 +201,7 @@ impl<S: Sink> Work for Copying<S> {
         let letters = rejected.into_iter().filter_map(|(index, cause)| {
             let record = records.get(index)?;
             let topic = session.inputs.topics().get(&record.topic)?;
-            let written = next(&session.least, topic, record.partition);
+            let written = session.least.next(topic, record.partition);
             let is_new = written.is_none_or(|written| record.offset >= written);
             let record = record.clone();
             is_new.then_some(Rejected::Record { record, cause })

@@ -366,6 +366,14 @@ impl Status {
         lock(&self.problems).add(problem, lasts);
     }
 
+    /// Reports why the offsets of the job's group can't be committed, or that they can. Only the first failure in a row is logged.
+    pub(crate) fn set_unpublished(&self, problem: Option<String>) {
+        let old = std::mem::replace(&mut lock(&self.problems).unpublished, problem.clone());
+        if let (None, Some(problem)) = (old, problem) {
+            tracing::warn!("{problem}");
+        }
+    }
+
     /// Called when the job works, possibly after an interruption.
     pub fn recover(&self) {
         lock(&self.problems).recover();

@@ -20,7 +20,7 @@ use crate::limits::{
     STEP_BYTES, STEP_TIME,
 };
 use crate::log::{Log, LogError, Place, Topic};
-use crate::progress::Position;
+use crate::progress::{Position, Stored};
 use crate::session::Session;
 use crate::status::{Status, Wanted};
 
@@ -28,7 +28,7 @@ use crate::status::{Status, Wanted};
 pub(crate) struct Claimed {
     pub(crate) positions: Vec<Position>,
     /// See [`Session::least`].
-    pub(crate) least: Vec<Position>,
+    pub(crate) least: Stored,
 }
 
 /// What a job does with its records.
@@ -153,8 +153,8 @@ struct Task<'a, W> {
     request: u64,
     /// The offsets of the consumer group, and when they were committed.
     published: (BTreeMap<Place, i64>, i64),
-    /// Only the first failure in a row is logged.
-    is_publish_failing: bool,
+    /// When the last commit of those offsets failed.
+    publish_failed_at: Option<i64>,
     /// True if there is nothing to do before the next record or request.
     is_idle: bool,
     settling: Settling,
@@ -185,7 +185,7 @@ impl<'a, W: Work> Task<'a, W> {
             wanted,
             request,
             published: (BTreeMap::new(), 0),
-            is_publish_failing: false,
+            publish_failed_at: None,
             is_idle: false,
             settling: Settling::default(),
         })
@@ -246,6 +246,12 @@ impl<'a, W: Work> Task<'a, W> {
         (log.now() - self.started_at).abs() >= ms(LOOK)
     }
 
+    /// True if only a record, a request or a new partition can give the job work.
+    fn may_rest(&self) -> bool {
+        let Session { status, ledger, .. } = &self.session;
+        self.is_idle && status.lag() == 0 && ledger.clock.is_still()
+    }
+
     /// Tells those who wait how far the job is. Returns true if the last request is done.
     fn settle(&mut self, is_awaited: bool) -> bool {
         let Session {
@@ -277,10 +283,17 @@ impl<'a, W: Work> Task<'a, W> {
                 true => IDLE_WAIT,
                 false => Duration::from_millis(u64::try_from(pause).unwrap_or(0)),
             };
+            let may_rest = records.is_empty() && self.may_rest();
+            let more = async {
+                match may_rest {
+                    true => log.rest().await,
+                    false => log.poll(wait).await,
+                }
+            };
             let more = tokio::select! {
                 biased;
                 _ = self.wanted.changed(), if records.is_empty() => Vec::new(),
-                more = log.poll(wait) => more?,
+                more = more => more?,
             };
             if records.is_empty() {
                 begin = log.now();
@@ -311,19 +324,24 @@ impl<'a, W: Work> Task<'a, W> {
             true => age >= ms(OFFSETS_AGE),
             false => is_awaited || age >= ms(OFFSETS_PAUSE),
         };
-        if !is_due {
+        let has_just_failed = |at: i64| (log.now() - at).abs() < ms(LOOK);
+        if !is_due || (!is_awaited && self.publish_failed_at.is_some_and(has_just_failed)) {
             return;
         }
         // The job doesn't need these offsets, so it goes on and retries. But lag and `sql --wait` depend on them.
         let id = self.session.job.id();
         let result = log.publish(&id, positions).await;
-        match &result {
-            Ok(()) => self.published = (positions.clone(), log.now()),
-            Err(_) if self.is_publish_failing => {}
-            Err(error) => {
-                tracing::warn!(%error, "can't commit the offsets of group {id}; retrying");
-            }
+        if result.is_ok() {
+            self.published = (positions.clone(), log.now());
         }
-        self.is_publish_failing = result.is_err();
+        self.publish_failed_at = result.is_err().then(|| log.now());
+        let problem = |error| {
+            format!(
+                "can't commit the offsets of group {id}, so its lag is stale: {error}; retrying"
+            )
+        };
+        self.session
+            .status
+            .set_unpublished(result.err().map(problem));
     }
 }

@@ -1,16 +1,22 @@
-//! Lets a worker sleep until the topic with its work exists.
+//! Lets a worker sleep until the topic with its work exists, and a job until topics change.
 
 use std::sync::Arc;
 
 use tokio::sync::watch;
 
 /// What a process knows about topics without a request. A node knows all of them. By default, any topic may exist.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct TopicWatch(Option<Arc<OnNode>>);
 
 struct OnNode {
     exists: Box<dyn Fn(&str) -> bool + Send + Sync>,
     changes: watch::Receiver<()>,
+}
+
+impl std::fmt::Debug for OnNode {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_struct("OnNode").finish_non_exhaustive()
+    }
 }
 
 impl TopicWatch {
@@ -21,6 +27,15 @@ impl TopicWatch {
     ) -> Self {
         let exists = Box::new(exists);
         Self(Some(Arc::new(OnNode { exists, changes })))
+    }
+
+    pub(crate) fn is_on_node(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Gets a value after each change of a topic or a right. `None` beside the cluster.
+    pub(crate) fn changes(&self) -> Option<watch::Receiver<()>> {
+        self.0.as_ref().map(|node| node.changes.clone())
     }
 
     /// False if the topic certainly doesn't exist.

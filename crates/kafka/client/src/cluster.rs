@@ -17,6 +17,7 @@ use tokio::runtime::Handle;
 use crate::connection::{Connection, diagnose};
 use crate::limits::{AUTO_CREATION, BACKOFF, METADATA_AGE};
 use crate::pool::Connections;
+use crate::shared::Lane;
 use crate::{ClientError, ClusterOptions, Security};
 
 #[derive(Debug, Default)]
@@ -33,7 +34,7 @@ struct Inner {
     metadata: Mutex<Metadata>,
     /// The end of the longest throttle time of a Produce response.
     throttled_until: Mutex<Option<Instant>>,
-    shared: Connections,
+    lane: Arc<Lane>,
     runtime: Handle,
 }
 
@@ -92,14 +93,24 @@ impl Cluster {
 
     /// Connects to one of the bootstrap brokers and learns the others.
     pub async fn connect(options: ClusterOptions) -> Result<Self, ClientError> {
-        let runtime = Handle::current();
         let options = Arc::new(options);
+        let lane = Lane {
+            quick: Arc::new(Connections::new(options.clone(), Handle::current())),
+            transactions: None,
+        };
+        Self::connect_on(options, Arc::new(lane)).await
+    }
+
+    pub(crate) async fn connect_on(
+        options: Arc<ClusterOptions>,
+        lane: Arc<Lane>,
+    ) -> Result<Self, ClientError> {
         let inner = Inner {
-            shared: Connections::new(options.clone(), runtime.clone()),
+            lane,
             options,
             metadata: Mutex::default(),
             throttled_until: Mutex::default(),
-            runtime,
+            runtime: Handle::current(),
         };
         let cluster = Self {
             inner: Arc::new(inner),
@@ -134,17 +145,26 @@ impl Cluster {
 
     /// Connections for an owner that waits, so that it holds up nobody else.
     pub(crate) fn own_connections(&self) -> Arc<Connections> {
-        Arc::new(self.inner.shared.for_another())
+        let Inner {
+            options, runtime, ..
+        } = &*self.inner;
+        Arc::new(Connections::new(options.clone(), runtime.clone()))
+    }
+
+    /// Connections for a transactional writer.
+    pub(crate) fn transaction_connections(&self) -> Arc<Connections> {
+        let shared = self.inner.lane.transactions.clone();
+        shared.unwrap_or_else(|| self.own_connections())
     }
 
     /// The connections for quick requests.
     pub(crate) fn shared_connections(&self) -> &Connections {
-        &self.inner.shared
+        &self.inner.lane.quick
     }
 
     /// A connection to any broker: an open one, that of a known broker, or one of the bootstrap list.
     pub(crate) async fn any(&self) -> Result<Connection, ClientError> {
-        if let Some(connection) = self.inner.shared.open() {
+        if let Some(connection) = self.inner.lane.quick.open() {
             return Ok(connection);
         }
         let known: Vec<String> = self.metadata().brokers.values().cloned().collect();
@@ -152,7 +172,7 @@ impl Cluster {
         let bootstrap = bootstrap.map(|address| address.trim().to_owned());
         let mut last = None;
         for address in known.into_iter().chain(bootstrap) {
-            match self.inner.shared.to(&address).await {
+            match self.inner.lane.quick.to(&address).await {
                 Ok(connection) => return Ok(connection),
                 // Other brokers have the same users, and repeated failures may lock an account.
                 Err(error) if error.is_failed_login() => return Err(error),
@@ -179,7 +199,7 @@ impl Cluster {
 
     /// A connection to a broker for quick requests.
     pub(crate) async fn broker(&self, id: i32) -> Result<Connection, ClientError> {
-        self.inner.shared.to(&self.address(id)?).await
+        self.inner.lane.quick.to(&self.address(id)?).await
     }
 
     /// The ids of the brokers.

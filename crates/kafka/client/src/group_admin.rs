@@ -219,13 +219,33 @@ impl Cluster {
     }
 
     /// Commits offsets of a group: for each partition the next one to read. Fails if the member's generation has ended.
+    ///
+    /// The coordinator stores a commit as one batch. Offsets that don't fit into one are committed in parts, so a failure may leave some of them.
     pub async fn commit(
         &self,
         member: &GroupIdentity,
         offsets: &BTreeMap<(Str, i32), i64>,
     ) -> Result<(), ClientError> {
+        let offsets: Vec<_> = offsets.iter().collect();
+        let (mut left, mut count) = (offsets.as_slice(), offsets.len());
+        loop {
+            let (part, after) = left.split_at(count.min(left.len()));
+            let too_large = Some(ErrorCode::InvalidCommitOffsetSize);
+            match self.commit_part(member, part).await {
+                Err(error) if error.code() == too_large && part.len() > 1 => count = part.len() / 2,
+                Ok(()) if !after.is_empty() => left = after,
+                done => return done,
+            }
+        }
+    }
+
+    async fn commit_part(
+        &self,
+        member: &GroupIdentity,
+        offsets: &[(&(Str, i32), &i64)],
+    ) -> Result<(), ClientError> {
         let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
-        for ((topic, partition), offset) in offsets {
+        for &((topic, partition), offset) in offsets {
             if topics.last().is_none_or(|last| last.name != *topic) {
                 topics.push(OffsetCommitRequestTopic {
                     name: topic.clone(),

@@ -30,6 +30,7 @@ mod producer;
 mod quota_admin;
 mod reset;
 mod security;
+mod shared;
 mod state;
 pub mod stored;
 mod table;
@@ -61,6 +62,7 @@ pub use producer::{
 pub use quota_admin::{Quota, QuotaEntity};
 pub use reset::{OffsetMove, ResetTo};
 pub use security::{Security, SecurityError, SettingsError};
+pub use shared::SharedConnections;
 pub use state::state_word;
 pub use table::{LogTable, TableError, TableWriter};
 pub use transaction::{Outcome, TransactionError, TransactionalWriter, WriterOptions};

@@ -8,6 +8,8 @@ pub const REQUESTS_IN_FLIGHT: usize = 64;
 pub const REQUESTS_QUEUED: usize = 16;
 /// Bytes of requests that a connection takes before it has written the earlier ones.
 pub const WRITE_AHEAD_BYTES: usize = 1024 * 1024;
+/// Sets of connections that the clusters of one [`crate::SharedConnections`] use. Apache Kafka serves one request of a connection at a time.
+pub const LANES: usize = 4;
 /// Largest response that is accepted.
 pub const RESPONSE_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// Bytes reserved at a time for a response.

@@ -2,7 +2,7 @@
 //!
 //! Responses of a connection arrive in order, and Apache Kafka serves its requests one after the other. So everything that waits for
 //! records, other members or the disk has connections of its own: each producer, consumer, member and transactional writer. The cluster
-//! has one set for quick requests.
+//! has one set for quick requests. Clusters can share that set, and one for their transactions: see [`crate::SharedConnections`].
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -41,6 +41,11 @@ impl Connections {
     /// Connections to the same brokers, for another owner.
     pub(crate) fn for_another(&self) -> Self {
         Self::new(self.options.clone(), self.runtime.clone())
+    }
+
+    /// Closes the connection to an address, once no caller uses it.
+    pub(crate) fn close(&self, address: &str) {
+        lock(&self.slots).remove(address);
     }
 
     /// A connection that is open already, if there is one.

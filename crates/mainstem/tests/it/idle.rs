@@ -12,13 +12,13 @@ const ATTEMPTS: usize = 10;
 const TICKS: usize = 3;
 
 /// How often each of these threads has gone to sleep.
-fn wake_ups(node: &Node) -> BTreeMap<String, u64> {
+fn wake_ups(node: &Node, names: &[&str]) -> BTreeMap<String, u64> {
     let threads = std::fs::read_dir(format!("/proc/{}/task", node.status("Pid:"))).unwrap();
     let count = |status: String| {
         let value = |name| status.lines().find_map(|line| line.strip_prefix(name));
         let name = value("Name:")?.trim();
         let count = value("voluntary_ctxt_switches:")?.trim().parse().ok()?;
-        UNUSED.contains(&name).then(|| (name.to_owned(), count))
+        names.contains(&name).then(|| (name.to_owned(), count))
     };
     threads
         .flatten()
@@ -30,7 +30,11 @@ fn wake_ups(node: &Node) -> BTreeMap<String, u64> {
 #[tokio::test]
 async fn unused_products_never_wake_up_while_the_monitor_works() {
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(dir.path());
+    assert_asleep(&Node::start(dir.path()), &UNUSED).await;
+}
+
+/// Fails unless these threads sleep through some seconds in a row.
+pub(crate) async fn assert_asleep(node: &Node, names: &[&str]) {
     let console = node.url("console").unwrap();
     let http = reqwest::Client::builder().no_proxy().build().unwrap();
     let get = async |path| {
@@ -41,12 +45,12 @@ async fn unused_products_never_wake_up_while_the_monitor_works() {
     let mut live = get("/api/live").await;
     let mut seen = Vec::new();
     for _ in 0..ATTEMPTS {
-        let before = wake_ups(&node);
+        let before = wake_ups(node, names);
         for _ in 0..TICKS {
             get("/api/topics").await;
             live.chunk().await.unwrap().unwrap();
         }
-        if before.len() == UNUSED.len() && wake_ups(&node) == before {
+        if before.len() == names.len() && wake_ups(node, names) == before {
             return;
         }
         seen.push(before);

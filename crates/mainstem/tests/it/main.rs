@@ -38,6 +38,8 @@ mod log;
 mod man;
 mod many_connections;
 #[cfg(feature = "products")]
+mod many_jobs;
+#[cfg(feature = "products")]
 mod metric_names;
 mod node;
 #[path = "../../../log/broker/tests/it/offsets.rs"]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Tasks of one connector. Each has a thread and its own connections.
+/// Tasks of one connector. Each has a thread.
 pub(crate) const TASKS_MAX: usize = 64;
 /// Transforms of one connector, and predicates.
 pub(crate) const STAGES_MAX: usize = 100;
@@ -26,8 +26,6 @@ pub(crate) const PROOF_AGE: Duration = Duration::from_secs(3);
 pub(crate) const RETRY_FIRST: Duration = Duration::from_millis(50);
 /// The longest pause before a worker connects again.
 pub(crate) const RECONNECT_MAX: Duration = Duration::from_secs(2);
-/// How often a worker checks its tasks.
-pub(crate) const TICK: Duration = Duration::from_millis(100);
 /// How often a worker without tasks checks the cluster.
 pub(crate) const IDLE_TICK: Duration = Duration::from_secs(1);
 /// How often a worker checks that its topics still exist.

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use mainstem_client::{Cluster, OffsetSpec};
+use mainstem_jobs::Host;
 use mainstem_jobs::workers::Worker as Member;
 use mainstem_stdx::Secret;
 use tokio::sync::{Notify, OnceCell};
@@ -20,6 +21,7 @@ pub(crate) struct Service {
     pub(crate) options: ConnectOptions,
     pub(crate) environment: Environment,
     pub(crate) names: Names,
+    pub(crate) host: Host,
     pub(crate) loggers: Mutex<Loggers>,
     pub(crate) metrics: Mutex<Vec<TaskMetrics>>,
     pub(crate) redrives: Redrives,
@@ -42,6 +44,7 @@ impl Service {
                     .map(|registry| Secret::new(registry.url())),
             },
             names: Names::new(&options.topic_prefix),
+            host: Host::new(options.cluster.clone(), options.topics.clone()),
             loggers: Mutex::new(Loggers::new(options.set_log_filter)),
             metrics: Mutex::default(),
             redrives: Redrives::default(),

@@ -13,7 +13,7 @@ use mainstem_jobs::workers::{Seat, Team, Worker as Member};
 use mainstem_stdx::{Backoff, lock};
 
 use crate::error::RequestError;
-use crate::limits::{IDLE_TICK, RECONNECT_MAX, RETRY_FIRST, TICK};
+use crate::limits::{IDLE_TICK, RECONNECT_MAX, RETRY_FIRST};
 use crate::loggers::Logger;
 use crate::ownership::{Audience, CHECKS_OWNERS};
 use crate::service::Service;
@@ -129,14 +129,15 @@ impl Worker {
             topics
                 .configs
                 .read(|configs| self.follow_loggers(configs, &mut loggers));
-            if let Some(team) = &team {
-                self.reconcile(topics, team).await?;
-            }
+            let is_quiet = match &team {
+                Some(team) => self.reconcile(topics, team).await?,
+                None => true,
+            };
             let seat = self.seat.as_mut().expect("it was taken before the loop");
             tokio::select! {
                 next = seat.next() => team = Some(next?),
                 changed = changes.changed() => if changed.is_err() { return Ok(()) },
-                () = tokio::time::sleep(if self.slots.is_empty() { IDLE_TICK } else { TICK }) => {}
+                () = self.service.host.rest(is_quiet) => {}
             }
         }
         tracing::warn!(
@@ -156,7 +157,8 @@ impl Worker {
         }
     }
 
-    async fn reconcile(&mut self, topics: &Arc<Topics>, team: &Team) -> Result<(), RequestError> {
+    /// Returns true if there was nothing to report, and no task is about to end.
+    async fn reconcile(&mut self, topics: &Arc<Topics>, team: &Team) -> Result<bool, RequestError> {
         let mine = topics.configs.read(|configs| {
             let mine = share(configs, team);
             // A slot stays until its thread has ended, so a task never runs twice on one worker.
@@ -184,7 +186,8 @@ impl Worker {
                 .statuses
                 .read(|statuses| self.news(configs, statuses, team))
         });
-        topics.report(&entries).await
+        topics.report(&entries).await?;
+        Ok(entries.is_empty() && !self.slots.values().any(Slot::is_leaving))
     }
 
     async fn start(&mut self, topics: &Arc<Topics>, task: TaskId) -> Result<(), RequestError> {

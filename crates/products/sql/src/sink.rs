@@ -10,8 +10,8 @@ use datafusion::arrow::compute::{filter, filter_record_batch};
 use datafusion::arrow::datatypes::Schema;
 use datafusion::arrow::error::ArrowError;
 use mainstem_access::Rights;
-use mainstem_client::{ClusterOptions, Record};
-use mainstem_jobs::{ClusterLog, JobError, Position, Refused, Status, Topic};
+use mainstem_client::Record;
+use mainstem_jobs::{Host, JobError, Position, Refused, Status, Topic};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_sinks::{
@@ -271,7 +271,7 @@ impl SinkJob {
     /// Copies records until the job is stopped.
     pub(crate) async fn run(
         self,
-        cluster: ClusterOptions,
+        (host, registry): (Host, Registry),
         owner: Rights,
         status: Arc<Status>,
     ) -> Result<(), JobError> {
@@ -279,7 +279,6 @@ impl SinkJob {
             dead_letters: Str::from(&self.dead_letters),
             ..mainstem_jobs::Job::new(&self.name, &[&self.from.topic])
         };
-        let registry = Registry::new(cluster.clone());
         let copy = || Copy {
             registry: &registry,
             decoder: Decoder::new(self.rows()),
@@ -288,7 +287,7 @@ impl SinkJob {
             job: &self,
             target: None,
         };
-        let mut log = ClusterLog::new(cluster.working_for(&owner, job_grants(&job)));
+        let mut log = host.log(|all| all.working_for(&owner, job_grants(&job)));
         mainstem_jobs::run_sink(&mut log, &job, copy, &status).await
     }
 

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use datafusion::sql::sqlparser::ast;
 use mainstem_access::Rights;
-use mainstem_client::ClusterOptions;
-use mainstem_jobs::{Body, ClusterLog, Job, JobError, Status};
+use mainstem_jobs::{Body, Host, Job, JobError, Status};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 
@@ -178,7 +177,7 @@ impl View {
     /// It needs a thread of its own.
     pub(crate) async fn run(
         self,
-        cluster: ClusterOptions,
+        (host, registry): (Host, Registry),
         owner: Rights,
         status: Arc<Status>,
     ) -> Result<(), JobError> {
@@ -187,14 +186,15 @@ impl View {
         let planned = self.plan();
         let (first, _) = planned.map_err(|error| JobError::Body(Box::new(error)))?;
         let job = self.job(&first);
-        let registry = Registry::new(cluster.clone()).with_rights(&owner);
+        let registry = registry.with_rights(&owner);
         let body = || {
             let planned = self.plan(); // depends on nothing but the query
             let (body, _) = planned.expect("the same query was planned before");
             body.with_registry(registry.clone(), self.format)
         };
-        let cluster = cluster.working_for(&owner, view_grants(&job, &first));
-        mainstem_jobs::run(&mut ClusterLog::new(cluster), &job, body, &status).await
+        let mut log = host.log(|all| all.working_for(&owner, view_grants(&job, &first)));
+        drop(first);
+        mainstem_jobs::run(&mut log, &job, body, &status).await
     }
 }
 

@@ -24,8 +24,6 @@ use crate::memory;
 use crate::owners::Owners;
 use crate::report::{Report, Reporter};
 
-/// How often a worker looks at its jobs.
-const GLANCE: Duration = Duration::from_millis(100);
 /// How often counters are published.
 const COUNTERS: Duration = Duration::from_secs(1);
 /// How often a worker looks for the first definition.
@@ -58,9 +56,14 @@ pub struct WorkerOptions {
 }
 
 impl WorkerOptions {
-    fn share(&self, reports: &BTreeMap<String, Report>) {
+    /// Returns true if a report has changed.
+    fn share(&self, reports: &BTreeMap<String, Report>) -> bool {
         let mut shared = lock(&self.reports);
-        shared.clone_from(reports);
+        let has_changed = *shared != *reports;
+        if has_changed {
+            shared.clone_from(reports);
+        }
+        has_changed
     }
 
     /// A worker that lives as long as this process.
@@ -186,8 +189,8 @@ async fn work(
     let mut counted = Instant::now();
     let state_memory = options.state_memory.unwrap_or_else(memory::for_states);
     let record_memory = memory::for_records();
+    let mut catalog = Catalog::read(&definitions);
     loop {
-        let catalog = Catalog::read(&definitions);
         jobs.check_owners(&catalog);
         if let Some(team) = &team {
             jobs.adapt(&catalog, team);
@@ -197,7 +200,7 @@ async fn work(
         let with_counters = counted.elapsed() >= COUNTERS;
         let reports = jobs.reports();
         jobs.log_failures(&reports);
-        options.share(&reports);
+        let is_quiet = !options.share(&reports);
         reporter.publish(reports, with_counters).await?;
         reporter.remove(jobs.take_removed(&catalog)).await?;
         if with_counters {
@@ -205,8 +208,11 @@ async fn work(
         }
         tokio::select! {
             next = seat.next() => team = Some(next?),
-            changed = definitions.changed(position) => position = changed?,
-            () = tokio::time::sleep(GLANCE), if !jobs.is_empty() => {}
+            changed = definitions.changed(position) => {
+                position = changed?;
+                catalog = Catalog::read(&definitions);
+            }
+            () = jobs.rest(is_quiet), if !jobs.is_empty() => {}
         }
     }
 }

@@ -238,6 +238,11 @@ impl Clock {
         advanced != *self
     }
 
+    /// True if only a record can change something, however much time passes.
+    pub(crate) fn is_still(&self) -> bool {
+        self.timing.idle.is_none() || self.slowest().is_none()
+    }
+
     /// The partitions that are too far ahead to be read. The slowest one is never among them, so the job can always go on.
     pub(crate) fn ahead(&self) -> BTreeSet<Place> {
         let share = AHEAD_BYTES / self.partitions.len().max(1);

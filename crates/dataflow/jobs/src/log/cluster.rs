@@ -1,19 +1,24 @@
 //! A cluster as the log of a job.
 //!
-//! Each claim opens new connections, so nothing is left of what failed before.
+//! Each claim starts with a new consumer, a new writer and new metadata, so nothing is left of what failed before.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use mainstem_client::{
     ClientError, Cluster, ClusterOptions, Consumer, ConsumerOptions, Isolation, NewRecord,
-    NewTopic, OffsetSpec, Outcome, ProducerOptions, Record, TopicDetail, TransactionalWriter,
-    WriterOptions,
+    NewTopic, OffsetSpec, Outcome, ProducerOptions, Record, SharedConnections, TopicDetail,
+    TransactionalWriter, WriterOptions,
 };
 use mainstem_protocol::{ErrorCode, Str};
+use tokio::sync::watch;
 
 use super::{Log, LogError, Place, Topic};
-use crate::limits::{FIND_TIME, RECORD_BYTES_MAX, TRANSACTION_TIME};
+use crate::limits::{
+    ALL_OFFSETS_AGE, FEW_PARTITIONS, FIND_TIME, IDLE_FETCH, LOOK, NODE_REST, RECORD_BYTES_MAX,
+    REST, TRANSACTION_TIME,
+};
+use crate::topic_watch::TopicWatch;
 
 const CLAIMED: &str = "a job claims its id before it does anything else";
 
@@ -25,6 +30,17 @@ struct Claimed {
     writer: TransactionalWriter,
     /// The ids of the topics that were written.
     written: BTreeMap<Str, Str>,
+    /// `None` if the next commit of offsets must have all of them.
+    published: Option<Published>,
+}
+
+/// The offsets that a group has.
+#[derive(Debug)]
+struct Published {
+    group: Str,
+    positions: BTreeMap<Place, i64>,
+    /// When all of them were committed.
+    whole_at: Instant,
 }
 
 impl Claimed {
@@ -90,7 +106,11 @@ fn check_id(topic: &Str, known: &Str, found: &Str) -> Result<(), LogError> {
 /// A cluster as the log of a job. It must be used within a Tokio runtime.
 #[derive(Debug)]
 pub struct ClusterLog {
-    options: ClusterOptions,
+    connections: SharedConnections,
+    /// See [`TopicWatch::changes`].
+    changes: Option<watch::Receiver<()>>,
+    /// The length of the next rest beside the cluster. It doubles while no record arrives.
+    next_rest: Duration,
     /// `None` before the first claim, and after a failed one.
     claimed: Option<Claimed>,
     /// The ids of the topics that are read.
@@ -100,9 +120,16 @@ pub struct ClusterLog {
 }
 
 impl ClusterLog {
+    /// A log with connections of its own.
     pub fn new(options: ClusterOptions) -> Self {
+        Self::sharing(SharedConnections::new(options), &TopicWatch::default())
+    }
+
+    pub(crate) fn sharing(connections: SharedConnections, topics: &TopicWatch) -> Self {
         Self {
-            options,
+            connections,
+            changes: topics.changes(),
+            next_rest: LOOK,
             claimed: None,
             ids: BTreeMap::new(),
             nothing: BTreeMap::new(),
@@ -126,7 +153,7 @@ impl Log for ClusterLog {
     async fn claim(&mut self, id: &Str) -> Result<(), LogError> {
         self.claimed = None;
         self.ids.clear();
-        let cluster = Cluster::connect(self.options.clone()).await?;
+        let cluster = self.connections.connect().await?;
         let options = WriterOptions {
             timeout: TRANSACTION_TIME,
             producer: ProducerOptions {
@@ -138,6 +165,7 @@ impl Log for ClusterLog {
         let writer = TransactionalWriter::claim(&cluster, id, options).await?;
         let options = ConsumerOptions {
             isolation: Isolation::ReadCommitted,
+            idle_wait: Some(IDLE_FETCH),
             ..ConsumerOptions::default()
         };
         self.claimed = Some(Claimed {
@@ -145,6 +173,7 @@ impl Log for ClusterLog {
             cluster,
             writer,
             written: BTreeMap::new(),
+            published: None,
         });
         Ok(())
     }
@@ -235,6 +264,28 @@ impl Log for ClusterLog {
         Ok(self.claimed().consumer.poll(wait).await?)
     }
 
+    async fn rest(&mut self) -> Result<Vec<Record>, LogError> {
+        let consumer = &mut self.claimed.as_mut().expect(CLAIMED).consumer;
+        let Some(changes) = &mut self.changes else {
+            let records = consumer.poll(self.next_rest).await?;
+            self.next_rest = match records.is_empty() {
+                true => REST.min(2 * self.next_rest),
+                false => LOOK,
+            };
+            return Ok(records);
+        };
+        let changed = async {
+            // Any sooner, the job would skip its look, and miss the change.
+            tokio::time::sleep(LOOK).await;
+            let _ = changes.changed().await; // if the node has stopped, the look fails
+        };
+        tokio::select! {
+            biased;
+            records = consumer.poll(NODE_REST) => Ok(records?),
+            () = changed => Ok(Vec::new()),
+        }
+    }
+
     fn positions(&self) -> &BTreeMap<Place, i64> {
         let claimed = self.claimed.as_ref();
         claimed.map_or(&self.nothing, |claimed| claimed.consumer.positions())
@@ -273,7 +324,21 @@ impl Log for ClusterLog {
         group: &Str,
         positions: &BTreeMap<Place, i64>,
     ) -> Result<(), LogError> {
-        let cluster = &self.claimed().cluster;
-        Ok(cluster.set_committed(group, positions).await?)
+        let claimed = self.claimed();
+        let old = claimed.published.take();
+        let old = old.filter(|old| old.group == *group && old.whole_at.elapsed() < ALL_OFFSETS_AGE);
+        let mut changed = positions.clone();
+        if let Some(old) = &old {
+            changed.retain(|place, next| old.positions.get(place) != Some(next));
+        }
+        if !changed.is_empty() {
+            claimed.cluster.set_committed(group, &changed).await?;
+        }
+        claimed.published = (positions.len() > FEW_PARTITIONS).then(|| Published {
+            group: group.clone(),
+            positions: positions.clone(),
+            whole_at: old.map_or_else(Instant::now, |old| old.whole_at),
+        });
+        Ok(())
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use mainstem_client::{NewRecord, NewTopic, Record};
 use mainstem_protocol::Str;
 
+use crate::limits::LOOK;
 pub use cluster::{ClusterLog, grow_topic};
 pub use error::LogError;
 
@@ -28,7 +29,7 @@ pub struct Topic {
 
 /// A log, as the only worker of a job sees it.
 ///
-/// After an error, the job calls `claim` and starts from there. Callers may stop waiting for `poll` and `sleep` at any point. No other future
+/// After an error, the job calls `claim` and starts from there. Callers may stop waiting for `poll`, `rest` and `sleep` at any point. No other future
 /// may be dropped, unless `claim` comes next.
 pub trait Log {
     /// The time in milliseconds since 1970.
@@ -65,6 +66,12 @@ pub trait Log {
 
     /// The next committed records, in the order of each partition. Empty if none arrived in time, or if only positions have moved.
     fn poll(&mut self, wait: Duration) -> impl Future<Output = Result<Vec<Record>, LogError>>;
+
+    /// Like [`Self::poll`], for a job that has nothing else to do. It waits at least [`LOOK`] for records, and then until it is worth looking for new
+    /// partitions.
+    fn rest(&mut self) -> impl Future<Output = Result<Vec<Record>, LogError>> {
+        self.poll(LOOK)
+    }
 
     /// The next offset of every partition that is read.
     fn positions(&self) -> &BTreeMap<Place, i64>;

@@ -2,6 +2,7 @@
 
 use futures::executor::block_on;
 use futures::future::join;
+use mainstem_jobs::limits::FEW_PARTITIONS;
 use mainstem_jobs::{Faults, Job, JobError, MemoryLog, Status, run};
 
 use crate::totals::{self, Totals};
@@ -27,6 +28,23 @@ fn check(log: &MemoryLog, faults: Faults) {
 
 #[test]
 fn a_crash_at_any_call_changes_nothing() {
+    crash_at_each_call(totals::log);
+}
+
+/// The job has stored its positions as one record, and then gets too many partitions for that.
+#[test]
+fn a_crash_changes_nothing_while_positions_become_records_of_their_own() {
+    crash_at_each_call(|count| {
+        let log = totals::log(0);
+        log.write("numbers", Some(b"early"), Some(b"1"));
+        finish(&log, Faults::None);
+        log.create("numbers", FEW_PARTITIONS + 1);
+        totals::write(&log, 0..count);
+        log
+    });
+}
+
+fn crash_at_each_call(log_with: impl Fn(i64) -> MemoryLog) {
     for has_effect in [false, true] {
         for call in 0.. {
             let faults = Faults::Once {
@@ -34,7 +52,7 @@ fn a_crash_at_any_call_changes_nothing() {
                 call,
                 has_effect,
             };
-            let log = totals::log(60);
+            let log = log_with(60);
             let calls = finish(&log, faults);
             check(&log, faults);
             // A later start continues.

@@ -370,3 +370,36 @@ fn a_job_recovers_while_a_partition_waits() {
         assert!(!status.is_retrying());
     });
 }
+
+#[test]
+fn a_step_writes_as_much_with_a_thousand_partitions_as_with_a_hundred() {
+    let written = [100, 1000].map(|partitions| {
+        let sorter = Sorter {
+            idle: None,
+            ..Sorter::new(partitions)
+        };
+        let job = Job::new("sorter", &["a", "b"]);
+        let step = |time| {
+            sorter.write(("a", 42), [time]);
+            let status = Status::default();
+            status.finish();
+            let mut client = sorter.log.client(Faults::None);
+            block_on(run(&mut client, &job, || &sorter, &status)).unwrap();
+            assert_eq!(status.read(), 1);
+            sorter.log.records(&job.state_topic())
+        };
+        let before = step(20).len();
+        let new = step(10).split_off(before);
+        // The stored clock of the partition makes the second event late.
+        assert_eq!(sorter.log.records("late.sorter").len(), 1);
+        // Readers of version 1 must refuse this state.
+        let progress = new
+            .iter()
+            .find(|it| it.key.as_deref() == Some(b"\0progress"));
+        assert_eq!(progress.unwrap().value.as_deref(), Some(&b"2 2 0\n"[..]));
+        let parts = new.iter().flat_map(|it| [&it.key, &it.value]);
+        parts.flatten().map(Bytes::len).sum::<usize>()
+    });
+    assert_eq!(written[0], written[1]);
+    assert!(written[0] < 500, "{written:?}");
+}

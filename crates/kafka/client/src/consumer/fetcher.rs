@@ -1,14 +1,16 @@
 //! The task of a consumer: fetches partitions from their leaders into the queue.
 //!
-//! Each leader has at most one Fetch in flight, for all partitions that the queue has room for.
+//! Each leader has at most one Fetch in flight, for all partitions that the queue has room for. If a Fetch finds nothing, the next one may
+//! be parked for long. Only closing its connection ends it early.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use mainstem_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use mainstem_protocol::messages::{FetchRequest, FetchResponse};
 use mainstem_protocol::{ErrorCode, Str};
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use super::state::{Plan, Want};
@@ -20,6 +22,8 @@ use crate::connection::Terms;
 /// What a request of the consumer led to.
 enum Done {
     Fetched(i32, Vec<Want>, Result<FetchResponse, ClientError>),
+    /// A parked Fetch to this leader was given up.
+    Interrupted(i32),
     /// The leaders of a topic's partitions were looked for.
     Routed(Str, Vec<(Want, Result<i32, ClientError>)>),
     /// An offset was reset.
@@ -30,8 +34,19 @@ enum Done {
 #[derive(Default)]
 struct InFlight {
     leaders: BTreeSet<i32>,
+    /// The leaders whose Fetch waits for long. Dropping the sender interrupts it.
+    parked: BTreeMap<i32, oneshot::Sender<()>>,
+    /// The latest Fetch to each leader, if fetches may be parked.
+    latest: BTreeMap<i32, Vec<Want>>,
     topics: BTreeSet<Str>,
     resets: BTreeSet<Place>,
+}
+
+impl InFlight {
+    /// True if the leader has a Fetch that will end soon.
+    fn is_busy(&self, leader: i32) -> bool {
+        self.leaders.contains(&leader) && !self.parked.contains_key(&leader)
+    }
 }
 
 /// Fetches until the consumer is dropped.
@@ -57,11 +72,15 @@ pub(super) async fn run(shared: Arc<Shared>) {
         match done {
             Ok(Done::Fetched(leader, wants, response)) => {
                 in_flight.leaders.remove(&leader);
+                in_flight.parked.remove(&leader);
                 let resets = take(&shared, wants, response);
                 for want in resets {
                     in_flight.resets.insert(want.place.clone());
                     requests.spawn(reset(shared.clone(), want));
                 }
+            }
+            Ok(Done::Interrupted(leader)) => {
+                in_flight.leaders.remove(&leader);
             }
             Ok(Done::Routed(topic, found)) => {
                 in_flight.topics.remove(&topic);
@@ -85,7 +104,9 @@ pub(super) async fn run(shared: Arc<Shared>) {
                 in_flight = InFlight::default();
             }
         }
-        shared.arrived.notify_one();
+        if shared.state().has_news() {
+            shared.arrived.notify_one();
+        }
     }
 }
 
@@ -106,7 +127,7 @@ fn start(
             continue;
         }
         match shared.cluster.known_leader(topic, *partition) {
-            Some(leader) if in_flight.leaders.contains(&leader) || full.contains(&leader) => {}
+            Some(leader) if in_flight.is_busy(leader) || full.contains(&leader) => {}
             Some(leader) => by_leader.entry(leader).or_default().push(want),
             None if in_flight.topics.contains(topic) => {}
             None => by_topic.entry(topic.clone()).or_default().push(want),
@@ -114,10 +135,25 @@ fn start(
     }
     let room = plan.room / by_leader.len().max(1);
     for (leader, wants) in by_leader {
-        in_flight.leaders.insert(leader);
+        let is_repeated = in_flight.latest.get(&leader) == Some(&wants);
+        if !in_flight.leaders.insert(leader) {
+            if !is_repeated {
+                in_flight.parked.remove(&leader);
+            }
+            continue;
+        }
         let shared = shared.clone();
+        if let Some(wait) = shared.options.idle_wait {
+            in_flight.latest.insert(leader, wants.clone());
+            if is_repeated {
+                let (sender, interrupted) = oneshot::channel();
+                in_flight.parked.insert(leader, sender);
+                requests.spawn(park(shared, leader, wants, (room, wait), interrupted));
+                continue;
+            }
+        }
         requests.spawn(async move {
-            let response = fetch(&shared, leader, &wants, room).await;
+            let response = fetch(&shared, leader, &wants, (room, shared.options.max_wait)).await;
             Done::Fetched(leader, wants, response)
         });
     }
@@ -135,11 +171,32 @@ fn start(
     }
 }
 
+/// A Fetch that can be interrupted.
+async fn park(
+    shared: Arc<Shared>,
+    leader: i32,
+    wants: Vec<Want>,
+    limits: (usize, Duration),
+    interrupted: oneshot::Receiver<()>,
+) -> Done {
+    let response = tokio::select! {
+        biased;
+        response = fetch(&shared, leader, &wants, limits) => response,
+        _ = interrupted => {
+            if let Ok(address) = shared.cluster.address(leader) {
+                shared.connections.close(&address);
+            }
+            return Done::Interrupted(leader);
+        }
+    };
+    Done::Fetched(leader, wants, response)
+}
+
 async fn fetch(
     shared: &Shared,
     leader: i32,
     wants: &[Want],
-    room: usize,
+    (room, wait): (usize, Duration),
 ) -> Result<FetchResponse, ClientError> {
     let options = &shared.options;
     let address = shared.cluster.address(leader)?;
@@ -163,7 +220,7 @@ async fn fetch(
         }
     }
     let request = |_| FetchRequest {
-        max_wait_ms: i32::try_from(options.max_wait.as_millis()).unwrap_or(i32::MAX),
+        max_wait_ms: i32::try_from(wait.as_millis()).unwrap_or(i32::MAX),
         min_bytes: 1,
         max_bytes: i32::try_from(room).unwrap_or(i32::MAX),
         isolation_level: options.isolation as i8,
@@ -172,7 +229,7 @@ async fn fetch(
         ..FetchRequest::default()
     };
     let terms = Terms {
-        longer: options.max_wait,
+        longer: wait,
         ..Terms::default()
     };
     let response = connection.ask_on(terms, request).await?;

@@ -49,6 +49,8 @@ pub enum Isolation {
 pub struct ConsumerOptions {
     /// How long a broker may wait for new records.
     pub max_wait: Duration,
+    /// The same after a fetch that found nothing. If the partitions change meanwhile, the consumer reconnects. `None`: always `max_wait`.
+    pub idle_wait: Option<Duration>,
     /// Bytes of one partition in a response.
     pub partition_max_bytes: i32,
     /// Bytes that are fetched before the caller asks for them.
@@ -65,6 +67,7 @@ impl Default for ConsumerOptions {
     fn default() -> Self {
         Self {
             max_wait: Duration::from_millis(500),
+            idle_wait: None,
             partition_max_bytes: 1024 * 1024,
             buffer_bytes: 16 * 1024 * 1024,
             unpack_bytes_max: UNPACK_BYTES_MAX,

@@ -258,6 +258,12 @@ impl State {
         }
     }
 
+    /// False if the caller would get nothing, so it can sleep on.
+    pub(super) fn has_news(&self) -> bool {
+        let mut partitions = self.partitions.values();
+        !self.queue.is_empty() || partitions.any(|partition| partition.error.is_some())
+    }
+
     /// Takes the next chunk of a partition that isn't paused, or an error if the caller takes them.
     ///
     /// An error comes after the records before it. One that stays is repeated only while there is nothing else to take, so that the other

@@ -90,6 +90,13 @@ pub struct TransactionalWriter {
     needs_epoch: bool,
 }
 
+impl Drop for TransactionalWriter {
+    /// Nobody can commit the records that are left. Sent later, they would only hold back readers.
+    fn drop(&mut self) {
+        self.producer.discard();
+    }
+}
+
 impl TransactionalWriter {
     /// Claims a transactional id: fences its previous owner, and aborts that owner's open transaction.
     pub async fn claim(
@@ -98,7 +105,7 @@ impl TransactionalWriter {
         options: WriterOptions,
     ) -> Result<Self, TransactionError> {
         let id = Str::from(id);
-        let connections = cluster.own_connections();
+        let connections = cluster.transaction_connections();
         let key = (KeyType::Transaction, id.clone());
         let coordinator = Coordinator::new(cluster, Some(connections.clone()), key);
         let unknown = Identity { id: -1, epoch: -1 };

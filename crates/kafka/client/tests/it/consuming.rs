@@ -295,3 +295,37 @@ async fn read_committed_skips_aborted_transactions() {
     check(Isolation::ReadCommitted, &[6, 8]).await;
     check(Isolation::ReadUncommitted, &[5, 6, 8]).await;
 }
+
+#[tokio::test]
+async fn a_new_partition_interrupts_a_parked_fetch() {
+    let (parked, mut is_parked) = tokio::sync::mpsc::unbounded_channel();
+    let broker = Broker::start(move |asked| {
+        if !asked.is(ApiKey::Fetch) {
+            return Reply::AsUsual;
+        }
+        if asked.request::<FetchRequest>().max_wait_ms == 3_600_000 {
+            parked.send(offsets(asked)).unwrap();
+            return Reply::Stall;
+        }
+        answer(
+            asked,
+            &[
+                (Vec::new(), ErrorCode::None),
+                (batch(5, &["new"]), ErrorCode::None),
+            ],
+        )
+    })
+    .await;
+    let options = ConsumerOptions {
+        idle_wait: Some(Duration::from_secs(3600)),
+        ..ConsumerOptions::default()
+    };
+    let mut consumer = Consumer::new(&broker.connect().await, options);
+    consumer.seek(&TOPIC, 0, 5);
+    tokio::select! {
+        polled = consumer.poll(WAIT) => panic!("no fetch was parked: {polled:?}"),
+        wanted = is_parked.recv() => assert_eq!(wanted, Some(vec![(0, 5)])),
+    }
+    consumer.seek(&TOPIC, 1, 5);
+    assert_eq!(consumer.poll(WAIT).await.unwrap().len(), 1);
+}

@@ -124,7 +124,17 @@ impl Running<'_> {
             IDLE_WAIT
         };
         let (limit, mut began) = (self.pending.bytes + 4 * STEP_BYTES, None);
-        while let Some(records) = self.task.unless_stopped(log.poll(wait)).await.transpose()? {
+        let may_rest = self.inputs.is_committed() && self.inputs.lag() == 0;
+        loop {
+            let records = async {
+                match may_rest && began.is_none() {
+                    true => log.rest().await,
+                    false => log.poll(wait).await,
+                }
+            };
+            let Some(records) = self.task.unless_stopped(records).await.transpose()? else {
+                break;
+            };
             let began = *began.get_or_insert(log.now());
             self.task.status.note_read(records.len());
             for run in records.chunk_by(|left, right| {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use mainstem_client::OffsetSpec;
-use mainstem_jobs::{ClusterLog, RunningJob, Status};
+use mainstem_jobs::{ClusterLog, Descriptors, Needs, NoDescriptors, RunningJob, Status};
 use mainstem_protocol::Str;
 use mainstem_stdx::lock;
 
@@ -20,7 +20,12 @@ use crate::topics::{TaskId, Topics};
 
 enum Activity {
     Paused,
-    Running(RunningJob),
+    Running {
+        job: RunningJob,
+        _descriptors: Descriptors,
+    },
+    /// The task starts when other jobs have ended.
+    Waiting(NoDescriptors),
     /// The system refused a thread.
     Unstarted(std::io::Error),
 }
@@ -55,15 +60,25 @@ impl Slot {
             task.run(log, is_current).await
         };
         let notes = Arc::<Mutex<Notes>>::default();
+        let needs = Needs {
+            has_owner: definition.runs_as.is_some(),
+            reaches_outside: true,
+        };
         let activity = match definition.target {
-            Target::Started => spawn(
-                service,
-                (task.clone(), definition.tasks()),
-                definition,
-                notes.clone(),
-                work,
-            )
-            .map_or_else(Activity::Unstarted, Activity::Running),
+            Target::Started => match service.host.admit(needs) {
+                Ok(descriptors) => {
+                    let id = (task.clone(), definition.tasks());
+                    let job = spawn(service, id, definition, notes.clone(), work);
+                    job.map_or_else(Activity::Unstarted, |job| Activity::Running {
+                        job,
+                        _descriptors: descriptors,
+                    })
+                }
+                Err(lack) => {
+                    tracing::warn!(%task, "{lack}");
+                    Activity::Waiting(lack)
+                }
+            },
             Target::Paused | Target::Stopped => Activity::Paused,
         };
         Self {
@@ -77,13 +92,16 @@ impl Slot {
 
     fn status(&self) -> Option<&Status> {
         match &self.activity {
-            Activity::Running(job) => Some(job.status()),
+            Activity::Running { job, .. } => Some(job.status()),
             _ => None,
         }
     }
 
     /// Stops the task if it is stale, or isn't this worker's any more. False once the slot can be dropped.
     pub(super) fn follow(&mut self, definition: Option<&Definition>) -> bool {
+        if matches!(&self.activity, Activity::Waiting(lack) if lack.is_over()) {
+            return false;
+        }
         let has_failed = self.state().0 == State::Failed;
         let is_current = |now: &&Definition| {
             now.generation <= self.position
@@ -125,7 +143,8 @@ impl Slot {
                     Some(format!("the task got no thread: {error}")),
                 );
             }
-            Activity::Running(job) => job.status(),
+            Activity::Waiting(lack) => return (State::Failed, Some(lack.to_string())),
+            Activity::Running { job, .. } => job.status(),
         };
         match (status.failure(), status.open_problem()) {
             (Some(failure), _) => (State::Failed, Some(failure)),
@@ -178,8 +197,8 @@ pub(crate) fn spawn(
     notes: Arc<Mutex<Notes>>,
     work: impl AsyncFnOnce(&Task, &mut ClusterLog) -> Result<(), TaskError> + Send + 'static,
 ) -> std::io::Result<RunningJob> {
-    let service = service.clone();
-    RunningJob::start(&id.to_string(), async move |status| {
+    let (host, service) = (&service.host, service.clone());
+    host.start(&id.to_string(), async move |status| {
         let readable = definition
             .check_readable()
             .map_err(|error| error.to_string());
@@ -195,8 +214,8 @@ pub(crate) fn spawn(
         for warning in checked.warnings {
             tracing::warn!(task = %id, "{warning}");
         }
-        let cluster = &service.options.cluster;
-        let cluster = cluster.working_for(&rights, grants(&service.names, &id));
+        let grants = grants(&service.names, &id);
+        let mut log = service.host.log(|all| all.working_for(&rights, grants));
         let task = Task {
             id,
             tasks,
@@ -207,7 +226,7 @@ pub(crate) fn spawn(
             status,
             notes,
         };
-        let done = work(&task, &mut ClusterLog::new(cluster)).await;
+        let done = work(&task, &mut log).await;
         done.map_err(|error| task.describe(&error))
             .inspect_err(|cause| tracing::error!(task = %task.id, "{cause}"))
     })

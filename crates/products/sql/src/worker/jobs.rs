@@ -6,9 +6,9 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 
 use mainstem_access::{Caller, Principal, Rights};
-use mainstem_client::ClusterOptions;
 use mainstem_jobs::workers::Team;
-use mainstem_jobs::{JobError, RunningJob, Status};
+use mainstem_jobs::{Descriptors, Host, JobError, Needs, NoDescriptors, RunningJob, Status};
+use mainstem_registry::Registry;
 
 use super::excess::{Held, excess};
 use super::{RETRY, WorkerOptions};
@@ -20,14 +20,16 @@ use crate::owners::Owners;
 use crate::report::{JobState, Report};
 use crate::secret::hide_passwords;
 use crate::sink::SinkJob;
-use crate::statement::{self, Statement};
+use crate::statement::{self, Kind, Statement};
 use crate::view::View;
 
 /// The jobs of this worker.
 pub(super) struct Jobs {
     /// The id and the name of this worker.
     worker: (String, String),
-    cluster: ClusterOptions,
+    host: Host,
+    /// One for all jobs, because it has connections and a copy of every schema.
+    registry: Registry,
     files: Files,
     owners: Owners,
     running: BTreeMap<String, Running>,
@@ -41,6 +43,8 @@ struct Running {
     job: Result<RunningJob, String>,
     /// Why its owner's rights kept it from starting.
     objection: Option<String>,
+    /// An error if the job waits for file descriptors.
+    descriptors: Result<Descriptors, NoDescriptors>,
     /// Set by the job's thread.
     setback: Arc<OnceLock<(Setback, Instant)>>,
     is_failure_logged: bool,
@@ -77,7 +81,8 @@ impl Jobs {
     pub(super) fn new(options: &WorkerOptions) -> Self {
         Self {
             worker: (options.id.clone(), options.name.clone()),
-            cluster: options.cluster.clone(),
+            host: Host::new(options.cluster.clone(), options.topics.clone()),
+            registry: Registry::new(options.cluster.clone()),
             files: options.files.clone(),
             owners: options.owners.clone(),
             running: BTreeMap::new(),
@@ -87,6 +92,11 @@ impl Jobs {
 
     pub(super) fn is_empty(&self) -> bool {
         self.running.is_empty() && self.stopping.is_empty()
+    }
+
+    /// See [`Host::rest`].
+    pub(super) async fn rest(&self, is_quiet: bool) {
+        self.host.rest(is_quiet && self.stopping.is_empty()).await;
     }
 
     /// Ends the jobs whose owners have lost a right, or have got it back. [`Self::adapt`] then starts them, or reports why not.
@@ -115,6 +125,13 @@ impl Jobs {
             .into_iter()
             .filter(|(name, _)| mine.contains(name))
             .collect();
+        // Before any job ends, so that one that starts again gets its descriptors back.
+        self.running.retain(|_, running| {
+            !running
+                .descriptors
+                .as_ref()
+                .is_err_and(NoDescriptors::is_over)
+        });
         let ended = self.running.extract_if(.., |name, running| {
             let definition = wanted.get(name.as_str());
             definition.is_none_or(|definition| !running.is_current(definition))
@@ -124,13 +141,19 @@ impl Jobs {
             let running = self.running.entry(name.to_owned()).or_insert_with(|| {
                 let setback = Arc::new(OnceLock::new());
                 let owner = self.owners.admit((name, definition), catalog);
-                let worker = (&self.cluster, &self.files);
+                let worker = (&self.host, &self.registry, &self.files);
+                let descriptors = self.host.admit(Needs {
+                    has_owner: owner.as_ref().is_ok_and(|owner| owner.caller().is_some()),
+                    reaches_outside: definition.kind == Kind::Sink,
+                });
                 Running {
                     definition: definition.clone(),
                     objection: owner.as_ref().err().cloned(),
                     job: owner.and_then(|owner| {
+                        descriptors.as_ref().map_err(ToString::to_string)?;
                         start((name, definition), catalog, worker, owner, setback.clone())
                     }),
+                    descriptors,
                     setback,
                     is_failure_logged: false,
                 }
@@ -252,14 +275,15 @@ fn principal(definition: &Definition) -> Option<Principal> {
 
 /// A job's last step may take a while. If the job starts again meanwhile, that fences it.
 fn stop((name, running): (String, Running)) -> (String, JoinHandle<()>) {
-    (name, std::thread::spawn(move || drop(running)))
+    let job = running.job; // its descriptors are free at once, for that start
+    (name, std::thread::spawn(move || drop(job)))
 }
 
 /// Starts a job from its statement.
 fn start(
     (name, definition): (&str, &Definition),
     catalog: &Catalog,
-    (cluster, files): (&ClusterOptions, &Files),
+    (host, registry, files): (&Host, &Registry, &Files),
     owner: Rights,
     setback: Arc<OnceLock<(Setback, Instant)>>,
 ) -> Result<RunningJob, String> {
@@ -267,7 +291,7 @@ fn start(
     catalog.check_runnable(name).map_err(explain)?;
     let parsed = statement::parse(&definition.statement).map_err(explain)?;
     let statement = parsed.into_iter().next().map(|parsed| parsed.statement);
-    let (cluster, is_owned) = (cluster.clone(), owner.caller().is_some());
+    let (shared, is_owned) = ((host.clone(), registry.clone()), owner.caller().is_some());
     let noted = move |ended: Result<(), JobError>| {
         let cause = match &ended {
             Err(JobError::TakenOver { .. }) => Setback::TakenOver,
@@ -285,9 +309,9 @@ fn start(
             options,
         }) => {
             let view = View::new(&view, query, options, catalog.topics()).map_err(explain)?;
-            RunningJob::start(name, move |status| async move {
+            host.start(name, move |status| async move {
                 status.limit_steps(share);
-                noted(view.run(cluster, owner, status).await)
+                noted(view.run(shared, owner, status).await)
             })
         }
         Some(Statement::Insert {
@@ -297,9 +321,9 @@ fn start(
         }) => {
             let view = View::insert(name, &into, query, options, catalog.topics());
             let view = view.map_err(explain)?;
-            RunningJob::start(name, move |status| async move {
+            host.start(name, move |status| async move {
                 status.limit_steps(share);
-                noted(view.run(cluster, owner, status).await)
+                noted(view.run(shared, owner, status).await)
             })
         }
         Some(Statement::CreateSink { .. }) => {
@@ -307,8 +331,8 @@ fn start(
             sink.file().map_or(Ok(()), |path| files.check(&path))?;
             let mut secrets = sink.secrets().into_iter();
             secrets.try_for_each(|secret| files.check_secret(&secret))?;
-            RunningJob::start(name, move |status| async move {
-                noted(sink.run(cluster, owner, status).await)
+            host.start(name, move |status| async move {
+                noted(sink.run(shared, owner, status).await)
             })
         }
         _ => return Err("this isn't a view or a sink".to_owned()),

@@ -1,0 +1,79 @@
+//! What the jobs of one worker share: connections, news about topics, and the worker's attention.
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use mainstem_client::{ClusterOptions, SharedConnections};
+use tokio::sync::Notify;
+
+use crate::descriptors::{Descriptors, Needs, NoDescriptors};
+use crate::limits::{GLANCE, IDLE_GLANCE};
+use crate::log::ClusterLog;
+use crate::running::RunningJob;
+use crate::status::Status;
+use crate::topic_watch::TopicWatch;
+
+/// What the jobs of one worker share. Clones are cheap.
+#[derive(Clone, Debug)]
+pub struct Host {
+    connections: SharedConnections,
+    topics: TopicWatch,
+    /// Notified whenever a job runs.
+    activity: Arc<Notify>,
+}
+
+impl Host {
+    pub fn new(cluster: ClusterOptions, topics: TopicWatch) -> Self {
+        Self {
+            connections: SharedConnections::new(cluster),
+            topics,
+            activity: Arc::default(),
+        }
+    }
+
+    /// Takes the file descriptors for a job. Beside the cluster, there are no clients to keep any for.
+    pub fn admit(&self, needs: Needs) -> Result<Descriptors, NoDescriptors> {
+        match self.topics.is_on_node() {
+            true => Descriptors::take(needs),
+            false => Ok(Descriptors::default()),
+        }
+    }
+
+    /// The log for a job. `narrow` limits the connections to the rights of its owner.
+    pub fn log(&self, narrow: impl FnOnce(&SharedConnections) -> SharedConnections) -> ClusterLog {
+        ClusterLog::sharing(narrow(&self.connections), &self.topics)
+    }
+
+    /// See [`RunningJob::start`]. Whenever the job runs, it ends the worker's [`Self::rest`].
+    pub fn start<F, E>(
+        &self,
+        name: &str,
+        work: impl FnOnce(Arc<Status>) -> F + Send + 'static,
+    ) -> std::io::Result<RunningJob>
+    where
+        F: Future<Output = Result<(), E>>,
+        E: std::fmt::Display,
+    {
+        let activity = self.activity.clone();
+        RunningJob::start(name, async move |status| {
+            let mut work = pin!(work(status));
+            let watched = std::future::poll_fn(|context| {
+                // A step may compute for long, and the worker must watch its memory meanwhile.
+                activity.notify_one();
+                let polled = work.as_mut().poll(context);
+                activity.notify_one();
+                polled
+            });
+            watched.await
+        })
+    }
+
+    /// Waits until the worker should look at its jobs again. `is_quiet` is true if its last look found nothing new.
+    pub async fn rest(&self, is_quiet: bool) {
+        if is_quiet {
+            // Rights and retries depend on more than the jobs, so the worker looks anyway.
+            let _ = tokio::time::timeout(IDLE_GLANCE, self.activity.notified()).await;
+        }
+        tokio::time::sleep(GLANCE).await;
+    }
+}
