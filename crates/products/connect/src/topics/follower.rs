@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use super::Fold;
 use crate::error::RequestError;
-use crate::limits::{FOLLOW_WAIT, REQUEST_TIME, TICK};
+use crate::limits::{FOLLOW_WAIT, REQUEST_TIME, RETRY_FIRST};
 
 /// A fold, and the positions up to which it is complete.
 pub(crate) struct Folded<F> {
@@ -109,7 +109,7 @@ async fn follow<F: Fold>(mut consumer: Consumer, folded: watch::Sender<Folded<F>
                 records.iter().for_each(|record| folded.fold.apply(record));
                 folded.positions.clone_from(consumer.positions());
             }),
-            Err(error) if error.is_retriable() => tokio::time::sleep(TICK).await,
+            Err(error) if error.is_retriable() => tokio::time::sleep(RETRY_FIRST).await,
             Err(error) => {
                 return tracing::warn!(%error, "the state of the connectors must be read again");
             }

@@ -142,6 +142,7 @@ impl Source {
         let options = ConsumerOptions {
             // A fetch that waits at the log end would delay the reader's next user.
             max_wait: Duration::from_millis(1),
+            idle_wait: None,
             partition_max_bytes: FETCH_BYTES,
             buffer_bytes: FETCH_BYTES as usize,
             unpack_bytes_max: UNPACK_BYTES_MAX,
