@@ -114,6 +114,7 @@ fn check_supported(update: &TableUpdate) -> Result<()> {
         | TableUpdate::SetCurrentSchema { .. }
         | TableUpdate::AddSnapshot { .. }
         | TableUpdate::RemoveSnapshots { .. }
+        | TableUpdate::RemoveProperties { .. }
         | TableUpdate::SetProperties { .. } => Ok(()),
         other => unsupported(&format!("{other:?}")),
     }
