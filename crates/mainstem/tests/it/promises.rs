@@ -14,7 +14,14 @@ use tempfile::TempDir;
 use crate::node::{BINARY, Done, Node, run};
 
 /// The files of each release, with their CRC-32C. A release is frozen, so rows are only added.
-const FROZEN: &[(&str, u32)] = &[];
+const FROZEN: &[(&str, u32)] = &[
+    ("1/log.zip", 4256104708),
+    ("1/program.txt", 3754738116),
+    ("2/jobs.zip", 408769523),
+    ("2/log.zip", 258148761),
+    ("2/program.txt", 3040464832),
+    ("2/security.zip", 3141893983),
+];
 
 fn releases() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases")
