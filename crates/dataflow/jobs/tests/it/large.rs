@@ -84,7 +84,11 @@ fn a_step_with_a_large_result_becomes_several_transactions() {
         let log = log(&sizes);
         let (_, done) = finish(&log, faults);
         done.unwrap();
-        assert_eq!(log.records("large").len(), sizes.iter().sum::<usize>(), "{call:?}");
+        assert_eq!(
+            log.records("large").len(),
+            sizes.iter().sum::<usize>(),
+            "{call:?}"
+        );
     }
 }
 
