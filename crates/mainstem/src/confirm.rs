@@ -4,13 +4,14 @@ use std::io::{self, IsTerminal, Write};
 
 use crate::cli::Global;
 use crate::failure::Failure;
+use crate::streams::{note, printable, stderr};
 
 /// Ends the line of the prompt if the user presses Ctrl-C instead of answering.
 struct OpenLine;
 
 impl Drop for OpenLine {
     fn drop(&mut self) {
-        eprintln!();
+        note("");
     }
 }
 
@@ -33,8 +34,7 @@ pub(crate) async fn agrees(global: &Global, what: &str) -> Result<bool, Failure>
             "there is no terminal to ask on; add --yes to confirm",
         ));
     }
-    eprint!("This will {what}. Go on? [y/N] ");
-    io::stderr().flush()?;
+    write!(stderr(), "This will {}. Go on? [y/N] ", printable(what))?;
     let open_line = OpenLine;
     let answer = tokio::task::spawn_blocking(|| {
         let mut answer = String::new();

@@ -1,5 +1,6 @@
 //! Errors of commands. Each has a line that says what failed and why, a line that says what to do, and an exit code.
 
+use std::io::Write;
 use std::process::ExitCode;
 
 use mainstem_broker::StartError;
@@ -7,6 +8,7 @@ use mainstem_client::ClientError;
 
 use crate::advice::{Asked, of_security};
 use crate::defaults::BOOTSTRAP;
+use crate::streams::{note, stderr, stderr_is_terminal};
 
 /// Why a command failed.
 #[derive(Debug)]
@@ -133,15 +135,16 @@ impl Failure {
         let Some(message) = message else {
             return code;
         };
-        let label = if crate::colour::colours(std::io::IsTerminal::is_terminal(&std::io::stderr()))
-        {
+        let label = if crate::colour::colours(stderr_is_terminal()) {
             "\x1b[1;31merror:\x1b[0m"
         } else {
             "error:"
         };
-        eprintln!("{label} {message}");
+        let mut out = stderr();
+        let _ = write!(out.verbatim(), "{label} "); // it never fails
+        note(&message);
         if let Some(hint) = hint {
-            eprintln!("  {hint}");
+            note(&format!("  {hint}"));
         }
         code
     }

@@ -1,15 +1,17 @@
 //! The log on standard error. `MAINSTEM_LOG` or `--verbose` sets its levels, and Connect's `/admin/loggers` changes them later.
 
-use std::io::IsTerminal;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
 
 use crate::cli::LogFormat;
 use crate::colour::colours;
+use crate::streams::{Stderr, printable, stderr, stderr_is_terminal};
 
 const VARIABLE: &str = "MAINSTEM_LOG";
 
@@ -23,22 +25,38 @@ fn initial_filter() -> EnvFilter {
     EnvFilter::try_from_env(VARIABLE).unwrap_or_else(|_| EnvFilter::new("info"))
 }
 
+/// Escapes the message and the fields for a terminal. The writer can't do that, because the rest of the line has our colours.
+struct Fields;
+
+impl<'writer> FormatFields<'writer> for Fields {
+    fn format_fields<R: RecordFields>(
+        &self,
+        mut writer: Writer<'writer>,
+        fields: R,
+    ) -> std::fmt::Result {
+        if !stderr_is_terminal() {
+            return DefaultFields::new().format_fields(writer, fields);
+        }
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&printable(&text))
+    }
+}
+
 /// Starts the log, unless it is started already.
 pub(crate) fn start(format: LogFormat) {
     FILTER.get_or_init(|| {
         let (filter, handle) = reload::Layer::new(initial_filter());
-        let (log, output) = (
-            Registry::default().with(filter),
-            fmt::layer().with_writer(std::io::stderr),
-        );
+        let log = Registry::default().with(filter);
         match format {
             LogFormat::Text => {
-                let is_coloured = colours(std::io::stderr().is_terminal());
+                let is_coloured = colours(stderr_is_terminal());
+                let output = fmt::layer().fmt_fields(Fields).with_writer(Stderr::lock);
                 log.with(output.with_target(false).with_ansi(is_coloured))
                     .init();
             }
             LogFormat::Json => {
-                log.with(output.json()).init();
+                log.with(fmt::layer().with_writer(stderr).json()).init();
                 std::panic::set_hook(Box::new(|panic| tracing::error!("{panic}")));
             }
         }

@@ -3,12 +3,6 @@
 //! Only this crate writes text for people. Data goes to standard output, everything else to standard error. Exit codes: 0 success, 1 failed or
 //! rejected, 2 wrong usage, 3 the cluster can't be reached, 130 interrupted.
 
-#![allow(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a command line program prints"
-)]
-
 mod address;
 mod advice;
 mod cli;
@@ -26,8 +20,9 @@ mod paste;
 mod profile;
 mod settings_file;
 mod spelling;
+mod streams;
 
-use std::io::IsTerminal;
+use std::io::Write;
 
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -85,14 +80,15 @@ fn prepare(global: &mut cli::Global, command: &Command) -> Result<(), Failure> {
 /// Prints the help or the version. clap's own function would ignore a full disk.
 fn shown(asked: &clap::Error) -> std::process::ExitCode {
     let text = asked.render();
-    let printed = if colour::colours(std::io::stdout().is_terminal()) {
-        output::print(&text.ansi().to_string())
-    } else {
-        output::print(&text.to_string())
+    let text = match colour::colours(streams::stdout_is_terminal()) {
+        true => text.ansi().to_string(),
+        false => text.to_string(),
     };
-    match printed {
+    let mut out = streams::stdout();
+    let printed = out.verbatim().write_all(text.as_bytes());
+    match printed.and_then(|()| out.flush()) {
         Ok(()) => std::process::ExitCode::SUCCESS,
-        Err(failure) => failure.report(),
+        Err(error) => Failure::system(error).report(),
     }
 }
 

@@ -5,11 +5,12 @@ mod table;
 #[cfg(feature = "products")]
 pub(crate) use table::{aligned, heading};
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 
 use serde_json::Value;
 
 use crate::cli::Global;
+use crate::streams::{note, stdout, stdout_is_terminal};
 
 /// Smaller widths are ignored: a pseudo terminal reports 0 until its size is set.
 const WIDTH_MIN: usize = 40;
@@ -44,16 +45,11 @@ pub(crate) fn counted(number: i64, what: &str) -> String {
 
 /// A size: `3.4 MiB` on a terminal, otherwise the number of bytes.
 pub(crate) fn bytes(global: &Global, count: i64) -> Value {
-    if global.json || !io::stdout().is_terminal() {
+    if global.json || !stdout_is_terminal() {
         return Value::from(count);
     }
     let count = u64::try_from(count).unwrap_or(0);
     Value::from(indicatif::HumanBytes(count).to_string())
-}
-
-/// Makes text from a cluster safe for one line. Any client can put escape sequences into a group's name.
-pub(crate) fn printable(text: &str) -> String {
-    text.replace(char::is_control, "\u{fffd}")
 }
 
 fn plain(value: &Value) -> String {
@@ -67,7 +63,7 @@ fn plain(value: &Value) -> String {
 
 /// Prints rows as a table, as tab-separated lines, or as JSON.
 pub(crate) fn rows(global: &Global, columns: &[Column], rows: &[Vec<Value>]) -> io::Result<()> {
-    let mut out = io::stdout().lock();
+    let mut out = stdout();
     if global.json {
         for row in rows {
             let object: serde_json::Map<String, Value> = columns
@@ -79,7 +75,7 @@ pub(crate) fn rows(global: &Global, columns: &[Column], rows: &[Vec<Value>]) -> 
         }
         return Ok(());
     }
-    if !io::stdout().is_terminal() {
+    if !stdout_is_terminal() {
         for row in rows {
             writeln!(
                 out,
@@ -97,7 +93,7 @@ pub(crate) fn rows(global: &Global, columns: &[Column], rows: &[Vec<Value>]) -> 
 
 /// The width of the terminal.
 pub(crate) fn width() -> usize {
-    let size = rustix::termios::tcgetwinsize(io::stdout());
+    let size = rustix::termios::tcgetwinsize(stdout().verbatim());
     size.ok()
         .map(|size| usize::from(size.ws_col))
         .filter(|width| *width >= WIDTH_MIN)
@@ -119,23 +115,34 @@ pub(crate) fn wrapped(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-/// Writes text unchanged. If the reader has closed the pipe, the command ends without a message.
+/// Writes data. If the reader has closed the pipe, the command ends without a message.
 pub(crate) fn print(text: &str) -> Result<(), crate::failure::Failure> {
-    let mut out = io::stdout().lock();
+    let mut out = stdout();
     let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
     written.map_err(crate::failure::Failure::system)
+}
+
+/// Prints a line of the demo. It continues without a reader, because its exit code is the result.
+#[cfg(feature = "products")]
+pub(crate) fn narrate(text: &str) {
+    let written = writeln!(stdout(), "{text}");
+    if let Err(error) = written
+        && error.kind() != io::ErrorKind::BrokenPipe
+    {
+        warn(&format!("the output can't be written: {error}"));
+    }
 }
 
 /// Prints a message that isn't data, unless `--quiet` is given.
 pub(crate) fn say(global: &Global, text: &str) {
     if !global.quiet {
-        eprintln!("{}", crate::paste::for_user(global, text));
+        note(&crate::paste::for_user(global, text));
     }
 }
 
 /// Warns the user. `--quiet` doesn't hide warnings.
 pub(crate) fn warn(text: &str) {
-    eprintln!("warning: {text}");
+    note(&format!("warning: {text}"));
 }
 
 #[cfg(test)]

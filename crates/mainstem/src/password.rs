@@ -9,6 +9,7 @@ use rustix::termios::{OptionalActions, tcgetattr, tcsetattr};
 use crate::defaults::PASSWORD_VARIABLE;
 use crate::failure::Failure;
 use crate::limits::PASSWORD_BYTES_MAX;
+use crate::streams::{printable, stderr_is_terminal};
 
 const MARK: &[u8] = "\u{feff}".as_bytes();
 
@@ -17,7 +18,7 @@ pub(crate) fn of_login(user: &str) -> Result<Secret, Failure> {
     if let Ok(password) = std::env::var(PASSWORD_VARIABLE) {
         return checked(first_line(password.as_bytes())?);
     }
-    match io::stderr().is_terminal() {
+    match stderr_is_terminal() {
         true => prompt(&format!("Password of {user}: ")),
         false => Err(Failure::usage(
             format!("there is no terminal to ask for the password of {user}"),
@@ -67,7 +68,7 @@ fn prompt(question: &str) -> Result<Secret, Failure> {
     let mut raw = usual.clone();
     raw.make_raw();
     tcsetattr(&terminal, OptionalActions::Now, &raw).map_err(io::Error::from)?;
-    let asked = terminal.write_all(question.as_bytes());
+    let asked = terminal.write_all(printable(question).as_bytes());
     let typed = asked.map_err(Failure::from).and_then(|()| keys(&terminal));
     tcsetattr(&terminal, OptionalActions::Now, &usual).map_err(io::Error::from)?;
     terminal.write_all(b"\n")?;

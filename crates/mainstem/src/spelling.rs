@@ -6,6 +6,8 @@ use std::io::{self, Write};
 
 use mainstem_client::Record;
 
+use crate::streams::Escaping;
+
 /// Bytes that are given as text with escapes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Separator(pub(crate) Vec<u8>);
@@ -185,7 +187,7 @@ impl Layout {
     /// Prints a record. A null key or value is printed as `null`.
     pub(crate) fn write(
         &self,
-        out: &mut impl Write,
+        out: &mut Escaping<impl Write>,
         record: &Record,
         null: &[u8],
     ) -> io::Result<()> {
@@ -197,7 +199,7 @@ impl Layout {
         for part in &self.0 {
             let field = match part {
                 Part::Text(text) => {
-                    out.write_all(text)?;
+                    out.verbatim().write_all(text)?;
                     continue;
                 }
                 Part::Field(field) => field,

@@ -167,8 +167,7 @@ pub(crate) struct ConsumeOptions {
     /// Leave out the records of open and aborted transactions. Connectors and views write in transactions.
     #[arg(long)]
     pub(crate) committed: bool,
-    /// Print keys and values as they are. Without it, those with a schema id are decoded into JSON.
-    #[cfg(feature = "products")]
+    /// Print keys and values as they are. Without it, those with a schema id are decoded into JSON, and a terminal shows control characters as escapes.
     #[arg(long)]
     pub(crate) raw: bool,
     #[cfg(feature = "products")]

@@ -14,6 +14,11 @@ const HEAD: &str = "\
 
 `mainstem COMMAND --help` shows the same in a terminal. Data goes to standard output, and everything else to standard error.
 
+A terminal shows control characters in records, names, messages and the log as escapes, such as `\\u001b`, and bytes that aren't UTF-8 as `\\xff`. In a
+table, a line break is `\\n`. A pipe or a file gets the bytes of a record, and so does a terminal with `consume --raw`. The text of `--layout` is never escaped.
+
+If the reader closes standard output, a command ends without a message. `demo` runs to its end. A closed standard error stops no command and no node.
+
 | exit code | meaning |
 |--:|---|
 | 0 | success |

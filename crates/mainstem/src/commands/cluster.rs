@@ -1,7 +1,5 @@
 //! `mainstem cluster`: the nodes and features of the cluster.
 
-use std::io::{self, IsTerminal};
-
 use mainstem_client::ClusterDetail;
 use serde_json::json;
 
@@ -9,6 +7,7 @@ use super::connect;
 use crate::cli::Global;
 use crate::failure::Failure;
 use crate::output::{Column, counted, print, rows, say};
+use crate::streams::stdout_is_terminal;
 
 /// Shows nodes and features as tables. With `--json`, one object has everything.
 pub(crate) async fn run(global: &Global) -> Result<(), Failure> {
@@ -43,7 +42,7 @@ pub(crate) async fn run(global: &Global) -> Result<(), Failure> {
         ]
     });
     rows(global, &columns, &nodes.collect::<Vec<_>>())?;
-    if io::stdout().is_terminal() {
+    if stdout_is_terminal() {
         print("\n")?;
     }
     let columns = [

@@ -1,7 +1,5 @@
 //! `mainstem config …`
 
-use std::io::{self, IsTerminal};
-
 use mainstem_broker::{PropertyDoc, Served, markdown, property_docs};
 use mainstem_client::{Cluster, ConfigChange, ConfigEntry, ConfigTarget};
 use mainstem_stdx::nearest;
@@ -13,6 +11,7 @@ use crate::advice::{Asked, unknown_property};
 use crate::cli::{ConfigCommand, DocsOptions, Global, TargetOptions};
 use crate::failure::Failure;
 use crate::output::{Column, counted, print, rows, say, warn, width, wrapped};
+use crate::streams::stdout_is_terminal;
 
 pub(crate) async fn run(global: &Global, command: ConfigCommand) -> Result<(), Failure> {
     match command {
@@ -85,7 +84,7 @@ fn values(global: &Global, target: &ConfigTarget, entries: &[ConfigEntry]) -> Re
         Column("", "change", false),
     ];
     let of_topics = matches!(target, ConfigTarget::Topic(_));
-    let is_table = !global.json && io::stdout().is_terminal();
+    let is_table = !global.json && stdout_is_terminal();
     let table = entries.iter().map(|entry| {
         let change = if entry.read_only {
             "at a start"
@@ -264,7 +263,7 @@ fn docs(global: &Global, options: &DocsOptions) -> Result<(), Failure> {
     if options.markdown {
         return print(&markdown());
     }
-    if !global.json && io::stdout().is_terminal() {
+    if !global.json && stdout_is_terminal() {
         let texts: Vec<String> = wanted(options)?.iter().map(paragraph).collect();
         return print(&texts.join("\n"));
     }

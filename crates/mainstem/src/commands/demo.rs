@@ -23,6 +23,7 @@ use mainstem_sql::Session;
 use super::own_process::{Node, OwnProcess, Scratch, free_address};
 use crate::cli::{DemoOptions, Global};
 use crate::failure::Failure;
+use crate::output::narrate;
 use live::Live;
 use shop::Shop;
 
@@ -134,21 +135,23 @@ impl Run {
 
     fn introduce(&self) {
         match &self.node {
-            Some(node) => println!(
+            Some(node) => narrate(&format!(
                 "node {}, process {}: kill -9 it if you like, nothing is lost",
                 node.address,
                 node.process.id()
-            ),
-            None if self.dir.is_kept => println!("topics {}* on {}", self.prefix, self.bootstrap),
-            None => println!(
+            )),
+            None if self.dir.is_kept => {
+                narrate(&format!("topics {}* on {}", self.prefix, self.bootstrap));
+            }
+            None => narrate(&format!(
                 "topics {}* on {}, until the demo ends",
                 self.prefix, self.bootstrap
-            ),
+            )),
         }
-        println!(
+        narrate(&format!(
             "console http://{} until the demo ends   ·   more time to look: mainstem demo --duration 10m",
             self.http
-        );
+        ));
     }
 
     /// Cleans up, or tells the user where the data is.
@@ -160,18 +163,20 @@ impl Run {
         for (name, process) in processes {
             let restarts = process.map_or(0, OwnProcess::restarts);
             if restarts > 0 {
-                println!("the {name} was killed and started again: {restarts}");
+                narrate(&format!(
+                    "the {name} was killed and started again: {restarts}"
+                ));
             }
         }
         if self.dir.is_kept {
-            println!("\nkept in {}", self.dir.path.display());
+            narrate(&format!("\nkept in {}", self.dir.path.display()));
             if let Live::Sqlite(path) = &self.live
                 && path.exists()
             {
-                println!(
+                narrate(&format!(
                     "  sqlite3 {} 'SELECT * FROM order_payment_status LIMIT 5'",
                     path.display()
-                );
+                ));
             }
             return Ok(());
         }

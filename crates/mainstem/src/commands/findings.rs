@@ -7,7 +7,8 @@ use serde::Serialize;
 
 use crate::cli::Global;
 use crate::failure::Failure;
-use crate::output::{counted, printable, say};
+use crate::output::{counted, say};
+use crate::streams::printable;
 
 #[derive(Serialize)]
 pub(super) struct Finding {

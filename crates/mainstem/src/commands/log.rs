@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use crate::cli::{DumpOptions, Global, LogCommand, RecordKind};
 use crate::failure::Failure;
 use crate::output::counted;
+use crate::streams::{Escaping, note, stdout};
 
 pub(crate) fn run(global: &Global, command: LogCommand) -> Result<(), Failure> {
     match command {
@@ -26,7 +27,7 @@ fn dump(global: &Global, options: &DumpOptions) -> Result<(), Failure> {
         json: global.json,
         file: PathBuf::new(),
         damages: 0,
-        out: BufWriter::new(io::stdout()),
+        out: stdout().buffered(),
     };
     let mut damaged_files = 0;
     for file in &options.files {
@@ -125,7 +126,7 @@ struct Sink {
     json: bool,
     file: PathBuf,
     damages: i64,
-    out: BufWriter<io::Stdout>,
+    out: Escaping<BufWriter<io::Stdout>>,
 }
 
 impl Sink {
@@ -158,7 +159,7 @@ impl Sink {
             return self.put("damage", &fields);
         }
         self.out.flush()?;
-        eprintln!("{}, byte {position}: {what}", self.file.display());
+        note(&format!("{}, byte {position}: {what}", self.file.display()));
         Ok(())
     }
 }

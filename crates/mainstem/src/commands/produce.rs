@@ -23,6 +23,7 @@ use crate::failure::Failure;
 use crate::input::{Converter, InputRecord, Piece, SplitError, split};
 use crate::limits::{LINE_BYTES_MAX, SAMPLE_WAIT, WAITING_BYTES, WAITING_PIECES};
 use crate::output::{counted, say, thousands};
+use crate::streams::stderr_is_terminal;
 
 /// After this time without input, errors are reported, so that users who type see them at once.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -347,7 +348,7 @@ fn speed(count: i64, took: Duration) -> String {
 /// Shown on a terminal, unless the records are typed there.
 fn progress(global: &Global) -> ProgressBar {
     let is_typed = std::io::stdin().is_terminal();
-    if global.quiet || global.json || is_typed || !std::io::stderr().is_terminal() {
+    if global.quiet || global.json || is_typed || !stderr_is_terminal() {
         return ProgressBar::hidden();
     }
     let style = ProgressStyle::with_template("{spinner} records: {human_pos} · {elapsed}");

@@ -3,8 +3,6 @@
 mod diff;
 mod register;
 
-use std::io::IsTerminal;
-
 use mainstem_schema::client::{Client, ClientError, Registered, Source};
 use mainstem_stdx::nearest;
 use serde_json::{Value, json};
@@ -15,6 +13,7 @@ use crate::defaults::BOOTSTRAP;
 use crate::failure::Failure;
 use crate::output::{Column, print, rows, say};
 use crate::profile::http::{Service, advice};
+use crate::streams::stdout_is_terminal;
 
 /// Confluent's error codes.
 const SUBJECT_NOT_FOUND: i32 = 40401;
@@ -195,7 +194,7 @@ fn show(global: &Global, mut identity: Value, source: &Source) -> Result<(), Fai
         identity["references"] = json!(source.references);
         identity["schema"] = json!(source.text);
         identity.to_string()
-    } else if std::io::stdout().is_terminal() {
+    } else if stdout_is_terminal() {
         source.indented()
     } else {
         source.text.clone()

@@ -20,6 +20,7 @@ use crate::advice::in_unit_of;
 use crate::cli::{LogFormat, ServerOptions};
 use crate::failure::Failure;
 use crate::logging;
+use crate::streams::{note, printable};
 use banner::Wanted;
 use secure::Secure;
 
@@ -39,13 +40,19 @@ pub(crate) fn run(mut options: ServerOptions) -> ExitCode {
 
 /// Reports a command line that can't be parsed. If it asks for a JSON log, the error is JSON, too.
 pub(crate) fn wrong_usage(error: &clap::Error) -> ExitCode {
-    let words: Vec<String> = std::env::args().collect();
+    let words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
+    let words: Vec<String> = words.collect();
     let is_json = words.iter().any(|word| word == "--log-format=json")
         || words
             .windows(2)
             .any(|pair| pair == ["--log-format", "json"]);
     if !is_json {
-        error.exit();
+        // clap repeats a wrong word as it is, between its own colours.
+        if words.iter().all(|word| printable(word) == *word) {
+            error.exit();
+        }
+        note(error.render().to_string().trim_end());
+        return ExitCode::from(2);
     }
     logging::start(LogFormat::Json);
     let text = error.render().to_string();
@@ -109,7 +116,7 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
 /// Reports what the node does, as text or as a line of the JSON log.
 fn tell(format: LogFormat, text: &str) {
     match format {
-        LogFormat::Text => eprintln!("{text}"),
+        LogFormat::Text => note(text),
         LogFormat::Json => tracing::info!("{text}"),
     }
 }

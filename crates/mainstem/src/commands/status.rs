@@ -6,7 +6,6 @@ mod parts;
 mod services;
 
 use std::cmp::Reverse;
-use std::io::{self, IsTerminal};
 
 use mainstem_client::Cluster;
 use mainstem_monitor::alerts::{Alert, AlertState, Observation, RuleSet, Severity};
@@ -23,6 +22,7 @@ use crate::failure::Failure;
 use crate::limits::STATUS_FINDINGS_SHOWN;
 use crate::output::{print, say};
 use crate::paste::quoted;
+use crate::streams::stdout_is_terminal;
 use services::Services;
 
 /// The findings so far.
@@ -200,7 +200,7 @@ impl Report {
 
 /// A terminal gets the worst problems, and everything that wasn't seen.
 fn show(findings: &[Finding]) -> Result<(), Failure> {
-    let is_terminal = io::stdout().is_terminal();
+    let is_terminal = stdout_is_terminal();
     if is_terminal && !findings.is_empty() {
         print("\n")?;
     }

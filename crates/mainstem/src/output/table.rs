@@ -4,18 +4,22 @@
 
 use serde_json::Value;
 
-use super::{Column, plain, printable, thousands};
+use super::{Column, plain, thousands};
+use crate::streams::printable;
 
 /// Spaces between two columns.
 const GAP: usize = 2;
 
 /// Draws a table for a terminal of this width. Columns without a heading or without any content are left out.
 pub(super) fn drawn(columns: &[Column], rows: &[Vec<Value>], width: usize) -> String {
+    // A single cell keeps its lines, like the statement of `SHOW CREATE`.
+    let keeps_lines = columns.len() == 1 && rows.len() == 1;
+    let cell = |value: &Value| text(value, keeps_lines);
     let mut shown: Vec<(&Column, Vec<String>)> = Vec::new();
     for (at, column) in columns.iter().enumerate() {
         let cells: Vec<String> = rows
             .iter()
-            .map(|row| row.get(at).map_or_else(String::new, text))
+            .map(|row| row.get(at).map_or_else(String::new, cell))
             .collect();
         if !column.0.is_empty() && cells.iter().any(|cell| !cell.is_empty()) {
             shown.push((column, cells));
@@ -58,13 +62,11 @@ pub(crate) fn aligned(names: &[String], rows: &[Vec<String>], numbers: &[bool]) 
     lines.collect::<Vec<_>>().join("\n")
 }
 
-fn text(value: &Value) -> String {
+fn text(value: &Value, keeps_lines: bool) -> String {
     match value.as_i64() {
         Some(number) => thousands(number),
-        None => {
-            let text = plain(value).replace('\t', " ");
-            text.lines().map(printable).collect::<Vec<_>>().join("\n")
-        }
+        None if keeps_lines => plain(value),
+        None => printable(&plain(value).replace('\t', " ")),
     }
 }
 
@@ -145,8 +147,8 @@ mod tests {
 
     #[test]
     fn escape_sequences_do_not_reach_the_terminal() {
-        let rows = [vec![json!("\x1b[2J")]];
-        assert_eq!(drawn(&COLUMNS, &rows, 80), "PROPERTY\n\u{fffd}[2J");
+        let rows = [vec![json!("\x1b[2J\nb")]];
+        assert_eq!(drawn(&COLUMNS, &rows, 80), "PROPERTY\n\\u001b[2J\\nb");
     }
 
     #[test]

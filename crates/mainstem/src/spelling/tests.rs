@@ -62,7 +62,9 @@ fn records_are_printed_in_the_given_layout() {
     let printed = |text: &str, record: &Record| {
         let mut out = Vec::new();
         let layout = layout(text).unwrap();
-        layout.write(&mut out, record, b"NULL").unwrap();
+        layout
+            .write(&mut Escaping::new(&mut out, false), record, b"NULL")
+            .unwrap();
         out
     };
     for (text, of_full, of_tombstone) in [

@@ -20,6 +20,7 @@ mod directories;
 mod doctor;
 mod end_to_end;
 mod errors;
+mod escapes;
 #[cfg(feature = "products")]
 mod examples;
 #[cfg(feature = "products")]

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-use crate::node::{BINARY, Node};
+use crate::node::{BINARY, Node, signal};
 use crate::terminal::Terminal;
 
 /// Runs a command with this standard output. Returns its exit code and its standard error.
@@ -81,6 +81,52 @@ fn commands_with_a_node_handle_a_closed_or_full_output() {
         let dump = format!("log dump {}/t-0/{file}", dir.path().display());
         check(&dump, alone);
     }
+}
+
+#[test]
+fn a_closed_standard_error_changes_no_exit_code() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    for (arguments, code) in [
+        ("topic create t", 0),
+        ("topic create t", 1),
+        ("topic nonsense", 2),
+        ("consume t --until-end --group g --verbose", 0),
+    ] {
+        let words: Vec<&str> = arguments.split(' ').collect();
+        let status = node.command(&words).stderr(closed_pipe()).status();
+        assert_eq!(status.unwrap().code(), Some(code), "{arguments}");
+    }
+}
+
+#[test]
+fn a_group_commits_nothing_that_a_closed_pipe_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    assert_eq!(node.run_with(&["produce", "t"], "one\n").code, Some(0));
+    let consume = ["consume", "t", "--until-end", "--group", "g"];
+    assert_eq!(into(closed_pipe(), node.command(&consume)).0, Some(0));
+    assert_eq!(node.run_with(&consume, "").out, "one\n");
+}
+
+#[test]
+fn a_node_serves_and_stops_cleanly_without_a_reader_of_its_log() {
+    let dir = tempfile::tempdir().unwrap();
+    // Without a banner, only an earlier node can tell a free port.
+    let address = Node::start(dir.path()).address.clone();
+    let mut server = Node::server(dir.path(), &address);
+    let mut child = server.stderr(closed_pipe()).spawn().unwrap();
+    let succeeds = |words: &[&str]| {
+        let mut command = alone(words);
+        command.args(["--bootstrap", &address]);
+        into(Stdio::null(), command).0 == Some(0)
+    };
+    while child.try_wait().unwrap().is_none() && !succeeds(&["topic", "list"]) {}
+    let serves = succeeds(&["topic", "create", "t"])
+        && succeeds(&["consume", "t", "--until-end", "--group", "g"]);
+    assert_eq!(child.try_wait().unwrap(), None);
+    signal("INT", child.id());
+    assert_eq!((serves, child.wait().unwrap().code()), (true, Some(0)));
 }
 
 /// Runs `produce` with this standard error. `shown` returns when the rest of the input can be sent.

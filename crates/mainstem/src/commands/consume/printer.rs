@@ -10,6 +10,7 @@ use super::source::Offsets;
 use crate::cli::{ConsumeOptions, Global};
 use crate::failure::Failure;
 use crate::spelling::Layout;
+use crate::streams::{Escaping, stdout};
 
 pub(super) struct Printer {
     /// `None` prints JSON.
@@ -20,7 +21,7 @@ pub(super) struct Printer {
     pub(super) left: u64,
     #[cfg(feature = "products")]
     decoder: super::decoder::Decoder,
-    out: BufWriter<std::io::Stdout>,
+    out: Escaping<BufWriter<std::io::Stdout>>,
 }
 
 /// Converts bytes to text, with replacement characters for invalid UTF-8.
@@ -39,13 +40,15 @@ impl Printer {
         }
         let given = options.layout.clone();
         let layout = given.unwrap_or_else(|| Layout::lines(options.key_separator.as_ref()));
+        let mut out = stdout().buffered();
+        out.is_on &= !options.raw;
         Ok(Self {
             layout: (!global.json).then_some(layout),
             null: if options.show_null { b"NULL" } else { b"" },
             left: options.max.unwrap_or(u64::MAX),
             #[cfg(feature = "products")]
             decoder: super::decoder::Decoder::new(global, options)?,
-            out: BufWriter::new(std::io::stdout()),
+            out,
         })
     }
 

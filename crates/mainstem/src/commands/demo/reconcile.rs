@@ -14,7 +14,7 @@ use mainstem_sql::{Cells, latest_in_lake, query_lake};
 use super::events::{Checksum, Ledger, Row};
 use super::live::Live;
 use crate::failure::Failure;
-use crate::output::{counted, thousands};
+use crate::output::{counted, narrate, thousands};
 
 /// How long to wait for dead letters at a time.
 const WAIT: Duration = Duration::from_secs(1);
@@ -172,21 +172,21 @@ pub(super) async fn orders(
         lines.push(line(&name, of(&ledger.broken), of(&letters)));
     }
     let broken: u64 = ledger.broken.values().map(|cause| cause.count).sum();
-    println!(
+    narrate(&format!(
         "\n{} sent, of which {} were copies and {} were broken",
         counted(count(ledger.events), "event"),
         thousands(count(ledger.copies)),
         thousands(count(broken)),
-    );
+    ));
     Ok(lines)
 }
 
 /// Prints the comparison. A difference is an error.
 pub(super) fn verdict(lines: &[Line]) -> Result<(), Failure> {
-    println!("\n{}", table(lines));
+    narrate(&format!("\n{}", table(lines)));
     match lines.iter().filter(|line| line.sent != line.found).count() {
         0 => {
-            println!("\nEverything that was sent has arrived, and counts exactly once.");
+            narrate("\nEverything that was sent has arrived, and counts exactly once.");
             Ok(())
         }
         _ => Err(Failure::no("what arrived differs from what was sent")),

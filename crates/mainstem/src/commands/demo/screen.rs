@@ -1,6 +1,6 @@
 //! Shows the flow from topics through SQL to the sinks. On a terminal, it redraws one block. Otherwise, it prints one line per second.
 
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::time::Duration;
 
 use mainstem_sql::JobListing;
@@ -8,6 +8,7 @@ use mainstem_sql::JobListing;
 use super::Run;
 use super::events::Generator;
 use crate::output::thousands;
+use crate::streams::{printable, stdout, stdout_is_terminal};
 
 /// The numbers on the screen.
 #[derive(Clone, Debug, Default)]
@@ -138,7 +139,7 @@ pub(super) struct Screen {
 impl Screen {
     pub(super) fn new(headless: bool) -> Self {
         Self {
-            redraws: !headless && std::io::stdout().is_terminal(),
+            redraws: !headless && stdout_is_terminal(),
             height: 0,
         }
     }
@@ -154,16 +155,17 @@ impl Screen {
             self.height = lines.len();
             let lines: String = lines
                 .iter()
-                .map(|line| format!("\x1b[2K{line}\n"))
+                .map(|line| format!("\x1b[2K{}\n", printable(line)))
                 .collect();
             up + &lines
         } else {
             let lines: Vec<_> = panels.iter().map(|panel| &*panel.line).collect();
-            lines.join(" · ") + "\n"
+            printable(&lines.join(" · ")) + "\n"
         };
         // Continue if the screen can't be written. Only the result counts.
-        let mut out = std::io::stdout().lock();
-        let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+        let mut out = stdout();
+        let written = out.verbatim().write_all(text.as_bytes());
+        let _ = written.and_then(|()| out.flush());
     }
 }
 

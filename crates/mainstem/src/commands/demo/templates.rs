@@ -15,6 +15,7 @@ use super::{DRAIN_MAX, cluster_options};
 use crate::cli::{DemoOptions, Global};
 use crate::commands::own_process::{Node, Scratch, free_address};
 use crate::failure::Failure;
+use crate::output::narrate;
 
 pub(super) use cdc::run as cdc_to_warehouse;
 pub(super) use fanout::run as microservice_fanout;
@@ -57,7 +58,7 @@ fn scratch(global: &Global, options: &DemoOptions) -> Result<Scratch, Failure> {
     }
     let dir = Scratch::new("demo", options.keep)?;
     if options.keep {
-        println!("data is kept in {}", dir.path.display());
+        narrate(&format!("data is kept in {}", dir.path.display()));
     }
     Ok(dir)
 }
@@ -76,14 +77,14 @@ impl Deployment {
         let target = Target::connect(node.endpoints()).await.map_err(failed)?;
         let applied = target.apply(&pipeline, Consent::default(), |_| {}).await;
         applied.map_err(failed)?;
-        println!(
+        narrate(&format!(
             "node {}   ·   console http://{http} until the demo ends",
             node.address
-        );
-        println!(
+        ));
+        narrate(&format!(
             "{}   ·   get its files: mainstem pipeline init --template {}\n",
             template.summary, template.name
-        );
+        ));
         let mut session = Session::new(
             cluster_options(&node.address, &Default::default()),
             dir.path.clone(),
@@ -138,14 +139,14 @@ impl Deployment {
 }
 
 fn show(scenario: &impl Scenario, began: Instant) {
-    println!(
+    narrate(&format!(
         "{:>3.0} s  {}",
         began.elapsed().as_secs_f64(),
         scenario.status()
-    );
+    ));
 }
 
 /// Prints a fault between the lines of progress.
 fn announce(fault: &str) {
-    println!("    !  {fault}");
+    narrate(&format!("    !  {fault}"));
 }

@@ -10,6 +10,7 @@ use crate::defaults::BOOTSTRAP;
 use crate::failure::Failure;
 use crate::output::{counted, thousands};
 use crate::paste::with_bootstrap;
+use crate::streams::stderr;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -58,7 +59,7 @@ fn text(
     warnings: &[String],
 ) -> Result<(), Failure> {
     let report = &node.report;
-    let mut out = std::io::stderr().lock();
+    let mut out = stderr();
     writeln!(
         out,
         "mainstem {VERSION} · node {} · cluster {} · data {} ({})",

@@ -17,6 +17,7 @@ use super::{data_dir, given_properties};
 use crate::address::{Listen, host_and_port};
 use crate::cli::{LogFormat, ServerOptions};
 use crate::failure::Failure;
+use crate::streams::stderr;
 use admin::{ADMIN, Admin};
 use certificates::Certificates;
 use files::{AUTHORITY_KEY, KEYSTORE};
@@ -180,7 +181,7 @@ pub(super) struct Guide(String);
 impl Guide {
     pub(super) fn show(&self, format: LogFormat) -> std::io::Result<()> {
         match format {
-            LogFormat::Text => std::io::stderr().write_all(self.0.as_bytes())?,
+            LogFormat::Text => stderr().write_all(self.0.as_bytes())?,
             LogFormat::Json => tracing::info!("{}", self.0.trim()),
         }
         Ok(())

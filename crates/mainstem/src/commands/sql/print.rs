@@ -1,6 +1,6 @@
 //! Prints rows: a table on a terminal, tab-separated text into a pipe, or JSON with every digit.
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 
 use mainstem_sql::Cells;
 use mainstem_sql::arrow::array::RecordBatch;
@@ -11,6 +11,7 @@ use serde_json::Value;
 use crate::cli::Global;
 use crate::failure::Failure;
 use crate::output::{aligned, heading};
+use crate::streams::{printable, stdout, stdout_is_terminal};
 
 /// Rows per table on a terminal. A longer result continues in another table.
 const TABLE_ROWS_MAX: usize = 1000;
@@ -30,6 +31,7 @@ pub(super) struct Printer {
     rows: Vec<Vec<String>>,
     /// True for columns with numbers, which are aligned to the right.
     numbers: Vec<bool>,
+    is_listing: bool,
 }
 
 impl Printer {
@@ -44,7 +46,7 @@ impl Printer {
     }
 
     pub(super) fn of(global: &Global, names: Vec<String>, numbers: Vec<bool>) -> Self {
-        let form = match (global.json, io::stdout().is_terminal()) {
+        let form = match (global.json, stdout_is_terminal()) {
             (true, _) => Form::Json,
             (false, true) => Form::Table,
             (false, false) => Form::Tabs,
@@ -54,11 +56,13 @@ impl Printer {
             names,
             rows: Vec::new(),
             numbers,
+            is_listing: false,
         }
     }
 
     /// The result of `SHOW` has the headings of a command's table. Those of a query stay as its author wrote them.
     pub(super) fn use_headings(&mut self) {
+        self.is_listing = true;
         if self.form == Form::Table {
             self.names = self.names.iter().map(|name| heading(name)).collect();
         }
@@ -67,7 +71,7 @@ impl Printer {
     pub(super) fn batch(&mut self, batch: &RecordBatch) -> Result<(), Failure> {
         let cells = Cells::new(batch).map_err(|error| Failure::no(error.to_string()))?;
         let failed = |error: ArrowError| Failure::no(error.to_string());
-        let mut out = io::stdout().lock();
+        let mut out = stdout();
         for row in 0..batch.num_rows() {
             match self.form {
                 Form::Json => writeln!(out, "{}", cells.json(row).map_err(failed)?)?,
@@ -79,7 +83,7 @@ impl Printer {
 
     /// Prints a row from the console, whose cells are text or null.
     pub(super) fn texts(&mut self, row: &[Value]) -> io::Result<()> {
-        let mut out = io::stdout().lock();
+        let mut out = stdout();
         if self.form != Form::Json {
             let text = |cell: &Value| cell.as_str().unwrap_or_default().to_owned();
             let cells = row.iter().take(self.names.len()).map(text);
@@ -112,13 +116,22 @@ impl Printer {
     pub(super) fn finish(mut self) -> Result<(), Failure> {
         if self.form == Form::Table && !self.rows.is_empty() {
             let table = self.table();
-            writeln!(io::stdout().lock(), "{table}")?;
+            writeln!(stdout(), "{table}")?;
         }
         Ok(())
     }
 
     fn table(&mut self) -> String {
-        aligned(&self.names, &std::mem::take(&mut self.rows), &self.numbers)
+        let cells = |row: &[String]| row.iter().map(|cell| printable(cell)).collect::<Vec<_>>();
+        let mut rows = std::mem::take(&mut self.rows);
+        // A listing with a single cell keeps its lines, like the statement of `SHOW CREATE`.
+        let keeps_lines = self.is_listing && self.names.len() == 1 && rows.len() == 1;
+        if !keeps_lines {
+            for row in &mut rows {
+                *row = cells(row.as_slice());
+            }
+        }
+        aligned(&cells(self.names.as_slice()), &rows, &self.numbers)
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::io::{self, IsTerminal};
 
 use indicatif::HumanBytes;
 use mainstem_client::when::span;
@@ -16,7 +15,8 @@ use serde_json::{Value, json};
 use crate::cli::Global;
 use crate::failure::Failure;
 use crate::limits::STATUS_ROWS_SHOWN;
-use crate::output::{Column, counted, printable, rows};
+use crate::output::{Column, counted, rows};
+use crate::streams::{printable, stdout_is_terminal};
 
 const COLUMNS: &[Column] = &[
     Column("KIND", "kind", false),
@@ -203,7 +203,7 @@ pub(super) fn headline(cluster_id: &str, parts: &[Row]) -> String {
 
 /// A terminal gets the first rows of each kind. A pipe gets all.
 pub(super) fn show(global: &Global, parts: &[Row]) -> Result<(), Failure> {
-    let is_terminal = io::stdout().is_terminal();
+    let is_terminal = stdout_is_terminal();
     let mut table = Vec::new();
     for same in parts.chunk_by(|left, right| left.kind == right.kind) {
         let fits = !is_terminal || same.len() <= STATUS_ROWS_SHOWN;

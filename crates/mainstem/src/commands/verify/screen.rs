@@ -1,12 +1,11 @@
 //! Shows the progress of a run. On a terminal, it redraws one line. Otherwise, it prints one line per second.
 
-use std::io::IsTerminal;
-
 use indicatif::{ProgressBar, ProgressStyle};
 use mainstem_verify::{Phase, Progress};
 
 use crate::cli::Global;
 use crate::output::thousands;
+use crate::streams::{note, stderr_is_terminal};
 
 pub(super) enum Screen {
     Hidden,
@@ -19,7 +18,7 @@ impl Screen {
         if global.quiet || global.json {
             return Self::Hidden;
         }
-        if !std::io::stderr().is_terminal() {
+        if !stderr_is_terminal() {
             return Self::Lines;
         }
         let style = ProgressStyle::with_template("{spinner} {msg}");
@@ -31,7 +30,7 @@ impl Screen {
     pub(super) fn show(&self, progress: &Progress) {
         match self {
             Self::Hidden => {}
-            Self::Lines => eprintln!("{}", line(progress)),
+            Self::Lines => note(&line(progress)),
             Self::Terminal(bar) => {
                 bar.set_message(line(progress));
                 bar.tick();

@@ -20,6 +20,7 @@ use crate::commands::demo::events::Checksum;
 use crate::commands::demo::reconcile::{Line, failed};
 use crate::commands::demo::screen::number;
 use crate::failure::Failure;
+use crate::output::narrate;
 use database::Database;
 use server::Server;
 use workload::Workload;
@@ -66,7 +67,10 @@ pub(crate) async fn run(global: &Global, options: &DemoOptions) -> Result<(), Fa
             "run the demo with --keep, and read node.log",
         ));
     }
-    println!("the snapshot has copied {} existing rows", workload.changes);
+    narrate(&format!(
+        "the snapshot has copied {} existing rows",
+        workload.changes
+    ));
     let mut cdc = Cdc {
         database: &database,
         workload,

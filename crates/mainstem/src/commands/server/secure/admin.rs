@@ -2,7 +2,6 @@
 //!
 //! Invariant: the password goes only into those files and onto a terminal. The commands in the guide read it from the files.
 
-use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use mainstem_broker::RunningNode;
@@ -17,6 +16,7 @@ use crate::cli::LogFormat;
 use crate::defaults::CONFIG_VARIABLE;
 use crate::failure::Failure;
 use crate::paste::quoted;
+use crate::streams::stderr_is_terminal;
 
 pub(super) const ADMIN: &str = "admin";
 const MECHANISM: &str = "sasl.mechanism=SCRAM-SHA-512";
@@ -147,7 +147,7 @@ try:  mainstem user create alice --role operator --command-config {java}
 /// Docker and Kubernetes log the terminal of a container's first process.
 fn is_read_by_a_person() -> bool {
     let is_first = std::process::id() == 1 || std::os::unix::process::parent_id() == 1;
-    std::io::stderr().is_terminal() && !is_first
+    stderr_is_terminal() && !is_first
 }
 
 /// Replaces the host of an address or a URL if it stands for all addresses.

@@ -11,7 +11,7 @@ use tokio_postgres::config::Host;
 use tokio_postgres::{Client, Config, NoTls};
 
 use crate::failure::Failure;
-use crate::output::warn;
+use crate::output::{narrate, warn};
 
 const CONNECT_MAX: Duration = Duration::from_secs(10);
 const DEFAULT_PORT: u16 = 5432;
@@ -58,7 +58,9 @@ impl Database {
             .batch_execute(&format!("CREATE DATABASE {name}"))
             .await
             .map_err(refused)?;
-        println!("PostgreSQL database {name} on {host}, until the demo ends");
+        narrate(&format!(
+            "PostgreSQL database {name} on {host}, until the demo ends"
+        ));
         let mut database = Self {
             host: host.clone(),
             server,
