@@ -1,11 +1,14 @@
 //! TLS and SASL, for servers and clients. This crate finds out who a peer is. `mainstem-access` decides what it may do.
 //!
 //! It also reads the files that hold credentials: properties, and the secrets that their placeholders name.
+//! [`Files`] decides which files sinks and connectors may use.
 
+mod files;
 pub mod guesses;
 mod network;
 pub mod providers;
 pub mod sasl;
 pub mod tls;
 
+pub use files::{Files, Problem};
 pub use network::network_of;

@@ -1,8 +1,8 @@
 //! The description of a connector. Validation, the REST API and the docs are generated from it.
 
+use crate::Files;
 use crate::Pending;
 use crate::error::Problem;
-use crate::files::Files;
 use crate::options::{Config, OptionDef};
 use crate::sink::Sink;
 use crate::source::{Source, SourceOffset};

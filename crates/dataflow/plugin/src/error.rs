@@ -2,25 +2,10 @@
 //!
 //! Their texts appear in the status of a task, so they name the cause and the remedy, and never contain a secret.
 
+pub use mainstem_security::Problem;
+
 /// Any error. A plugin usually passes an enum of its own.
 type Cause = Box<dyn std::error::Error + Send + Sync>;
-
-/// An option that the user must change.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{option}: {message}")]
-pub struct Problem {
-    pub option: String,
-    pub message: String,
-}
-
-impl Problem {
-    pub fn new(option: &str, message: impl Into<String>) -> Self {
-        Self {
-            option: option.to_owned(),
-            message: message.into(),
-        }
-    }
-}
 
 /// Why one record can't be processed. `errors.tolerance` decides whether the task goes on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -5,7 +5,6 @@
 mod connector;
 mod data;
 mod error;
-mod files;
 mod options;
 mod record;
 mod sink;
@@ -15,7 +14,7 @@ mod stages;
 pub use connector::{Connector, Context, Direction, Guarantee};
 pub use data::{Datum, Field, Kind, Schema, Value, logical};
 pub use error::{BadRecord, Error, Problem};
-pub use files::Files;
+pub use mainstem_security::Files;
 pub use options::{Config, OptionDef, OptionType, Properties};
 pub use record::{Header, Record};
 pub use sink::{Commit, Origin, Partition, Position, Sink};

@@ -3,6 +3,7 @@
 //! A commit adds the rows, and sets a property of the table to the job's positions. The catalogue rejects it if another worker has claimed the job.
 
 mod catalog;
+mod disk;
 mod document;
 mod durable;
 mod lake;
@@ -25,6 +26,7 @@ use ::iceberg::{Catalog, ErrorKind, NamespaceIdent, TableCreation, TableIdent};
 use arrow_array::{RecordBatch, new_null_array};
 use arrow_schema::{DataType, Field, Schema, SchemaRef};
 use futures::future::BoxFuture;
+use mainstem_security::Files;
 
 use crate::{Changes, Job, Layout, Positions, Sink, SinkError};
 use catalog::SqliteCatalog;
@@ -59,6 +61,8 @@ pub struct LakeOptions {
     pub catalog: PathBuf,
     /// The folder of new tables.
     pub warehouse: PathBuf,
+    /// Limits every path that is read or written.
+    pub files: Files,
 }
 
 impl LakeOptions {
@@ -68,7 +72,24 @@ impl LakeOptions {
             name: CATALOG_NAME.to_owned(),
             catalog: warehouse.join(CATALOG_FILE),
             warehouse: warehouse.to_owned(),
+            files: Files::Anywhere,
         }
+    }
+
+    /// Like [`Self::at`], but only with these files.
+    pub fn within(warehouse: &Path, files: &Files) -> Self {
+        Self {
+            files: files.clone(),
+            ..Self::at(warehouse)
+        }
+    }
+
+    /// Checks the two paths that are opened directly.
+    fn permit(&self) -> Result<(), SinkError> {
+        for path in [&self.warehouse, &self.catalog] {
+            self.files.permit_path(path).map_err(SinkError::Forbidden)?;
+        }
+        Ok(())
     }
 }
 
@@ -83,7 +104,12 @@ pub struct IcebergSink {
 
 impl IcebergSink {
     /// Opens the warehouse. The table is created by the first claim.
-    pub fn open(options: &IcebergOptions, job: Job, layout: &Layout) -> Result<Self, SinkError> {
+    pub fn open(
+        options: &IcebergOptions,
+        job: Job,
+        layout: &Layout,
+        files: &Files,
+    ) -> Result<Self, SinkError> {
         // A deleted row has only its key, so every column may be null.
         let fields = layout
             .schema
@@ -92,7 +118,7 @@ impl IcebergSink {
             .map(|field| field.as_ref().clone().with_nullable(true));
         let deleted = Field::new(DELETED, DataType::Boolean, false);
         Ok(Self {
-            catalog: SqliteCatalog::open(&LakeOptions::at(&options.warehouse))?,
+            catalog: SqliteCatalog::open(&LakeOptions::within(&options.warehouse, files))?,
             table: TableIdent::new(
                 NamespaceIdent::new(options.namespace.clone()),
                 options.table.clone(),

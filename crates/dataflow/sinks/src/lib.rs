@@ -196,6 +196,9 @@ pub enum SinkError {
     /// Iceberg rejects the columns or partitions of a new table.
     #[error("can't create the table: {}", .0.message())]
     Definition(Box<::iceberg::Error>),
+    /// The worker may not use a path.
+    #[error("{0}")]
+    Forbidden(String),
     /// A file can't be written.
     #[error("{path}: {cause}")]
     File { path: String, cause: std::io::Error },

@@ -58,6 +58,8 @@ pub(crate) async fn run(global: &Global, options: ConsoleOptions) -> Result<(), 
         registry: registry_url.map(Endpoint::foreign),
         connect: watched.connect_url.clone().map(Endpoint::foreign),
         connect_configs: None,
+        // It serves only its own machine, like a node that shares all files.
+        files: mainstem_sql::Files::Anywhere,
     };
     let monitoring = Monitoring::start(watched, shown, Some(requests))?;
     let monitor = monitoring.monitor.clone();

@@ -156,10 +156,7 @@ impl Sockets {
             keeps_seat: worker.keeps_seat,
             address: listener.local_addr()?.to_string(),
             connectors: mainstem_connectors::CONNECTORS,
-            files: match &worker.files {
-                Files::Anywhere => mainstem_plugin::Files::Anywhere,
-                Files::Below(directories) => mainstem_plugin::Files::Below(directories.clone()),
-            },
+            files: worker.files.clone(),
             variables: match self.variables {
                 names if names.is_empty() && is_private => Variables::All,
                 names => Variables::Only(names),

@@ -94,6 +94,45 @@ fn a_view_moves_when_its_worker_dies() {
 }
 
 #[test]
+fn a_sink_follows_no_link_out_of_its_files() {
+    let [data, shared, outside] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let mut server = Node::server(data.path(), "127.0.0.1:0");
+    server.arg("--files").arg(shared.path());
+    let node = Node::spawn(server);
+    node.run_with(&["produce", "orders"], "{\"id\":1}\n");
+    check(&node, "CREATE SOURCE orders (id BIGINT)", &[]);
+    let (database, lake) = ("'sqlite', path", "'iceberg', warehouse");
+    let certificates = "'postgres', url = 'postgres://app@127.0.0.1:1/shop', sslrootcert";
+    // The link, its target outside, the option and its path.
+    let cases = [
+        ("a", "", database, "a/live.db"),
+        ("b.db", "missing.db", database, "b.db"),
+        ("c.db", "missing.db", database, "c.db/"),
+        ("d", "", lake, "d/lake"),
+        ("e/catalog.db", "missing.db", lake, "e"),
+        ("f/default", "", lake, "f"),
+        ("g", "", certificates, "g/ca.pem"),
+    ];
+    for (at, (link, target, option, path)) in cases.into_iter().enumerate() {
+        let (link, path) = (shared.path().join(link), shared.path().join(path));
+        std::fs::create_dir_all(link.parent().unwrap()).unwrap();
+        std::os::unix::fs::symlink(outside.path().join(target), &link).unwrap();
+        let options = format!("connector = {option} = '{}'", path.display());
+        let name = format!("linked_{at}");
+        let create = format!("CREATE SINK {name} FROM orders WITH ({options})");
+        let created = sql(&node, &[], &create);
+        // The job may fail after the statement has returned.
+        until(&create, || {
+            let jobs = sql(&node, &[], "SHOW JOBS").out;
+            let own = jobs.lines().filter(|job| job.contains(&name));
+            own.chain([created.err.as_str()])
+                .any(|text| text.contains("may not use"))
+        });
+        assert_eq!(outside.path().read_dir().unwrap().count(), 0, "{create}");
+    }
+}
+
+#[test]
 fn a_sink_runs_where_its_certificates_may_be_read() {
     let [data, own, certificates] = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let mut server = Node::server(data.path(), "127.0.0.1:0");

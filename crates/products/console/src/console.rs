@@ -15,7 +15,7 @@ use mainstem_monitor::flow::FlowEdge;
 use mainstem_monitor::series::{SeriesQuery, SeriesTable, Span};
 use mainstem_monitor::{Monitor, Snapshot};
 use mainstem_schema::client::Client as Registry;
-use mainstem_sql::{Session, require_topic};
+use mainstem_sql::{Files, Session, require_topic};
 use mainstem_web::Endpoint;
 
 use crate::clients::{ClientCache, Clients};
@@ -34,6 +34,8 @@ pub struct ConsoleOptions {
     pub connect: Option<Endpoint>,
     /// The topic with the configurations of connectors, if it is known.
     pub connect_configs: Option<String>,
+    /// Where queries may read lakes.
+    pub files: Files,
 }
 
 struct Shared {
@@ -171,7 +173,8 @@ impl UserConsole {
     pub(crate) fn sql_session(&self) -> Session {
         let directory = std::env::current_dir().unwrap_or_default();
         let cluster = self.shared.options.cluster.clone();
-        Session::for_user(cluster, directory, self.rights.clone())
+        let files = self.shared.options.files.clone();
+        Session::for_user(cluster, directory, files, self.rights.clone())
     }
 }
 

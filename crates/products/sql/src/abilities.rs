@@ -1,9 +1,10 @@
 //! What a worker may do, so that each job runs where it can: the files of its sinks, their secrets, and whether it only helps out.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::{Component, Path};
 
 use mainstem_client::Member as GroupMember;
 use mainstem_jobs::workers::{Worker, decode};
+use mainstem_security::Files;
 use serde::{Deserialize, Serialize};
 
 use crate::secret::Reference;
@@ -11,49 +12,43 @@ use crate::secret::Reference;
 /// Sinks that others create may read only environment variables with this prefix.
 const SHARED: &str = "MAINSTEM_";
 
-/// Where sinks may write files.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Files {
-    Anywhere,
-    /// Anybody who can reach the cluster can create a sink, so they must not choose any path.
-    Below(Vec<PathBuf>),
+/// Whether a path is written as one of a worker's. This assigns jobs, because the links of other machines are unknown.
+///
+/// It permits nothing: the worker asks [`Files::permit_path`] before each open. The error names the solution.
+pub(crate) fn check_name(files: &Files, path: &Path) -> Result<(), String> {
+    let Files::Below(directories) = files else {
+        return Ok(());
+    };
+    let is_plain = path
+        .components()
+        .all(|part| !matches!(part, Component::ParentDir));
+    let is_below = directories
+        .iter()
+        .any(|directory| path.starts_with(directory));
+    if is_plain && is_below {
+        return Ok(());
+    }
+    Err(format!(
+        "no worker may use {}; start one that may: mainstem worker --files DIR",
+        path.display()
+    ))
 }
 
-impl Files {
-    /// The error names the solution.
-    pub(crate) fn check(&self, path: &Path) -> Result<(), String> {
-        let Self::Below(directories) = self else {
-            return Ok(());
-        };
-        let is_plain = path
-            .components()
-            .all(|part| !matches!(part, Component::ParentDir));
-        let is_below = directories
-            .iter()
-            .any(|directory| path.starts_with(directory));
-        if is_plain && is_below {
-            return Ok(());
-        }
-        Err(format!(
-            "no worker may use {}; start one that may: mainstem worker --files DIR",
-            path.display()
-        ))
-    }
-
-    /// Checks whether a sink may use a secret of this machine. It could send the secret anywhere.
-    pub(crate) fn check_secret(&self, secret: &Reference) -> Result<(), String> {
-        match (self, secret) {
-            (Self::Anywhere, _) => Ok(()),
-            (Self::Below(_), Reference::File(path)) => self.check(path).map_err(|_| {
+/// Checks whether a sink may use a secret of this machine. It could send the secret anywhere.
+pub(crate) fn check_secret(files: &Files, secret: &Reference) -> Result<(), String> {
+    match (files, secret) {
+        (Files::Anywhere, _) => Ok(()),
+        (Files::Below(_), Reference::File(path)) => {
+            files.permit_path(path).map(drop).map_err(|_| {
                 format!(
                     "this worker can't read {secret}; allow it with --files DIR when you start it"
                 )
-            }),
-            (Self::Below(_), Reference::Variable(name)) if name.starts_with(SHARED) => Ok(()),
-            (Self::Below(_), Reference::Variable(_)) => Err(format!(
-                "others can create sinks here, too, so {secret} needs a name that starts with {SHARED}"
-            )),
+            })
         }
+        (Files::Below(_), Reference::Variable(name)) if name.starts_with(SHARED) => Ok(()),
+        (Files::Below(_), Reference::Variable(_)) => Err(format!(
+            "others can create sinks here, too, so {secret} needs a name that starts with {SHARED}"
+        )),
     }
 }
 
@@ -83,7 +78,7 @@ impl Abilities {
     }
 
     fn allow(&self, file: Option<&Path>) -> bool {
-        file.is_none_or(|file| self.files.check(file).is_ok())
+        file.is_none_or(|file| check_name(&self.files, file).is_ok())
     }
 }
 
@@ -112,18 +107,18 @@ pub(crate) fn is_lacking(members: &[GroupMember], file: Option<&Path>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{Abilities, Files, suits};
+    use super::{Abilities, Files, check_name, check_secret, suits};
     use crate::secret::SecretUrl;
 
     #[test]
     fn other_machines_choose_no_path() {
         let files = Files::Below(vec!["/srv/lake".into()]);
-        let allowed = |path: &str| files.check(path.as_ref()).is_ok();
+        let allowed = |path: &str| check_name(&files, path.as_ref()).is_ok();
         assert!(allowed("/srv/lake/orders"));
         assert!(!allowed("/etc/cron.d/x"));
         assert!(!allowed("/srv/lake/../../etc/passwd"));
         assert!(!allowed("/srv/lakes"));
-        assert!(Files::Anywhere.check("/etc/x".as_ref()).is_ok());
+        assert!(check_name(&Files::Anywhere, "/etc/x".as_ref()).is_ok());
     }
 
     #[test]
@@ -178,7 +173,7 @@ mod tests {
     fn other_machines_read_no_secret_that_isnt_meant_for_them() {
         let check = |files: &Files, reference: &str| {
             let url = SecretUrl::parse(reference).expect("valid");
-            let mut checked = url.references().map(|secret| files.check_secret(secret));
+            let mut checked = url.references().map(|secret| check_secret(files, secret));
             checked.next().expect("a reference")
         };
         let files = Files::Below(vec!["/srv/lake".into()]);

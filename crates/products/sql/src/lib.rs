@@ -49,7 +49,6 @@ mod watch;
 mod window;
 mod worker;
 
-pub use abilities::Files;
 pub use body::{BodyError, Input, ViewBody};
 pub use broken::{Broken, BrokenRecords, RecordPlace};
 pub use datafusion::arrow;
@@ -61,6 +60,7 @@ pub use encode::Cells;
 pub use error::{Place, SqlError, Unavailable};
 pub use lake::{latest_in_lake, query_lake};
 pub use mainstem_jobs::{TopicWatch, background};
+pub use mainstem_security::Files;
 pub use mainstem_sinks::{PostgresOptions, query_postgres};
 pub use memory::batch_bytes;
 pub use owners::Owners;

@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+use mainstem_security::Files;
 use mainstem_sinks::{PostgresServer, SinkError, without_ssl_mode};
 
 /// Where a secret is.
@@ -38,7 +39,7 @@ impl Reference {
     }
 
     /// Reads the secret from this machine.
-    fn read(&self) -> Result<String, SinkError> {
+    fn read(&self, files: &Files) -> Result<String, SinkError> {
         let failed = |cause: String| SinkError::Secret {
             reference: self.to_string(),
             cause,
@@ -48,7 +49,7 @@ impl Reference {
                 std::env::var(name).map_err(|_| failed("the variable isn't set".to_owned()))
             }
             Self::File(path) => {
-                let text = std::fs::read_to_string(path);
+                let text = std::fs::read_to_string(files.permit_path(path).map_err(failed)?);
                 let text = text.map_err(|error| failed(error.to_string()))?;
                 Ok(text.trim_end_matches(['\r', '\n']).to_owned())
             }
@@ -90,8 +91,8 @@ impl SecretUrl {
     }
 
     /// The URL with the secrets of this machine.
-    pub(crate) fn resolve(&self) -> Result<String, SinkError> {
-        self.with(Reference::read)
+    pub(crate) fn resolve(&self, files: &Files) -> Result<String, SinkError> {
+        self.with(|reference| reference.read(files))
     }
 
     /// The URL with a word in place of each secret, to check the rest of it.
@@ -185,7 +186,7 @@ fn stars(password: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{SecretUrl, database_of, hide_passwords};
+    use super::{Files, SecretUrl, database_of, hide_passwords};
 
     #[test]
     fn passwords_are_hidden() {
@@ -247,14 +248,22 @@ mod tests {
         std::fs::write(&dir, "p@ss/wörd\n").expect("a file");
         let reference = format!("${{file:{}}}", dir.display());
         let url = SecretUrl::parse(&format!("postgres://app:{reference}@db/app")).expect("valid");
-        let resolved = url.resolve().expect("a secret");
+        let resolved = url.resolve(&Files::Anywhere).expect("a secret");
         assert_eq!(resolved, "postgres://app:p%40ss%2Fw%C3%B6rd@db/app");
         assert_eq!(url.example(), "postgres://app:1@db/app");
         // The whole URL can be secret.
         let whole = SecretUrl::parse(&reference).expect("valid");
-        assert_eq!(whole.resolve().expect("a secret"), "p@ss/wörd");
+        assert_eq!(
+            whole.resolve(&Files::Anywhere).expect("a secret"),
+            "p@ss/wörd"
+        );
+        let refused = url.resolve(&Files::Below(Vec::new())).expect_err("refused");
+        assert!(refused.to_string().contains("may not use"), "{refused}");
         std::fs::remove_file(&dir).expect("removes");
-        let missing = url.resolve().expect_err("no file").to_string();
+        let missing = url
+            .resolve(&Files::Anywhere)
+            .expect_err("no file")
+            .to_string();
         assert!(missing.starts_with(&format!("{reference} can't be read where the sink runs: ")));
         for (url, wanted) in [
             (
@@ -268,8 +277,10 @@ mod tests {
             ("${file:x}", "the path in ${file:x} must be absolute"),
             ("${env:x", "\"${\" needs a \"}\""),
         ] {
-            let resolved = SecretUrl::parse(url)
-                .and_then(|url| url.resolve().map_err(|error| error.to_string()));
+            let resolved = SecretUrl::parse(url).and_then(|url| {
+                url.resolve(&Files::Anywhere)
+                    .map_err(|error| error.to_string())
+            });
             assert_eq!(resolved, Err(wanted.to_owned()));
         }
     }

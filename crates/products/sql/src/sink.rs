@@ -14,6 +14,7 @@ use mainstem_client::Record;
 use mainstem_jobs::{Host, JobError, Position, Refused, Status, Topic};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
+use mainstem_security::Files;
 use mainstem_sinks::{
     Changes, IcebergOptions, IcebergSink, Job, Layout, PostgresOptions, PostgresServer,
     PostgresSink, RefusedRow, Sink, SinkError, SqliteOptions, SqliteSink,
@@ -235,21 +236,30 @@ impl SinkJob {
         url.references().cloned().chain(roots).collect()
     }
 
-    fn open(&self, topic_id: String) -> Result<Box<dyn Sink>, SinkError> {
+    /// Runs again at each retry, so it notices new links.
+    fn open(&self, topic_id: String, files: &Files) -> Result<Box<dyn Sink>, SinkError> {
         let job = Job {
             name: self.name.clone(),
             topic: self.from.topic.clone(),
             refills: self.refills && self.refills_from.as_ref() == Some(&topic_id),
             topic_id,
         };
+        let permit = |path: &Path| files.permit_path(path).map_err(SinkError::Forbidden);
         Ok(match &self.target {
-            Target::Sqlite(options) => Box::new(SqliteSink::open(options, job, self.layout())?),
+            Target::Sqlite(options) => {
+                let (path, table) = (permit(&options.path)?, options.table.clone());
+                let options = SqliteOptions { path, table };
+                Box::new(SqliteSink::open(&options, job, self.layout())?)
+            }
             Target::Postgres { url, table } => {
-                let server = PostgresServer::from_url(&url.resolve()?, self.roots.clone())?;
+                let roots = self.roots.as_deref().map(permit).transpose()?;
+                let server = PostgresServer::from_url(&url.resolve(files)?, roots)?;
                 let options = PostgresOptions::new(server, table.clone());
                 Box::new(PostgresSink::open(&options, job, self.layout())?)
             }
-            Target::Iceberg(options) => Box::new(IcebergSink::open(options, job, &self.layout())?),
+            Target::Iceberg(options) => {
+                Box::new(IcebergSink::open(options, job, &self.layout(), files)?)
+            }
         })
     }
 
@@ -272,6 +282,7 @@ impl SinkJob {
     pub(crate) async fn run(
         self,
         (host, registry): (Host, Registry),
+        files: Files,
         owner: Rights,
         status: Arc<Status>,
     ) -> Result<(), JobError> {
@@ -281,6 +292,7 @@ impl SinkJob {
         };
         let copy = || Copy {
             registry: &registry,
+            files: &files,
             decoder: Decoder::new(self.rows()),
             records: Vec::new(),
             changes: None,
@@ -316,6 +328,7 @@ impl SinkJob {
 struct Copy<'a> {
     job: &'a SinkJob,
     registry: &'a Registry,
+    files: &'a Files,
     decoder: Decoder,
     /// The records of the rows that aren't stored yet. Empty for a lake, which accepts every row.
     records: Vec<Record>,
@@ -358,7 +371,8 @@ impl mainstem_jobs::Sink for Copy<'_> {
     async fn claim(&mut self, topics: &BTreeMap<Str, Topic>) -> Result<Vec<Position>, SinkError> {
         let mut positions = Vec::new();
         for topic in topics.values() {
-            let target = self.target.insert(self.job.open(topic.id.to_string())?);
+            let opened = self.job.open(topic.id.to_string(), self.files)?;
+            let target = self.target.insert(opened);
             let claimed = target.claim().await?.into_iter();
             positions.extend(claimed.map(|(partition, next)| Position {
                 topic_id: topic.id.clone(),

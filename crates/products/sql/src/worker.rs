@@ -14,11 +14,12 @@ use std::time::{Duration, Instant, SystemTime};
 use mainstem_client::{ClientError, Cluster, ClusterOptions, GroupError, LogTable, TableError};
 use mainstem_jobs::workers::{Seat, Team, WORKERS, Worker as Member};
 use mainstem_jobs::{TopicWatch, background};
+use mainstem_security::Files;
 use mainstem_stdx::{Backoff, lock};
 use tokio::sync::Notify;
 
 use self::jobs::Jobs;
-use crate::abilities::{Abilities, Files};
+use crate::abilities::Abilities;
 use crate::definitions::{Catalog, DEFINITIONS};
 use crate::memory;
 use crate::owners::Owners;

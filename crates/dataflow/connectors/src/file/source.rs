@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    Batch, Connector, Context, Datum, Direction, Error, Guarantee, Kind, OptionDef, OptionType,
-    Pending, Record, Schema, Source, SourceOffset, Value,
+    Batch, Connector, Context, Datum, Direction, Error, Files, Guarantee, Kind, OptionDef,
+    OptionType, Pending, Problem, Record, Schema, Source, SourceOffset, Value,
 };
 use serde_json::{Map, Value as Json};
 
@@ -40,6 +40,7 @@ pub static SOURCE: Connector = Connector {
 
 struct FileSource {
     path: PathBuf,
+    files: Files,
     topic: Arc<str>,
     schema: Arc<Schema>,
     batch_size: usize,
@@ -57,6 +58,7 @@ fn start(context: &Context, offsets: &[SourceOffset]) -> Result<Box<dyn Source>,
     let position = stored.map_or(Some(0), |stored| stored.offset.get("position")?.as_u64());
     Ok(Box::new(FileSource {
         path: context.files.permit("file", config.text("file"))?,
+        files: context.files.clone(),
         topic: config.text("topic").into(),
         schema: Schema::new(Kind::String).into(),
         batch_size: config.number("batch.size"),
@@ -101,6 +103,9 @@ impl Source for FileSource {
 
 impl FileSource {
     fn fill(&mut self) -> Result<(), Error> {
+        // The file may have become a link since the last poll.
+        let permitted = self.files.permit_path(&self.path);
+        permitted.map_err(|cause| Problem::new("file", cause))?;
         refuse_special(&self.path)?;
         let length = self.read();
         self.is_missing = matches!(&length, Err(cause) if cause.kind() == io::ErrorKind::NotFound);

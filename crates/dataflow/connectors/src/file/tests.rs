@@ -2,8 +2,10 @@
 
 use std::fs;
 
+use mainstem_plugin::{Context, Direction, Files};
+
 use super::*;
-use crate::fixtures::{origin, record, sink, source};
+use crate::fixtures::{config, origin, record, sink, source};
 
 #[tokio::test(start_paused = true)]
 async fn a_restart_after_every_byte_yields_each_line_once() {
@@ -37,6 +39,29 @@ async fn a_restart_after_every_byte_yields_each_line_once() {
                 .contains(expected)
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_source_refuses_a_file_that_becomes_a_link_to_the_outside() {
+    let (dir, outside) = (
+        tempfile::tempdir().unwrap(),
+        tempfile::NamedTempFile::new().unwrap(),
+    );
+    let path = dir.path().join("in");
+    let options = format!("topic=t file={}", path.display());
+    let context = Context {
+        files: Files::Below(vec![dir.path().to_owned()]),
+        ..Context::single("test", config(&SOURCE, &options))
+    };
+    let Direction::Source(start) = SOURCE.direction else {
+        panic!("not a source")
+    };
+    let mut task = start(context, Vec::new()).await.unwrap();
+    assert!(task.poll().await.unwrap().records.is_empty());
+    fs::write(&outside, "private\n").unwrap();
+    std::os::unix::fs::symlink(outside.path(), &path).unwrap();
+    let refused = task.poll().await.unwrap_err().to_string();
+    assert!(refused.contains("may not use"), "{refused}");
 }
 
 #[tokio::test]

@@ -158,7 +158,7 @@ impl SqliteOptions {
     }
 
     fn permit(&self, files: &Files) -> Result<LakeOptions, Problem> {
-        let mut options = LakeOptions::at(&files.permit(WAREHOUSE, &self.warehouse)?);
+        let mut options = LakeOptions::within(&files.permit(WAREHOUSE, &self.warehouse)?, files);
         options.name.clone_from(&self.name);
         if let Some(file) = &self.file {
             options.catalog = files.permit(URI, file)?;

@@ -13,6 +13,7 @@ use iceberg::{
 };
 use rusqlite::{OptionalExtension, params};
 
+use super::disk::Disk;
 use super::document::Document;
 use super::durable::{self, sync};
 use super::{LakeOptions, upkeep};
@@ -72,6 +73,7 @@ pub(super) fn unsupported<T>(what: &str) -> Result<T> {
 
 impl SqliteCatalog {
     pub(super) fn open(options: &LakeOptions) -> std::result::Result<Self, SinkError> {
+        options.permit()?;
         let failed = |cause| SinkError::File {
             path: options.warehouse.display().to_string(),
             cause,
@@ -85,7 +87,7 @@ impl SqliteCatalog {
             database: Mutex::new(database),
             is_enclosed: false,
             unused: Mutex::default(),
-            files: FileIO::new_with_fs(),
+            files: Disk::file_io(options.files.clone()),
             warehouse: format!("file://{}", warehouse.display()),
             claim: Mutex::default(),
         })

@@ -9,9 +9,10 @@ use arrow_array::RecordBatch;
 use arrow_schema::{Field, Schema, SchemaRef};
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
+use mainstem_security::Files;
 
 use super::catalog::SqliteCatalog;
-use super::{CATALOG_FILE, IcebergOptions, LakeOptions};
+use super::{IcebergOptions, LakeOptions};
 use crate::SinkError;
 
 /// A table as it was when it was opened.
@@ -22,8 +23,10 @@ pub struct LakeTable {
 }
 
 impl LakeTable {
-    pub async fn open(options: &IcebergOptions) -> Result<Self, SinkError> {
-        let file = options.warehouse.join(CATALOG_FILE);
+    pub async fn open(options: &IcebergOptions, files: &Files) -> Result<Self, SinkError> {
+        let lake = LakeOptions::within(&options.warehouse, files);
+        lake.permit()?;
+        let file = &lake.catalog;
         // The catalogue would create a missing file.
         file.metadata().map_err(|cause| SinkError::File {
             path: file.display().to_string(),
@@ -33,7 +36,7 @@ impl LakeTable {
             NamespaceIdent::new(options.namespace.clone()),
             options.table.clone(),
         );
-        let catalog = SqliteCatalog::open(&LakeOptions::at(&options.warehouse))?;
+        let catalog = SqliteCatalog::open(&lake)?;
         let table = catalog.load_table(&name).await?;
         let schema = schema_to_arrow_schema(table.metadata().current_schema())?;
         // Without the ids of the columns, which only Iceberg needs.
@@ -64,6 +67,6 @@ impl LakeTable {
 
 /// Reads everything that a table has.
 pub async fn read_lake(options: &IcebergOptions) -> Result<Vec<RecordBatch>, SinkError> {
-    let table = LakeTable::open(options).await?;
+    let table = LakeTable::open(options, &Files::Anywhere).await?;
     table.batches().await?.try_collect().await
 }

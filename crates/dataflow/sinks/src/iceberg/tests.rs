@@ -6,6 +6,7 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use arrow_array::{Array, ArrayRef, BooleanArray, Int64Array, RecordBatch, StringArray};
 use arrow_schema::{DataType, Field, Schema};
+use mainstem_security::Files;
 use serde_json::{Value, json};
 
 use super::upkeep::{KEPT, VERSIONS};
@@ -39,7 +40,7 @@ fn open_with(dir: &tempfile::TempDir, layout: &Layout) -> IcebergSink {
         topic_id: "a".to_owned(),
         refills: false,
     };
-    IcebergSink::open(&options(dir), job, layout).expect("opens")
+    IcebergSink::open(&options(dir), job, layout, &Files::Anywhere).expect("opens")
 }
 
 fn changes(ids: &[i64]) -> Changes {
@@ -310,5 +311,24 @@ async fn positions_that_cannot_be_read_are_refused() {
         assert_eq!(current(&dir), before);
         // The refused claim hasn't fenced the worker that has the job.
         append(&mut owner, 0..1).await;
+    }
+}
+
+#[tokio::test]
+async fn a_reader_follows_no_link_out_of_its_files() {
+    let [dir, outside] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    open(&dir).claim().await.unwrap();
+    let (options, files) = (options(&dir), Files::Below(vec![dir.path().to_owned()]));
+    super::LakeTable::open(&options, &files).await.unwrap();
+    for name in ["demo", "catalog.db"] {
+        let (place, moved) = (options.warehouse.join(name), outside.path().join(name));
+        std::fs::rename(&place, &moved).unwrap();
+        std::os::unix::fs::symlink(&moved, &place).unwrap();
+        let refused = super::LakeTable::open(&options, &files).await.unwrap_err();
+        let refused = refused.to_string();
+        assert!(
+            refused.contains("may not use") && refused.contains(name),
+            "{refused}"
+        );
     }
 }

@@ -141,6 +141,7 @@ impl Products {
             registry: services.registry_api.clone(),
             connect: services.connect_api.clone(),
             connect_configs: Some(services.connect_configs.clone()),
+            files: worker.files.clone(),
         };
         let monitoring = Monitoring::start(watched, shown, requests)?;
         self.started

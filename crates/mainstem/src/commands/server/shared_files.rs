@@ -56,6 +56,5 @@ pub(super) fn choose(options: &ServerOptions, config: &NodeConfig) -> Result<Fil
 /// Follows links, as a connector would.
 fn contains(directory: &Path, path: &Path) -> bool {
     let directory = std::path::absolute(directory).into_iter().collect();
-    let files = mainstem_plugin::Files::Below(directory);
-    files.permit("", &path.to_string_lossy()).is_ok()
+    Files::Below(directory).permit_path(path).is_ok()
 }

@@ -256,6 +256,7 @@ async fn start_services(node: &RunningNode, cluster: ClusterOptions) -> ConsoleO
         registry: Some(endpoint),
         connect: Some(Endpoint::own(&node.gate, address.parse().unwrap())),
         connect_configs: Some("shop-configs".to_owned()),
+        files: Files::Anywhere,
     }
 }
 

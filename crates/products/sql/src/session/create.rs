@@ -10,7 +10,7 @@ use mainstem_protocol::ErrorCode;
 use mainstem_registry::Registry;
 
 use super::{GLANCE, Outcome, Session, check_inputs, places};
-use crate::abilities::is_lacking;
+use crate::abilities::{check_name, is_lacking};
 use crate::define::{Draft, Query, check_dead_letters, free_insert_name};
 use crate::definitions::{Catalog, Change, Definition, Definitions};
 use crate::disorder::Disorder;
@@ -323,7 +323,7 @@ impl Session {
                 None => {}
             }
             if began.elapsed() > START && is_lacking(&workers, file.as_deref()) {
-                let own = file.map_or(Ok(()), |file| self.files().check(&file));
+                let own = file.map_or(Ok(()), |file| check_name(&self.files(), &file));
                 match own {
                     Ok(()) if self.may_work && self.worker.is_none() => {
                         self.worker = Some(self.start_worker()?);

@@ -7,9 +7,9 @@ use mainstem_access::Rights;
 use mainstem_client::{ClientError, Cluster, OffsetSpec};
 use mainstem_jobs::{Job, late_topic};
 use mainstem_protocol::{ErrorCode, Str};
+use mainstem_security::Files;
 
 use super::{GLANCE, JobListing, Outcome, Session, missing, places};
-use crate::abilities::Files;
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
 use crate::permission::{check_control, check_drop, visible};

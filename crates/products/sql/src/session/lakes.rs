@@ -2,6 +2,7 @@
 
 use datafusion::sql::sqlparser::ast;
 use mainstem_access::Rights;
+use mainstem_security::Files;
 use mainstem_sinks::LakeTable;
 
 use super::names_table;
@@ -16,6 +17,7 @@ pub(super) async fn open(
     catalog: &Catalog,
     query: &ast::Query,
     rights: &Rights,
+    files: &Files,
 ) -> Result<Vec<(String, LakeTable)>, SqlError> {
     let mut lakes = Vec::new();
     for (name, definition) in catalog.jobs() {
@@ -31,7 +33,7 @@ pub(super) async fn open(
                 SqlError::new(message).hint(format!("it copies {from}: SELECT * FROM {from}"))
             );
         };
-        let table = LakeTable::open(options).await;
+        let table = LakeTable::open(options, files).await;
         let table = table.map_err(|error| SqlError::new(error.to_string()))?;
         lakes.push((name.to_owned(), table));
     }

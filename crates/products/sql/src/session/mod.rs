@@ -19,6 +19,7 @@ use datafusion::sql::sqlparser::ast;
 use mainstem_access::{AuditAction, Operation, Rights};
 use mainstem_client::{ClientError, Cluster, ClusterOptions, LogTable};
 use mainstem_protocol::Str;
+use mainstem_security::Files;
 use serde_json::Value;
 
 use crate::define::unknown;
@@ -74,6 +75,8 @@ pub struct Session {
     rights: Rights,
     /// Paths in statements are relative to it.
     directory: PathBuf,
+    /// Where queries may read lakes.
+    readable: Files,
     connected: Option<Connected>,
     /// The views and sinks that this session has created or found unchanged.
     jobs: BTreeSet<String>,
@@ -97,6 +100,7 @@ impl Session {
             options,
             rights: Rights::UNRESTRICTED,
             directory,
+            readable: Files::Anywhere,
             connected: None,
             jobs: BTreeSet::new(),
             worker: None,
@@ -109,9 +113,15 @@ impl Session {
     }
 
     /// A session for a user of a node. It starts no worker, because its jobs would end with the session.
-    pub fn for_user(options: ClusterOptions, directory: PathBuf, rights: Rights) -> Self {
+    pub fn for_user(
+        options: ClusterOptions,
+        directory: PathBuf,
+        readable: Files,
+        rights: Rights,
+    ) -> Self {
         Self {
             rights,
+            readable,
             may_work: false,
             ..Self::new(options, directory)
         }
@@ -228,7 +238,7 @@ impl Session {
         // However the query spells a name, the planner finds only what the user may read.
         topics.retain(|_, rows| allows_topic(&self.rights, Operation::Read, &rows.topic));
         let warnings = self.stale(&catalog, &jobs).await?;
-        let lakes = lakes::open(&catalog, &query, &self.rights).await?;
+        let lakes = lakes::open(&catalog, &query, &self.rights, &self.readable).await?;
         let undefined = undefined_table(&query, &catalog);
         let user = (&self.options, &self.rights);
         let rows = query::start(query, &topics, lakes, user, self.lease.clone()).await;

@@ -9,10 +9,11 @@ use mainstem_access::{Caller, Principal, Rights};
 use mainstem_jobs::workers::Team;
 use mainstem_jobs::{Descriptors, Host, JobError, Needs, NoDescriptors, RunningJob, Status};
 use mainstem_registry::Registry;
+use mainstem_security::Files;
 
 use super::excess::{Held, excess};
 use super::{RETRY, WorkerOptions};
-use crate::abilities::{self, Abilities, Files};
+use crate::abilities::{self, Abilities};
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
 use crate::memory;
@@ -328,11 +329,14 @@ fn start(
         }
         Some(Statement::CreateSink { .. }) => {
             let sink = SinkJob::stored(definition, catalog).map_err(explain)?;
-            sink.file().map_or(Ok(()), |path| files.check(&path))?;
+            if let Some(path) = sink.file() {
+                files.permit_path(&path)?;
+            }
             let mut secrets = sink.secrets().into_iter();
-            secrets.try_for_each(|secret| files.check_secret(&secret))?;
+            secrets.try_for_each(|secret| abilities::check_secret(files, &secret))?;
+            let files = files.clone();
             host.start(name, move |status| async move {
-                noted(sink.run(shared, owner, status).await)
+                noted(sink.run(shared, files, owner, status).await)
             })
         }
         _ => return Err("this isn't a view or a sink".to_owned()),

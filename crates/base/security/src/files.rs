@@ -1,11 +1,30 @@
-//! Which local files connectors may use.
+//! Which local files sinks and connectors may use.
+//!
+//! Invariant: a path counts as the place that its links lead to. A link can appear at any time, so callers ask before each open.
 
 use std::path::{Component, Path, PathBuf};
 
-use crate::error::Problem;
+use serde::{Deserialize, Serialize};
 
-/// Which local files connectors may use.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// An option that the user must change.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{option}: {message}")]
+pub struct Problem {
+    pub option: String,
+    pub message: String,
+}
+
+impl Problem {
+    pub fn new(option: &str, message: impl Into<String>) -> Self {
+        Self {
+            option: option.to_owned(),
+            message: message.into(),
+        }
+    }
+}
+
+/// Which local files sinks and connectors may use. Workers tell each other in its JSON form.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Files {
     Anywhere,
     /// Only in these directories, at any depth.
@@ -15,9 +34,15 @@ pub enum Files {
 impl Files {
     /// Returns the absolute form of the path in an option, if it is permitted. The file needn't exist.
     pub fn permit(&self, option: &str, path: &str) -> Result<PathBuf, Problem> {
+        self.permit_path(Path::new(path))
+            .map_err(|message| Problem::new(option, message))
+    }
+
+    /// Returns the path to open, or the reason for a refusal. The file needn't exist.
+    pub fn permit_path(&self, path: &Path) -> Result<PathBuf, String> {
+        let shown = path.display();
         let absolute = std::path::absolute(path);
-        let absolute = absolute
-            .map_err(|cause| Problem::new(option, format!("\"{path}\" isn't a path: {cause}")))?;
+        let absolute = absolute.map_err(|cause| format!("\"{shown}\" isn't a path: {cause}"))?;
         let Self::Below(directories) = self else {
             return Ok(absolute);
         };
@@ -27,24 +52,24 @@ impl Files {
         let permitted = resolve(&absolute)
             .filter(|real| directories.any(|directory| real.starts_with(directory)));
         permitted.ok_or_else(|| {
-            Problem::new(
-                option,
-                format!("this worker may not use {path}; start it with --files DIRECTORY"),
-            )
+            format!("this worker may not use {shown}; start it with --files DIRECTORY")
         })
     }
 }
 
-/// Follows the links in the part of a path that exists. `None` for a broken link, and if the rest has `..`.
+/// Follows the links in the part of a path that exists. `None` if the rest has a link or `..`.
 fn resolve(path: &Path) -> Option<PathBuf> {
-    let existing = path
+    let (existing, mut real) = path
         .ancestors()
-        .find(|part| part.symlink_metadata().is_ok())?;
-    let mut real = existing.canonicalize().ok()?;
+        .find_map(|part| Some((part, part.canonicalize().ok()?)))?;
     for part in path.strip_prefix(existing).ok()?.components() {
         match part {
             Component::Normal(name) => real.push(name),
             _ => return None,
+        }
+        // Writing to a dangling link would create its target.
+        if real.is_symlink() {
+            return None;
         }
     }
     Some(real)
@@ -59,6 +84,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         std::os::unix::fs::symlink("/etc", dir.path().join("link")).unwrap();
         std::os::unix::fs::symlink("/no/such/file", dir.path().join("broken")).unwrap();
+        std::os::unix::fs::symlink("/etc/passwd", dir.path().join("file")).unwrap();
+        std::os::unix::fs::symlink(".", dir.path().join("inner")).unwrap();
         let files = Files::Below(vec![dir.path().to_owned()]);
         let cases = [
             ("a", true),
@@ -67,6 +94,10 @@ mod tests {
             ("new/../../a", false),
             ("link/passwd", false),
             ("broken", false),
+            ("broken/", false),
+            ("broken/a", false),
+            ("file/", false),
+            ("inner/a", true),
             ("/etc/passwd", false),
         ];
         for (path, is_permitted) in cases {
