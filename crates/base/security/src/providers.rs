@@ -104,11 +104,7 @@ impl Placeholder<'_> {
             return std::env::var(name).map_err(|_| ReadError::NoVariable);
         };
         match (source, self.place.split_once(':')) {
-            (Source::File, Some((_, key))) => {
-                let text = properties::decode(&read_file(&path, scope)?)?;
-                let found = properties::read(&text).filter(|(name, _)| name == key);
-                Ok(found.last().ok_or(ReadError::NoKey)?.1)
-            }
+            (Source::File, Some((_, key))) => read_property(&path, key, scope),
             _ => read_whole(&path, scope),
         }
     }
@@ -122,6 +118,13 @@ impl Placeholder<'_> {
             (_, None) => Some(self.place.to_owned()),
         }
     }
+}
+
+/// Reads a secret from a file of properties.
+pub fn read_property(path: &str, key: &str, scope: &impl Scope) -> Result<String, ReadError> {
+    let text = properties::decode(&read_file(path, scope)?)?;
+    let found = properties::read(&text).filter(|(name, _)| name == key);
+    Ok(found.last().ok_or(ReadError::NoKey)?.1)
 }
 
 /// Reads a file that has nothing but a secret.

@@ -1,4 +1,4 @@
-//! What a worker may do, so that each job runs where it can: the files of its sinks, their secrets, and whether it only helps out.
+//! What a worker may do, so that each job runs where it can: the files of its sinks, and whether it only helps out.
 
 use std::path::{Component, Path};
 
@@ -6,11 +6,6 @@ use mainstem_client::Member as GroupMember;
 use mainstem_jobs::workers::{Worker, decode};
 use mainstem_security::Files;
 use serde::{Deserialize, Serialize};
-
-use crate::secret::Reference;
-
-/// Sinks that others create may read only environment variables with this prefix.
-const SHARED: &str = "MAINSTEM_";
 
 /// Whether a path is written as one of a worker's. This assigns jobs, because the links of other machines are unknown.
 ///
@@ -32,24 +27,6 @@ pub(crate) fn check_name(files: &Files, path: &Path) -> Result<(), String> {
         "no worker may use {}; start one that may: mainstem worker --files DIR",
         path.display()
     ))
-}
-
-/// Checks whether a sink may use a secret of this machine. It could send the secret anywhere.
-pub(crate) fn check_secret(files: &Files, secret: &Reference) -> Result<(), String> {
-    match (files, secret) {
-        (Files::Anywhere, _) => Ok(()),
-        (Files::Below(_), Reference::File(path)) => {
-            files.permit_path(path).map(drop).map_err(|_| {
-                format!(
-                    "this worker can't read {secret}; allow it with --files DIR when you start it"
-                )
-            })
-        }
-        (Files::Below(_), Reference::Variable(name)) if name.starts_with(SHARED) => Ok(()),
-        (Files::Below(_), Reference::Variable(_)) => Err(format!(
-            "others can create sinks here, too, so {secret} needs a name that starts with {SHARED}"
-        )),
-    }
 }
 
 /// What the workers of a cluster know about each other.
@@ -107,8 +84,8 @@ pub(crate) fn is_lacking(members: &[GroupMember], file: Option<&Path>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{Abilities, Files, check_name, check_secret, suits};
-    use crate::secret::SecretUrl;
+    use super::{Abilities, Files, check_name, suits};
+    use crate::secret::{SecretUrl, check_secret};
 
     #[test]
     fn other_machines_choose_no_path() {

@@ -6,14 +6,19 @@
 use std::path::{Path, PathBuf};
 
 use mainstem_security::Files;
+use mainstem_security::providers::{ReadError, Scope, read_property, read_whole};
+pub use mainstem_security::redact::hide_passwords;
 use mainstem_sinks::{PostgresServer, SinkError, without_ssl_mode};
+
+/// Sinks that others create may read only environment variables with this prefix.
+const SHARED: &str = "MAINSTEM_";
 
 /// Where a secret is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Reference {
     /// An environment variable.
     Variable(String),
-    /// The content of a file, without the line break at its end.
+    /// The content of a file, without the line break at its end. Or `PATH:KEY`, a property in a file.
     File(PathBuf),
 }
 
@@ -48,12 +53,56 @@ impl Reference {
             Self::Variable(name) => {
                 std::env::var(name).map_err(|_| failed("the variable isn't set".to_owned()))
             }
-            Self::File(path) => {
-                let text = std::fs::read_to_string(files.permit_path(path).map_err(failed)?);
-                let text = text.map_err(|error| failed(error.to_string()))?;
-                Ok(text.trim_end_matches(['\r', '\n']).to_owned())
-            }
+            Self::File(path) => read_file(&path.to_string_lossy(), &Shared(files))
+                .map_err(|error| failed(error.to_string())),
         }
+    }
+}
+
+/// A path may contain a colon, so a file with the whole name comes first.
+fn read_file(place: &str, scope: &Shared<'_>) -> Result<String, ReadError> {
+    match read_whole(place, scope) {
+        Err(ReadError::NoFile) => {
+            // The longest name of a file wins, because a key may contain a colon, too.
+            let mut splits = place
+                .rmatch_indices(':')
+                .map(|(at, _)| (&place[..at], &place[at + 1..]));
+            let found = splits.find(|(path, _)| Path::new(path).is_file());
+            let (path, key) = found.ok_or(ReadError::NoFile)?;
+            read_property(path, key, scope)
+        }
+        whole => whole,
+    }
+}
+
+/// What a worker shares with sinks.
+struct Shared<'a>(&'a Files);
+
+impl Scope for Shared<'_> {
+    fn permit_file(&self, path: &str) -> Result<PathBuf, String> {
+        self.0.permit_path(Path::new(path))
+    }
+
+    fn permit_variable(&self, name: &str) -> Result<(), String> {
+        check_secret(self.0, &Reference::Variable(name.to_owned()))
+    }
+}
+
+/// Checks whether a sink may use a secret of this machine. It could send the secret anywhere.
+pub(crate) fn check_secret(files: &Files, secret: &Reference) -> Result<(), String> {
+    match (files, secret) {
+        (Files::Anywhere, _) => Ok(()),
+        (Files::Below(_), Reference::File(path)) => {
+            files.permit_path(path).map(drop).map_err(|_| {
+                format!(
+                    "this worker can't read {secret}; allow it with --files DIR when you start it"
+                )
+            })
+        }
+        (Files::Below(_), Reference::Variable(name)) if name.starts_with(SHARED) => Ok(()),
+        (Files::Below(_), Reference::Variable(_)) => Err(format!(
+            "others can create sinks here, too, so {secret} needs a name that starts with {SHARED}"
+        )),
     }
 }
 
@@ -150,72 +199,9 @@ fn encoded(byte: u8) -> String {
     }
 }
 
-/// Replaces the passwords of URLs in a text by as many stars, so that it can be shown. References stay.
-pub fn hide_passwords(text: &str) -> String {
-    let mut shown = String::with_capacity(text.len());
-    let mut rest = text;
-    while let Some((before, after)) = rest.split_once("://") {
-        let is_end = |character: char| character.is_whitespace() || matches!(character, '\'' | '"');
-        let (url, after) = after.split_at(after.find(is_end).unwrap_or(after.len()));
-        shown.push_str(before);
-        shown.push_str("://");
-        // A password may contain unescaped characters, so it ends at the last @.
-        let (login, place) = url.split_at(url.rfind('@').unwrap_or_default());
-        match login.split_once(':') {
-            Some((user, password)) => shown.extend([user, ":", &stars(password)]),
-            None => shown.push_str(login),
-        }
-        let mut parameters = place.split_inclusive("password=");
-        shown.push_str(parameters.next().unwrap_or_default());
-        for parameter in parameters {
-            let end = parameter.find('&').unwrap_or(parameter.len());
-            let (password, others) = parameter.split_at(end);
-            shown.extend([&stars(password), others]);
-        }
-        rest = after;
-    }
-    shown + rest
-}
-
-fn stars(password: &str) -> String {
-    match password.starts_with("${") && password.ends_with('}') {
-        true => password.to_owned(),
-        false => "*".repeat(password.chars().count()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{Files, SecretUrl, database_of, hide_passwords};
-
-    #[test]
-    fn passwords_are_hidden() {
-        for (text, wanted) in [
-            (
-                "url = 'postgres://app:s3cret@db/app', table = 'x'",
-                "url = 'postgres://app:******@db/app', table = 'x'",
-            ),
-            (
-                "postgres://app:a@b:c/d@db a@b",
-                "postgres://app:*******@db a@b",
-            ),
-            (
-                "postgres://app:${env:PGPASSWORD}@db/app",
-                "postgres://app:${env:PGPASSWORD}@db/app",
-            ),
-            (
-                "postgres://app@db, http://x:1/",
-                "postgres://app@db, http://x:1/",
-            ),
-            (
-                "postgres://db/app?user=app&password=s3cret&port=1",
-                "postgres://db/app?user=app&password=******&port=1",
-            ),
-            ("SELECT 'ä:b@c', password=b", "SELECT 'ä:b@c', password=b"),
-        ] {
-            assert_eq!(hide_passwords(text), wanted);
-        }
-    }
+    use super::{Files, SecretUrl, database_of};
 
     #[test]
     fn only_the_server_and_the_name_identify_a_database() {
@@ -240,6 +226,26 @@ mod tests {
         let secret_port = "postgres://db:${env:PORT}/shop";
         let with_tls = format!("{secret_port}?sslmode=require");
         assert_eq!(database_of(&with_tls), database_of(secret_port));
+    }
+
+    #[test]
+    fn a_reference_names_a_property_unless_a_file_has_its_whole_name() {
+        let dir = std::env::temp_dir().join(format!("mainstem-keys-{}", std::process::id()));
+        std::fs::create_dir_all(&dir).expect("a directory");
+        std::fs::write(dir.join("db"), "password = one\nuser=app\n").expect("a file");
+        std::fs::write(dir.join("db:user"), "key=two\n").expect("a file");
+        let files = Files::Below(vec![dir.clone()]);
+        for (place, wanted) in [
+            ("db:password", Some("one")),
+            ("db:user", Some("key=two")),
+            ("db:user:key", Some("two")),
+            ("db:missing", None),
+        ] {
+            let url = SecretUrl::parse(&format!("${{file:{}/{place}}}", dir.display()));
+            let resolved = url.expect("valid").resolve(&files).ok();
+            assert_eq!(resolved.as_deref(), wanted, "{place}");
+        }
+        std::fs::remove_dir_all(&dir).expect("removes");
     }
 
     #[test]

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use mainstem_plugin::{Files, Problem};
 use mainstem_security::providers::{Scope, Source, placeholders, substitute};
+use mainstem_security::redact;
 pub(crate) use mainstem_stdx::HIDDEN;
-use mainstem_stdx::hide_secrets;
 
 use crate::limits::CAUSE_CHARS_MAX;
 
@@ -48,18 +48,11 @@ impl Scope for Shared<'_> {
 
 /// Each secret of a configuration, with the text to show instead.
 #[derive(Clone, Default)]
-pub(crate) struct Secrets(Vec<(String, String)>);
+pub(crate) struct Secrets(redact::Secrets);
 
 impl Secrets {
     pub(crate) fn add(&mut self, secret: &str, shown: &str) {
-        let secret = secret.trim();
-        if !secret.is_empty() {
-            // Longest first, because one secret may contain another.
-            let at = self
-                .0
-                .partition_point(|(other, _)| other.len() >= secret.len());
-            self.0.insert(at, (secret.to_owned(), shown.to_owned()));
-        }
+        self.0.add(secret, shown);
     }
 
     /// Fills in the placeholders of a value. Those without a known provider stay, such as `${topic}`.
@@ -87,14 +80,12 @@ impl Secrets {
 
     /// Returns a part of the configuration as the user wrote it. A topic may well have the same name as a password.
     pub(crate) fn restore_placeholders(&self, text: &str) -> String {
-        let provided = self.0.iter().filter(|(_, shown)| shown != HIDDEN);
-        Self(provided.cloned().collect()).hide(text)
+        self.0.provided().hide(text, CAUSE_CHARS_MAX)
     }
 
     /// Returns the text without secrets, and cut to a length that fits into a status.
     pub(crate) fn hide(&self, text: &str) -> String {
-        let secrets = self.0.iter().map(|(secret, shown)| (&**secret, &**shown));
-        hide_secrets(text, secrets, CAUSE_CHARS_MAX)
+        self.0.hide(text, CAUSE_CHARS_MAX)
     }
 }
 

@@ -12,6 +12,7 @@ use axum::middleware::map_request;
 use axum::routing::MethodRouter;
 use mainstem_access::{AuditAction, Operation, Resource, Rights};
 use mainstem_plugin::{OptionType, Properties};
+use mainstem_security::redact::doubt;
 use mainstem_web::ApiError;
 use serde_json::json;
 
@@ -134,11 +135,7 @@ impl Call {
         let (shown, mut secrets) = (self.show(&definition.properties), Secrets::default());
         for (option, value) in &definition.properties {
             if shown.get(option) != Some(value) {
-                // An error may quote only a part of a URL.
-                let parts = value.split(['/', ':', '@', '?', '&', '=', ' ']);
-                parts
-                    .chain([value.as_str()])
-                    .for_each(|part| secrets.add(part, HIDDEN));
+                doubt::parts(value).for_each(|part| secrets.add(part, HIDDEN));
             }
         }
         secrets.hide(&trace)
@@ -182,7 +179,7 @@ impl Call {
                 && rows
                     .iter()
                     .all(|row| row.kind != OptionType::Password && !row.name.ends_with('*'))
-                && !value.contains(['@', '=', ':']);
+                && !doubt::may_hold_secret(value);
             let shown = if is_harmless || option == "name" {
                 value
             } else {

@@ -4,16 +4,12 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_stdx::{DISTINCT_SECRET_BYTES, HIDDEN, hide_secrets};
-use percent_encoding::percent_decode_str;
+use mainstem_security::redact::{Secrets, doubt};
+use mainstem_stdx::HIDDEN;
 use serde_json::Value;
 
-/// Parts of the names of secret options, and of secret parameters inside a value.
-const SECRET_WORDS: &str = "passw pwd passphrase secret token credential jaas user.info authorization apikey api.key api_key private accountkey keystore.key keyfile";
 /// Options with these beginnings can't send a secret elsewhere, or weaken its transport.
 const HARMLESS: &str = "tasks.max topic errors. transforms predicates batch. flush. linger. poll. rotate. retry. max. table. column. insert. pk. auto. delete. snapshot. behavior.";
-/// A longer segment in the path of an HTTP URL is taken for a token, as in Slack's webhooks.
-const SEGMENT_BYTES_MAX: usize = 19;
 
 pub type Properties = BTreeMap<String, String>;
 
@@ -32,8 +28,7 @@ pub enum KeepError {
 pub struct SecretConfig {
     plain: Properties,
     shown: Properties,
-    /// Longest first, because one secret may contain another.
-    secrets: Vec<String>,
+    secrets: Secrets,
 }
 
 impl SecretConfig {
@@ -44,28 +39,10 @@ impl SecretConfig {
             let Some(value) = value.as_str() else {
                 continue;
             };
-            let mut shown = mask_urls(value, &mut this.secrets);
-            let is_secret =
-                passwords.contains(option) || is_secret_option(option) || assigns_secret(&shown);
-            if is_secret && !value.is_empty() && !is_placeholder(value) {
-                // An error may quote only a part, such as the token of `Authorization: Bearer TOKEN`.
-                let parts = value
-                    .split([' ', ':', '=', ';', ',', '"', '\''])
-                    .filter(|part| part.len() >= DISTINCT_SECRET_BYTES && !has_secret_word(part));
-                this.secrets.extend(
-                    parts
-                        .filter(|_| !value.contains("://"))
-                        .chain([value.trim()])
-                        .map(str::to_owned),
-                );
-                HIDDEN.clone_into(&mut shown);
-            }
+            let shown = doubt::show(option, value, passwords.contains(option), &mut this.secrets);
             this.plain.insert(option.clone(), value.to_owned());
             this.shown.insert(option.clone(), shown);
         }
-        this.secrets.retain(|secret| !secret.is_empty());
-        this.secrets
-            .sort_by_key(|secret| std::cmp::Reverse(secret.len()));
         this
     }
 
@@ -79,15 +56,14 @@ impl SecretConfig {
         if shown != HIDDEN {
             return Some(shown.clone());
         }
-        let masked = mask_urls(self.plain.get(option)?, &mut Vec::new());
+        let masked = doubt::mask_urls(self.plain.get(option)?, &mut Secrets::default());
         let url = reqwest::Url::parse(masked.trim_start_matches("jdbc:")).ok()?;
         Some(format!("{}://{}", url.scheme(), url.host_str()?))
     }
 
     /// Removes the secrets from a message.
     pub fn hide(&self, text: &str) -> String {
-        let secrets = self.secrets.iter().map(|secret| (secret.as_str(), HIDDEN));
-        hide_secrets(text, secrets, usize::MAX)
+        self.secrets.hide(text, usize::MAX)
     }
 
     /// Puts the secrets back into an edited copy of [`Self::shown`].
@@ -122,95 +98,6 @@ impl SecretConfig {
         };
         edited.iter().map(restore).collect()
     }
-}
-
-fn has_secret_word(text: &str) -> bool {
-    let text = text.to_lowercase().replace('-', ".");
-    SECRET_WORDS.split(' ').any(|word| text.contains(word))
-}
-
-fn is_secret_option(option: &str) -> bool {
-    // Connect doesn't list options with free names, which pass on to a driver or into a request.
-    let is_free = [
-        "connection.",
-        "iceberg.catalog.header.",
-        "iceberg.catalog.jdbc.",
-    ]
-    .iter()
-    .any(|start| option.starts_with(start));
-    let is_plain = [".url", ".uri", ".user", ".username", ".attempts", ".ms"]
-        .iter()
-        .any(|end| option.ends_with(end));
-    has_secret_word(option)
-        || (is_free && !is_plain)
-        || (option.ends_with("headers") && !option.starts_with("transforms."))
-}
-
-/// True for `host=db password=x`, and for Oracle's `jdbc:oracle:thin:user/password@db`.
-fn assigns_secret(value: &str) -> bool {
-    let is_login = value.starts_with("jdbc:")
-        && value
-            .split("://")
-            .next()
-            .is_some_and(|start| start.contains('@'));
-    is_login
-        || value
-            .rsplit_once(['=', ':'])
-            .is_some_and(|(names, _)| has_secret_word(names))
-}
-
-/// True for `${env:PASSWORD}`, which only names a secret.
-fn is_placeholder(value: &str) -> bool {
-    value.starts_with("${") && value.contains(':') && value.find('}') == Some(value.len() - 1)
-}
-
-/// Hides the login, the parameters and tokens in the path, and collects what it hides.
-fn mask_urls(value: &str, secrets: &mut Vec<String>) -> String {
-    let Some((scheme, rest)) = value.split_once("://") else {
-        return value.to_owned();
-    };
-    let mut collect = |secret: &str| {
-        secrets.extend([
-            secret.to_owned(),
-            percent_decode_str(secret).decode_utf8_lossy().into_owned(),
-        ]);
-    };
-    for (name, value) in rest
-        .split(['?', ';', '&'])
-        .skip(1)
-        .filter_map(|parameter| parameter.split_once('='))
-    {
-        if has_secret_word(name) || (name != "user" && value.len() >= DISTINCT_SECRET_BYTES) {
-            collect(value);
-        }
-    }
-    for (login, _) in rest.split("://").filter_map(|url| url.rsplit_once('@')) {
-        collect(
-            login
-                .split_once(':')
-                .map_or(login, |(_, password)| password),
-        );
-    }
-    let (login, place) = match rest.rsplit_once('@') {
-        // The @ may belong to a parameter, or the ? to a password.
-        Some((login, _)) if login.contains(['?', ';']) => return format!("{scheme}://{HIDDEN}"),
-        Some((_, place)) => (format!("{HIDDEN}@"), place),
-        None => (String::new(), rest),
-    };
-    let (place, parameters) = place.split_at(place.find(['?', ';']).unwrap_or(place.len()));
-    let mut segments: Vec<_> = place.split('/').collect();
-    for segment in segments
-        .iter_mut()
-        .skip(1)
-        .filter(|segment| scheme.starts_with("http") && segment.len() > SEGMENT_BYTES_MAX)
-    {
-        collect(std::mem::replace(segment, HIDDEN));
-    }
-    let parameters = parameters
-        .get(..1)
-        .map(|mark| format!("{mark}{HIDDEN}"))
-        .unwrap_or_default();
-    format!("{scheme}://{login}{}{parameters}", segments.join("/"))
 }
 
 #[cfg(test)]

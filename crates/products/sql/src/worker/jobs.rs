@@ -19,7 +19,7 @@ use crate::error::SqlError;
 use crate::memory;
 use crate::owners::Owners;
 use crate::report::{JobState, Report};
-use crate::secret::hide_passwords;
+use crate::secret::{check_secret, hide_passwords};
 use crate::sink::SinkJob;
 use crate::statement::{self, Kind, Statement};
 use crate::view::View;
@@ -333,7 +333,7 @@ fn start(
                 files.permit_path(&path)?;
             }
             let mut secrets = sink.secrets().into_iter();
-            secrets.try_for_each(|secret| abilities::check_secret(files, &secret))?;
+            secrets.try_for_each(|secret| check_secret(files, &secret))?;
             let files = files.clone();
             host.start(name, move |status| async move {
                 noted(sink.run(shared, files, owner, status).await)

@@ -1,0 +1,127 @@
+//! Hides a value when in doubt. A wrong match costs little, so these tests are wide.
+
+use mainstem_stdx::{DISTINCT_SECRET_BYTES, HIDDEN};
+use percent_encoding::percent_decode_str;
+
+use super::Secrets;
+
+/// Parts of the names of secret options, and of secret parameters inside a value.
+const SECRET_WORDS: &str = "passw pwd passphrase secret token credential jaas user.info authorization apikey api.key api_key private accountkey keystore.key keyfile";
+/// A longer segment in the path of an HTTP URL is taken for a token, as in Slack's webhooks.
+const SEGMENT_BYTES_MAX: usize = 19;
+
+/// The value of an option as people may see it. Collects what it hides. `is_declared` is true if the option is known to be secret.
+pub fn show(option: &str, value: &str, is_declared: bool, secrets: &mut Secrets) -> String {
+    let shown = mask_urls(value, secrets);
+    let is_secret = is_declared || is_secret_option(option) || assigns_secret(&shown);
+    if !is_secret || value.is_empty() || is_placeholder(value) {
+        return shown;
+    }
+    secrets.add(value, HIDDEN);
+    if !value.contains("://") {
+        // An error may quote only a part, such as the token of `Authorization: Bearer TOKEN`.
+        value
+            .split([' ', ':', '=', ';', ',', '"', '\''])
+            .filter(|part| part.len() >= DISTINCT_SECRET_BYTES && !has_secret_word(part))
+            .for_each(|part| secrets.add(part, HIDDEN));
+    }
+    HIDDEN.to_owned()
+}
+
+/// True for whatever looks like a URL, a login or an assignment. For readers who may see no secret at all.
+pub fn may_hold_secret(value: &str) -> bool {
+    value.contains(['@', '=', ':'])
+}
+
+/// Such a value and its parts, because an error may quote only a part of a URL.
+pub fn parts(value: &str) -> impl Iterator<Item = &str> {
+    let parts = value.split(['/', ':', '@', '?', '&', '=', ' ']);
+    parts.chain([value])
+}
+
+fn has_secret_word(text: &str) -> bool {
+    let text = text.to_lowercase().replace('-', ".");
+    SECRET_WORDS.split(' ').any(|word| text.contains(word))
+}
+
+fn is_secret_option(option: &str) -> bool {
+    // Connect doesn't list options with free names, which pass on to a driver or into a request.
+    let is_free = [
+        "connection.",
+        "iceberg.catalog.header.",
+        "iceberg.catalog.jdbc.",
+    ]
+    .iter()
+    .any(|start| option.starts_with(start));
+    let is_plain = [".url", ".uri", ".user", ".username", ".attempts", ".ms"]
+        .iter()
+        .any(|end| option.ends_with(end));
+    has_secret_word(option)
+        || (is_free && !is_plain)
+        || (option.ends_with("headers") && !option.starts_with("transforms."))
+}
+
+/// True for `host=db password=x`, and for Oracle's `jdbc:oracle:thin:user/password@db`.
+fn assigns_secret(value: &str) -> bool {
+    let is_login = value.starts_with("jdbc:")
+        && value
+            .split("://")
+            .next()
+            .is_some_and(|start| start.contains('@'));
+    is_login
+        || value
+            .rsplit_once(['=', ':'])
+            .is_some_and(|(names, _)| has_secret_word(names))
+}
+
+/// True for `${env:PASSWORD}`, which only names a secret.
+fn is_placeholder(value: &str) -> bool {
+    value.starts_with("${") && value.contains(':') && value.find('}') == Some(value.len() - 1)
+}
+
+/// Hides the login, the parameters and tokens in the path, and collects what it hides.
+pub fn mask_urls(value: &str, secrets: &mut Secrets) -> String {
+    let Some((scheme, rest)) = value.split_once("://") else {
+        return value.to_owned();
+    };
+    let mut collect = |secret: &str| {
+        secrets.add(secret, HIDDEN);
+        secrets.add(&percent_decode_str(secret).decode_utf8_lossy(), HIDDEN);
+    };
+    for (name, value) in rest
+        .split(['?', ';', '&'])
+        .skip(1)
+        .filter_map(|parameter| parameter.split_once('='))
+    {
+        if has_secret_word(name) || (name != "user" && value.len() >= DISTINCT_SECRET_BYTES) {
+            collect(value);
+        }
+    }
+    for (login, _) in rest.split("://").filter_map(|url| url.rsplit_once('@')) {
+        collect(
+            login
+                .split_once(':')
+                .map_or(login, |(_, password)| password),
+        );
+    }
+    let (login, place) = match rest.rsplit_once('@') {
+        // The @ may belong to a parameter, or the ? to a password.
+        Some((login, _)) if login.contains(['?', ';']) => return format!("{scheme}://{HIDDEN}"),
+        Some((_, place)) => (format!("{HIDDEN}@"), place),
+        None => (String::new(), rest),
+    };
+    let (place, parameters) = place.split_at(place.find(['?', ';']).unwrap_or(place.len()));
+    let mut segments: Vec<_> = place.split('/').collect();
+    for segment in segments
+        .iter_mut()
+        .skip(1)
+        .filter(|segment| scheme.starts_with("http") && segment.len() > SEGMENT_BYTES_MAX)
+    {
+        collect(std::mem::replace(segment, HIDDEN));
+    }
+    let parameters = parameters
+        .get(..1)
+        .map(|mark| format!("{mark}{HIDDEN}"))
+        .unwrap_or_default();
+    format!("{scheme}://{login}{}{parameters}", segments.join("/"))
+}
