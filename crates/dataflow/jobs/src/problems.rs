@@ -28,12 +28,19 @@ impl Problems {
         self.last.as_deref()
     }
 
-    /// The newest interruption, or else why offsets are missing, or else the newest warning. It counts the other warnings, so that none goes unnoticed.
+    /// The newest problem, and why offsets are missing. Neither may hide the other: the first can be that records are lost.
     pub(crate) fn summary(&self) -> Option<String> {
+        match (self.newest(), &self.unpublished) {
+            (Some(newest), Some(unpublished)) => Some(format!("{newest}; {unpublished}")),
+            (newest, unpublished) => newest.or_else(|| unpublished.clone()),
+        }
+    }
+
+    /// The newest interruption, or else the newest warning. It counts the other warnings, so that none goes unnoticed.
+    fn newest(&self) -> Option<String> {
         let mut warnings = self.lasting(Lasts::UntilRestart);
         let interruption = self.lasting(Lasts::UntilRecovery).next_back();
-        let newest = interruption.or(self.unpublished.as_deref());
-        let newest = newest.or_else(|| warnings.next_back())?;
+        let newest = interruption.or_else(|| warnings.next_back())?;
         Some(match warnings.count() {
             0 => newest.to_owned(),
             1 => format!("{newest} (and 1 warning in the log)"),
