@@ -3,6 +3,7 @@
 //! Definitions are stored in a topic, so anyone who can read the cluster can read a password in them. `${env:NAME}` and
 //! `${file:/path}` keep it where the sink runs.
 
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use mainstem_security::Files;
@@ -62,6 +63,12 @@ impl Reference {
 /// A path may contain a colon, so a file with the whole name comes first.
 fn read_file(place: &str, scope: &Shared<'_>) -> Result<String, ReadError> {
     match read_whole(place, scope) {
+        // Some password managers serve a secret through a named pipe.
+        Err(ReadError::NoFile) if is_pipe(place) => {
+            let path = scope.permit_file(place).map_err(ReadError::Refused)?;
+            let text = std::fs::read_to_string(path)?;
+            Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+        }
         Err(ReadError::NoFile) => {
             // The longest name of a file wins, because a key may contain a colon, too.
             let mut splits = place
@@ -73,6 +80,10 @@ fn read_file(place: &str, scope: &Shared<'_>) -> Result<String, ReadError> {
         }
         whole => whole,
     }
+}
+
+fn is_pipe(path: &str) -> bool {
+    std::fs::metadata(path).is_ok_and(|file| file.file_type().is_fifo())
 }
 
 /// What a worker shares with sinks.
@@ -202,6 +213,17 @@ fn encoded(byte: u8) -> String {
 #[cfg(test)]
 mod tests {
     use super::{Files, SecretUrl, database_of};
+
+    #[test]
+    fn a_secret_may_come_through_a_named_pipe() {
+        let pipe = std::env::temp_dir().join(format!("mainstem-pipe-{}", std::process::id()));
+        let made = std::process::Command::new("mkfifo").arg(&pipe).status();
+        assert!(made.expect("runs").success());
+        let url = SecretUrl::parse(&format!("${{file:{}}}", pipe.display())).expect("valid");
+        let writer = std::thread::spawn(move || std::fs::write(&pipe, "s3cret\n").map(|()| pipe));
+        assert_eq!(url.resolve(&Files::Anywhere).expect("a secret"), "s3cret");
+        std::fs::remove_file(writer.join().expect("ends").expect("writes")).expect("removes");
+    }
 
     #[test]
     fn only_the_server_and_the_name_identify_a_database() {
