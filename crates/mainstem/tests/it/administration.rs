@@ -208,7 +208,7 @@ fn topic_errors_come_with_a_hint() {
     check(
         "create a --partitions 2000000",
         "POLICY_VIOLATION",
-        "fewer partitions",
+        "at most 9,999 partitions",
     );
     check(
         "create a --replication-factor 3",

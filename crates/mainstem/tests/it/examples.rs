@@ -406,7 +406,7 @@ fn time_in_sql_works() {
 
 #[test]
 fn the_page_about_guarantees_works() {
-    check("docs/guarantees.md", 1);
+    check("docs/guarantees.md", 0);
 }
 
 #[test]
