@@ -189,6 +189,12 @@ fn no_nesting_overflows_the_stack() {
 
 #[test]
 fn a_keyword_that_can_be_a_name_hides_no_deep_nesting() {
+    // The deepest statements need the stack that SQL's own threads have.
+    let thread = crate::background::spawn("sql", check_deep_keywords);
+    thread.unwrap().join().unwrap();
+}
+
+fn check_deep_keywords() {
     for (open, close) in [("CASE WHEN a THEN 1 ELSE ", " END"), ("NOT ", "")] {
         let nested = |depth| {
             parse(&format!(
