@@ -10,6 +10,7 @@ mod colour;
 mod commands;
 mod confirm;
 mod defaults;
+mod digits;
 mod failure;
 mod input;
 mod limits;

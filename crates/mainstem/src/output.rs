@@ -10,6 +10,7 @@ use std::io::{self, Write};
 use serde_json::Value;
 
 use crate::cli::Global;
+pub(crate) use crate::digits::thousands;
 use crate::streams::{note, stdout, stdout_is_terminal};
 
 /// Smaller widths are ignored: a pseudo terminal reports 0 until its size is set.
@@ -23,19 +24,6 @@ pub(crate) struct Column(
     pub(crate) &'static str,
     pub(crate) bool,
 );
-
-/// Separates thousands: `104,221`.
-pub(crate) fn thousands(number: i64) -> String {
-    let digits = number.unsigned_abs().to_string();
-    let mut out = String::new();
-    for (at, digit) in digits.chars().enumerate() {
-        if at > 0 && (digits.len() - at).is_multiple_of(3) {
-            out.push(',');
-        }
-        out.push(digit);
-    }
-    if number < 0 { format!("-{out}") } else { out }
-}
 
 /// A count with its noun: `1 record`, `1,000 records`.
 pub(crate) fn counted(number: i64, what: &str) -> String {
@@ -150,19 +138,6 @@ mod tests {
     //! Checks the format of numbers and text.
 
     use super::*;
-
-    #[test]
-    fn thousands_are_separated() {
-        assert_eq!(
-            [
-                thousands(0),
-                thousands(999),
-                thousands(104_221),
-                thousands(-1_000)
-            ],
-            ["0", "999", "104,221", "-1,000"]
-        );
-    }
 
     #[test]
     fn text_breaks_between_words() {

@@ -16,8 +16,7 @@ use tokio::runtime::Handle;
 
 use crate::connection::{Connection, diagnose};
 use crate::limits::{AUTO_CREATION, BACKOFF, METADATA_AGE};
-use crate::pool::Connections;
-use crate::shared::Lane;
+use crate::pool::{Connections, Lane};
 use crate::{ClientError, ClusterOptions, Security};
 
 #[derive(Debug, Default)]

@@ -22,6 +22,14 @@ struct Slot {
     failed: Option<(Instant, ClientError)>,
 }
 
+/// The connections of a cluster. They close after the last cluster that uses them.
+#[derive(Debug)]
+pub(crate) struct Lane {
+    pub(crate) quick: Arc<Connections>,
+    /// `None` if each transactional writer has its own.
+    pub(crate) transactions: Option<Arc<Connections>>,
+}
+
 #[derive(Debug)]
 pub(crate) struct Connections {
     options: Arc<ClusterOptions>,

@@ -12,16 +12,8 @@ use mainstem_stdx::lock;
 use tokio::runtime::Handle;
 
 use crate::limits::LANES;
-use crate::pool::Connections;
+use crate::pool::{Connections, Lane};
 use crate::{ClientError, Cluster, ClusterOptions};
-
-/// Its sockets close after the last cluster that uses it.
-#[derive(Debug)]
-pub(crate) struct Lane {
-    pub(crate) quick: Arc<Connections>,
-    /// `None` if each transactional writer has its own.
-    pub(crate) transactions: Option<Arc<Connections>>,
-}
 
 /// Connections that many clusters share. Clones are cheap, and share them too.
 ///

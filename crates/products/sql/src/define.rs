@@ -179,7 +179,10 @@ fn check_target(catalog: &Catalog, into: &Name, reads: &[String]) -> Result<(), 
 
 /// Fails if another sink writes to the same table. Every row would be there twice, or one would undo what the other does.
 fn check_alone(name: &Name, sink: &SinkJob, catalog: &Catalog) -> Result<(), SqlError> {
-    for (other, definition) in catalog.sinks_to(&sink.table()) {
+    let sinks = catalog.sinks_to(&sink.table(), |definition, catalog| {
+        Some(SinkJob::stored(definition, catalog).ok()?.table())
+    });
+    for (other, definition) in sinks {
         if other == name.text {
             continue;
         }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use super::{Catalog, Definition};
 use crate::schema::TopicSchema;
-use crate::sink::SinkJob;
 
 /// Names of definitions in the order of their creation.
 type Names = BTreeMap<String, Vec<String>>;
@@ -20,8 +19,14 @@ pub(super) struct Index {
 }
 
 /// Sinks by the name of their table. It is apart from [`Index`], because it has to parse their statements.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Sinks(Names);
+#[derive(Clone, Debug)]
+pub(super) struct Sinks {
+    names: Names,
+    table_of: TableOf,
+}
+
+/// Returns the name of a stored sink's table. Sinks depend on the catalog, so the caller supplies it.
+type TableOf = fn(&Definition, &Catalog) -> Option<String>;
 
 impl Index {
     fn add(&mut self, name: &str, definition: &Definition) {
@@ -38,9 +43,9 @@ impl Index {
 impl Sinks {
     fn add(&mut self, name: &str, definition: &Definition, catalog: &Catalog) {
         if definition.kind == super::Kind::Sink
-            && let Ok(sink) = SinkJob::stored(definition, catalog)
+            && let Some(table) = (self.table_of)(definition, catalog)
         {
-            add(&mut self.0, &sink.table(), name);
+            add(&mut self.names, &table, name);
         }
     }
 }
@@ -79,15 +84,19 @@ impl Catalog {
     pub(crate) fn sinks_to(
         &self,
         table: &str,
+        table_of: TableOf,
     ) -> impl Iterator<Item = (&str, &Definition)> + use<'_> {
         let sinks = self.sinks.get_or_init(|| {
-            let mut sinks = Sinks::default();
+            let mut sinks = Sinks {
+                names: Names::new(),
+                table_of,
+            };
             for (name, definition) in self.in_order() {
                 sinks.add(name, definition, self);
             }
             sinks
         });
-        self.named(sinks.0.get(table))
+        self.named(sinks.names.get(table))
     }
 
     /// These names, everything that they are computed from, and the jobs that compute it.
