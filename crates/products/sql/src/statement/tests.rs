@@ -187,11 +187,15 @@ fn no_nesting_overflows_the_stack() {
     }
 }
 
+/// The deepest statements need the stack that SQL's own threads have.
+fn on_sql_thread(check: fn()) {
+    let thread = crate::background::spawn("sql", check);
+    thread.unwrap().join().unwrap();
+}
+
 #[test]
 fn a_keyword_that_can_be_a_name_hides_no_deep_nesting() {
-    // The deepest statements need the stack that SQL's own threads have.
-    let thread = crate::background::spawn("sql", check_deep_keywords);
-    thread.unwrap().join().unwrap();
+    on_sql_thread(check_deep_keywords);
 }
 
 fn check_deep_keywords() {
@@ -217,6 +221,10 @@ fn check_deep_keywords() {
 
 #[test]
 fn operators_count_by_depth_and_not_by_width() {
+    on_sql_thread(check_operators);
+}
+
+fn check_operators() {
     let (sum, all) = (" + 1".repeat(200), " AND a".repeat(200));
     for (start, item, end, times, fits) in [
         ("SELECT a", ", a + 1", " FROM t", 1000, true),
