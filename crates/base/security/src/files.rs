@@ -46,13 +46,25 @@ impl Files {
         let Self::Below(directories) = self else {
             return Ok(absolute);
         };
-        let mut directories = directories
-            .iter()
-            .filter_map(|directory| resolve(directory));
-        let permitted = resolve(&absolute)
-            .filter(|real| directories.any(|directory| real.starts_with(directory)));
-        permitted.ok_or_else(|| {
-            format!("this worker may not use {shown}; start it with --files DIRECTORY")
+        let is_inside = |real: &PathBuf| {
+            let mut directories = directories.iter().filter_map(|it| resolve(it));
+            directories.any(|directory| real.starts_with(directory))
+        };
+        let is_link_inside = |part: &&Path| {
+            part.is_symlink()
+                && part
+                    .parent()
+                    .and_then(resolve)
+                    .is_some_and(|it| is_inside(&it))
+        };
+        resolve(&absolute).filter(is_inside).ok_or_else(|| {
+            match absolute.ancestors().find(is_link_inside) {
+                Some(link) => format!(
+                    "this worker may not use {shown}: the link {} leads out of --files, or nowhere",
+                    link.display()
+                ),
+                None => format!("this worker may not use {shown}; start it with --files DIRECTORY"),
+            }
         })
     }
 }
@@ -104,5 +116,9 @@ mod tests {
             let permitted = files.permit("file", dir.path().join(path).to_str().unwrap());
             assert_eq!(permitted.is_ok(), is_permitted, "{path}");
         }
+        let refused = files
+            .permit_path(&dir.path().join("link/passwd"))
+            .unwrap_err();
+        assert!(refused.contains("/link leads out of --files"), "{refused}");
     }
 }
