@@ -66,7 +66,7 @@ JDBC = {
 worker.put("jdbc", JDBC)
 arrives("jdbc")
 
-cluster.run("sql", f"CREATE SOURCE rows (id BIGINT); CREATE SINK copy FROM rows WITH (connector = 'postgres', url = '{URL}')")
+cluster.run("sql", "-e", f"CREATE SOURCE rows (id BIGINT); CREATE SINK copy FROM rows WITH (connector = 'postgres', url = '{URL}')")
 arrives("copy")
 
 worker.put("capture", source(postgres, "capture", {"database.port": port}))

@@ -30,7 +30,7 @@ def connector(name):
 
 def sql(name):
     options = f"connector = 'iceberg', warehouse = '{DIR}/lake', table = 'shop.{name}', commit.interval.ms = 100"
-    cluster.run("sql", f"CREATE SOURCE {name} (id BIGINT); CREATE SINK to_{name} FROM {name} WITH ({options})")
+    cluster.run("sql", "-e", f"CREATE SOURCE {name} (id BIGINT); CREATE SINK to_{name} FROM {name} WITH ({options})")
 
 
 def shares(start, version, codec):
