@@ -205,15 +205,9 @@ fn sinks((node, report): (&mut Node, &mut Report)) -> Result<()> {
         free_port()?,
     );
     let address = format!("127.0.0.1:{port}");
-    let mut worker = mainstem.command(&[
-        "worker",
-        "--name",
-        "bench",
-        "--connect",
-        &address,
-        "--files",
-    ]);
-    let worker = Process(worker.arg(dir.path()).stderr(Stdio::null()).spawn()?);
+    let mut worker = mainstem.command(&["worker", "--name", "bench", "--connect", &address]);
+    worker.arg("--files").arg(dir.path());
+    let worker = Process(worker.stderr(Stdio::null()).spawn()?);
     let connector = |arguments: &[&str]| {
         let mut command = std::process::Command::new(&mainstem.binary);
         command.args([
