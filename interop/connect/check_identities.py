@@ -123,7 +123,11 @@ def new_tables(postgres):
         wait("the new tables", lambda d=database: "key" in d.published())
         check(f"{name}: the application can still update", database.refused(), set())
         left_out = database.cases.keys() - database.published()
-        check("the status names those that are left out", database.named("not captured") if left_out else set(), left_out)
+        if left_out:
+            check("the status names those that are left out", database.named("not captured"), left_out)
+        else:
+            traces = [task.get("trace", "") for task in worker.tasks(database.name)]
+            check("the status calls no table left out", [trace for trace in traces if "not captured" in trace], [])
         check("no safe table is left out", left_out - unsafe, set())
 
 
