@@ -3,6 +3,8 @@
 //! If an update changes a primary key, Debezium deletes the old row and creates a new one. The new row may lack large values that only the old one
 //! has. So if the two events follow each other, the buffer puts a move before the delete.
 
+use std::collections::BTreeMap;
+
 use mainstem_convert::java;
 use mainstem_plugin::{BadRecord, Datum, Origin, Record};
 use mainstem_sinks::{Action, Cell, Change, Table};
@@ -54,10 +56,42 @@ impl Buffer {
         self.origins.push(origin);
     }
 
+    /// Adds a move. If the new key is taken, the move does nothing, so a delete of the old key follows it.
+    pub(super) fn push_move(&mut self, origin: &Origin, moved: Change<'static>) {
+        let delete = Change {
+            table: moved.table,
+            action: Action::Delete,
+            cells: moved.cells[..moved.cells.len() / 2].to_vec(),
+        };
+        self.deleted = None;
+        self.changes.extend([moved, delete]);
+        self.origins.extend([origin.clone(), origin.clone()]);
+    }
+
     pub(super) fn remove(&mut self, refused: Vec<(usize, BadRecord)>) -> Vec<(Origin, BadRecord)> {
         self.deleted = None;
-        bridge::remove(&mut self.origins, &mut self.changes, refused)
+        // A refused record takes its move along. Otherwise its row would have the new key and the old values.
+        let mut causes = BTreeMap::from_iter(
+            refused
+                .into_iter()
+                .map(|(at, cause)| (self.record_of(at), cause)),
+        );
+        let all = (0..self.origins.len())
+            .filter_map(|at| Some((at, causes.get(&self.record_of(at))?.clone())));
+        let all = all.collect();
+        let mut removed = bridge::remove(&mut self.origins, &mut self.changes, all);
+        removed.retain(|(origin, _)| causes.remove(&identity(origin)).is_some());
+        removed
     }
+
+    fn record_of(&self, change: usize) -> (String, i32, i64) {
+        identity(&self.origins[change])
+    }
+}
+
+fn identity(origin: &Origin) -> (String, i32, i64) {
+    let partition = &origin.partition;
+    (partition.topic.to_string(), partition.index, origin.offset)
 }
 
 fn has_moved(old: &Record, new: &Record) -> bool {

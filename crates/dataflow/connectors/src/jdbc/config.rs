@@ -69,6 +69,12 @@ pub(super) const OPTIONS: &[OptionDef] = &[
         "The time zone of columns that have none.",
     ),
     OptionDef::new(
+        "truncate.enabled",
+        Boolean,
+        "false",
+        "A truncate event of Debezium deletes all rows of its table. The connector then has one task. Confluent's sink doesn't have this option.",
+    ),
+    OptionDef::new(
         "unavailable.value.placeholder",
         Text,
         "__debezium_unavailable_value",
@@ -108,6 +114,7 @@ pub(super) struct Settings {
     pub(super) key_fields: Vec<String>,
     pub(super) whitelist: Vec<String>,
     pub(super) may_delete: bool,
+    pub(super) may_truncate: bool,
     pub(super) has_lowercase_names: bool,
     /// `None` if each record adds a row, so there is no value to keep.
     pub(super) placeholder: Option<Placeholder>,
@@ -142,6 +149,7 @@ impl Settings {
             key_fields: list("pk.fields"),
             whitelist: list("fields.whitelist"),
             may_delete: config.boolean("delete.enabled"),
+            may_truncate: config.boolean("truncate.enabled"),
             has_lowercase_names: dialect == Dialect::Postgres
                 && config.text("quote.sql.identifiers") == "never",
             placeholder: has_placeholder.then(|| Placeholder::new(placeholder)),

@@ -1,18 +1,23 @@
 //! Turns a record into a change of a row.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use mainstem_plugin::{BadRecord, Origin, Record, Schema, Value};
-use mainstem_sinks::{Action, Change, Table};
+use mainstem_sinks::{Action, Cell, Change, Table};
 
 use super::config::{KeyMode, Settings};
 use super::limits::SHAPES_MAX;
 use super::shape::{Parts, Shape};
 use crate::columns::{self, Typed};
 
+/// Ends the signature of a truncate. UTF-8 doesn't use this byte.
+const TRUNCATE: u8 = 0xf7;
+
 pub(super) struct Mapper {
     settings: Settings,
+    /// The topics and partitions that the task has read from.
+    pub(super) inputs: BTreeSet<(String, i32)>,
     shapes: Vec<Shape>,
     /// One for each shape.
     pub(super) tables: Vec<Table>,
@@ -27,6 +32,7 @@ impl Mapper {
     pub(super) fn new(settings: Settings) -> Self {
         Self {
             settings,
+            inputs: BTreeSet::new(),
             shapes: Vec::new(),
             tables: Vec::new(),
             indexes: BTreeMap::new(),
@@ -40,7 +46,9 @@ impl Mapper {
         origin: &Origin,
         record: &Record,
     ) -> Result<Change<'static>, BadRecord> {
-        let value = unwrap_envelope(Typed::of(&record.value))?;
+        let Some(value) = unwrap_envelope(Typed::of(&record.value))? else {
+            return self.truncate(origin, record);
+        };
         let action = match value.value {
             Value::Null if self.settings.may_delete => Action::Delete,
             Value::Null => {
@@ -68,6 +76,78 @@ impl Mapper {
         })
     }
 
+    /// The move that must precede a change, if its update gives the row another value in the columns of `pk.fields`.
+    pub(super) fn moved(
+        &mut self,
+        origin: &Origin,
+        record: &Record,
+        change: &Change<'static>,
+    ) -> Result<Option<Change<'static>>, BadRecord> {
+        let event = Typed::of(&record.value);
+        // The source sends a change of the record's own key as a delete and a create.
+        if self.settings.key_mode != KeyMode::RecordValue
+            || change.action == Action::Insert
+            || operation(event) != Some("u")
+        {
+            return Ok(None);
+        }
+        let Some(before) = event.field("before").filter(|before| before.has_fields()) else {
+            return Ok(None);
+        };
+        // No stored row has a key with a null in it.
+        let is_null = |name: &String| before.field(name).is_none_or(|field| field.value.is_null());
+        if self.settings.key_fields.iter().any(is_null) {
+            return Ok(None);
+        }
+        let parts = Parts {
+            topic: &record.topic,
+            key: before,
+            value: Typed::NULL,
+        };
+        let table = self.shape_of(record, parts)?;
+        let mut cells = self.shapes[table].cells(&self.settings, origin, parts)?;
+        let new = self.tables[change.table].key().iter();
+        let new: Vec<Cell> = new.map(|at| change.cells[*at].clone()).collect();
+        if cells == new || cells.len() != new.len() {
+            return Ok(None);
+        }
+        cells.extend(new);
+        Ok(Some(Change {
+            table,
+            action: Action::Move,
+            cells,
+        }))
+    }
+
+    fn truncate(&mut self, origin: &Origin, record: &Record) -> Result<Change<'static>, BadRecord> {
+        if !self.settings.may_truncate {
+            return Err(BadRecord::new(
+                "the change event truncates the table; set truncate.enabled=true, or keep the rows with skipped.operations=t on its source",
+            ));
+        }
+        let has_one_table = !self.settings.table.contains("${topic}");
+        let inputs = self.inputs.iter();
+        let writers =
+            inputs.filter(|(topic, _)| has_one_table || **topic == *origin.partition.topic);
+        if writers.count() > 1 {
+            return Err(BadRecord::new(
+                "the change event truncates a table that gets rows from several partitions, and these have no order; give the table one topic with one partition",
+            ));
+        }
+        let parts = Parts {
+            topic: &record.topic,
+            key: Typed::NULL,
+            value: Typed::NULL,
+        };
+        self.sign(parts);
+        self.signature.push(TRUNCATE);
+        Ok(Change {
+            table: self.cached(record, |settings| Shape::bare(settings, parts.topic))?,
+            action: Action::Truncate,
+            cells: Vec::new(),
+        })
+    }
+
     /// Bounds the cache. Changes refer to its tables, so none may be pending.
     pub(super) fn evict(&mut self) {
         if self.shapes.len() > SHAPES_MAX {
@@ -79,14 +159,27 @@ impl Mapper {
     }
 
     fn shape_of(&mut self, record: &Record, parts: Parts<'_>) -> Result<usize, BadRecord> {
+        self.sign(parts);
+        self.cached(record, |settings| Shape::derive(settings, parts))
+    }
+
+    fn sign(&mut self, parts: Parts<'_>) {
         self.signature.clear();
         sign(parts.value, &mut self.signature);
         sign(parts.key, &mut self.signature);
         self.signature.extend(parts.topic.as_bytes());
+    }
+
+    /// The index of the shape that has the current signature.
+    fn cached(
+        &mut self,
+        record: &Record,
+        derive: impl FnOnce(&Settings) -> Result<(Shape, Table), BadRecord>,
+    ) -> Result<usize, BadRecord> {
         if let Some(index) = self.indexes.get(&self.signature) {
             return Ok(*index);
         }
-        let (shape, table) = Shape::derive(&self.settings, parts)?;
+        let (shape, table) = derive(&self.settings)?;
         let index = self.shapes.len();
         self.shapes.push(shape);
         self.tables.push(table);
@@ -122,8 +215,8 @@ fn sign(typed: Typed<'_>, out: &mut Vec<u8>) {
     out.push(0xff);
 }
 
-/// The new row in a change event of Debezium. Any other value is the row itself.
-fn unwrap_envelope(value: Typed<'_>) -> Result<Typed<'_>, BadRecord> {
+/// The operation, if the value is a change event of Debezium.
+fn operation(value: Typed<'_>) -> Option<&str> {
     let is_envelope = match value.schema {
         Some(schema) => schema
             .name
@@ -133,18 +226,20 @@ fn unwrap_envelope(value: Typed<'_>) -> Result<Typed<'_>, BadRecord> {
             .field("source")
             .is_some_and(|source| source.field("connector").is_some()),
     };
-    if !is_envelope {
-        return Ok(value);
-    }
-    match (
-        value.field("op").and_then(|op| op.value.as_str()),
-        value.field("after"),
-    ) {
-        (Some("c" | "r" | "u"), Some(after)) if after.has_fields() => Ok(after),
-        (Some("d"), _) => Ok(Typed::NULL),
-        (Some(_), _) => Err(BadRecord::new(
-            "the change event is no insert, update or delete of a row; set skipped.operations=t on its source",
+    is_envelope.then(|| value.field("op")?.value.as_str())?
+}
+
+/// The new row in a change event. Any other value is the row itself. `None` for a truncate.
+fn unwrap_envelope(value: Typed<'_>) -> Result<Option<Typed<'_>>, BadRecord> {
+    let Some(operation) = operation(value) else {
+        return Ok(Some(value));
+    };
+    match (operation, value.field("after")) {
+        ("c" | "r" | "u", Some(after)) if after.has_fields() => Ok(Some(after)),
+        ("d", _) => Ok(Some(Typed::NULL)),
+        ("t", _) => Ok(None),
+        _ => Err(BadRecord::new(
+            "the change event is no insert, update, delete or truncate; drop it with the transform Filter",
         )),
-        (None, _) => Ok(value),
     }
 }

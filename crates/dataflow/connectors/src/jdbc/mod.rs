@@ -31,6 +31,8 @@ pub(crate) static CONNECTOR: Connector = Connector {
     // SQLite has one writer at a time.
     tasks_max: |config| match Url::read(config) {
         Ok(Url::Sqlite(_)) => 1,
+        // Only a task that has all partitions can tell whether a truncate is in order.
+        _ if config.boolean("truncate.enabled") => 1,
         _ => usize::MAX,
     },
     guarantee: |_| Guarantee::ExactlyOnce,
@@ -79,6 +81,11 @@ impl JdbcSink {
 impl Sink for JdbcSink {
     fn claim<'a>(&'a mut self, partitions: &'a [Arc<Partition>]) -> Pending<'a, Vec<Position>> {
         Box::pin(async {
+            self.mapper.inputs.extend(
+                partitions
+                    .iter()
+                    .map(|partition| (partition.topic.to_string(), partition.index)),
+            );
             let inputs = partitions.iter().map(bridge::input).collect();
             let stored = self.database.claim(inputs).await.map_err(failure)?;
             Ok(bridge::from_stored(partitions, &stored))
@@ -87,6 +94,9 @@ impl Sink for JdbcSink {
 
     fn put(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord> {
         let change = self.mapper.change(&origin, &record)?;
+        if let Some(moved) = self.mapper.moved(&origin, &record, &change)? {
+            self.buffer.push_move(&origin, moved);
+        }
         let table = &self.mapper.tables[change.table];
         self.buffer.push(origin, record, change, table);
         Ok(())

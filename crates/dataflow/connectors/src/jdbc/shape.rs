@@ -54,10 +54,6 @@ impl Shape {
         for (at, (name, _)) in parts.value.fields().enumerate() {
             all.extend(in_key(name).or(is_listed(name).then_some((name, Source::ValueField(at)))));
         }
-        let spell = |name: &str| match settings.has_lowercase_names {
-            true => name.to_ascii_lowercase(),
-            false => name.to_owned(),
-        };
         let (mut columns, mut definitions) = (Vec::new(), Vec::new());
         for &(name, source) in &all {
             let typed = parts.get(source);
@@ -79,7 +75,7 @@ impl Shape {
                 _ => cells::column_type(settings.dialect, typed),
             };
             definitions.push(RowColumn {
-                name: spell(name),
+                name: spell(settings, name),
                 data_type,
             });
         }
@@ -91,9 +87,20 @@ impl Shape {
         let key = key
             .iter()
             .filter_map(|(name, _)| all.iter().position(|(other, _)| other == name));
-        let name = spell(&settings.table.replace("${topic}", parts.topic));
+        let name = table_name(settings, parts.topic);
         let table = Table::new(settings.dialect, &name, definitions, key.collect());
         Ok((Self(columns), table.map_err(BadRecord::new)?))
+    }
+
+    /// The shape of a truncate, which has no columns.
+    pub(super) fn bare(settings: &Settings, topic: &str) -> Result<(Self, Table), BadRecord> {
+        let table = Table::new(
+            settings.dialect,
+            &table_name(settings, topic),
+            Vec::new(),
+            Vec::new(),
+        );
+        Ok((Self(Vec::new()), table.map_err(BadRecord::new)?))
     }
 
     pub(super) fn cells(
@@ -139,6 +146,17 @@ impl<'a> Parts<'a> {
     }
 }
 
+fn table_name(settings: &Settings, topic: &str) -> String {
+    spell(settings, &settings.table.replace("${topic}", topic))
+}
+
+fn spell(settings: &Settings, name: &str) -> String {
+    match settings.has_lowercase_names {
+        true => name.to_ascii_lowercase(),
+        false => name.to_owned(),
+    }
+}
+
 fn key_columns<'a>(settings: &'a Settings, parts: Parts<'a>) -> Result<Vec<Named<'a>>, BadRecord> {
     let names: Vec<&str> = settings.key_fields.iter().map(String::as_str).collect();
     let kafka = |[topic, partition, offset]: [&'a str; 3]| {
@@ -153,6 +171,10 @@ fn key_columns<'a>(settings: &'a Settings, parts: Parts<'a>) -> Result<Vec<Named
         (KeyMode::Kafka, &[topic, partition, offset]) => kafka([topic, partition, offset]),
         (KeyMode::Kafka, _) => {
             kafka(["__connect_topic", "__connect_partition", "__connect_offset"])
+        }
+        // The old row of an update stands in for the key.
+        (KeyMode::RecordValue, _) if parts.value.value.is_null() => {
+            pick(parts.key, names, Source::KeyField)
         }
         (KeyMode::RecordValue, _) => pick(parts.value, names, Source::ValueField),
         (KeyMode::RecordKey, _) if parts.key.value.is_null() => Err(BadRecord::new(

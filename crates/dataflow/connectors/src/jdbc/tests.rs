@@ -9,11 +9,13 @@ use crate::fixtures::{self, claim, store};
 
 const MIRROR: &str =
     "insert.mode=upsert pk.mode=record_key delete.enabled=true unavailable.value.placeholder=_";
+const BY_A: &str =
+    "insert.mode=upsert pk.mode=record_value pk.fields=a unavailable.value.placeholder=_";
 const STRICT: &str = "CREATE TABLE t (id INTEGER PRIMARY KEY, a NOT NULL UNIQUE, b)";
 
 /// Options, the existing table, records, the resulting rows, and the start of the refusals.
 ///
-/// A record is `KEY=VALUE`. `9<1` is the key 9 that was 1 before. `|` is a commit.
+/// A record is `KEY=VALUE`. `9<1` is the key 9 that was 1 before. `|` is a commit. `@` marks a change event.
 #[rustfmt::skip]
 const CASES: &[(&str, &str, &str, &str, &str)] = &[
     ("", "", "1={'a':1} 1={'a':1}", "1 1", ""),
@@ -35,6 +37,12 @@ const CASES: &[(&str, &str, &str, &str, &str)] = &[
     (MIRROR, STRICT, "2={'a':1} | 2={'a':2} 1={'a':1}", "1,1,NULL 2,2,NULL", ""),
     (MIRROR, STRICT, "1={'a':1} 1={'a':null}", "1,1,NULL", "1: SQLite: NOT NULL"),
     (MIRROR, "", "1={'op':'c','after':{'a':1},'source':{'connector':'x'}} 2={'a':2} 2={'op':'d','source':{'connector':'x'}}", "1,1", ""),
+    (BY_A, "", "1={'a':1,'b':7} | 1={@'op':'u','before':{'a':1},'after':{'a':2,'b':'_'}}", "2,7", ""),
+    (BY_A, "", "1={'a':1,'b':7} 2={'a':2,'b':8} 1={@'op':'u','before':{'a':1},'after':{'a':2,'b':9}}", "2,9", ""),
+    (BY_A, "", "1={'a':1,'b':7} 1={@'op':'u','before':{'a':1},'after':{'a':1,'b':8}} 2={@'op':'u','before':{'a':null},'after':{'a':2,'b':9}}", "1,8 2,9", ""),
+    (BY_A, "CREATE TABLE t (a PRIMARY KEY, b NOT NULL)", "1={'a':1,'b':7} 1={@'op':'u','before':{'a':1},'after':{'a':2,'b':null}}", "1,7", "1: SQLite: NOT NULL"),
+    ("", "", "1={'a':1} null={@'op':'t'}", "1", "1: the change event truncates the table; set truncate.enabled"),
+    ("truncate.enabled=true", "", "null={@'op':'t'} | 1={'a':1} | 2={'a':2} null={@'op':'t'} 3={'a':3}", "3", ""),
 ];
 
 #[tokio::test]
@@ -57,6 +65,17 @@ async fn records_become_rows() {
         assert!(refused.starts_with(refusal), "{refused}");
         assert_eq!(rows(&dir), *expected, "{records}");
     }
+}
+
+#[tokio::test]
+async fn a_truncate_needs_one_partition() {
+    let dir = TempDir::new().unwrap();
+    let (mut sink, _) = open(&dir, "truncate.enabled=true").await;
+    let mut second = (*fixtures::origin(0).partition).clone();
+    second.index = 1;
+    sink.claim(&[second.into()]).await.unwrap();
+    let refused = sink.put(fixtures::origin(0), record("null={@'op':'t'}"));
+    assert!(refused.unwrap_err().0.contains("several partitions"));
 }
 
 #[tokio::test]
@@ -99,6 +118,7 @@ async fn open(dir: &TempDir, options: &str) -> (Box<dyn Sink>, Option<i64>) {
 
 fn record(text: &str) -> Record {
     let (ids, value) = text.split_once('=').unwrap();
+    let value = value.replace('@', "'source':{'connector':'x'},");
     let mut keys = ids.split('<').map(|id| format!(r#"{{"id":{id}}}"#));
     let mut record = fixtures::record(&keys.next().unwrap(), &value.replace('\'', "\""));
     record.headers.extend(keys.map(|old| Header {

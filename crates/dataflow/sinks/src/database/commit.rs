@@ -126,8 +126,7 @@ async fn run(
     rows: &[Row<'_>],
 ) -> Result<(), SinkError> {
     // Deletes don't show the columns, so they can't create a table.
-    if matches!(statement.action, Action::Delete | Action::Move) && statement.table.found.is_empty()
-    {
+    if !statement.action.has_row() && statement.table.found.is_empty() {
         return Ok(());
     }
     let changed = driver.run(statement, rows).await?;

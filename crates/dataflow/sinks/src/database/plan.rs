@@ -27,6 +27,15 @@ pub enum Action {
     Patch,
     /// Gives a row a new key, unless that one is taken. The [`Table`] has only the key's columns; the cells are the old key, then the new one.
     Move,
+    /// Deletes all rows. The [`Table`] has no columns.
+    Truncate,
+}
+
+impl Action {
+    /// True if the change shows which columns its table needs.
+    pub(super) fn has_row(self) -> bool {
+        !matches!(self, Self::Delete | Self::Move | Self::Truncate)
+    }
 }
 
 /// A change of one row.
@@ -71,8 +80,9 @@ struct Form {
 /// The net effect of the changes.
 pub(super) fn net<'a>(tables: &'a [Table], changes: &'a [Change<'a>]) -> Vec<Step<'a>> {
     let (mut steps, mut start) = (Vec::new(), 0);
-    // A move joins the histories of two keys, so no change may pass it.
-    for part in changes.chunk_by(|a, b| a.action != Action::Move && b.action != Action::Move) {
+    // A move joins the histories of two keys, and a truncate ends all. So no change may pass them.
+    let is_barrier = |change: &Change| matches!(change.action, Action::Move | Action::Truncate);
+    for part in changes.chunk_by(|a, b| !is_barrier(a) && !is_barrier(b)) {
         steps.extend(net_of(tables, changes, start..start + part.len()));
         start += part.len();
     }

@@ -245,6 +245,8 @@ impl Table {
                     "UPDATE {table} AS old SET {set}{from} WHERE {is_row} AND NOT EXISTS ({taken})"
                 )
             }
+            // Unlike TRUNCATE, this needs no further right, and blocks no reader.
+            Action::Truncate => format!("DELETE FROM {table}"),
             Action::Delete => format!(
                 "DELETE FROM {table} AS old{} WHERE {is_row}",
                 source("USING")

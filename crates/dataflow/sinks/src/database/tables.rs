@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::claims::{Claims, Input, InputPositions};
 use super::commit::Commit;
-use super::plan::{Action, Change};
+use super::plan::Change;
 use super::postgres::Postgres;
 use super::server::PostgresServer;
 use super::sqlite::Sqlite;
@@ -65,8 +65,7 @@ impl Database {
         }
         let mut is_written = vec![None; tables.len()];
         for change in changes {
-            *is_written[change.table].get_or_insert(false) |=
-                !matches!(change.action, Action::Delete | Action::Move);
+            *is_written[change.table].get_or_insert(false) |= change.action.has_row();
         }
         for (table, is_written) in tables.iter_mut().zip(is_written) {
             if let Some(is_written) = is_written {
