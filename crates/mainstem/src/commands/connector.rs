@@ -336,13 +336,13 @@ async fn status(
 }
 
 async fn offsets(global: &Global, api: &ConnectClient, name: &str) -> Result<(), Failure> {
+    // The PostgreSQL source stores its list of tables as offsets, and that would fill the terminal.
+    const SHOWN_BYTES_MAX: usize = 600;
     let found = api.ask(Method::GET, name, "offsets").await?;
-    let cell = |value: &Value| {
-        if global.json {
-            value.clone()
-        } else {
-            value.to_string().into()
-        }
+    let cell = |value: &Value| match value.to_string() {
+        _ if global.json => value.clone(),
+        text if text.len() <= SHOWN_BYTES_MAX => text.into(),
+        text => format!("({} bytes: use --json)", text.len()).into(),
     };
     let table: Vec<_> = items(&found["offsets"])
         .map(|one| vec![cell(&one["partition"]), cell(&one["offset"])])

@@ -25,11 +25,19 @@ pub struct TableEntry {
     pub keys: Vec<KeyEntry>,
     /// `pg_attribute.attgenerated` of the generated columns, by name. Empty before PostgreSQL 18, which allows them in any identity.
     pub generated: BTreeMap<String, char>,
+    /// True if the replica identity is an index with a generated column.
+    pub has_generated_key: bool,
     /// True if the user may add the table to the existing publication, and read all its rows.
     pub is_permitted: bool,
     pub published: Option<Published>,
     /// The publication's `publish_via_partition_root`, if it exists.
     pub via_root: Option<bool>,
+}
+
+#[derive(Deserialize)]
+pub struct TableName {
+    pub schema: String,
+    pub name: String,
 }
 
 #[derive(Deserialize)]
@@ -44,6 +52,7 @@ pub struct KeyEntry {
 /// A publication of any owner.
 #[derive(Default, Deserialize)]
 pub struct PublicationEntry {
+    pub oid: u32,
     pub name: String,
     /// True if it publishes updates or deletes.
     pub needs_identity: bool,
@@ -106,6 +115,8 @@ pub struct TypeEntry {
 pub struct SlotEntry {
     pub is_ours: bool,
     pub is_lost: bool,
+    /// Why the slot is invalid. Servers before version 17 don't have it.
+    pub invalidation: Option<String>,
     pub process: Option<i32>,
     pub confirmed: Option<String>,
     pub held_bytes: Option<i64>,
@@ -133,7 +144,7 @@ impl TableEntry {
     }
 
     /// True if the options ask for this table, whether it is published or not.
-    fn is_wanted(&self, settings: &Settings) -> bool {
+    pub fn is_wanted(&self, settings: &Settings) -> bool {
         let configured = settings.config.boolean("publish.via.partition.root");
         let has_own_topic = match self.via_root.unwrap_or(configured) {
             true => !self.is_partition,
@@ -149,15 +160,30 @@ impl TableEntry {
             && self.is_wanted(settings)
     }
 
-    /// The table as the stream would describe it.
-    pub fn relation(&self, columns: &[ColumnEntry]) -> Relation {
-        let listed = self
-            .published
-            .as_ref()
-            .and_then(|part| part.columns.as_ref());
+    /// True if the stream has this column. Before version 18 it has no generated ones, even if the catalog lists them as published.
+    pub fn sends(&self, column: &str, is_generated: bool) -> bool {
+        let published = self.published.as_ref();
+        let listed = published.and_then(|part| part.columns.as_ref());
+        listed.is_none_or(|names| names.iter().any(|name| name == column))
+            && (!is_generated || self.generated.contains_key(column))
+    }
+
+    /// The table as the stream would describe it, and the catalog's entries for its columns.
+    pub async fn describe(&self, session: &mut Session) -> Result<(Relation, Vec<ColumnEntry>)> {
+        let mut generated = Vec::from_iter(self.generated.keys().cloned());
+        generated.retain(|name| self.sends(name, true));
+        let columns = columns(session, self.oid, &generated).await?;
+        let relation = self.relation(&columns);
+        if self.has_generated_key {
+            check_generated_key(session, &relation).await?;
+        }
+        Ok((relation, columns))
+    }
+
+    fn relation(&self, columns: &[ColumnEntry]) -> Relation {
         let columns = columns
             .iter()
-            .filter(|column| listed.is_none_or(|names| names.contains(&column.name)));
+            .filter(|column| self.sends(&column.name, false));
         let columns = columns.map(|column| RelationColumn {
             is_identity: column.is_identity,
             name: column.name.clone(),
@@ -178,7 +204,7 @@ impl TableEntry {
 const IS_IDENTITY: &str = "i.indrelid = t.oid AND i.indisvalid AND i.indimmediate
     AND CASE t.relreplident WHEN 'd' THEN i.indisprimary WHEN 'i' THEN i.indisreplident END";
 /// The columns of the index `i`, without those in `INCLUDE`.
-const INDEXED: &str = "(i.indkey::int2[])[0:i.indnkeyatts - 1]";
+pub const INDEXED: &str = "(i.indkey::int2[])[0:i.indnkeyatts - 1]";
 
 /// All logged tables of users, in the order of their oids.
 pub async fn tables(session: &mut Session, publication: &str) -> Result<Vec<TableEntry>> {
@@ -201,7 +227,11 @@ pub async fn tables(session: &mut Session, publication: &str) -> Result<Vec<Tabl
              ) AS keys,
              (SELECT coalesce(json_object_agg(attname, attgenerated), '{{}}') FROM pg_attribute
               WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped AND current_setting('server_version_num')::int >= 180000
-             ) AS generated
+             ) AS generated,
+             EXISTS (
+                 SELECT FROM pg_class t JOIN pg_index i ON {IS_IDENTITY} JOIN pg_attribute ON attrelid = t.oid AND attnum = ANY ({INDEXED})
+                 WHERE t.oid = c.oid AND attgenerated <> ''
+             ) AS has_generated_key
          FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
              LEFT JOIN published ON schemaname = nspname AND tablename = relname
          WHERE relkind IN ('r', 'p') AND relpersistence = 'p' AND nspname NOT IN ('pg_catalog', 'information_schema')
@@ -226,7 +256,7 @@ pub async fn publications(session: &mut Session) -> Result<Vec<PublicationEntry>
     };
     let (listed, filtered) = (names(listed), names(filtered));
     let sql = format!(
-        "SELECT pubname AS name, pubupdate OR pubdelete AS needs_identity, pubviaroot AS is_via_root, puballtables AS has_all_tables,
+        "SELECT p.oid::int8, pubname AS name, pubupdate OR pubdelete AS needs_identity, pubviaroot AS is_via_root, puballtables AS has_all_tables,
              (to_json(p) ->> 'pubgencols' = 's') IS TRUE AS sends_stored_columns, {schemas} AS schemas,
              (SELECT coalesce(json_object_agg(prrelid, json_build_object('columns', {listed}, 'filtered', {filtered})), '{{}}')
               FROM pg_publication_rel WHERE prpubid = p.oid) AS tables
@@ -244,10 +274,48 @@ pub async fn version(session: &mut Session) -> Result<u32> {
         .map_err(|_| CaptureError::Malformed("version"))
 }
 
-/// The columns of a table, without generated ones, which the stream lacks. Empty if the table was dropped.
-pub async fn columns(session: &mut Session, table: u32) -> Result<Vec<ColumnEntry>> {
+/// The schemas and names of the unlogged tables. No publication can have them.
+pub async fn unlogged(session: &mut Session) -> Result<Vec<TableName>> {
+    let sql = "SELECT nspname AS schema, relname AS name FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
+        WHERE relkind = 'r' AND relpersistence = 'u' ORDER BY 1, 2";
+    session.select(sql).await
+}
+
+/// Fails if the identity that the stream has is only a part of the table's, because the rest is generated.
+pub async fn check_generated_key(session: &mut Session, relation: &Relation) -> Result<()> {
+    if relation.has_full_identity {
+        return Ok(());
+    }
+    let identity = relation.columns.iter().filter(|column| column.is_identity);
+    let identity = names(identity.map(|column| &column.name));
+    let sent = names(relation.columns.iter().map(|column| &column.name));
     let sql = format!(
-        r#"WITH stored AS (SELECT * FROM pg_attribute WHERE attrelid = {table} AND attnum > 0 AND NOT attisdropped AND attgenerated = ''),
+        "SELECT EXISTS (
+             SELECT FROM pg_index i JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY ({INDEXED})
+             WHERE indrelid = {} AND (indisprimary OR indisreplident) GROUP BY indexrelid
+             HAVING bool_or(attgenerated <> '' AND attname <> ALL ({sent})) AND array_agg(attname) OPERATOR(pg_catalog.@>) {identity}
+         )",
+        relation.oid
+    );
+    match session.row(&sql).await? == ["t"] {
+        true => Err(CaptureError::GeneratedKey(relation.full_name())),
+        false => Ok(()),
+    }
+}
+
+fn names<'a>(all: impl Iterator<Item = &'a String>) -> String {
+    format!("ARRAY[{}]::name[]", commas(all.map(|name| literal(name))))
+}
+
+/// The columns of a table. Generated ones are left out, unless they are in `sent`. Empty if the table was dropped.
+pub async fn columns(
+    session: &mut Session,
+    table: u32,
+    sent: &[String],
+) -> Result<Vec<ColumnEntry>> {
+    let sent = names(sent.iter());
+    let sql = format!(
+        r#"WITH stored AS (SELECT * FROM pg_attribute WHERE attrelid = {table} AND attnum > 0 AND NOT attisdropped AND (attgenerated = '' OR attname = ANY ({sent}))),
            best AS (
                SELECT {INDEXED} FROM pg_index i
                WHERE indrelid = {table} AND indisunique AND indisvalid AND indpred IS NULL
@@ -256,7 +324,7 @@ pub async fn columns(session: &mut Session, table: u32) -> Result<Vec<ColumnEntr
            )
            SELECT attname AS name, atttypid::int8 AS type_oid, atttypmod AS modifier, attnotnull AS is_required,
                format_type(atttypid, atttypmod) || coalesce(' COLLATE ' || nullif(attcollation, 0)::regcollation, '') AS "cast",
-               pg_get_expr(adbin, 0) AS "default", array_position((TABLE best), attnum) AS key_rank,
+               CASE WHEN attgenerated = '' THEN pg_get_expr(adbin, 0) END AS "default", array_position((TABLE best), attnum) AS key_rank,
                t.relreplident = 'f' OR EXISTS (SELECT FROM pg_index i WHERE {IS_IDENTITY} AND attnum = ANY ({INDEXED})) AS is_identity
            FROM stored JOIN pg_class t ON t.oid = attrelid LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
            ORDER BY attnum"#
@@ -295,8 +363,8 @@ pub async fn writers(session: &mut Session) -> Result<BTreeSet<String>> {
 pub async fn slot(session: &mut Session, name: &str) -> Result<Option<SlotEntry>> {
     let sql = format!(
         "SELECT (plugin = 'pgoutput' AND database = current_database()) IS TRUE AS is_ours, (wal_status = 'lost') IS TRUE AS is_lost,
-             active_pid AS process, confirmed_flush_lsn AS confirmed, pg_current_wal_lsn() - restart_lsn AS held_bytes, safe_wal_size AS safe_bytes
-         FROM pg_replication_slots WHERE slot_name = {}",
+             to_json(s) ->> 'invalidation_reason' AS invalidation, active_pid AS process, confirmed_flush_lsn AS confirmed, pg_current_wal_lsn() - restart_lsn AS held_bytes, safe_wal_size AS safe_bytes
+         FROM pg_replication_slots s WHERE slot_name = {}",
         literal(name)
     );
     Ok(session.select(&sql).await?.pop())

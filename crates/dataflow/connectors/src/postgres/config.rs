@@ -145,6 +145,11 @@ pub const OPTIONS: &[OptionDef] = &[
         "t",
         "Events to leave out: `c`, `u`, `d`, `t` (truncate), or `none`.",
     ),
+    OptionDef::optional(
+        "drift.ignore.list",
+        List,
+        "Regular expressions for the tables whose copies may differ without a warning. Debezium doesn't have this option.",
+    ),
     OptionDef::new(
         "tombstones.on.delete",
         Boolean,

@@ -36,6 +36,10 @@ pub enum CaptureError {
         "PostgreSQL asks for authentication method {0}. Use scram-sha-256, md5, password or cert in pg_hba.conf"
     )]
     Authentication(i32),
+    #[error(
+        "the server {0}, as a pooler such as PgBouncer does. Set database.hostname and database.port to PostgreSQL itself"
+    )]
+    Pooler(String),
     #[error("PostgreSQL reports: {message} (SQLSTATE {code}){}", remedy(.code))]
     Server { code: String, message: String },
     #[error(
@@ -68,6 +72,18 @@ pub enum CaptureError {
         "deletes from {table} would lack the key column {column}. Run ALTER TABLE {table} REPLICA IDENTITY FULL, or change message.key.columns"
     )]
     KeyNotSent { table: String, column: String },
+    #[error(
+        "the key of {0} has a generated column that PostgreSQL doesn't send, so different rows would get the same key. Use a key without generated columns, or leave the table out. If the table was captured before, take a new snapshot then"
+    )]
+    GeneratedKey(String),
+    #[error(
+        "the tables {} and {} would share the topic {topic}. Rename one, or leave it out", .tables[0], .tables[1]
+    )]
+    SharedTopic { tables: [String; 2], topic: String },
+    #[error(
+        "field.name.adjustment.mode gives the columns {} and {} of {table} the same name. Add one to column.exclude.list", .columns[0], .columns[1]
+    )]
+    SharedField { table: String, columns: [String; 2] },
     #[error("message.key.columns matches the table {0}, but none of its columns")]
     NoKeyColumn(String),
     #[error(
@@ -82,6 +98,10 @@ pub enum CaptureError {
     Gap { slot: String, gap: Gap },
     #[error("the stored offset has no valid {0}. {START_OVER}")]
     BadOffset(&'static str),
+    #[error(
+        "the stored list of tables has format version {0}, which a newer release wrote. Run that release"
+    )]
+    NewerLedger(u64),
     #[error("{0} was truncated or rewritten while the snapshot began")]
     Rewritten(String),
     #[error("a table was dropped or renamed while its capture began: {0}")]
@@ -105,6 +125,8 @@ pub enum Gap {
     SlotDropped,
     #[error("PostgreSQL has removed its WAL, see max_slot_wal_keep_size")]
     SlotLost,
+    #[error("PostgreSQL has invalidated it, with the reason {reason}{}", invalidation_hint(.reason))]
+    SlotInvalidated { reason: String },
     #[error(
         "it is at {found} and the connector at {stored}, so it was created again or used by another client"
     )]
@@ -117,6 +139,18 @@ impl CaptureError {
         Self::Server {
             code: fields.code.unwrap_or_default(),
             message: fields.message.unwrap_or_default(),
+        }
+    }
+
+    /// For a login. PgBouncer reports everything as a protocol violation, so only the text shows that a retry can't help.
+    pub fn of_login(self) -> Self {
+        match self {
+            Self::Server { code, message }
+                if code == "08P01" && message.contains("startup parameter") =>
+            {
+                Self::Pooler(format!("refuses the login ({message})"))
+            }
+            other => other,
         }
     }
 
@@ -171,6 +205,19 @@ pub fn list(names: &[String]) -> String {
         0 => names.join(", "),
         more => format!("{} and {more} more", names[..LISTED_MAX].join(", ")),
     }
+}
+
+fn invalidation_hint(reason: &str) -> &'static str {
+    match reason {
+        "idle_timeout" => ", see idle_replication_slot_timeout",
+        "wal_level_insufficient" => ", see wal_level",
+        _ => "",
+    }
+}
+
+/// True for the warning with which PostgreSQL 18 skips changes while the publication is missing. Its text depends on the server's language.
+pub fn is_publication_missing(notice: &[u8]) -> bool {
+    ErrorFields::parse(notice).routine.as_deref() == Some("LoadPublications")
 }
 
 fn remedy(code: &str) -> &'static str {

@@ -4,6 +4,7 @@ use mainstem_plugin::{Datum, Header, Record, Value};
 
 use super::envelope::{Envelope, Provenance};
 use super::error::Result;
+use super::ledger::Sighting;
 use super::limits::{BATCH_BYTES_MAX, BATCH_MESSAGES_MAX};
 use super::pgoutput::{Cell, Change};
 use super::settings::Settings;
@@ -15,6 +16,7 @@ pub struct Events<'a> {
     pub unix_micros: i64,
     pub records: Vec<Record>,
     pub warnings: Vec<String>,
+    pub sightings: Vec<Sighting>,
     /// A table whose copy was interrupted.
     pub partial_table: Option<u32>,
     /// The index and the key of each record of that table. A record stays only if its row was copied.
@@ -30,6 +32,7 @@ impl<'a> Events<'a> {
             unix_micros: 0,
             records: Vec::new(),
             warnings: Vec::new(),
+            sightings: Vec::new(),
             partial_table: None,
             undecided: Vec::new(),
             messages: 0,
@@ -56,7 +59,7 @@ impl<'a> Events<'a> {
         match change {
             Change::Insert(new) => self.create(table, at, new, None),
             Change::Delete(old) => self.delete(table, at, old, None),
-            Change::Update { .. } if self.skips('u') => Ok(()),
+            Change::Update { .. } if self.settings.skips('u') => Ok(()),
             Change::Update {
                 old: Some(old),
                 new,
@@ -82,7 +85,7 @@ impl<'a> Events<'a> {
     }
 
     pub fn truncate(&mut self, table: &mut Table, at: &Provenance) -> Result<()> {
-        if !self.skips('t') {
+        if !self.settings.skips('t') {
             let value = self.envelope(table, at, 't', None, None)?;
             self.records.push(Record {
                 topic: table.topic.clone(),
@@ -109,7 +112,7 @@ impl<'a> Events<'a> {
         row: &[Cell],
         header: Option<Header>,
     ) -> Result<()> {
-        if self.skips('c') {
+        if self.settings.skips('c') {
             return Ok(());
         }
         let value = self.envelope(table, at, 'c', None, Some(row))?;
@@ -123,7 +126,7 @@ impl<'a> Events<'a> {
         row: &[Cell],
         header: Option<Header>,
     ) -> Result<()> {
-        if self.skips('d') {
+        if self.settings.skips('d') {
             return Ok(());
         }
         let value = self.envelope(table, at, 'd', Some(row), None)?;
@@ -132,10 +135,6 @@ impl<'a> Events<'a> {
             self.push(table, row, Datum::default(), header)?;
         }
         Ok(())
-    }
-
-    fn skips(&self, operation: char) -> bool {
-        self.settings.skipped.contains(&operation)
     }
 
     fn envelope(

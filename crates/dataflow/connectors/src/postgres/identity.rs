@@ -3,10 +3,11 @@
 //! The rules are those of `CheckCmdReplicaIdentity` in PostgreSQL's `execReplication.c`. They apply to each table that holds rows, and to each
 //! publication that contains it or one of its ancestors.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::catalog::{KeyEntry, Listing, PublicationEntry, TableEntry};
 use super::error::list;
+use super::ledger::Horizon;
 use super::settings::{Identity, Settings};
 
 /// Why UPDATE and DELETE fail.
@@ -74,6 +75,32 @@ impl<'a> Survey<'a> {
             ours,
             others: publications,
         }
+    }
+
+    /// `None` if the publication doesn't exist.
+    pub fn horizon(&self) -> Option<Horizon> {
+        let mut published = self.tables.iter().filter(|table| table.published.is_some());
+        (self.ours.oid != 0).then(|| Horizon {
+            publication: self.ours.oid,
+            newest: published.next_back().map_or(0, |table| table.oid),
+        })
+    }
+
+    /// The oids of the captured tables with a partition whose changes lack their key.
+    pub fn unfit_roots(&self) -> BTreeSet<u32> {
+        let unfit = self.leaves().filter_map(|leaf| {
+            let mut ancestors = self.lineage(leaf).skip(1);
+            let root = ancestors.find(|table| table.is_captured(self.settings))?;
+            let key = root.keys.iter().min_by_key(|key| !key.is_primary);
+            let is_unfit = match (key, present(leaf)) {
+                _ if self.settings.has_custom_key(&root.full_name()) => false,
+                (None, _) => !leaf.keys.is_empty(),
+                (Some(key), OldRow::Key(sent)) => !covers(sent, &key.columns),
+                (Some(_), _) => false,
+            };
+            is_unfit.then_some(root.oid)
+        });
+        unfit.collect()
     }
 
     /// The tables that hold rows.
@@ -209,7 +236,6 @@ fn hazard(
     }
     // No publication can send a virtual column.
     let is_unsent = |kind: &char| *kind != 's' || !publication.sends_stored_columns;
-    let covers = |all: &[String], some: &[String]| some.iter().all(|name| all.contains(name));
     let has_list = !listing.columns.is_empty();
     match old_row {
         OldRow::Missing => Some(Hazard::NoIdentity),
@@ -228,6 +254,10 @@ fn hazard(
             kinds.any(is_unsent).then_some(Hazard::Generated)
         }
     }
+}
+
+fn covers(all: &[String], some: &[String]) -> bool {
+    some.iter().all(|name| all.contains(name))
 }
 
 fn present(table: &TableEntry) -> OldRow<'_> {

@@ -1,15 +1,18 @@
 //! Change data capture from PostgreSQL, in Debezium's format.
 //!
-//! Invariant: the topics hold the copied rows exactly as they were at the stored [`position::Position`].
+//! Invariant: the topics hold the copied rows exactly as they were at the stored [`position::Position`]. Otherwise the status names a [`drift::Drift`].
 //!
-//! `pgoutput`, `values`, `table`, `envelope`, `events`, `identity` and `position` are pure. `startup`, `snapshot`, `stream` and `monitor` drive them over a `session`.
+//! `pgoutput`, `values`, `table`, `envelope`, `events`, `identity`, `ledger` and `position` are pure. `startup`, `snapshot`, `stream` and `monitor` drive them over a `session`.
 
 mod catalog;
 mod config;
+mod drift;
 mod envelope;
 mod error;
 mod events;
+mod facts;
 mod identity;
+mod ledger;
 mod limits;
 mod monitor;
 mod pgoutput;

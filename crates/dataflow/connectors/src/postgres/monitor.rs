@@ -1,24 +1,26 @@
-//! Watches for problems that don't stop the stream: a slot that fills the disk, and tables that come or go.
+//! Watches for problems that don't stop the stream: a slot that fills the disk, and tables that come, go or change without events.
 
 use std::collections::BTreeSet;
 
 use tokio::time::Instant;
 
-use super::catalog::{self, SlotEntry, TableEntry};
+use super::catalog::{self, SlotEntry, TableEntry, TableName};
 use super::error::{CaptureError, LOCK_TIMEOUT, Result, list};
-use super::identity::Survey;
-use super::limits::MONITOR_INTERVAL;
-use super::publication;
+use super::ledger::Ledger;
+use super::limits::{LISTED_MAX, MONITOR_INTERVAL};
 use super::session::Session;
 use super::settings::Settings;
+use super::{facts, publication};
 
 #[derive(Default)]
 pub struct Monitor {
     checked: Option<Instant>,
-    /// The captured tables at the first check.
-    expected: Option<Vec<String>>,
+    /// The names of the tables that have gone since the task started.
+    gone: BTreeSet<String>,
     /// The transactions that were writing at the last check.
     writers: BTreeSet<String>,
+    /// The warnings of the last look that no lock prevented.
+    table_warnings: Vec<String>,
     pub warnings: Vec<String>,
 }
 
@@ -28,6 +30,7 @@ impl Monitor {
         &mut self,
         session: &mut Session,
         settings: &Settings,
+        ledger: Option<&mut Ledger>,
     ) -> Result<Vec<TableEntry>> {
         if self
             .checked
@@ -37,16 +40,19 @@ impl Monitor {
         }
         let slot = catalog::slot(session, &settings.slot).await?;
         let mut warnings = Vec::from_iter(slot.and_then(|slot| slot_warning(settings, &slot)));
-        let mut new = Vec::new();
-        if let Some(survey) = survey_unless_locked(session, settings).await? {
-            warnings.extend(survey.warnings());
-            warnings.extend(self.table_warnings(settings, &survey.tables));
-            let obstacles = survey.obstacles();
-            new = survey.tables;
-            new.retain(|table| {
-                table.is_due(settings) && !obstacles.contains_key(&table.oid) && table.is_permitted
-            });
-        }
+        // A look can wait for an `ALTER TABLE`, which waits for our snapshot. PostgreSQL can't detect that deadlock.
+        session
+            .execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SET LOCAL lock_timeout = '50ms'")
+            .await?;
+        let mut new = match self.look(session, settings, ledger).await {
+            Err(CaptureError::Server { code, .. }) if code == LOCK_TIMEOUT => {
+                session.finish().await?;
+                Vec::new()
+            }
+            looked => looked?,
+        };
+        session.execute("ROLLBACK").await?;
+        warnings.extend(self.table_warnings.iter().cloned());
         // A snapshot would wait for a long transaction, and the changes of all other tables would wait with it.
         let earlier = std::mem::replace(&mut self.writers, catalog::writers(session).await?);
         if let Some(id) = earlier.intersection(&self.writers).next()
@@ -59,17 +65,53 @@ impl Monitor {
                 "{names}: not captured until the long transaction {id} ends, or the task restarts"
             ));
         }
-        for warning in warnings
-            .iter()
-            .filter(|warning| !self.warnings.contains(warning))
-        {
-            tracing::warn!("{warning}");
-        }
+        log_new(&warnings, &self.warnings);
         (self.warnings, self.checked) = (warnings, Some(Instant::now()));
         Ok(new)
     }
 
-    fn table_warnings(&mut self, settings: &Settings, tables: &[TableEntry]) -> Vec<String> {
+    async fn look(
+        &mut self,
+        session: &mut Session,
+        settings: &Settings,
+        mut ledger: Option<&mut Ledger>,
+    ) -> Result<Vec<TableEntry>> {
+        let survey = publication::survey(session, settings).await?;
+        let conflicts = publication::conflicts(settings, &survey)?;
+        let mut unlogged = catalog::unlogged(session).await?;
+        unlogged.retain(|table| settings.captures(&table.schema, &table.name));
+        if let Some(ledger) = &mut ledger {
+            let dropped = || CaptureError::PublicationDropped(settings.publication.clone());
+            let horizon = survey.horizon().ok_or_else(dropped)?;
+            let found = facts::read(session, settings, &survey, &ledger.parts()).await?;
+            self.gone.extend(ledger.look(settings, horizon, found));
+        }
+        let mut warnings = survey.warnings();
+        warnings.extend(self.findings(settings, &survey.tables, &unlogged, ledger.as_deref()));
+        let refused = survey.tables.iter().filter_map(|table| {
+            let (name, conflict) = (table.full_name(), conflicts.get(&table.oid)?);
+            Some(format!("{name}: not captured, because {conflict}"))
+        });
+        warnings.extend(refused.take(LISTED_MAX));
+        self.table_warnings = warnings;
+        let obstacles = survey.obstacles();
+        let mut new = survey.tables;
+        new.retain(|table| {
+            table.is_due(settings)
+                && !obstacles.contains_key(&table.oid)
+                && !conflicts.contains_key(&table.oid)
+                && table.is_permitted
+        });
+        Ok(new)
+    }
+
+    fn findings(
+        &mut self,
+        settings: &Settings,
+        tables: &[TableEntry],
+        unlogged: &[TableName],
+        ledger: Option<&Ledger>,
+    ) -> Vec<String> {
         let names = |test: &dyn Fn(&TableEntry) -> bool| {
             Vec::from_iter(
                 tables
@@ -78,27 +120,51 @@ impl Monitor {
                     .map(TableEntry::full_name),
             )
         };
-        let mut captured = names(&|table| table.is_captured(settings));
-        captured.sort_unstable();
-        let mut gone = self
-            .expected
-            .get_or_insert_with(|| captured.clone())
-            .clone();
-        gone.retain(|name| captured.binary_search(name).is_err());
+        for name in names(&|table| table.is_captured(settings) || table.is_due(settings)) {
+            self.gone.remove(&name);
+        }
+        // The user has taken these out of the options.
+        for name in names(&|table| !settings.captures(&table.schema, &table.name)) {
+            self.gone.remove(&name);
+        }
         let has_partitions = tables
             .iter()
             .any(|table| table.is_partition && table.is_captured(settings));
         let is_left_out = |table: &TableEntry| {
             table.published.is_none() && settings.captures(&table.schema, &table.name)
         };
+        // Without a list, the publication chooses the tables.
+        let is_expected = |table: &TableEntry| {
+            let topic = settings.topic(&table.schema, &table.name);
+            !settings.config.text("table.include.list").is_empty()
+                || ledger.is_some_and(|ledger| ledger.has_topic(&topic))
+        };
+        let is_filtered = settings.publication_mode() == "filtered";
         let findings = [
             (
-                gone,
-                "dropped, renamed or removed from the publication. If that was intended, restart the task",
+                Vec::from_iter(self.gone.iter().cloned()),
+                "dropped, renamed or removed from the publication. Its copies keep their rows. If that was intended, restart the task",
             ),
             (
                 names(&|table| table.is_due(settings) && !table.is_permitted),
                 "not captured, because database.user must own the table and the publication, and be able to read all rows",
+            ),
+            (
+                names(&|table| {
+                    !is_filtered
+                        && is_left_out(table)
+                        && table.is_wanted(settings)
+                        && is_expected(table)
+                }),
+                "not captured, because the publication lacks the table. Add it there, or leave it out of the options",
+            ),
+            (
+                Vec::from_iter(
+                    unlogged
+                        .iter()
+                        .map(|table| format!("{}.{}", table.schema, table.name)),
+                ),
+                "not captured, because the table is unlogged. Run ALTER TABLE with SET LOGGED, or leave it out of the options",
             ),
             (
                 names(&|table| {
@@ -117,23 +183,10 @@ impl Monitor {
     }
 }
 
-/// Listing a publication can wait for an `ALTER TABLE`, which waits for our snapshot. PostgreSQL can't detect that deadlock.
-async fn survey_unless_locked<'a>(
-    session: &mut Session,
-    settings: &'a Settings,
-) -> Result<Option<Survey<'a>>> {
-    session
-        .execute("BEGIN; SET LOCAL lock_timeout = '50ms'")
-        .await?;
-    let survey = match publication::survey(session, settings).await {
-        Err(CaptureError::Server { code, .. }) if code == LOCK_TIMEOUT => {
-            session.finish().await?;
-            None
-        }
-        listed => Some(listed?),
-    };
-    session.execute("ROLLBACK").await?;
-    Ok(survey)
+pub fn log_new(warnings: &[String], logged: &[String]) {
+    for warning in warnings.iter().filter(|warning| !logged.contains(warning)) {
+        tracing::warn!("{warning}");
+    }
 }
 
 fn slot_warning(settings: &Settings, slot: &SlotEntry) -> Option<String> {

@@ -86,6 +86,12 @@ impl Position {
         is_new
     }
 
+    /// True if a snapshot has yet to reach this table.
+    pub fn is_pending(&self, table: u32) -> bool {
+        let copied = self.copied.as_ref();
+        copied.is_some_and(|copied| !copied.has_begun(table))
+    }
+
     /// PostgreSQL accepts any start LSN and silently skips what doesn't fit, so the client must check.
     pub fn check(&self, available: Available) -> Result<(), Gap> {
         let end = match &self.server {

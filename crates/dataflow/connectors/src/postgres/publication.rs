@@ -16,14 +16,44 @@ use super::session::{Session, commas, identifier, literal};
 use super::settings::Settings;
 use super::table;
 
-pub async fn exists(session: &mut Session, settings: &Settings) -> Result<bool> {
+/// `None` if the publication doesn't exist.
+pub async fn oid(session: &mut Session, settings: &Settings) -> Result<Option<u32>> {
     let name = literal(&settings.publication);
-    let [count] = session
+    let [oid] = session
         .row(&format!(
-            "SELECT count(*) FROM pg_publication WHERE pubname = {name}"
+            "SELECT (SELECT oid FROM pg_publication WHERE pubname = {name})"
         ))
         .await?;
-    Ok(count != "0")
+    Ok(oid.parse().ok())
+}
+
+/// The tables that are due, but whose records would mix with others. Fails if those of captured tables mix already.
+pub fn conflicts(settings: &Settings, survey: &Survey) -> Result<BTreeMap<u32, CaptureError>> {
+    let (mut owners, mut conflicts) = (BTreeMap::new(), BTreeMap::new());
+    let tables = survey.tables.iter();
+    let captured = tables.clone().filter(|table| table.is_captured(settings));
+    for table in captured.chain(tables.filter(|table| table.is_due(settings))) {
+        // From version 18 on, such a key is a hazard, or it is sent.
+        if table.has_generated_key
+            && table.generated.is_empty()
+            && table.published.is_none()
+            && !matches!(survey.autoset(table), Some(Ok(_)))
+        {
+            conflicts.insert(table.oid, CaptureError::GeneratedKey(table.full_name()));
+            continue;
+        }
+        let topic = settings.topic(&table.schema, &table.name);
+        let owner: &TableEntry = owners.entry(topic.clone()).or_insert(table);
+        if owner.oid != table.oid {
+            let tables = [owner.full_name(), table.full_name()];
+            let error = CaptureError::SharedTopic { tables, topic };
+            if table.published.is_some() {
+                return Err(error);
+            }
+            conflicts.insert(table.oid, error);
+        }
+    }
+    Ok(conflicts)
 }
 
 pub async fn survey<'a>(session: &mut Session, settings: &'a Settings) -> Result<Survey<'a>> {
@@ -48,18 +78,19 @@ pub async fn prepare(
     publish(session, settings, resumed)
         .await
         .map_err(CaptureError::of_listed_table)?;
-    let mut tables = catalog::tables(session, &settings.publication).await?;
+    let survey = survey(session, settings).await?;
+    conflicts(settings, &survey)?;
+    let mut tables = survey.tables;
     tables.retain(|table| table.is_captured(settings));
     if tables.is_empty() && resumed.is_none() && settings.publication_mode() == "filtered" {
         return Err(CaptureError::NoTables);
     }
     // A wrong key is easy to fix now. Once the WAL has changes without it, only a new snapshot helps.
-    for entry in tables
-        .iter()
-        .filter(|table| table.identity == 'i' || !settings.keys.is_empty())
-    {
-        let columns = catalog::columns(session, entry.oid).await?;
-        table::check_key(settings, &entry.relation(&columns), &columns)?;
+    for entry in tables.iter().filter(|table| {
+        table.identity == 'i' || table.has_generated_key || !settings.keys.is_empty()
+    }) {
+        let (relation, columns) = entry.describe(session).await?;
+        table::check_key(settings, &relation, &columns)?;
     }
     session.execute("COMMIT").await
 }
@@ -86,7 +117,8 @@ async fn publish(
     let name = identifier(&settings.publication);
     let survey = survey(session, settings).await?;
     let obstacles = survey.obstacles();
-    if !exists(session, settings).await? {
+    let mut conflicts = conflicts(settings, &survey)?;
+    if survey.horizon().is_none() {
         let scope = match settings.publication_mode() {
             "disabled" => return Err(CaptureError::NoPublication(settings.publication.clone())),
             "all_tables" => refuse(&obstacles, survey.leaves()).map(|()| "FOR ALL TABLES")?,
@@ -104,8 +136,13 @@ async fn publish(
         let is_ahead = |oid| copied.as_ref().is_some_and(|copied| !copied.has_begun(oid));
         // A new table that can't be published must not stop the others. The monitor warns about it.
         tables.retain(|table| {
-            is_ahead(table.oid) && !obstacles.contains_key(&table.oid) && table.is_permitted
+            is_ahead(table.oid)
+                && !obstacles.contains_key(&table.oid)
+                && !conflicts.contains_key(&table.oid)
+                && table.is_permitted
         });
+    } else if let Some((_, conflict)) = conflicts.pop_first() {
+        return Err(conflict);
     }
     if !tables.is_empty() {
         refuse(&obstacles, tables.iter().copied())?;

@@ -27,6 +27,7 @@ use super::{pgoutput, values};
 pub const DATA_ROW: u8 = b'D';
 pub const COPY_DATA: u8 = b'd';
 pub const COMMAND_COMPLETE: u8 = b'C';
+pub const NOTICE: u8 = b'N';
 pub const READY: u8 = b'Z';
 const AUTHENTICATION: u8 = b'R';
 const ERROR: u8 = b'E';
@@ -47,11 +48,17 @@ const PARAMETERS: &[(&str, &str)] = &[
     ("statement_timeout", "0"),
     ("idle_in_transaction_session_timeout", "0"),
     ("wal_sender_timeout", "60s"),
+    // The stream needs the warning about a missing publication.
+    ("client_min_messages", "warning"),
     // Compiling a query of the catalog takes longer than running it.
     ("jit", "off"),
     // A policy that would hide rows from the snapshot causes an error instead.
     ("row_security", "off"),
 ];
+
+/// Older servers would refuse these timeouts at the login. If a pooler has dropped the parameters, this must not change its shared connection.
+const END_TIMEOUTS: &str = "SELECT current_setting('row_security'), count(set_config(name, '0', false)) FROM pg_settings
+    WHERE name IN ('transaction_timeout', 'idle_session_timeout') AND current_setting('row_security') = 'off'";
 
 /// Where and how to connect. It holds the password, so it isn't `Debug`.
 pub struct Login {
@@ -105,11 +112,17 @@ impl Session {
             };
             session.authenticate(login).await?;
             session.finish().await?;
-            Ok(session)
+            match session.row(END_TIMEOUTS).await? {
+                [row_security, _] if row_security == "off" => Ok(session),
+                _ => Err(CaptureError::Pooler(
+                    "ignores the settings of the login".to_owned(),
+                )),
+            }
         };
         timeout(CONNECT_TIMEOUT, opening)
             .await
             .map_err(|_| unreachable(ErrorKind::TimedOut.into()))?
+            .map_err(CaptureError::of_login)
     }
 
     async fn authenticate(&mut self, login: &Login) -> Result<()> {

@@ -48,11 +48,13 @@ pub struct Settings {
     tables: Filter,
     pub columns: Filter,
     pub snapshot_tables: Filter,
+    /// The tables whose drift the status shows.
+    pub drift_tables: Filter,
     /// Patterns for a table, and for the columns of its key.
     pub keys: Vec<(Regex, Vec<Regex>)>,
     pub identities: Vec<Identity>,
     /// The codes of the skipped operations.
-    pub skipped: Vec<char>,
+    skipped: Vec<char>,
     pub has_tombstones: bool,
     pub heartbeat: Option<Duration>,
 }
@@ -85,6 +87,7 @@ impl Settings {
             tables: Filter::either(config, "table")?,
             columns: Filter::either(config, "column")?,
             snapshot_tables: Filter::include(config, "snapshot.include.collection.list")?,
+            drift_tables: Filter::exclude(config, "drift.ignore.list")?,
             keys: keys(config)?,
             identities: identities(config)?,
             skipped: config
@@ -99,6 +102,24 @@ impl Settings {
 
     pub fn captures(&self, schema: &str, table: &str) -> bool {
         self.schemas.allows(schema) && self.tables.allows(&format!("{schema}.{table}"))
+    }
+
+    /// True if a snapshot includes the captured table with this full name.
+    pub fn copies(&self, table: &str) -> bool {
+        self.snapshot != SnapshotMode::NoData && self.snapshot_tables.allows(table)
+    }
+
+    pub fn skips(&self, operation: char) -> bool {
+        self.skipped.contains(&operation)
+    }
+
+    pub fn has_custom_key(&self, table: &str) -> bool {
+        self.keys.iter().any(|(pattern, _)| pattern.is_match(table))
+    }
+
+    pub fn topic(&self, schema: &str, table: &str) -> String {
+        let topic = [&*self.prefix, schema, table].join(self.config.text("topic.delimiter"));
+        topic.replace(|character| !is_topic_character(character), "_")
     }
 
     pub fn login(&self, files: &Files) -> Result<Login, Problem> {
@@ -142,6 +163,13 @@ impl Filter {
         })
     }
 
+    fn exclude(config: &Config, option: &str) -> Result<Self, Problem> {
+        Ok(Self {
+            patterns: patterns(option, config.text(option))?,
+            is_include: false,
+        })
+    }
+
     fn either(config: &Config, kind: &str) -> Result<Self, Problem> {
         let (include, exclude) = (
             format!("{kind}.include.list"),
@@ -149,10 +177,7 @@ impl Filter {
         );
         match (config.text(&include), config.text(&exclude)) {
             (_, "") => Self::include(config, &include),
-            ("", list) => Ok(Self {
-                patterns: patterns(&exclude, list)?,
-                is_include: false,
-            }),
+            ("", _) => Self::exclude(config, &exclude),
             _ => Err(Problem::new(
                 &exclude,
                 format!("set either this or {include}, not both"),
@@ -165,7 +190,7 @@ impl Filter {
     }
 }
 
-pub fn is_topic_character(character: char) -> bool {
+fn is_topic_character(character: char) -> bool {
     character.is_ascii_alphanumeric() || "._-".contains(character)
 }
 

@@ -15,9 +15,12 @@ use super::catalog::{self, ColumnEntry, TableEntry};
 use super::envelope::Provenance;
 use super::error::{CaptureError, Result};
 use super::events::Events;
+use super::facts::{self, Facts};
+use super::ledger::Ledger;
 use super::limits::POLL_TIMEOUT;
 use super::pgoutput::data_row;
 use super::position::{Copied, LastRow, Position, parse_lsn};
+use super::publication;
 use super::session::{DATA_ROW, Login, READY, Session, commas, identifier, literal};
 use super::settings::Settings;
 use super::table::Table;
@@ -28,6 +31,8 @@ pub struct Snapshot {
     at: Provenance,
     /// The tables that still have rows to copy. The first is the current one.
     scans: VecDeque<Scan>,
+    /// The empty tables after the last one that has rows.
+    empty: Vec<Scan>,
     is_scanning: bool,
     /// The row that was read last. Only the next message shows whether it is the last of its table.
     held: Option<Bytes>,
@@ -41,6 +46,8 @@ struct Scan {
     /// The columns of the record key, if it is unique.
     order: Vec<ColumnEntry>,
     start: Start,
+    /// The table in the snapshot. The ledger gets this with the first row.
+    facts: Option<Facts>,
 }
 
 enum Start {
@@ -56,18 +63,29 @@ impl Snapshot {
         replication: &mut Session,
         settings: &Settings,
         copied: &Copied,
+        ledger: &mut Ledger,
     ) -> Result<Self> {
         let mut session = Session::for_queries(login).await?;
         let lsn = import(&mut session, replication).await?;
-        let mut scans = VecDeque::new();
-        for entry in catalog::tables(&mut session, &settings.publication).await? {
+        let (mut scans, mut empty) = (VecDeque::new(), Vec::new());
+        let survey = publication::survey(&mut session, settings).await?;
+        let dropped = || CaptureError::PublicationDropped(settings.publication.clone());
+        let horizon = survey.horizon().ok_or_else(dropped)?;
+        publication::conflicts(settings, &survey)?;
+        let mut found = facts::read(&mut session, settings, &survey, &ledger.parts()).await?;
+        for entry in survey.tables {
             let is_wanted =
                 entry.is_captured(settings) && settings.snapshot_tables.allows(&entry.full_name());
             if is_wanted && !copied.has_finished(entry.oid) {
                 lock(&mut session, &entry).await?;
-                scans.push_back(Scan::new(&mut session, settings, entry, copied).await?);
+                let mut scan = Scan::new(&mut session, settings, entry, copied).await?;
+                if !copied.has_begun(scan.entry.oid) {
+                    scan.facts = found.remove(&*scan.table.topic);
+                }
+                scans.push_back(scan);
             }
         }
+        ledger.open(settings, horizon, found);
         // Without empty tables at the end, the last row of the last table is the last of all.
         while let Some(scan) = scans
             .back()
@@ -77,7 +95,7 @@ impl Snapshot {
                 .await?
                 == ["f"]
         {
-            scans.pop_back();
+            empty.extend(scans.pop_back());
         }
         let place = match copied {
             Copied { table: 0, .. } => "first",
@@ -93,6 +111,7 @@ impl Snapshot {
             session,
             at,
             scans,
+            empty,
             is_scanning: false,
             held: None,
             place,
@@ -142,13 +161,18 @@ impl Snapshot {
     }
 
     /// Copies some rows of one table. Returns false if it had to wait.
-    pub async fn poll(&mut self, position: &mut Position, events: &mut Events<'_>) -> Result<bool> {
+    pub async fn poll(
+        &mut self,
+        position: &mut Position,
+        ledger: &mut Ledger,
+        events: &mut Events<'_>,
+    ) -> Result<bool> {
         let is_last_table = self.scans.len() == 1;
+        events.unix_micros = Timestamp::now().as_microsecond();
         let Some(scan) = self.scans.front_mut() else {
-            position.copied = None;
+            self.finish(position, ledger, events)?;
             return Ok(true);
         };
-        events.unix_micros = Timestamp::now().as_microsecond();
         if !std::mem::replace(&mut self.is_scanning, true) {
             scan.announce_repeat(&self.at, events)?;
             self.session.send(&scan.query()).await?;
@@ -166,6 +190,9 @@ impl Snapshot {
                 _ => continue,
             };
             self.is_scanning = message.tag == DATA_ROW;
+            if row.is_some() || !self.is_scanning {
+                scan.enter(&self.at, ledger, events)?;
+            }
             if let Some(row) = row {
                 self.at.snapshot = Some(place);
                 self.place = if self.is_scanning {
@@ -181,12 +208,25 @@ impl Snapshot {
         let (table, copied) = (scan.entry.oid, position.copied.get_or_insert_default());
         if !self.is_scanning {
             (copied.table, copied.last) = (table, None);
-            position.copied.take_if(|_| is_last_table);
             self.scans.pop_front();
+            if is_last_table {
+                self.finish(position, ledger, events)?;
+            }
         } else if let Some(row) = emitted {
             (copied.table, copied.last) = (table, Some(scan.last_row(&row)?));
         }
         Ok(!self.is_scanning || events.is_full())
+    }
+
+    fn finish(
+        &mut self,
+        position: &mut Position,
+        ledger: &mut Ledger,
+        events: &mut Events,
+    ) -> Result<()> {
+        position.copied = None;
+        let mut empty = self.empty.iter_mut();
+        empty.try_for_each(|scan| scan.enter(&self.at, ledger, events))
     }
 }
 
@@ -197,8 +237,7 @@ impl Scan {
         entry: TableEntry,
         copied: &Copied,
     ) -> Result<Self> {
-        let columns = catalog::columns(session, entry.oid).await?;
-        let relation = entry.relation(&columns);
+        let (relation, columns) = entry.describe(session).await?;
         let types = catalog::types(session, &relation).await?;
         let table = Table::new(settings, relation, &columns, &types)?;
         let mut order = Vec::from_iter(
@@ -227,7 +266,19 @@ impl Scan {
             table,
             order,
             start,
+            facts: None,
         })
+    }
+
+    /// Enters the table into the ledger, once. The position of the same batch must show that its copy has begun.
+    fn enter(&mut self, at: &Provenance, ledger: &mut Ledger, events: &mut Events) -> Result<()> {
+        let table = &mut self.table;
+        if let Some(facts) = self.facts.take()
+            && ledger.copy(events.settings, &table.topic, facts, table.key_names())
+        {
+            events.truncate(table, at)?;
+        }
+        Ok(())
     }
 
     fn query(&self) -> String {

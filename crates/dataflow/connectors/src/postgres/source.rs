@@ -17,8 +17,9 @@ use tokio::time::Instant;
 use super::catalog::TableEntry;
 use super::error::{Result, list};
 use super::events::Events;
+use super::ledger::Ledger;
 use super::limits::{LISTED_MAX, POLL_TIMEOUT};
-use super::monitor::Monitor;
+use super::monitor::{Monitor, log_new};
 use super::position::{Copied, Position};
 use super::session::{Login, Session};
 use super::settings::{Settings, SnapshotMode};
@@ -34,6 +35,8 @@ pub struct Capture {
     monitor: Monitor,
     /// Warnings about records. They stay until the task restarts.
     warnings: BTreeSet<String>,
+    /// The ledger's warnings. `None` before the first batch.
+    drifts: Option<Vec<String>>,
     last_heartbeat: Instant,
     is_slot_dropped: bool,
 }
@@ -42,6 +45,7 @@ struct Reader {
     login: Login,
     queries: Session,
     position: Position,
+    ledger: Ledger,
     snapshot: Option<Snapshot>,
     stream: Option<Stream>,
 }
@@ -55,13 +59,18 @@ impl Capture {
         let stored = stored
             .map(|stored| Position::from_offset(&stored.offset))
             .transpose()?;
+        let ledger = match stored {
+            Some(_) => Ledger::from_offsets(&settings.prefix, offsets)?,
+            None => Ledger::default(),
+        };
+        let login = settings.login(&context.files)?;
         Ok(Self {
-            reader: Reader::open(settings.login(&context.files)?, &settings, stored.clone())
-                .await?,
+            reader: Reader::open(login, &settings, stored.clone(), ledger).await?,
             settings,
             reported: stored,
             monitor: Monitor::default(),
             warnings: BTreeSet::new(),
+            drifts: None,
             last_heartbeat: Instant::now(),
             is_slot_dropped: false,
         })
@@ -71,9 +80,11 @@ impl Capture {
         let Self {
             settings, reader, ..
         } = self;
+        // During a snapshot, the ledger lacks the tables that are still to be copied.
+        let ledger = reader.is_streaming().then_some(&mut reader.ledger);
         let new_tables = self
             .monitor
-            .check_if_due(&mut reader.queries, settings)
+            .check_if_due(&mut reader.queries, settings, ledger)
             .await?;
         let mut events = Events::new(settings);
         let has_more = if reader.is_streaming() && !new_tables.is_empty() {
@@ -86,8 +97,12 @@ impl Capture {
         let Events {
             mut records,
             warnings,
+            sightings,
             ..
         } = events;
+        for sighting in sightings {
+            reader.ledger.note(settings, sighting);
+        }
         for warning in warnings {
             if self.warnings.len() < LISTED_MAX && !self.warnings.contains(&warning) {
                 tracing::warn!("{warning}");
@@ -108,6 +123,18 @@ impl Capture {
                 Timestamp::now().as_microsecond(),
             ));
         }
+        Ok(Batch {
+            records,
+            offsets: self.take_offsets(),
+            has_more,
+        })
+    }
+
+    /// What has changed in the position and the ledger since the last call.
+    fn take_offsets(&mut self) -> Vec<SourceOffset> {
+        let Self {
+            settings, reader, ..
+        } = self;
         let mut offsets = Vec::new();
         if self.reported.as_ref() != Some(&reader.position) {
             offsets.push(SourceOffset {
@@ -116,11 +143,18 @@ impl Capture {
             });
             self.reported = Some(reader.position.clone());
         }
-        Ok(Batch {
-            records,
-            offsets,
-            has_more,
-        })
+        // No copy is meant to follow its table in this mode.
+        if settings.snapshot == SnapshotMode::InitialOnly {
+            return offsets;
+        }
+        let pieces = reader.ledger.take_offsets(&settings.prefix);
+        if !pieces.is_empty() || self.drifts.is_none() {
+            let drifts = reader.ledger.warnings(settings);
+            log_new(&drifts, self.drifts.as_deref().unwrap_or_default());
+            self.drifts = Some(drifts);
+        }
+        offsets.extend(pieces);
+        offsets
     }
 }
 
@@ -149,6 +183,7 @@ impl Source for Capture {
             self.monitor
                 .warnings
                 .iter()
+                .chain(self.drifts.iter().flatten())
                 .chain(&self.warnings)
                 .map(String::as_str),
         );
@@ -157,7 +192,12 @@ impl Source for Capture {
 }
 
 impl Reader {
-    async fn open(login: Login, settings: &Settings, stored: Option<Position>) -> Result<Self> {
+    async fn open(
+        login: Login,
+        settings: &Settings,
+        stored: Option<Position>,
+        ledger: Ledger,
+    ) -> Result<Self> {
         let mut queries = Session::for_queries(&login).await?;
         startup::check_server(&mut queries).await?;
         let position = stored.clone().unwrap_or_default();
@@ -165,6 +205,7 @@ impl Reader {
             login,
             queries,
             position,
+            ledger,
             snapshot: None,
             stream: None,
         };
@@ -179,7 +220,8 @@ impl Reader {
 
     async fn begin(&mut self, settings: &Settings, stored: Option<Position>) -> Result<()> {
         let mut replication = Session::for_replication(&self.login).await?;
-        self.position = startup::prepare(&mut replication, settings, stored).await?;
+        self.position =
+            startup::prepare(&mut replication, settings, stored, &mut self.ledger).await?;
         let is_always = settings.snapshot == SnapshotMode::Always;
         if let Some(copied) = self
             .position
@@ -187,7 +229,14 @@ impl Reader {
             .clone()
             .or(is_always.then(Copied::default))
         {
-            let snapshot = Snapshot::open(&self.login, &mut replication, settings, &copied).await?;
+            let snapshot = Snapshot::open(
+                &self.login,
+                &mut replication,
+                settings,
+                &copied,
+                &mut self.ledger,
+            )
+            .await?;
             if self.position.lsn.is_zero() {
                 self.position.advance(snapshot.lsn());
             }
@@ -238,7 +287,7 @@ impl Reader {
                 }
             }
             (Some(snapshot), None) => {
-                let has_more = snapshot.poll(position, events).await?;
+                let has_more = snapshot.poll(position, &mut self.ledger, events).await?;
                 self.snapshot.take_if(|_| position.copied.is_none());
                 return Ok(has_more && self.snapshot.is_some());
             }

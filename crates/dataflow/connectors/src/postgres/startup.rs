@@ -6,6 +6,7 @@ use pgwire_replication::Lsn;
 
 use super::catalog::{self, SlotEntry};
 use super::error::{CaptureError, Gap, Result};
+use super::ledger::Ledger;
 use super::position::{Available, Copied, Position, ServerId, parse_lsn};
 use super::publication;
 use super::session::{Session, identifier, literal};
@@ -16,6 +17,7 @@ pub async fn prepare(
     replication: &mut Session,
     settings: &Settings,
     stored: Option<Position>,
+    ledger: &mut Ledger,
 ) -> Result<Position> {
     let available = available(replication, settings).await?;
     let (server, confirmed) = (
@@ -23,7 +25,7 @@ pub async fn prepare(
         available.slot.as_ref().ok().copied(),
     );
     let resumed = match stored {
-        Some(position) => resume(replication, settings, position, available).await?,
+        Some(position) => resume(replication, settings, position, available, ledger).await?,
         None => None,
     };
     // Decoding looks up the publication as it was at each change, so it must be older than the slot.
@@ -90,21 +92,27 @@ async fn resume(
     settings: &Settings,
     position: Position,
     available: Available,
+    ledger: &mut Ledger,
 ) -> Result<Option<Position>> {
+    let may_start_over = matches!(
+        settings.snapshot,
+        SnapshotMode::WhenNeeded | SnapshotMode::Always
+    );
+    // A publication that was created again may have a gap. Only the stream shows that, and it would fail there after each restart.
+    let is_usable = |oid| !may_start_over || ledger.publication().is_none_or(|known| known == oid);
+    let found = publication::oid(session, settings).await?;
     let error = match position.check(available) {
-        Ok(()) if publication::exists(session, settings).await? => return Ok(Some(position)),
+        Ok(()) if found.is_some_and(is_usable) => return Ok(Some(position)),
         Ok(()) => CaptureError::PublicationDropped(settings.publication.clone()),
         Err(gap) => CaptureError::Gap {
             slot: settings.slot.clone(),
             gap,
         },
     };
-    if !matches!(
-        settings.snapshot,
-        SnapshotMode::WhenNeeded | SnapshotMode::Always
-    ) {
+    if !may_start_over {
         return Err(error);
     }
+    ledger.interrupt();
     tracing::warn!(%error, "taking a new snapshot, as snapshot.mode demands");
     Ok(None)
 }
@@ -139,6 +147,12 @@ async fn available(replication: &mut Session, settings: &Settings) -> Result<Ava
         wal_end: parse_lsn(&wal_end)?,
         history,
         slot: match &free_slot(replication, settings).await? {
+            Some(SlotEntry {
+                invalidation: Some(reason),
+                ..
+            }) if reason != "wal_removed" => Err(Gap::SlotInvalidated {
+                reason: reason.clone(),
+            }),
             Some(SlotEntry {
                 is_lost: false,
                 confirmed: Some(lsn),

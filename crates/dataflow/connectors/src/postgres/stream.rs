@@ -13,12 +13,13 @@ use tokio::time::Instant;
 
 use super::catalog;
 use super::envelope::Provenance;
-use super::error::{CaptureError, Result};
+use super::error::{CaptureError, Result, is_publication_missing};
 use super::events::Events;
+use super::ledger::Sighting;
 use super::limits::{POLL_TIMEOUT, RELATIONS_MAX, SILENCE_MAX, STATUS_INTERVAL};
 use super::pgoutput::{self, Message, Relation};
 use super::position::Position;
-use super::session::{COMMAND_COMPLETE, COPY_DATA, Session, identifier, literal};
+use super::session::{COMMAND_COMPLETE, COPY_DATA, NOTICE, Session, identifier, literal};
 use super::settings::Settings;
 use super::table::Table;
 
@@ -32,6 +33,8 @@ pub struct Follower {
     /// How many changes of the open transaction have arrived. `None` between transactions.
     changes: Option<u64>,
     at: Provenance,
+    /// The last relation since the last change. For a change in a partition, PostgreSQL describes the root and then the partition.
+    described: Option<u32>,
 }
 
 impl Follower {
@@ -45,7 +48,10 @@ impl Follower {
         let mut advance =
             |lsn: Lsn| position.advance(self.until.map_or(lsn, |until| lsn.min(until)));
         match message {
-            Message::Relation(relation) => return Ok(Some(relation)),
+            Message::Relation(relation) => {
+                self.described = Some(relation.oid);
+                return Ok(Some(relation));
+            }
             // This lets the slot move while only other tables change.
             Message::Keepalive(lsn) if self.changes.is_none() => advance(lsn),
             Message::Keepalive(_) | Message::Type => {}
@@ -71,12 +77,25 @@ impl Follower {
                 (self.changes, self.at.previous) = (None, Some(end));
             }
             Message::Change { lsn, oid, change } => {
+                if let Some(described) = self.described.take() {
+                    let part = (described != oid).then_some(described);
+                    let sighting = self.sight(position, oid);
+                    events
+                        .sightings
+                        .extend(sighting.map(|sighting| Sighting { part, ..sighting }));
+                }
                 if let Some((table, at)) = self.admit(position, lsn, oid)? {
                     events.change(table, at, &change)?;
                 }
             }
             Message::Truncate { lsn, oids } => {
+                self.described = None;
                 for oid in oids {
+                    let sighting = self.sight(position, oid);
+                    events.sightings.extend(sighting.map(|sighting| Sighting {
+                        truncated_by: self.at.xid,
+                        ..sighting
+                    }));
                     if let Some((table, at)) = self.admit(position, lsn, oid)? {
                         events.truncate(table, at)?;
                     }
@@ -88,6 +107,19 @@ impl Follower {
 
     pub fn has_arrived(&self, position: &Position) -> bool {
         self.until.is_some_and(|until| position.lsn >= until)
+    }
+
+    /// The table of the next change. `None` if that change is done, or if a copy will include it.
+    fn sight(&self, position: &Position, oid: u32) -> Option<Sighting> {
+        let table = self.tables.get(&oid)?.as_ref();
+        let is_pending = position.is_pending(oid) && table.is_none_or(|table| table.is_in_snapshot);
+        (self.changes? >= position.changes_done && !is_pending).then(|| Sighting {
+            oid,
+            topic: table.map(|table| table.topic.to_string()),
+            key: table.map(Table::key_names).unwrap_or_default(),
+            columns: table.map(Table::value_names).unwrap_or_default(),
+            ..Sighting::default()
+        })
     }
 
     /// Counts a change before any filter, so that the position stays valid if the options change.
@@ -104,11 +136,7 @@ impl Follower {
         self.at.lsn = lsn;
         let is_new = position.admit(*number);
         // A table that is still to be copied will include this change.
-        let has_begun = position
-            .copied
-            .as_ref()
-            .is_none_or(|copied| copied.has_begun(oid));
-        let is_pending = |table: &Table| table.is_in_snapshot && !has_begun;
+        let is_pending = |table: &Table| table.is_in_snapshot && position.is_pending(oid);
         Ok(table
             .as_mut()
             .filter(|table| is_new && !is_pending(table))
@@ -177,6 +205,10 @@ impl Stream {
                 COMMAND_COMPLETE => {
                     return Err(std::io::Error::other("the server is shutting down").into());
                 }
+                NOTICE if is_publication_missing(&message.payload) => {
+                    let name = events.settings.publication.clone();
+                    return Err(CaptureError::PublicationDropped(name));
+                }
                 _ => continue,
             };
             if is_first || matches!(message, Message::Begin { .. }) {
@@ -220,7 +252,9 @@ impl Stream {
         }
         let previous = tables.insert(oid, None).flatten();
         if settings.captures(&relation.schema, &relation.name) {
-            let columns = match (catalog::columns(session, oid).await?, previous) {
+            catalog::check_generated_key(session, &relation).await?;
+            let sent = Vec::from_iter(relation.columns.iter().map(|column| column.name.clone()));
+            let columns = match (catalog::columns(session, oid, &sent).await?, previous) {
                 (dropped, Some(previous)) if dropped.is_empty() => previous.entries,
                 (columns, _) => columns,
             };

@@ -2,6 +2,7 @@
 //!
 //! The stream has the names and types of columns as they were at a change. NOT NULL and defaults come from the catalog, which may be newer.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mainstem_plugin::{Config, Datum, Field, Kind, Schema, Value};
@@ -10,7 +11,7 @@ use super::catalog::{ColumnEntry, TypeEntry};
 use super::envelope;
 use super::error::{CaptureError, Result};
 use super::pgoutput::{Cell, Relation, RelationColumn};
-use super::settings::{Settings, is_topic_character};
+use super::settings::Settings;
 use super::values::Mapping;
 
 pub struct Table {
@@ -75,15 +76,15 @@ impl Table {
                 )),
             }
         }
-        let topic = [&*settings.prefix, &relation.schema, &relation.name]
-            .join(config.text("topic.delimiter"));
-        let topic = topic.replace(|character| !is_topic_character(character), "_");
+        let topic = settings.topic(&relation.schema, &relation.name);
         let parts = topic
             .split('.')
             .map(|part| adjust(config.text("schema.name.adjustment.mode"), part));
         let namespace = Vec::from_iter(parts).join(".");
         let key = Projection::new(format!("{namespace}.Key"), key.collect());
         let mut value = Projection::new(format!("{namespace}.Value"), value);
+        key.check_names(&relation)?;
+        value.check_names(&relation)?;
         Arc::make_mut(&mut value.schema).is_optional = true;
         let envelope_name = format!("{namespace}.Envelope");
         let envelope = envelope::schema(&envelope_name, &value.schema);
@@ -122,6 +123,14 @@ impl Table {
 
     pub fn key_indexes(&self) -> impl Iterator<Item = usize> {
         self.key.columns.iter().map(|column| column.index)
+    }
+
+    pub fn key_names(&self) -> Vec<String> {
+        self.key.names(&self.relation)
+    }
+
+    pub fn value_names(&self) -> Vec<String> {
+        self.value.names(&self.relation)
     }
 
     /// The key as PostgreSQL prints it.
@@ -178,6 +187,25 @@ impl Projection {
             schema: Arc::new(Schema::new(fields(&columns)).named(name)),
             columns,
         }
+    }
+
+    fn names(&self, relation: &Relation) -> Vec<String> {
+        let name = |column: &Column| relation.columns[column.index].name.clone();
+        self.columns.iter().map(name).collect()
+    }
+
+    /// Fails if adjusting gave two columns one name.
+    fn check_names(&self, relation: &Relation) -> Result<()> {
+        let mut seen = BTreeMap::new();
+        for (column, name) in self.columns.iter().zip(self.names(relation)) {
+            if let Some(first) = seen.insert(&column.field.name, name.clone()) {
+                return Err(CaptureError::SharedField {
+                    table: relation.full_name(),
+                    columns: [first, name],
+                });
+            }
+        }
+        Ok(())
     }
 
     fn convert(

@@ -1,6 +1,8 @@
 //! Which tables may be published or altered. `interop/connect/check_identities.py` lets PostgreSQL judge the same rules.
 
 use super::*;
+use crate::postgres::catalog::Published;
+use crate::postgres::publication::conflicts;
 use crate::postgres::tests::config;
 
 /// The table `s.t`: its identity's code, its primary key, and the kind of its generated column `g`.
@@ -80,6 +82,67 @@ fn an_identity_is_set_only_if_every_publication_allows_it() {
         let survey = Survey::new(&settings, vec![table], vec![theirs]);
         let verdict = survey.autoset(&survey.tables[0]).unwrap();
         assert_eq!(verdict.err(), expected, "{wanted} {columns} {filtered}");
+    }
+}
+
+#[test]
+fn a_partition_must_send_the_key_of_its_root() {
+    for (root_key, leaf_key, is_unfit) in [
+        ("a", "a", false),
+        ("", "", false),
+        ("", "a", true),
+        ("a", "b", true),
+    ] {
+        let root = TableEntry {
+            is_partitioned: true,
+            published: Some(Published {
+                columns: None,
+                rows: None,
+            }),
+            ..table('d', root_key, None)
+        };
+        let leaf = TableEntry {
+            oid: 8,
+            parent: Some(7),
+            ..table('d', leaf_key, None)
+        };
+        let settings = settings("");
+        let survey = Survey::new(&settings, vec![root, leaf], Vec::new());
+        assert_eq!(
+            survey.unfit_roots().contains(&7),
+            is_unfit,
+            "{root_key} {leaf_key}"
+        );
+    }
+}
+
+#[test]
+fn two_tables_never_share_a_topic() {
+    for (second, is_published, expected) in [
+        ("表", false, "none"),
+        ("用户", false, "withheld"),
+        ("用户", true, "fails"),
+    ] {
+        let named = |oid, name: &str, is_published: bool| TableEntry {
+            oid,
+            name: name.to_owned(),
+            published: is_published.then_some(Published {
+                columns: None,
+                rows: None,
+            }),
+            ..table('d', "a", None)
+        };
+        let settings = settings("");
+        let tables = vec![named(7, "订单", true), named(8, second, is_published)];
+        let found = match conflicts(&settings, &Survey::new(&settings, tables, Vec::new())) {
+            Ok(found) if found.is_empty() => "none",
+            Ok(_) => "withheld",
+            Err(error) => {
+                assert!(error.to_string().contains("s.订单 and s.用户"));
+                "fails"
+            }
+        };
+        assert_eq!(found, expected);
     }
 }
 

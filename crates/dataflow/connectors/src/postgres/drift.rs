@@ -1,0 +1,57 @@
+//! The reasons why a table's events don't add up to its rows. The ledger stores their names, so none may be renamed.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, thiserror::Error,
+)]
+pub enum Drift {
+    #[error("the table was replaced, or had another name for a while")]
+    Replaced,
+    #[error(
+        "the table was out of the capture for a while, or its entry in the publication changed"
+    )]
+    Interrupted,
+    #[error("the table had rows before its capture began, and they weren't copied")]
+    EarlierRows,
+    #[error(
+        "the table was copied again without a truncate event, so copies keep stale rows. skipped.operations=none sends that event"
+    )]
+    StaleRows,
+    #[error("the table was truncated without an event. skipped.operations=none sends that event")]
+    Truncated,
+    #[error(
+        "the publication was altered or created again, and may have left out changes meanwhile"
+    )]
+    PublicationAltered,
+    #[error(
+        "the publication has left out inserts, updates or deletes. Publish them all, or name the missing ones in skipped.operations"
+    )]
+    Omitted,
+    #[error("a partition was attached, and PostgreSQL doesn't send the rows that it had")]
+    Attached,
+    #[error("a partition was detached or dropped, and PostgreSQL sends no deletes for its rows")]
+    Detached,
+    #[error("the table or a partition was truncated or rewritten, and PostgreSQL sent no event")]
+    Rewritten,
+    #[error(
+        "a partition is unlogged or foreign, and PostgreSQL doesn't send its changes. Use ordinary partitions"
+    )]
+    Unlogged,
+    #[error(
+        "the changes of a partition lack the key of the table. Give the partitioned table a primary key, and its partitions the default replica identity"
+    )]
+    PartitionKey,
+    #[error("the table's key was changed, so earlier events may have other keys")]
+    KeyChanged,
+    #[error(
+        "the key is deferrable, so a delete can hit another row that has just taken its key. Make the key NOT DEFERRABLE"
+    )]
+    Deferrable,
+    #[error(
+        "a column was added with values, renamed or converted, and PostgreSQL sends no events for that"
+    )]
+    Columns,
+    #[error("a label of an enum was renamed, and PostgreSQL sends no events for that")]
+    Labels,
+}

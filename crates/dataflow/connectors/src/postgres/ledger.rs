@@ -1,0 +1,451 @@
+//! Remembers which table each topic has, and finds the changes that PostgreSQL sends no events for.
+//!
+//! Invariant: a [`Drift`] stays, across restarts, until its table is copied again after a truncate event. The ledger is stored in the same
+//! transaction as the position, but as offsets of its own, because it is large and rarely changes.
+//!
+//! A look at the catalog misses what comes and goes between two looks, such as a partition that is created, filled and dropped. The stream
+//! shows those as [`Sighting`]s. It is never ahead of the catalog, so the next look must explain each one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mainstem_plugin::SourceOffset;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value as Json};
+
+use super::drift::Drift;
+use super::error::{CaptureError, Result, list};
+use super::facts::Facts;
+use super::limits::{GONE_MAX, LEDGER_PIECE_BYTES, SIGHTINGS_MAX};
+use super::settings::Settings;
+
+const VERSION: u64 = 1;
+
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ledger {
+    /// `None` before the first look.
+    horizon: Option<Horizon>,
+    /// By topic.
+    entries: BTreeMap<String, Entry>,
+    /// Those that the entries don't explain yet.
+    sightings: BTreeSet<Sighting>,
+    #[serde(skip)]
+    is_changed: bool,
+}
+
+/// The publication at the last look.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Horizon {
+    pub publication: u32,
+    /// The highest oid of a table in it.
+    pub newest: u32,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Entry {
+    facts: Facts,
+    /// The columns of the record key. `None` before the first event.
+    key: Option<Vec<String>>,
+    /// The transaction of the last truncate in the stream.
+    truncated_by: Option<u32>,
+    /// The transaction that caused [`Drift::Rewritten`]. A lagging stream may still show that it was a truncate.
+    rewritten_by: Option<u32>,
+    is_gone: bool,
+    drifts: BTreeSet<Drift>,
+}
+
+/// A table as the stream had it at a change.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Sighting {
+    pub oid: u32,
+    /// `None` if the table had a name that isn't captured.
+    pub topic: Option<String>,
+    pub key: Vec<String>,
+    pub columns: Vec<String>,
+    /// The partition that had the row.
+    pub part: Option<u32>,
+    /// The transaction, if the change is a truncate.
+    pub truncated_by: Option<u32>,
+}
+
+impl Ledger {
+    /// Compares the catalog with the last look. Returns the names of the tables that have gone since.
+    pub fn look(
+        &mut self,
+        settings: &Settings,
+        horizon: Horizon,
+        found: BTreeMap<String, Facts>,
+    ) -> Vec<String> {
+        let (before, mut gone) = (self.entries.clone(), Vec::new());
+        for (topic, entry) in &mut self.entries {
+            if !entry.is_gone && !found.contains_key(topic) {
+                gone.push(entry.facts.name.clone());
+                entry.leave();
+            }
+        }
+        for (topic, facts) in found {
+            if let Some(entry) = self.entries.get_mut(&topic) {
+                entry.update(settings, facts);
+                continue;
+            }
+            let lacks_rows = settings.copies(&facts.name)
+                && self.horizon.is_some_and(|last| had_rows(&facts, last));
+            let mut entry = Entry::new(settings, facts);
+            entry.flag(Drift::EarlierRows, lacks_rows);
+            self.entries.insert(topic, entry);
+        }
+        self.is_changed |= self.horizon.replace(horizon) != Some(horizon);
+        for sighting in std::mem::take(&mut self.sightings) {
+            self.is_changed = true;
+            self.settle(settings, &sighting);
+        }
+        self.evict();
+        self.is_changed |= self.entries != before;
+        gone
+    }
+
+    /// Notes that a snapshot opens. A blank ledger takes the tables that were copied before it existed.
+    pub fn open(&mut self, settings: &Settings, horizon: Horizon, copied: BTreeMap<String, Facts>) {
+        match &mut self.horizon {
+            None => drop(self.look(settings, horizon, copied)),
+            Some(last) => {
+                self.is_changed |= last.publication != horizon.publication;
+                last.publication = horizon.publication;
+            }
+        }
+    }
+
+    /// Notes that the copy of a table begins. Returns true if a truncate event must precede it.
+    pub fn copy(
+        &mut self,
+        settings: &Settings,
+        topic: &str,
+        facts: Facts,
+        key: Vec<String>,
+    ) -> bool {
+        let has_topic = |sighting: &Sighting| sighting.topic.as_deref() == Some(topic);
+        let mut seen = self.sightings.iter().filter(|sighting| has_topic(sighting));
+        let mut is_stale = seen.clone().any(|sighting| sighting.oid != facts.oid);
+        if let Some(mut previous) = self.entries.remove(topic) {
+            previous.update(settings, facts.clone());
+            is_stale |= !previous.drifts.is_empty()
+                || seen.any(|sighting| previous.surprise(sighting).is_some())
+                || previous.key.is_some_and(|old| old != key);
+        }
+        self.sightings
+            .retain(|sighting| !has_topic(sighting) && sighting.oid != facts.oid);
+        let mut entry = Entry::new(settings, facts);
+        entry.key = Some(key);
+        entry.flag(Drift::StaleRows, is_stale && settings.skips('t'));
+        self.entries.insert(topic.to_owned(), entry);
+        self.is_changed = true;
+        is_stale
+    }
+
+    pub fn note(&mut self, settings: &Settings, sighting: Sighting) {
+        let entry = sighting.topic.as_ref();
+        let is_explained = match entry.and_then(|topic| self.entries.get_mut(topic)) {
+            Some(entry) if entry.facts.oid == sighting.oid && !entry.is_gone => {
+                self.is_changed |= entry.witness(settings, &sighting);
+                entry.surprise(&sighting).is_none()
+            }
+            // Most tables that aren't captured have nothing to do with any topic.
+            _ => {
+                let is_old = self.horizon.is_some_and(|last| sighting.oid <= last.newest);
+                let mut entries = self.entries.values();
+                sighting.topic.is_none()
+                    && is_old
+                    && entries.all(|entry| entry.facts.oid != sighting.oid)
+            }
+        };
+        if !is_explained && self.sightings.len() >= SIGHTINGS_MAX {
+            self.interrupt();
+        } else if !is_explained {
+            self.is_changed |= self.sightings.insert(sighting);
+        }
+    }
+
+    /// Notes that changes of all tables may be lost.
+    pub fn interrupt(&mut self) {
+        for entry in self.entries.values_mut() {
+            self.is_changed |= entry.drifts.insert(Drift::Interrupted);
+        }
+    }
+
+    /// The oid of the publication at the last look.
+    pub fn publication(&self) -> Option<u32> {
+        self.horizon.map(|horizon| horizon.publication)
+    }
+
+    pub fn has_topic(&self, topic: &str) -> bool {
+        self.entries.contains_key(topic)
+    }
+
+    /// The oids of the tables that held the captured rows at the last look.
+    pub fn parts(&self) -> BTreeSet<u32> {
+        let entries = self.entries.values();
+        entries
+            .flat_map(|entry| entry.facts.parts.keys().copied())
+            .collect()
+    }
+
+    pub fn warnings(&self, settings: &Settings) -> Vec<String> {
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for Entry { facts, drifts, .. } in self.entries.values() {
+            if drifts.is_empty() || !settings.drift_tables.allows(&facts.name) {
+                continue;
+            }
+            let can_copy_alone = facts.is_listed
+                && settings.publication_mode() == "filtered"
+                && settings.copies(&facts.name)
+                && !settings.skips('t');
+            for drift in drifts {
+                let names = groups.entry((*drift, can_copy_alone)).or_default();
+                names.push(facts.name.clone());
+            }
+        }
+        let warnings = groups.iter().map(|((drift, can_copy_alone), names)| {
+            let repair = match can_copy_alone {
+                true => "remove the table from the publication: the connector adds it again, sends a truncate event and copies it",
+                false => "stop the connector, empty the copies, delete its offsets and resume it for a new snapshot",
+            };
+            format!(
+                "{}: copies may differ, because {drift}. To repair them, {repair}. To accept the difference, set drift.ignore.list",
+                list(names)
+            )
+        });
+        warnings.collect()
+    }
+
+    /// The offsets to store, if anything has changed since the last call.
+    pub fn take_offsets(&mut self, prefix: &str) -> Vec<SourceOffset> {
+        if !std::mem::take(&mut self.is_changed) {
+            return Vec::new();
+        }
+        let text = serde_json::to_string(self).expect("all keys are texts or numbers");
+        let (mut pieces, mut rest) = (Vec::new(), text.as_str());
+        while !rest.is_empty() {
+            let (piece, later) = rest.split_at(rest.floor_char_boundary(LEDGER_PIECE_BYTES));
+            pieces.push(piece);
+            rest = later;
+        }
+        let offset = |(number, piece): (usize, &&str)| SourceOffset {
+            partition: partition(prefix, number),
+            offset: Map::from_iter([
+                ("version".to_owned(), VERSION.into()),
+                ("pieces".to_owned(), pieces.len().into()),
+                ("text".to_owned(), (*piece).into()),
+            ]),
+        };
+        pieces.iter().enumerate().map(offset).collect()
+    }
+
+    pub fn from_offsets(prefix: &str, offsets: &[SourceOffset]) -> Result<Self> {
+        let piece = |number| {
+            let wanted = partition(prefix, number);
+            let found = offsets.iter().find(|stored| stored.partition == wanted);
+            found.map(|stored| &stored.offset)
+        };
+        let Some(first) = piece(0) else {
+            return Ok(Self::default());
+        };
+        let number = |name| first.get(name).and_then(Json::as_u64);
+        if let Some(version) = number("version").filter(|version| *version > VERSION) {
+            return Err(CaptureError::NewerLedger(version));
+        }
+        let text: Option<String> = (0..number("pieces").unwrap_or(0) as usize)
+            .map(|number| piece(number)?.get("text")?.as_str())
+            .collect();
+        text.and_then(|text| serde_json::from_str(&text).ok())
+            .ok_or(CaptureError::BadOffset("list of tables"))
+    }
+
+    /// Judges a sighting by a catalog that is newer.
+    fn settle(&mut self, settings: &Settings, sighting: &Sighting) {
+        for (topic, entry) in self.entries.iter_mut().filter(|(_, entry)| !entry.is_gone) {
+            let has_topic = sighting.topic.as_ref() == Some(topic);
+            let has_table = sighting.oid == entry.facts.oid;
+            entry.flag(Drift::Replaced, has_topic != has_table);
+            if has_topic && has_table {
+                entry.witness(settings, sighting);
+                entry.drifts.extend(entry.surprise(sighting));
+            }
+        }
+        // The table is gone already, but its topic has events.
+        if let Some(topic) = &sighting.topic {
+            self.entries.entry(topic.clone()).or_insert_with(|| Entry {
+                is_gone: true,
+                ..Entry::default()
+            });
+        }
+    }
+
+    /// Drops the oldest of the tables that are gone.
+    fn evict(&mut self) {
+        let gone = self.entries.iter().filter(|(_, entry)| entry.is_gone);
+        let mut gone = Vec::from_iter(gone.map(|(topic, entry)| (entry.facts.oid, topic.clone())));
+        gone.sort_unstable();
+        for (_, topic) in gone.iter().rev().skip(GONE_MAX) {
+            self.entries.remove(topic);
+        }
+    }
+}
+
+impl Entry {
+    fn new(settings: &Settings, facts: Facts) -> Self {
+        let mut entry = Self {
+            facts,
+            ..Self::default()
+        };
+        entry.judge(settings);
+        entry
+    }
+
+    fn flag(&mut self, drift: Drift, applies: bool) {
+        if applies {
+            self.drifts.insert(drift);
+        }
+    }
+
+    /// Keeps only what shows, if a table comes back, that the topic isn't empty.
+    fn leave(&mut self) {
+        *self = Self {
+            facts: Facts {
+                oid: self.facts.oid,
+                ..Facts::default()
+            },
+            is_gone: true,
+            ..Self::default()
+        };
+    }
+
+    /// Flags what is wrong with the table as it is.
+    fn judge(&mut self, settings: &Settings) {
+        let facts = &self.facts;
+        let is_missed = |code| code != 't' && !settings.skips(code);
+        let findings = [
+            (Drift::Omitted, facts.omitted.chars().any(is_missed)),
+            (Drift::Deferrable, facts.is_deferrable),
+            (Drift::PartitionKey, facts.has_unfit_partition),
+            (
+                Drift::Unlogged,
+                facts.parts.values().any(|part| !part.is_logged),
+            ),
+        ];
+        for (drift, applies) in findings {
+            self.flag(drift, applies);
+        }
+    }
+
+    fn update(&mut self, settings: &Settings, facts: Facts) {
+        let old = std::mem::replace(&mut self.facts, facts);
+        if old.oid != self.facts.oid {
+            self.drifts.insert(Drift::Replaced);
+        } else if self.is_gone {
+            self.drifts.insert(Drift::Interrupted);
+        } else {
+            self.compare(old);
+        }
+        self.is_gone = false;
+        self.judge(settings);
+    }
+
+    fn compare(&mut self, old: Facts) {
+        let new = &self.facts;
+        let kept = |oid: &u32| {
+            let (old, new) = (old.parts.get(oid)?, new.parts.get(oid)?);
+            (old.link == new.link).then_some((old, new))
+        };
+        let mut parts = new.parts.iter();
+        let is_attached =
+            parts.any(|(oid, part)| kept(oid).is_none() && part.is_attached && !part.is_empty);
+        let is_detached = old.parts.keys().any(|oid| kept(oid).is_none());
+        let rewritten_by = (new.parts.keys().filter_map(kept))
+            .filter(|(old, new)| old.storage != new.storage)
+            .map(|(_, new)| new.altered_by)
+            .find(|transaction| Some(*transaction) != self.truncated_by);
+        // If the stream would show a truncate, then the rewrite is a VACUUM FULL or an ALTER TABLE.
+        let hides_truncates = new.omitted.contains('t') || !new.parts.contains_key(&new.oid);
+        let has_other_values = new.columns.iter().any(|(name, column)| {
+            let is_rewritten = rewritten_by.is_some();
+            match old.columns.get(name) {
+                Some(was) if was.number != column.number => true,
+                Some(was) => is_rewritten && was.altered_by != column.altered_by,
+                None => is_rewritten || column.is_filled || column.number <= old.width,
+            }
+        });
+        let mut labels = new.labels.iter();
+        let is_relabelled =
+            labels.any(|(oid, label)| old.labels.get(oid).is_some_and(|was| was != label));
+        // With a full identity, PostgreSQL accepts changes while the key is missing or deferrable.
+        let was_keyless = old.constraint.is_some()
+            && old.constraint != new.constraint
+            && (old.has_full_identity || new.has_full_identity);
+        let findings = [
+            (
+                Drift::PublicationAltered,
+                old.publication != new.publication,
+            ),
+            (Drift::Interrupted, old.route != new.route),
+            (Drift::Attached, is_attached),
+            (Drift::Detached, is_detached),
+            (Drift::Rewritten, hides_truncates && rewritten_by.is_some()),
+            (Drift::Columns, has_other_values),
+            (Drift::Labels, is_relabelled),
+            (Drift::KeyChanged, was_keyless),
+        ];
+        for (drift, applies) in findings {
+            self.flag(drift, applies);
+        }
+        self.rewritten_by = rewritten_by.or(self.rewritten_by);
+        // Copies keep a dropped column, so a new one of that name would get its values.
+        for name in old.columns.into_keys() {
+            let columns = &mut self.facts.columns;
+            columns.entry(name).or_default();
+        }
+    }
+
+    /// Takes the key and the truncate of a sighting. Returns true if the entry changed.
+    fn witness(&mut self, settings: &Settings, sighting: &Sighting) -> bool {
+        let previous = self.key.replace(sighting.key.clone());
+        let has_other_key = previous.as_ref().is_some_and(|key| *key != sighting.key);
+        self.flag(Drift::KeyChanged, has_other_key);
+        if sighting.truncated_by.is_some() {
+            self.truncated_by = sighting.truncated_by;
+            if self.rewritten_by == self.truncated_by {
+                self.drifts.remove(&Drift::Rewritten);
+            }
+            self.flag(Drift::Truncated, settings.skips('t'));
+        }
+        previous != self.key || sighting.truncated_by.is_some()
+    }
+
+    /// The drift if the catalog never shows a partition or a column of the sighting.
+    fn surprise(&self, sighting: &Sighting) -> Option<Drift> {
+        let Facts { parts, columns, .. } = &self.facts;
+        if sighting.part.is_some_and(|oid| !parts.contains_key(&oid)) {
+            return Some(Drift::Detached);
+        }
+        let mut names = sighting.columns.iter();
+        (!names.all(|name| columns.contains_key(name))).then_some(Drift::Columns)
+    }
+}
+
+/// True if a table that is new to the ledger may have rows that the stream didn't have.
+fn had_rows(facts: &Facts, last: Horizon) -> bool {
+    let is_streamed = facts.is_born_published && facts.oid > last.newest;
+    facts.parts.iter().any(|(oid, part)| {
+        // SET LOGGED gives a table new storage.
+        !part.is_empty && (!is_streamed || part.is_attached || part.storage != *oid)
+    })
+}
+
+/// It sorts after the partition of the position, which so stays the first offset in a list.
+fn partition(prefix: &str, piece: usize) -> Map<String, Json> {
+    Map::from_iter([
+        ("tables_of".to_owned(), prefix.into()),
+        ("tables_piece".to_owned(), piece.into()),
+    ])
+}
+
+#[cfg(test)]
+mod tests;
