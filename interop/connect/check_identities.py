@@ -1,11 +1,11 @@
 """The PostgreSQL source never makes the application's UPDATE or DELETE fail, and warns if a publication does. PostgreSQL judges each table."""
 
-import os
-import subprocess
+import re
 
 import psycopg
 from capture import source
-from harness import DIR, Cluster, Postgres, Worker, check, wait
+from harness import Cluster, Postgres, Worker, check, wait
+from servers import initdb_18
 
 KEY = "CREATE TABLE t (a int PRIMARY KEY, b int NOT NULL);"
 BARE = "CREATE TABLE t (a int, b int NOT NULL);"
@@ -48,13 +48,6 @@ LISTED = {
 HARMLESS = {"filter_on_key", "inserts"}
 
 
-def initdb_18():
-    if "INITDB_18" in os.environ:
-        return os.environ["INITDB_18"]
-    subprocess.run(["micromamba", "create", "-qy", "-p", DIR / "18", "-c", "conda-forge", "postgresql=18"], check=True)
-    return DIR / "18/bin/initdb"
-
-
 class Database:
     """One schema for each case. Its table `t` has a row."""
 
@@ -94,7 +87,7 @@ class Database:
         def lines():
             return [line for task in worker.tasks(self.name) for line in task.get("trace", "").splitlines() if finding in line]
 
-        return {case for line in wait(finding, lines, seconds=60) for case in self.cases if f" {case}." in f" {line}"}
+        return {case for line in wait(finding, lines, seconds=60) for case in self.cases if re.search(rf"\b{case}\.\w", line)}
 
     def published(self):
         return {schema for (schema,) in self.sql(f"SELECT schemaname FROM pg_publication_tables WHERE pubname = '{self.name}'")}
@@ -128,7 +121,8 @@ def new_tables(postgres):
         else:
             traces = [task.get("trace", "") for task in worker.tasks(database.name)]
             check("the status calls no table left out", [trace for trace in traces if "not captured" in trace], [])
-        check("no safe table is left out", left_out - unsafe, set())
+        # Before version 18, updates of that table work, but its events would lack a part of the key.
+        check("no safe table is left out", left_out - unsafe - {"generated_key"}, set())
 
 
 def published_already(postgres):

@@ -1,12 +1,11 @@
 """Our PostgreSQL clients leave nothing on a connection of PgBouncer. The pool has one, so another client sees whatever they leave."""
 
 import json
-import os
-import shutil
 
 import psycopg
 from capture import source
-from harness import DIR, Cluster, Postgres, Server, Worker, check, free_port, wait
+from harness import Cluster, Postgres, Worker, check, wait
+from servers import pooler
 
 STATE = """SELECT pg_backend_pid(), ARRAY(SELECT name || '=' || setting FROM pg_settings ORDER BY name), ARRAY(SELECT name FROM pg_prepared_statements),
     ARRAY(SELECT objid FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()), pg_my_temp_schema(),
@@ -14,28 +13,15 @@ STATE = """SELECT pg_backend_pid(), ARRAY(SELECT name || '=' || setting FROM pg_
 # The default of `seen` records the settings of the transaction that adds a row.
 SEEN = "concat_ws(' ', current_setting('transaction_isolation'), current_setting('statement_timeout'), current_setting('idle_in_transaction_session_timeout'))"
 JSON = "org.apache.kafka.connect.json.JsonConverter"
+# These let the source log in. It can't stream through the pooler.
+IGNORED = """replication, IntervalStyle, extra_float_digits, bytea_output, statement_timeout, idle_in_transaction_session_timeout, \
+wal_sender_timeout, client_min_messages, jit, row_security"""
 
-postgres, cluster, port = Postgres(), Cluster(), free_port()
+postgres, cluster = Postgres(), Cluster()
 worker = Worker(cluster)
 postgres.sql("ALTER DATABASE postgres SET default_transaction_isolation = serializable")
 postgres.sql(f"CREATE TABLE jdbc (id bigint, seen text DEFAULT {SEEN}); CREATE TABLE copy (LIKE jdbc INCLUDING DEFAULTS)")
-(DIR / "users.txt").write_text(f'"postgres" "{postgres.PASSWORD}"\n')
-(DIR / "pgbouncer.ini").write_text(f"""[databases]
-postgres = host=127.0.0.1 port={postgres.port}
-[pgbouncer]
-listen_addr = 127.0.0.1
-listen_port = {port}
-unix_socket_dir =
-auth_type = scram-sha-256
-auth_file = {DIR}/users.txt
-pool_mode = transaction
-default_pool_size = 1
-; These let the source log in. It can't stream through the pooler.
-ignore_startup_parameters = replication, IntervalStyle, extra_float_digits, bytea_output, statement_timeout, idle_in_transaction_session_timeout, \
-wal_sender_timeout, jit, row_security
-""")
-program = shutil.which("pgbouncer") or "/usr/sbin/pgbouncer"
-Server("pgbouncer", [program, DIR / "pgbouncer.ini"], port, user="postgres" if os.geteuid() == 0 else None)
+port = pooler(postgres, f"default_pool_size = 1\nignore_startup_parameters = {IGNORED}")
 URL = f"postgres://postgres:{postgres.PASSWORD}@127.0.0.1:{port}/postgres"
 neighbour = psycopg.connect(URL, autocommit=True, prepare_threshold=None, application_name="neighbour")
 
@@ -70,7 +56,7 @@ cluster.run("sql", "-e", f"CREATE SOURCE rows (id BIGINT); CREATE SINK copy FROM
 arrives("copy")
 
 worker.put("capture", source(postgres, "capture", {"database.port": port}))
-worker.trace("capture")
+check("the source refuses the pooler", "ignores the settings" in worker.wait_for("capture", "FAILED")[0]["trace"])
 worker.delete("capture")
 check("the source leaves nothing either", state() - before, set())
 
