@@ -75,6 +75,14 @@ pub enum JobError {
         "topic {topic} was deleted and created again, and {job} still has the rows of the old one; drop {job}, delete the topic that it writes, and create it again"
     )]
     TableReplaced { job: Str, topic: Str },
+    /// The sink has rows of a deleted topic, and the new one would neither replace nor delete them.
+    #[error(
+        "topic {topic} was deleted and created again, and the target of {job} still has the rows of the old one; drop {job}, and create it again with a new or empty target"
+    )]
+    CopyOutdated { job: Str, topic: Str },
+    /// A sink must claim new partitions, so the job starts again at once.
+    #[error("the job has new partitions")]
+    NewPartitions,
     /// The job has read records before, but what it computed from them is gone. From the start, it would write everything again.
     #[error(
         "the state of {job} is gone, because topic {topic} was deleted; drop {job}, delete the topic that it writes, and create it again"

@@ -117,7 +117,7 @@ impl Ledger {
         Ok(ledger)
     }
 
-    fn unreadable(&self, offset: i64) -> JobError {
+    pub(crate) fn unreadable(&self, offset: i64) -> JobError {
         let topic = self.topic.clone();
         JobError::Unreadable { topic, offset }
     }

@@ -49,7 +49,7 @@ pub use progress::Position;
 pub use query::run;
 pub use running::RunningJob;
 pub use share::{Reserved, Share, StepMemory};
-pub use sink::{Refused, Sink, report_if_slow, run_sink};
+pub use sink::{Keeps, Refused, Sink, report_if_slow, run_sink};
 pub use state::State;
 pub use status::Status;
 pub use topic_watch::TopicWatch;

@@ -56,6 +56,8 @@ pub const OPEN_PROBLEMS: usize = 16;
 pub const RESTART: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
 /// How long a sink may take for a commit before the job reports it.
 pub const SINK_SLOW: Duration = Duration::from_secs(10);
+/// A sink that can't fence proves before a commit that it still owns its job, if the last proof is this old. No worker loses its jobs that fast.
+pub const PROOF_AGE: Duration = Duration::from_secs(3);
 /// How long a stopped job may take to end its transaction.
 pub const STOP_TIME: Duration = Duration::from_secs(5);
 /// Starts in a row without a commit after which the log in memory gives up. There, nobody else can solve a problem.

@@ -8,10 +8,11 @@ use mainstem_protocol::Str;
 use crate::body::Body;
 use crate::clock::{Clock, Timing};
 use crate::job::{Job, JobError};
+use crate::ledger::Ledger;
 use crate::limits::{OUTPUT_BYTES, RECORD_OUTPUT_BYTES};
 use crate::log::{Log, Topic};
 use crate::output::Output;
-use crate::progress::{Position, Stored};
+use crate::progress::Stored;
 use crate::session::Session;
 use crate::share::Reserved;
 use crate::status::Status;
@@ -172,10 +173,10 @@ impl<B: Body> Work for Query<B> {
     async fn claim(
         &mut self,
         _: &BTreeMap<Str, Topic>,
-        stored: &[Position],
+        ledger: &Ledger,
     ) -> Result<Claimed, JobError> {
         Ok(Claimed {
-            positions: stored.to_vec(),
+            positions: ledger.progress.positions.clone(),
             least: Stored::default(),
         })
     }

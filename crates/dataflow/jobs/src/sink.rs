@@ -5,6 +5,8 @@
 //!
 //! Some records are refused only when the sink stores them, such as by a constraint of a database. The state has an entry for each of them until
 //! the rest is stored.
+//!
+//! Some sinks can't keep positions, such as a cache. The state has theirs, and they move after the sink's commit.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -15,9 +17,10 @@ use mainstem_client::Record;
 use mainstem_protocol::Str;
 
 use crate::job::{Job, JobError};
-use crate::limits::SINK_SLOW;
+use crate::ledger::Ledger;
+use crate::limits::{PROOF_AGE, SINK_SLOW};
 use crate::log::{Log, Topic};
-use crate::output::Rejected;
+use crate::output::{Output, Rejected};
 use crate::progress::{Position, Stored};
 use crate::session::Session;
 use crate::status::Status;
@@ -26,9 +29,26 @@ use crate::task::{self, Claimed, Work};
 /// A record that a sink can't store, and the cause.
 pub type Refused = (Record, String);
 
+/// Starts the key of a position in the state. A topic id and a partition follow.
+const NEXT: &str = "next ";
+
+/// What a sink stores together with its rows. The state topic has the rest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keeps {
+    /// Its positions, and which topic it copies. So it notices by itself that the topic was replaced.
+    Topic,
+    Positions,
+    /// After a crash, it gets the records of its last commit again.
+    Nothing,
+}
+
 /// A place outside the log.
 pub trait Sink {
     type Error: std::error::Error + Send + Sync + 'static;
+
+    fn keeps(&self) -> Keeps {
+        Keeps::Topic
+    }
 
     /// Takes over the job from any other worker, then returns its positions.
     fn claim(
@@ -57,6 +77,11 @@ pub trait Sink {
         positions: &[Position],
     ) -> impl Future<Output = Result<Vec<Refused>, Self::Error>>;
 
+    /// Where the records start that the last commit has held back, such as those of a file that isn't full.
+    fn held(&self) -> &[Position] {
+        &[]
+    }
+
     /// True if the sink may succeed when the job starts again.
     fn is_retriable(error: &Self::Error) -> bool;
 
@@ -78,6 +103,8 @@ pub async fn run_sink<L: Log, S: Sink>(
         rejected: 0,
         oldest: i64::MAX,
         committed_at: None,
+        proved_at: None,
+        partitions: 0,
     };
     task::run(log, job, work, status).await
 }
@@ -91,6 +118,10 @@ struct Copying<S> {
     /// The lowest timestamp of these records.
     oldest: i64,
     committed_at: Option<i64>,
+    /// When the job last proved that nobody has fenced it.
+    proved_at: Option<i64>,
+    /// How many partitions the sink has claimed.
+    partitions: usize,
 }
 
 impl<S: Sink> Copying<S> {
@@ -113,7 +144,14 @@ impl<S: Sink> Copying<S> {
         session: &mut Session<'_>,
     ) -> Result<(), JobError> {
         let positions = session.inputs.progress(&[]);
+        let is_forgetful = self.sink.keeps() == Keeps::Nothing;
         loop {
+            // After a long pause, this worker would write old rows over those of its successor.
+            let is_old = |at: i64| u128::from(log.now().abs_diff(at)) >= PROOF_AGE.as_millis();
+            if is_forgetful && self.proved_at.is_none_or(is_old) {
+                self.proved_at = Some(log.now());
+                session.commit(log, &Output::default(), &[]).await?;
+            }
             let committed = self.sink.commit(&positions);
             let committed = report_if_slow(log, &self.job, session.status, committed).await;
             let refused = committed.map_err(|error| self.failed(error))?;
@@ -136,14 +174,59 @@ impl<S: Sink> Copying<S> {
                 session.commit(log, &letters.into(), &[]).await?;
             }
         }
+        let held = self.sink.held();
+        let place = |position: &Position| (position.topic.clone(), position.partition);
+        session.held = held.iter().map(|it| (place(it), it.next)).collect();
         // The next transaction stores this. Until then, the entries have no effect.
         let state = &mut session.ledger.state;
-        let keys = state.scan(b"").map(|(key, _)| Bytes::copy_from_slice(key));
-        for key in keys.collect::<Vec<_>>() {
+        let keys = state.scan(b"").map(|(key, _)| key);
+        let keys = keys.filter(|key| !key.starts_with(NEXT.as_bytes()) && !is_held(key, held));
+        for key in keys.map(Bytes::copy_from_slice).collect::<Vec<_>>() {
             state.remove(key);
+        }
+        let mut has_moved = false;
+        for position in positions.iter().filter(|_| is_forgetful) {
+            let next = session.held.get(&place(position)).unwrap_or(&position.next);
+            let (key, next) = (key_of(position), next.to_string());
+            if state.get(key.as_bytes()) != Some(next.as_bytes()) {
+                state.put(key.into(), next.into());
+                has_moved = true;
+            }
+        }
+        if has_moved {
+            self.proved_at = Some(log.now());
+            session.commit(log, &Output::default(), &[]).await?;
         }
         Ok(())
     }
+}
+
+fn key_of(position: &Position) -> String {
+    format!("{NEXT}{} {}", position.topic_id, position.partition)
+}
+
+/// The positions of a sink that keeps none. `read` has every partition that the job knows.
+fn kept_positions(ledger: &Ledger, read: &[Position]) -> Result<Vec<Position>, JobError> {
+    let mut positions = Vec::new();
+    for position in read {
+        if let Some(next) = ledger.state.get(key_of(position).as_bytes()) {
+            let next = str::from_utf8(next).ok().and_then(|next| next.parse().ok());
+            positions.push(Position {
+                next: next.ok_or_else(|| ledger.unreadable(0))?,
+                ..position.clone()
+            });
+        }
+    }
+    Ok(positions)
+}
+
+/// True for the entry of a refused record that a new start would read again.
+fn is_held(key: &[u8], held: &[Position]) -> bool {
+    let key = str::from_utf8(key).unwrap_or_default();
+    held.iter().any(|first| {
+        let offset = key.strip_prefix(&format!("{} {} ", first.topic_id, first.partition));
+        offset.and_then(|offset| offset.parse().ok()) >= Some(first.next)
+    })
 }
 
 /// Waits for a sink. Its own timeouts may be long, so the status tells what the job waits for.
@@ -174,10 +257,26 @@ impl<S: Sink> Work for Copying<S> {
     async fn claim(
         &mut self,
         topics: &BTreeMap<Str, Topic>,
-        stored: &[Position],
+        ledger: &Ledger,
     ) -> Result<Claimed, JobError> {
+        let stored = &ledger.progress.positions;
+        let is_replaced = |old: &&Position| {
+            topics
+                .get(&old.topic)
+                .is_some_and(|it| it.id != old.topic_id)
+        };
+        if self.sink.keeps() != Keeps::Topic
+            && let Some(old) = stored.iter().find(is_replaced)
+        {
+            let (job, topic) = (self.job.clone(), old.topic.clone());
+            return Err(JobError::CopyOutdated { job, topic });
+        }
+        self.partitions = topics.values().map(|topic| topic.partitions.len()).sum();
         let claimed = self.sink.claim(topics).await;
-        let positions = claimed.map_err(|error| self.failed(error))?;
+        let mut positions = claimed.map_err(|error| self.failed(error))?;
+        if self.sink.keeps() == Keeps::Nothing {
+            positions = kept_positions(ledger, stored)?;
+        }
         Ok(Claimed {
             positions,
             least: Stored::new(stored),
@@ -191,6 +290,9 @@ impl<S: Sink> Work for Copying<S> {
         records: &[Record],
         must_commit: bool,
     ) -> Result<usize, JobError> {
+        if session.inputs.positions().len() != self.partitions {
+            return Err(JobError::NewPartitions);
+        }
         self.sink.prepare(records).await?;
         let added = self.sink.add(records);
         let rejected = added.map_err(|error| self.failed(error))?;
@@ -214,7 +316,8 @@ impl<S: Sink> Work for Copying<S> {
         let since = Duration::from_millis(since.unsigned_abs());
         // Only a commit shows that the sink works again, and the next one may be minutes away.
         let is_urgent = must_commit || session.status.is_retrying();
-        if self.added > 0 && (is_urgent || self.sink.is_due(since)) {
+        let has_work = self.added > 0 || !session.held.is_empty();
+        if has_work && (is_urgent || self.sink.is_due(since)) {
             self.commit(log, session).await?;
             session.committed_at = log.now();
             self.committed_at = Some(session.committed_at);

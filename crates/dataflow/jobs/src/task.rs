@@ -41,11 +41,11 @@ pub(crate) trait Work {
         Timing::default()
     }
 
-    /// Finds the positions to continue at. `stored` are those in the state topic.
+    /// Finds the positions to continue at.
     async fn claim(
         &mut self,
         topics: &BTreeMap<Str, Topic>,
-        stored: &[Position],
+        ledger: &Ledger,
     ) -> Result<Claimed, JobError>;
 
     /// Processes records, possibly none. With `must_commit`, nothing may stay pending. Returns the number of pending records.
@@ -73,6 +73,7 @@ pub(crate) async fn run<L: Log, W: Work>(
         status.note_released();
         match done {
             Err(JobError::Stopped) => return Ok(()),
+            Err(JobError::NewPartitions) => continue,
             Err(error) if error.is_retriable() => {
                 status.interrupt(format!("{}: {error}; retrying", job.name));
             }
@@ -172,7 +173,7 @@ impl<'a, W: Work> Task<'a, W> {
         let mut wanted = status.wanted();
         let request = wanted.borrow_and_update().request;
         let topics = Inputs::find(log, job).await?;
-        let claimed = work.claim(&topics, &ledger.progress.positions).await?;
+        let claimed = work.claim(&topics, &ledger).await?;
         let skipped = ledger.progress.skipped;
         let inputs = Inputs::open(log, job, topics, (&claimed.positions, skipped), status)?;
         let mut session = Session::new(job, status, ledger, inputs, claimed.least);
@@ -222,7 +223,7 @@ impl<'a, W: Work> Task<'a, W> {
                 self.session.inputs.have_caught_up() && status.is_awaited(self.request);
             let step = self.work.step(log, &mut self.session, &records, is_awaited);
             let pending = step.await?;
-            status.set_lag(self.session.inputs.lag() + u64::try_from(pending).unwrap_or(0));
+            status.set_lag(self.session.lag() + u64::try_from(pending).unwrap_or(0));
             if status.lag() == 0 || (records.is_empty() && pending == 0 && self.is_past_start(log))
             {
                 status.recover();
@@ -319,7 +320,7 @@ impl<'a, W: Work> Task<'a, W> {
     /// Commits the positions as offsets of the job's consumer group, unless that was done a moment ago.
     async fn publish(&mut self, log: &mut impl Log, is_awaited: bool) {
         let (published, at) = &self.published;
-        let (positions, age) = (self.session.inputs.positions(), (log.now() - at).abs());
+        let (positions, age) = (&self.session.done(), (log.now() - at).abs());
         let is_due = match published == positions {
             true => age >= ms(OFFSETS_AGE),
             false => is_awaited || age >= ms(OFFSETS_PAUSE),

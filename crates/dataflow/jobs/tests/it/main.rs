@@ -4,6 +4,7 @@
 
 mod control;
 mod crashes;
+mod held;
 mod inputs;
 mod large;
 mod sinks;
