@@ -27,6 +27,7 @@ enum OnTombstone {
 pub struct Encoder {
     ignores_key: TopicSwitch,
     is_upsert: bool,
+    has_versions: bool,
     on_tombstone: OnTombstone,
     /// Empty if offsets are the versions.
     version_header: String,
@@ -37,6 +38,7 @@ impl Encoder {
         Self {
             ignores_key: TopicSwitch::new(config, "key.ignore"),
             is_upsert: config.text("write.method") == "upsert",
+            has_versions: config.text("write.method") == "insert",
             on_tombstone: match config.text("behavior.on.null.values") {
                 "delete" => OnTombstone::Delete,
                 "ignore" => OnTombstone::Ignore,
@@ -46,7 +48,7 @@ impl Encoder {
         }
     }
 
-    /// True if offsets are part of the ids, or are the versions.
+    /// True if the index must stay with one topic: offsets are part of the ids or are the versions, or it is a copy of the topic.
     pub fn uses_offsets(&self, topic: &str) -> bool {
         self.ignores_key.is_on(topic) || (!self.is_upsert && self.version_header.is_empty())
     }
@@ -88,7 +90,7 @@ impl Encoder {
         lines.extend(br#","_id":"#);
         json::write_string(&id, &mut lines);
         // Upserts count their own versions, which can pass the offset. So their deletes have no version either.
-        let is_versioned = uses_key && !self.is_upsert;
+        let is_versioned = uses_key && self.has_versions;
         if is_versioned {
             lines.extend(br#","version_type":"external","version":"#);
             lines.extend(

@@ -42,9 +42,9 @@ pub const OPTIONS: &[OptionDef] = &[
     ),
     OptionDef::new(
         "write.method",
-        Choice(&["insert", "upsert"]),
+        Choice(&["insert", "upsert", "replace"]),
         "insert",
-        "`insert` replaces the document. `upsert` keeps the fields that the record doesn't have.",
+        "`insert` replaces the document, unless that has a higher version. `replace` always does. `upsert` keeps the fields that the record doesn't have.",
     ),
     OptionDef::optional(
         "external.version.header",
@@ -120,11 +120,11 @@ const UNSUPPORTED: &[(&str, &str)] = &[
 
 pub fn check(config: &Config) -> Result<(), Problem> {
     urls(config)?;
-    if config.text("write.method") == "upsert" && !config.text("external.version.header").is_empty()
+    if config.text("write.method") != "insert" && !config.text("external.version.header").is_empty()
     {
         return Err(Problem::new(
             "external.version.header",
-            "upserts can't have versions; set write.method=insert",
+            "only inserts have versions; set write.method=insert",
         ));
     }
     unsupported::refuse(config, UNSUPPORTED)
