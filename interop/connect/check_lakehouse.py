@@ -12,24 +12,12 @@ import requests
 from pyiceberg.catalog.rest import RestCatalog
 
 import lake
-from harness import DIR, JAVA, KILLS, RANDOM, Cluster, Server, Worker, check, free_port, jars, wait
-from targets import PASSWORD, Moto
+from harness import KILLS, RANDOM, Cluster, Worker, check, free_port, wait
+from targets import PASSWORD, IcebergRest, Moto
 
-ICEBERG = ["open-api:{}:test-fixtures", "core:{}", "core:{}:tests", "aws:{}", "aws-bundle:{}"]
-LIBS = jars(
-    *(f"org.apache.iceberg:iceberg-{name.format('1.9.2')}" for name in ICEBERG),
-    "org.apache.hadoop:hadoop-client-runtime:3.4.1",
-    "org.eclipse.jetty:jetty-servlet:11.0.25",
-    "org.xerial:sqlite-jdbc:3.49.1.0",
-)
-moto, port = Moto(), free_port()
-URL = f"http://127.0.0.1:{port}"
-S3 = {"s3.endpoint": moto.url, "s3.path-style-access": "true", "client.region": "us-east-1"}
-KEYS = {"s3.access-key-id": "id", "s3.secret-access-key": PASSWORD}
-FILES = {"warehouse": "s3://lake/house", "io-impl": "org.apache.iceberg.aws.s3.S3FileIO"}
-settings = S3 | KEYS | FILES | {"rest.port": str(port), "uri": f"jdbc:sqlite:{DIR}/rest.db", "clients": "1"}
-env = {"CATALOG_" + name.upper().replace("-", "__").replace(".", "_"): value for name, value in settings.items()}
-server = Server("catalogue", [*JAVA, "-cp", f"{LIBS}/*", "org.apache.iceberg.rest.RESTCatalogServer"], port, env)
+moto = Moto()
+server = IcebergRest(moto)
+URL, S3, KEYS = server.url, server.s3, server.KEYS
 catalog = RestCatalog("rest", uri=URL, **S3, **KEYS)
 
 

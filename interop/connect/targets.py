@@ -22,6 +22,28 @@ class Moto(Server):
         self.client.create_bucket(Bucket="lake")
 
 
+class IcebergRest(Server):
+    """Apache Iceberg's REST catalogue, with its warehouse in moto."""
+
+    KEYS = {"s3.access-key-id": "id", "s3.secret-access-key": PASSWORD}
+
+    def __init__(self, moto: Moto) -> None:
+        own = ["open-api:{}:test-fixtures", "core:{}", "core:{}:tests", "aws:{}", "aws-bundle:{}"]
+        libs = jars(
+            *(f"org.apache.iceberg:iceberg-{name.format('1.9.2')}" for name in own),
+            "org.apache.hadoop:hadoop-client-runtime:3.4.1",
+            "org.eclipse.jetty:jetty-servlet:11.0.25",
+            "org.xerial:sqlite-jdbc:3.49.1.0",
+        )
+        port = free_port()
+        self.url = f"http://127.0.0.1:{port}"
+        self.s3 = {"s3.endpoint": moto.url, "s3.path-style-access": "true", "client.region": "us-east-1"}
+        files = {"warehouse": "s3://lake/house", "io-impl": "org.apache.iceberg.aws.s3.S3FileIO"}
+        settings = self.s3 | self.KEYS | files | {"rest.port": str(port), "uri": f"jdbc:sqlite:{DIR}/rest.db", "clients": "1"}
+        env = {"CATALOG_" + name.upper().replace("-", "__").replace(".", "_"): value for name, value in settings.items()}
+        super().__init__("catalogue", [*JAVA, "-cp", f"{libs}/*", "org.apache.iceberg.rest.RESTCatalogServer"], port, env)
+
+
 class Redis(Server):
     """Redis that syncs every write."""
 

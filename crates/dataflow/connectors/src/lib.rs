@@ -20,6 +20,9 @@ mod unsupported;
 
 use mainstem_plugin::Connector;
 
+pub use columns::PRECISION;
+pub use text::DATE_TEXT;
+
 /// All connectors, in the order of the docs.
 pub static CONNECTORS: &[&Connector] = &[
     &postgres::CONNECTOR,

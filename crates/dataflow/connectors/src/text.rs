@@ -3,6 +3,9 @@
 use mainstem_convert::{decimal, json};
 use mainstem_plugin::{BadRecord, Datum, Schema, Value};
 
+/// The logical type of a date such as `2026-01-31`.
+pub const DATE_TEXT: &str = "mainstem.DateText";
+
 /// Strings and bytes stay as they are. Everything else becomes JSON.
 pub fn of_value(schema: Option<&Schema>, value: Value) -> Result<Vec<u8>, BadRecord> {
     match value {

@@ -237,3 +237,42 @@ fn a_count_over_an_empty_topic_is_zero() {
         CREATE MATERIALIZED VIEW v AS SELECT 'all' AS name, count(*) AS n FROM e; SELECT n FROM v";
     check(&node, script, &[r#"{"n":0}"#]);
 }
+
+#[test]
+fn a_sink_without_positions_continues_after_a_restart_and_with_new_partitions() {
+    let dir = tempfile::tempdir().unwrap();
+    let (data, path) = (dir.path().join("node"), dir.path().join("changes.jsonl"));
+    let mut node = Node::start(&data);
+    node.must("topic create t --partitions 1");
+    let produce = |node: &Node, partition: &str, row: &str| {
+        let arguments = ["produce", "t", "--partition", partition];
+        assert_eq!(node.run_with(&arguments, row).code, Some(0));
+    };
+    produce(&node, "0", r#"{"id":1,"at":"2026-01-31T12:00:00.000001Z"}"#);
+    let create = format!(
+        "CREATE SOURCE t (id INT, at TIMESTAMP);
+        CREATE SINK copy FROM t WITH (connector = 'file', path = '{}')",
+        path.display()
+    );
+    let created = sql(&node, &["--wait"], &create);
+    let said = format!("{}{}", created.out, created.err);
+    assert!(said.contains("a row can arrive twice"), "{created:?}");
+
+    node.kill();
+    let node = Node::start(&data);
+    node.must("topic alter t --partitions 2");
+    produce(&node, "1", r#"{"id":2}"#);
+    let lines = || std::fs::read_to_string(&path).unwrap();
+    until("the second row", || lines().contains(r#""id":2"#));
+    let wanted = [
+        r#"{"id":1,"at":"2026-01-31T12:00:00.000001Z","_key":null,"_partition":0,"_offset":0,"#,
+        r#"{"id":2,"at":null,"_key":null,"_partition":1,"_offset":0,"#,
+    ];
+    let lines = lines();
+    let found = lines.lines().filter_map(|it| it.split("\"_time\"").next());
+    assert_eq!(found.collect::<Vec<_>>(), wanted);
+
+    node.must("topic delete t --yes");
+    node.must("topic create t");
+    await_jobs(&node, "was deleted and created again");
+}

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mainstem_client::Cluster;
-use mainstem_sql::{self as sql, Destination, JobWatch, Kind, Report, SqlError, WatchedJob};
+use mainstem_sql::{
+    self as sql, Destination, Guarantee, JobWatch, Kind, Report, SqlError, WatchedJob,
+};
 
 use crate::model::{
     Job, JobDeadLetters, JobEventTime, JobGuarantee, JobInput, JobKind, JobOutput, JobState,
@@ -81,6 +83,23 @@ fn seconds(millis: u64) -> f64 {
     Duration::from_millis(millis).as_secs_f64()
 }
 
+fn guarantee_of(job: &WatchedJob) -> JobGuarantee {
+    let guarantee = match job.destination {
+        Some(Destination::Table { guarantee, .. }) => guarantee,
+        _ => Guarantee::ExactlyOnce,
+    };
+    let reason = match (job.kind, guarantee) {
+        (_, Guarantee::AtLeastOnce) => "The target may get a row twice after a crash.",
+        (_, Guarantee::EffectivelyOnce) => "A crash may repeat a write, with the same result.",
+        (Kind::Sink, _) => "The target stores the rows and their offsets in one commit.",
+        _ => "Results, state and offsets are committed in one transaction.",
+    };
+    JobGuarantee {
+        is_exactly_once: guarantee == Guarantee::ExactlyOnce,
+        reason: reason.to_owned(),
+    }
+}
+
 fn describe(job: WatchedJob, rates: [Option<f64>; 4], at_ms: i64) -> Job {
     let [read_rate, write_rate, letter_rate, late_rate] = rates;
     let report = job.report.as_ref();
@@ -91,10 +110,7 @@ fn describe(job: WatchedJob, rates: [Option<f64>; 4], at_ms: i64) -> Job {
         lag: None,
         behind_seconds: None,
     };
-    let reason = match job.kind {
-        Kind::Sink => "The target stores the rows and their offsets in one commit.",
-        _ => "Results, state and offsets are committed in one transaction.",
-    };
+    let guarantee = guarantee_of(&job);
     let time = report.and_then(|report| report.event_time.as_ref());
     Job {
         group: mainstem_jobs::Job::new(&job.name, &[]).id().to_string(),
@@ -114,7 +130,7 @@ fn describe(job: WatchedJob, rates: [Option<f64>; 4], at_ms: i64) -> Job {
         inputs: job.inputs.into_iter().map(input).collect(),
         output: job.destination.map(|destination| match destination {
             Destination::Topic(topic) => JobOutput::Topic { topic },
-            Destination::Table { system, table } => JobOutput::External {
+            Destination::Table { system, table, .. } => JobOutput::External {
                 system: system.to_owned(),
                 target: table,
             },
@@ -135,10 +151,7 @@ fn describe(job: WatchedJob, rates: [Option<f64>; 4], at_ms: i64) -> Job {
         delay_seconds: committed.and(report).map(|report| seconds(report.delay_ms)),
         commit_age_seconds: committed.map(|time| seconds(at_ms.abs_diff(time.min(at_ms)))),
         state_bytes: report.map(|report| report.state_bytes),
-        guarantee: JobGuarantee {
-            is_exactly_once: true,
-            reason: reason.to_owned(),
-        },
+        guarantee,
         dead_letters: JobDeadLetters {
             topic: job.dead_letters,
             by_cause: job.causes,

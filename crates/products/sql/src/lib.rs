@@ -60,6 +60,7 @@ pub use encode::Cells;
 pub use error::{Place, SqlError, Unavailable};
 pub use lake::{latest_in_lake, query_lake};
 pub use mainstem_jobs::{TopicWatch, background};
+pub use mainstem_plugin::Guarantee;
 pub use mainstem_security::Files;
 pub use mainstem_sinks::{PostgresOptions, query_postgres};
 pub use memory::batch_bytes;

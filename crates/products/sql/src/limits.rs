@@ -30,6 +30,10 @@ pub const RECORD_MEMORY_MIN: u64 = 1024 * 1024 * 1024;
 pub const KEY_ROWS: usize = 10_000;
 /// Rows of a stream that a frame or `lag` may look back.
 pub const FRAME_ROWS_MAX: usize = 10_000;
+/// How often a lake gets new files by default. A few large files are faster to read than many small ones.
+pub const LAKE_INTERVAL_MS: u64 = 10_000;
+/// Characters of a connector's error, in a status or in a dead letter.
+pub const SINK_CAUSE_CHARS: usize = 4000;
 /// Rows in one commit of a sink.
 pub const SINK_ROWS_MAX: usize = 100_000;
 /// Bytes of records in one commit of a sink, or in one batch of a table.

@@ -6,9 +6,11 @@
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
+use mainstem_connectors::CONNECTORS;
+use mainstem_plugin::{Direction, OptionType};
 use mainstem_security::Files;
 use mainstem_security::providers::{ReadError, Scope, read_property, read_whole};
-pub use mainstem_security::redact::hide_passwords;
+use mainstem_security::redact::{self, Secrets};
 use mainstem_sinks::{PostgresServer, SinkError, without_ssl_mode};
 
 /// Sinks that others create may read only environment variables with this prefix.
@@ -117,7 +119,51 @@ pub(crate) fn check_secret(files: &Files, secret: &Reference) -> Result<(), Stri
     }
 }
 
-/// A URL with references to secrets.
+/// True if a connector declares an option as secret.
+pub(crate) fn is_password(option: &str) -> bool {
+    let sinks = CONNECTORS.iter();
+    let sinks = sinks.filter(|it| matches!(it.direction, Direction::Sink(_)));
+    let mut options = sinks.flat_map(|it| it.options);
+    options.any(|known| known.kind == OptionType::Password && known.covers(option))
+}
+
+/// Replaces the passwords in URLs and in the options of sinks by as many stars, so that a text can be shown. References stay.
+pub fn hide_passwords(text: &str) -> String {
+    let text = redact::hide_passwords(text);
+    let (mut shown, mut rest) = (String::with_capacity(text.len()), text.as_str());
+    while let Some((before, after)) = rest.split_once('=') {
+        let is_in_name = |it: char| it.is_alphanumeric() || "._-\"".contains(it);
+        let name = before.trim_end().trim_end_matches('\'');
+        let name = name.rsplit(|it| !is_in_name(it)).next().unwrap_or_default();
+        let name = name.replace('"', "").to_lowercase();
+        shown.extend([before, "="]);
+        rest = after;
+        // A URL has lost its password already.
+        if is_password(&name) && !name.ends_with(".uri") {
+            let (start, value, end) = split_value(after);
+            shown.push_str(start);
+            match value.contains("${") && value.ends_with('}') {
+                true => shown.push_str(value),
+                false => shown.extend(value.chars().map(|_| '*')),
+            }
+            rest = end;
+        }
+    }
+    shown + rest
+}
+
+/// The text before an option's value, the value without its quotes, and the rest.
+fn split_value(text: &str) -> (&str, &str, &str) {
+    let trimmed = text.trim_start();
+    let (rest, length) = match trimmed.strip_prefix('\'') {
+        Some(rest) => (rest, rest.replace("''", "  ").find('\'')),
+        None => (trimmed, trimmed.find([' ', '\n', ',', ')'])),
+    };
+    let (value, end) = rest.split_at(length.unwrap_or(rest.len()));
+    (&text[..text.len() - rest.len()], value, end)
+}
+
+/// A URL or another option, with references to secrets.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct SecretUrl {
     /// Each text is followed by a reference.
@@ -146,20 +192,46 @@ impl SecretUrl {
         })
     }
 
+    /// A text in which `${` is no reference.
+    pub(crate) fn literal(text: &str) -> Self {
+        Self {
+            parts: Vec::new(),
+            rest: text.to_owned(),
+        }
+    }
+
     pub(crate) fn references(&self) -> impl Iterator<Item = &Reference> {
         self.parts.iter().map(|(_, reference)| reference)
     }
 
     /// The URL with the secrets of this machine.
     pub(crate) fn resolve(&self, files: &Files) -> Result<String, SinkError> {
-        self.with(|reference| reference.read(files))
+        self.resolve_into(files, &mut Secrets::default())
+    }
+
+    /// Like [`Self::resolve`], and collects the secrets.
+    pub(crate) fn resolve_into(
+        &self,
+        files: &Files,
+        secrets: &mut Secrets,
+    ) -> Result<String, SinkError> {
+        self.with(|reference| {
+            let secret = reference.read(files)?;
+            secrets.add(&secret, &reference.to_string());
+            Ok(secret)
+        })
+    }
+
+    /// The text with a word in place of each secret.
+    pub(crate) fn with_stand_ins(&self) -> String {
+        self.with(|_| Ok("1".to_owned())).unwrap_or_default()
     }
 
     /// The URL with a word in place of each secret, to check the rest of it.
     pub(crate) fn example(&self) -> String {
         match self.is_whole() {
             true => "postgres://host/database".to_owned(),
-            false => self.with(|_| Ok("1".to_owned())).unwrap_or_default(),
+            false => self.with_stand_ins(),
         }
     }
 
@@ -169,6 +241,7 @@ impl SecretUrl {
         let written = written.unwrap_or_default();
         match PostgresServer::from_url(&written, None) {
             Ok(server) => server.database(),
+            Err(_) if !written.starts_with("postgres") => without_login(&written),
             // The whole URL or its port is a secret, so only the text can be compared.
             Err(_) => without_ssl_mode(&written),
         }
@@ -182,15 +255,15 @@ impl SecretUrl {
 
     fn with(
         &self,
-        secret: impl Fn(&Reference) -> Result<String, SinkError>,
+        mut secret: impl FnMut(&Reference) -> Result<String, SinkError>,
     ) -> Result<String, SinkError> {
         let mut url = String::new();
         for (before, reference) in &self.parts {
             url.push_str(before);
             let secret = secret(reference)?;
-            match self.is_whole() {
-                true => url.push_str(&secret),
-                false => url.extend(secret.bytes().map(encoded)),
+            match url.contains("://") {
+                true => url.extend(secret.bytes().map(encoded)),
+                false => url.push_str(&secret),
             }
         }
         Ok(url + &self.rest)
@@ -200,6 +273,15 @@ impl SecretUrl {
 /// Names the database of a sink's URL, without reading its secrets. Another login or `sslmode` gives the same name.
 pub fn database_of(url: &str) -> String {
     SecretUrl::parse(url).map_or_else(|_| url.to_owned(), |url| url.database())
+}
+
+/// Example: `redis://cache` for `redis://app:password@cache/`.
+fn without_login(url: &str) -> String {
+    let Some((scheme, rest)) = url.split_once("://") else {
+        return without_ssl_mode(url);
+    };
+    let place = rest.rsplit('@').next().unwrap_or(rest);
+    format!("{scheme}://{}", place.trim_end_matches('/'))
 }
 
 /// A byte in a part of a URL. Example: `%40` for `@`.

@@ -1,4 +1,10 @@
-//! Copies a topic to a sink.
+//! Copies a topic to a sink: a database, a lake on disk, or whatever a connector reaches.
+
+mod connected;
+mod plan;
+mod records;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,6 +18,7 @@ use datafusion::arrow::error::ArrowError;
 use mainstem_access::Rights;
 use mainstem_client::Record;
 use mainstem_jobs::{Host, JobError, Position, Refused, Status, Topic};
+use mainstem_plugin::Guarantee;
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_security::Files;
@@ -20,24 +27,39 @@ use mainstem_sinks::{
     PostgresSink, RefusedRow, Sink, SinkError, SqliteOptions, SqliteSink,
 };
 
+use self::connected::{Connected, Connection};
+use self::plan::{Plan, System};
+use self::records::Records;
 use crate::decode::Decoder;
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
-use crate::limits::{BATCH_BYTES, SINK_ROWS_MAX};
+use crate::limits::{BATCH_BYTES, LAKE_INTERVAL_MS, SINK_ROWS_MAX};
 use crate::owners::job_grants;
 use crate::registry::job_error;
 use crate::schema::TopicSchema;
 use crate::secret::{Reference, SecretUrl};
 use crate::statement::{self, Name, Options, Statement};
 
-/// How often a lake gets new files by default. A few large files are faster to read than many small ones.
-const LAKE_INTERVAL_MS: u64 = 10_000;
+/// The values of the option `connector`.
+const CONNECTORS: [(&str, Connector); 7] = [
+    ("sqlite", Connector::Sqlite),
+    ("postgres", Connector::Postgres),
+    ("iceberg", Connector::Iceberg),
+    (System::S3.name(), Connector::Other(System::S3)),
+    (System::Redis.name(), Connector::Other(System::Redis)),
+    (System::Search.name(), Connector::Other(System::Search)),
+    (System::File.name(), Connector::Other(System::File)),
+];
 
 /// Where a job writes.
 #[derive(Clone, Debug)]
 pub enum Destination {
     Topic(String),
-    Table { system: &'static str, table: String },
+    Table {
+        system: &'static str,
+        table: String,
+        guarantee: Guarantee,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +67,7 @@ enum Target {
     Sqlite(SqliteOptions),
     Postgres { url: SecretUrl, table: String },
     Iceberg(IcebergOptions),
+    Other(Box<Plan>),
 }
 
 #[derive(Clone, Copy)]
@@ -52,13 +75,32 @@ enum Connector {
     Sqlite,
     Postgres,
     Iceberg,
+    Other(System),
+}
+
+impl Connector {
+    fn take(options: &mut Options) -> Result<Self, SqlError> {
+        Ok(match options.require_choice("connector", &CONNECTORS)? {
+            Self::Iceberg if options.has("url") => Self::Other(System::Rest),
+            connector => connector,
+        })
+    }
+
+    /// True if it gets every change as a row.
+    fn is_history(self) -> bool {
+        match self {
+            Self::Sqlite | Self::Postgres => false,
+            Self::Iceberg => true,
+            Self::Other(system) => system.is_history(),
+        }
+    }
 }
 
 /// Finds the table `NAME` or `NAMESPACE.NAME` in a lake.
 fn lake_table(directory: &Path, warehouse: &str, table: &str) -> Result<IcebergOptions, String> {
     if warehouse.contains("://") {
         return Err(format!(
-            "{warehouse} isn't a directory, and a lake can't be anywhere else yet"
+            "{warehouse} isn't a directory; a lake in S3 needs a REST catalogue: url = 'http://...'"
         ));
     }
     let (namespace, table) = table.split_once('.').unwrap_or(("default", table));
@@ -79,6 +121,7 @@ fn lake_table(directory: &Path, warehouse: &str, table: &str) -> Result<IcebergO
 pub(crate) struct SinkJob {
     name: String,
     from: TopicSchema,
+    is_history: bool,
     target: Target,
     /// A PEM file with the certificates that a sink to PostgreSQL trusts.
     roots: Option<PathBuf>,
@@ -98,22 +141,18 @@ impl SinkJob {
         mut options: Options,
         directory: &Path,
     ) -> Result<Self, SqlError> {
-        let connectors = [
-            ("sqlite", Connector::Sqlite),
-            ("postgres", Connector::Postgres),
-            ("iceberg", Connector::Iceberg),
-        ];
-        let connector = options.require_choice("connector", &connectors)?;
+        let connector = Connector::take(&mut options)?;
         // In a database, a window replaces the row that an earlier version of its view wrote.
         if let Some(closed) = &from.closed
-            && !matches!(connector, Connector::Iceberg)
+            && !connector.is_history()
         {
             from.primary_key.clone_from(&closed.key);
         }
-        let table = options.take("table").map(|(table, _)| table);
-        let table = table.unwrap_or_else(|| name.text.clone());
+        let has_table = !matches!(connector, Connector::Other(System::File));
+        let table = has_table.then(|| options.take("table")).flatten();
+        let table = table.map_or_else(|| name.text.clone(), |(table, _)| table);
         let mut roots = None;
-        let (target, interval) = match connector {
+        let (mut target, interval) = match connector {
             Connector::Sqlite => {
                 let path = directory.join(options.require("path", "live.db")?);
                 (Target::Sqlite(SqliteOptions { path, table }), 0)
@@ -137,17 +176,26 @@ impl SinkJob {
                 let lake = lake.map_err(|message| SqlError::new(message).at(name.place))?;
                 (Target::Iceberg(lake), LAKE_INTERVAL_MS)
             }
+            Connector::Other(system) => {
+                let plan = Plan::read(system, table, &from, (&mut options, directory))?;
+                let interval = plan.interval_ms;
+                (Target::Other(plan.into()), interval)
+            }
         };
         let interval = options.number("commit.interval.ms")?.unwrap_or(interval);
         let refills = match connector {
-            Connector::Iceberg => None,
+            Connector::Iceberg | Connector::Other(_) => None,
             _ => options.choose("refill", &[("true", true), ("false", false)])?,
         };
         let dead_letters = options.dead_letters(&name.text);
         options.finish()?;
+        if let Target::Other(plan) = &mut target {
+            plan.check().map_err(|error| error.at(name.place))?;
+        }
         Ok(Self {
             name: name.text.clone(),
             from,
+            is_history: connector.is_history(),
             target,
             roots,
             interval: Duration::from_millis(interval),
@@ -186,15 +234,16 @@ impl SinkJob {
                     table: other_table,
                 },
             ) => table == other_table && url.database() == other_url.database(),
+            (Target::Other(own), Target::Other(other)) => own.has_same_table(other),
             (own, other) => own == other,
         }
     }
 
-    /// The table that it writes to, if that is in a lake.
+    /// The table that it writes to, if that is in a lake on disk.
     pub(crate) fn lake(&self) -> Option<&IcebergOptions> {
         match &self.target {
             Target::Iceberg(options) => Some(options),
-            Target::Sqlite(_) | Target::Postgres { .. } => None,
+            Target::Sqlite(_) | Target::Postgres { .. } | Target::Other(_) => None,
         }
     }
 
@@ -211,8 +260,21 @@ impl SinkJob {
             Target::Sqlite(options) => ("sqlite", options.table.clone()),
             Target::Postgres { table, .. } => ("postgres", table.clone()),
             Target::Iceberg(lake) => ("iceberg", format!("{}.{}", lake.namespace, lake.table)),
+            Target::Other(plan) => (plan.system.name(), plan.table.clone()),
         };
-        Destination::Table { system, table }
+        Destination::Table {
+            system,
+            table,
+            guarantee: self.guarantee(),
+        }
+    }
+
+    /// What a crash can do to its rows.
+    pub(crate) fn guarantee(&self) -> Guarantee {
+        match &self.target {
+            Target::Other(plan) => plan.guarantee,
+            _ => Guarantee::ExactlyOnce,
+        }
     }
 
     /// The path that its worker must be allowed to use: what it writes, or else the first file that it reads.
@@ -220,20 +282,24 @@ impl SinkJob {
         match &self.target {
             Target::Sqlite(options) => Some(options.path.clone()),
             Target::Iceberg(options) => Some(options.warehouse.clone()),
-            Target::Postgres { .. } => self.secrets().into_iter().find_map(|secret| match secret {
-                Reference::File(path) => Some(path),
-                Reference::Variable(_) => None,
-            }),
+            Target::Other(plan) if plan.system == System::File => Some(PathBuf::from(&plan.table)),
+            Target::Postgres { .. } | Target::Other(_) => {
+                self.secrets().into_iter().find_map(|secret| match secret {
+                    Reference::File(path) => Some(path),
+                    Reference::Variable(_) => None,
+                })
+            }
         }
     }
 
     /// The secrets and certificates that it reads on the machine where it runs.
     pub(crate) fn secrets(&self) -> Vec<Reference> {
-        let Target::Postgres { url, .. } = &self.target else {
-            return Vec::new();
-        };
         let roots = self.roots.clone().map(Reference::File);
-        url.references().cloned().chain(roots).collect()
+        match &self.target {
+            Target::Postgres { url, .. } => url.references().cloned().chain(roots).collect(),
+            Target::Other(plan) => plan.references().cloned().collect(),
+            Target::Sqlite(_) | Target::Iceberg(_) => Vec::new(),
+        }
     }
 
     /// Runs again at each retry, so it notices new links.
@@ -260,15 +326,16 @@ impl SinkJob {
             Target::Iceberg(options) => {
                 Box::new(IcebergSink::open(options, job, &self.layout(), files)?)
             }
+            Target::Other(_) => unreachable!("a connector opens its target itself"),
         })
     }
 
     /// A database gets the declared columns. A lake also gets the origin of each row.
     fn layout(&self) -> Layout {
         let all = self.from.arrow();
-        let count = match self.target {
-            Target::Sqlite(_) | Target::Postgres { .. } => self.from.columns.len(),
-            Target::Iceberg(_) => all.fields().len(),
+        let count = match self.is_history {
+            true => all.fields().len(),
+            false => self.from.columns.len(),
         };
         let fields = all.fields().iter().take(count);
         let fields = fields.map(|field| field.as_ref().clone().with_nullable(true));
@@ -290,6 +357,19 @@ impl SinkJob {
             dead_letters: Str::from(&self.dead_letters),
             ..mainstem_jobs::Job::new(&self.name, &[&self.from.topic])
         };
+        let mut log = host.log(|all| all.working_for(&owner, job_grants(&job)));
+        if let Target::Other(plan) = &self.target {
+            let to = Connection {
+                id: job.id(),
+                plan,
+                records: Records::new(&plan.table, &self.from, plan.form, self.is_history),
+                interval: self.interval,
+                registry: &registry,
+                files: &files,
+            };
+            let sink = || Connected::new(&to, Decoder::new(self.rows()));
+            return mainstem_jobs::run_sink(&mut log, &job, sink, &status).await;
+        }
         let copy = || Copy {
             registry: &registry,
             files: &files,
@@ -299,14 +379,13 @@ impl SinkJob {
             job: &self,
             target: None,
         };
-        let mut log = host.log(|all| all.working_for(&owner, job_grants(&job)));
         mainstem_jobs::run_sink(&mut log, &job, copy, &status).await
     }
 
     /// The rows to copy. A key of a database has no nulls, so rows without one are dead letters.
     fn rows(&self) -> TopicSchema {
         let mut rows = self.from.clone();
-        if !matches!(self.target, Target::Iceberg(_)) {
+        if !self.is_history {
             for at in &rows.primary_key {
                 if let Some(column) = rows.columns.get_mut(*at) {
                     column.nullable = false;
@@ -392,7 +471,7 @@ impl mainstem_jobs::Sink for Copy<'_> {
     }
 
     fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, SinkError> {
-        let is_strict = !matches!(self.job.target, Target::Iceberg(_));
+        let is_strict = !self.job.is_history;
         let mut rejected = Vec::new();
         for (at, record) in records.iter().enumerate() {
             match self.decoder.push(record) {

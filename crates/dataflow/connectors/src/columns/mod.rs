@@ -16,7 +16,7 @@ pub(crate) use derive::{data_type, schema, widen_schema};
 pub(crate) use meaning::Meaning;
 
 /// The parameter of a decimal's schema that has its number of digits.
-pub(crate) const PRECISION: &str = "connect.decimal.precision";
+pub const PRECISION: &str = "connect.decimal.precision";
 /// Why rows are refused if [`schema`] finds no column.
 pub(crate) const NO_TYPES: &str = "all fields are null or empty, so their types are unknown";
 

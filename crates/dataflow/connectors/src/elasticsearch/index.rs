@@ -151,6 +151,7 @@ fn mapping(schema: &Schema, depth: usize) -> Option<Json> {
         (
             Some(
                 logical::TIMESTAMP
+                | crate::text::DATE_TEXT
                 | "io.debezium.time.Timestamp"
                 | "io.debezium.time.ZonedTimestamp",
             ),

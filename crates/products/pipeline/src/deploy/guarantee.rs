@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use mainstem_sql::Destination;
 use serde::Serialize;
 
 use crate::lineage::{Graph, Node, NodeKind};
@@ -58,7 +59,7 @@ pub(super) fn of_paths(
         let parts = nodes
             .iter()
             .rev()
-            .filter_map(|node| of_node(node, connectors));
+            .filter_map(|node| of_node(node, pipeline, connectors));
         if let Some((guarantee, reason)) = parts.min_by_key(|(guarantee, _)| *guarantee) {
             let mut path: Vec<_> = nodes.iter().map(|node| node.name.clone()).collect();
             path.dedup();
@@ -76,9 +77,17 @@ pub(super) fn of_paths(
 }
 
 /// `None` for a part that moves no records.
-fn of_node(node: &Node, connectors: &BTreeMap<String, Guarantee>) -> Option<(Guarantee, String)> {
+fn of_node(
+    node: &Node,
+    pipeline: &Pipeline,
+    connectors: &BTreeMap<String, Guarantee>,
+) -> Option<(Guarantee, String)> {
     let guarantee = match node.kind {
-        NodeKind::View | NodeKind::Insert | NodeKind::Sink => Guarantee::ExactlyOnce,
+        NodeKind::View | NodeKind::Insert => Guarantee::ExactlyOnce,
+        NodeKind::Sink => match pipeline.script.get(&node.name)?.destination.as_ref()? {
+            Destination::Table { guarantee, .. } => Guarantee::from_name(guarantee.name()),
+            Destination::Topic(_) => Guarantee::ExactlyOnce,
+        },
         NodeKind::Connector => connectors
             .get(&node.name)
             .copied()

@@ -32,10 +32,18 @@ impl Output {
             .or_else(|| sink.option("path"))
             .or_else(|| sink.option("warehouse"))
             .unwrap_or_default();
-        let parts = Path::new(&place).components();
+        // A store has many buckets, and a REST catalogue many warehouses.
+        let within = sink.option("url").and(sink.option("warehouse"));
+        let within = within.or_else(|| sink.option("bucket")).unwrap_or_default();
+        let parts = [&place, &within].map(|part| Path::new(part).components());
+        let parts = parts.into_iter().flatten();
+        let connector = sink.option("connector").unwrap_or_default();
         Self::Table {
             place: parts.filter(|part| *part != Component::CurDir).collect(),
-            name: sink.option("table").unwrap_or_else(|| sink.name.clone()),
+            name: match connector.eq_ignore_ascii_case("file") {
+                true => String::new(),
+                false => sink.option("table").unwrap_or_else(|| sink.name.clone()),
+            },
         }
     }
 
@@ -44,6 +52,7 @@ impl Output {
         let mut output = Self::of_sink(sink);
         if let Self::Table { place, name } = &mut output
             && sink.option("url").is_none()
+            && sink.option("bucket").is_none()
         {
             let path = directory.join(std::mem::take(place));
             for part in path.components() {

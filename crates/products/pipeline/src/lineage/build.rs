@@ -86,7 +86,7 @@ impl Builder<'_> {
         );
         for read in definition.reads.iter().filter_map(|name| script.get(name)) {
             let from = self.defined(read);
-            if let Some(Destination::Table { system, table }) = &definition.destination {
+            if let Some(Destination::Table { system, table, .. }) = &definition.destination {
                 self.graph.nodes[node].detail = Some(format!("{system} table {table}"));
                 self.add_columns(node, self.graph.nodes[from].columns.clone());
                 self.copies.push((from, node));

@@ -87,7 +87,7 @@ fn lower_sink(
             require(reader, node, "from", "VIEW");
             return;
         }
-        let remedy = "add from: VIEW and connector: sqlite, postgres or iceberg; or connector.class for a sink of Connect";
+        let remedy = "add from: VIEW and a connector such as sqlite, postgres or s3; or connector.class for a sink of Connect";
         return reader.report(
             &node.place(),
             format!("sink {} has no input", node.key),
@@ -102,7 +102,7 @@ fn lower_sink(
             "url",
             "postgres://user:${env:MAINSTEM_DB_PASSWORD}@host/database",
         ),
-        Some("iceberg") => ("warehouse", "lake"),
+        Some("iceberg") if !config.contains_key("url") => ("warehouse", "lake"),
         _ => ("connector", "sqlite"),
     };
     if !require(reader, node, key, example) {

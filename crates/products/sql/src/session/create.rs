@@ -1,11 +1,14 @@
 //! `CREATE`: checks a definition, stores it, and waits until its job runs.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
 use std::time::{Duration, Instant};
 
 use datafusion::sql::sqlparser::ast;
 use mainstem_client::{ClientError, Cluster, OffsetSpec};
 use mainstem_jobs::workers::WORKERS;
 use mainstem_jobs::{Body, Job, grow_topic};
+use mainstem_plugin::Guarantee;
 use mainstem_protocol::ErrorCode;
 use mainstem_registry::Registry;
 
@@ -28,6 +31,7 @@ const START: Duration = Duration::from_secs(3);
 /// How long to wait for a worker at all. The cluster notices after a few seconds that one has died.
 const START_MAX: Duration = Duration::from_secs(20);
 
+const REPEATED_ROWS: &str = "a row can arrive twice here, after a crash or if you create the sink again; its copies have the same _partition and _offset";
 const STORED_PASSWORD: &str = "everybody who can read the cluster can read this password; ${env:MAINSTEM_DB_PASSWORD} in its place keeps it on the worker";
 
 impl Session {
@@ -243,17 +247,22 @@ impl Session {
             }
             _ => None,
         };
+        let may_repeat = AtomicBool::new(false);
         let new = |draft: Draft<'_>| {
-            let (mut definition, _) = draft.sink(name, &from, options.clone())?;
+            let (mut definition, sink) = draft.sink(name, &from, options.clone())?;
+            may_repeat.store(sink.guarantee() == Guarantee::AtLeastOnce, Relaxed);
             definition.refills_from.clone_from(&refills_from);
             Ok((definition, None))
         };
         let created = self.create(name, &statement, same, new).await?;
         let started = self.started(name, created).await?;
+        let notes = [
+            (hide_passwords(&statement) != statement).then_some(STORED_PASSWORD),
+            may_repeat.into_inner().then_some(REPEATED_ROWS),
+        ];
+        let notes = notes.into_iter().flatten();
         Ok(match started {
-            Outcome::Done(line) if hide_passwords(&statement) != statement => {
-                Outcome::Done(format!("{line}\n{STORED_PASSWORD}"))
-            }
+            Outcome::Done(line) => Outcome::Done(notes.fold(line, |all, note| all + "\n" + note)),
             started => started,
         })
     }

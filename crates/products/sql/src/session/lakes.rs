@@ -28,7 +28,7 @@ pub(super) async fn open(
         let sink = SinkJob::stored(definition, catalog)?;
         let Some(options) = sink.lake() else {
             let from = definition.reads.join(", ");
-            let message = format!("{name} is a SINK to a database, so read it there");
+            let message = format!("{name} is a SINK to another system, so read it there");
             return Err(
                 SqlError::new(message).hint(format!("it copies {from}: SELECT * FROM {from}"))
             );

@@ -50,10 +50,30 @@ impl Options {
     }
 
     pub fn take(&mut self, name: &'static str) -> Option<(String, Option<Place>)> {
-        self.known.push(name);
-        let at = self.entries.iter().position(|entry| entry.name == name)?;
+        self.offer(name);
+        let (_, value, place) = self.take_if(|found| found == name)?;
+        Some((value, place))
+    }
+
+    /// Takes the first option whose name matches. Returns its name, too.
+    pub(crate) fn take_if(
+        &mut self,
+        matches: impl Fn(&str) -> bool,
+    ) -> Option<(String, String, Option<Place>)> {
+        let at = self.entries.iter().position(|entry| matches(&entry.name))?;
         let entry = self.entries.remove(at);
-        Some((entry.value, entry.place))
+        Some((entry.name, entry.value, entry.place))
+    }
+
+    /// Adds a name to those that an error suggests.
+    pub(crate) fn offer(&mut self, name: &'static str) {
+        if !self.known.contains(&name) {
+            self.known.push(name);
+        }
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.entries.iter().any(|entry| entry.name == name)
     }
 
     /// Takes a required option.

@@ -55,11 +55,13 @@ impl Planner<'_> {
         } else if is_replaced && refills(sink) {
             self.check_refill(sink);
         } else if is_replaced {
-            let remedy = match sink.option("connector").as_deref() {
-                Some("iceberg") => NEW_TABLE.to_owned(),
-                _ => format!(
+            let connector = sink.option("connector").map(|name| name.to_lowercase());
+            let remedy = match connector.as_deref() {
+                Some("sqlite" | "postgres") => format!(
                     "{NEW_TABLE}, or replace all rows with \"refill: true\" and --allow-data-loss"
                 ),
+                Some("file") => "give the sink a new \"path\"".to_owned(),
+                _ => NEW_TABLE.to_owned(),
             };
             self.plan.object(
                 Risk::Conflict,
