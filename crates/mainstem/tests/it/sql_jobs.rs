@@ -242,7 +242,7 @@ fn a_count_over_an_empty_topic_is_zero() {
 fn a_sink_without_positions_continues_after_a_restart_and_with_new_partitions() {
     let dir = tempfile::tempdir().unwrap();
     let (data, path) = (dir.path().join("node"), dir.path().join("changes.jsonl"));
-    let mut node = Node::start(&data);
+    let node = Node::start(&data);
     node.must("topic create t --partitions 1");
     let produce = |node: &Node, partition: &str, row: &str| {
         let arguments = ["produce", "t", "--partition", partition];
