@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use mainstem_client::Record;
 use mainstem_protocol::Str;
 
+use crate::clock::ms;
 use crate::job::{Job, JobError};
+use crate::limits::LOOK;
 use crate::log::{Log, LogError, Place, Topic};
 use crate::progress::{Position, Stored};
 use crate::status::Status;
@@ -38,7 +40,7 @@ impl Ends {
 
 /// The topics that a job reads, and its positions in them.
 #[derive(Debug)]
-pub(crate) struct Inputs {
+pub struct Inputs {
     tables: Vec<Str>,
     topics: BTreeMap<Str, Topic>,
     positions: BTreeMap<Place, i64>,
@@ -65,6 +67,34 @@ impl Inputs {
         Ok(topics)
     }
 
+    /// Reads streams at these positions, one for each partition of `topics`.
+    pub fn at(
+        log: &mut impl Log,
+        topics: BTreeMap<Str, Topic>,
+        positions: BTreeMap<Place, i64>,
+    ) -> Self {
+        let inputs = Self {
+            positions,
+            ..Self::unread(topics, log.now())
+        };
+        inputs.assign(log);
+        inputs
+    }
+
+    fn unread(topics: BTreeMap<Str, Topic>, now: i64) -> Self {
+        Self {
+            tables: Vec::new(),
+            positions: BTreeMap::new(),
+            skipped: 0,
+            tables_read: Ends::default(),
+            is_waiting: false,
+            caught_up: Ends::of(&topics),
+            looked_at: now,
+            paused: BTreeSet::new(),
+            topics,
+        }
+    }
+
     /// Continues where the job's last step ended, and reports records that were deleted since.
     ///
     /// Fails if a table that was read is another one now: the state has its rows, and no record will ever delete them.
@@ -81,14 +111,10 @@ impl Inputs {
             .retain(|place, _| job.tables.contains(&place.0));
         let mut inputs = Self {
             tables: job.tables.clone(),
-            positions: BTreeMap::new(),
             skipped,
             tables_read,
             is_waiting: true,
-            caught_up: Ends::of(&topics),
-            looked_at: log.now(),
-            paused: BTreeSet::new(),
-            topics,
+            ..Self::unread(topics, log.now())
         };
         let known = Stored::new(stored);
         for topic in inputs.topics.values() {
@@ -180,16 +206,28 @@ impl Inputs {
         Ok(())
     }
 
+    /// Takes the log ends from a look of the caller. False if that found other partitions.
+    pub fn update(&mut self, log: &impl Log, found: BTreeMap<Str, Topic>) -> bool {
+        let is_same = Topic::are_same(&self.topics, &found);
+        if is_same {
+            (self.topics, self.looked_at) = (found, log.now());
+        }
+        is_same
+    }
+
+    /// True if it is time for another look.
+    pub(crate) fn is_stale(&self, log: &impl Log) -> bool {
+        (log.now() - self.looked_at).abs() >= ms(LOOK)
+    }
+
     /// When the inputs were looked at.
     pub(crate) fn looked_at(&self) -> i64 {
         self.looked_at
     }
 
-    /// Makes [`Self::have_caught_up`] refer to the records that exist now.
-    pub(crate) async fn aim(&mut self, log: &mut impl Log) -> Result<(), JobError> {
-        self.look(log).await?;
+    /// Makes [`Self::have_caught_up`] refer to the records of the last look.
+    pub(crate) fn aim(&mut self) {
         self.caught_up = Ends::of(&self.topics);
-        Ok(())
     }
 
     /// True once everything is read that existed at the start, or at the last [`Self::aim`].

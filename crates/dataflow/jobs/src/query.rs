@@ -6,7 +6,8 @@ use mainstem_client::Record;
 use mainstem_protocol::Str;
 
 use crate::body::Body;
-use crate::clock::{Clock, Timing};
+use crate::clock::{Clock, Read, Settling, Timing};
+use crate::intake::Intake;
 use crate::job::{Job, JobError};
 use crate::ledger::Ledger;
 use crate::limits::{OUTPUT_BYTES, RECORD_OUTPUT_BYTES};
@@ -161,25 +162,6 @@ impl<B: Body> Query<B> {
         }
         Ok(())
     }
-}
-
-impl<B: Body> Work for Query<B> {
-    const HAS_STATE: bool = true;
-
-    fn timing(&self) -> Timing {
-        self.body.timing()
-    }
-
-    async fn claim(
-        &mut self,
-        _: &BTreeMap<Str, Topic>,
-        ledger: &Ledger,
-    ) -> Result<Claimed, JobError> {
-        Ok(Claimed {
-            positions: ledger.progress.positions.clone(),
-            least: Stored::default(),
-        })
-    }
 
     /// Commits the records in one transaction, or in several if their result is large.
     async fn step(
@@ -187,8 +169,7 @@ impl<B: Body> Work for Query<B> {
         log: &mut impl Log,
         session: &mut Session<'_>,
         records: &[Record],
-        _: bool,
-    ) -> Result<usize, JobError> {
+    ) -> Result<(), JobError> {
         self.grow_output(log, session).await?;
         self.body.prepare(records).await?;
         let is_first = std::mem::take(&mut self.is_new);
@@ -211,7 +192,76 @@ impl<B: Body> Work for Query<B> {
             }
             left = after;
         }
-        Ok(0)
+        Ok(())
+    }
+}
+
+impl<B: Body> Work for Query<B> {
+    const HAS_STATE: bool = true;
+
+    fn timing(&self) -> Timing {
+        self.body.timing()
+    }
+
+    async fn claim(
+        &mut self,
+        _: &BTreeMap<Str, Topic>,
+        ledger: &Ledger,
+    ) -> Result<Claimed, JobError> {
+        Ok(Claimed {
+            positions: ledger.progress.positions.clone(),
+            least: Stored::default(),
+        })
+    }
+
+    async fn run(
+        &mut self,
+        log: &mut impl Log,
+        session: &mut Session<'_>,
+        mut intake: Intake<'_>,
+    ) -> Result<(), JobError> {
+        let (status, mut settling) = (session.status, Settling::default());
+        loop {
+            status.resumed().await;
+            if status.is_stopped() {
+                return Ok(());
+            }
+            let is_asked = intake.take_request();
+            if is_asked || session.inputs.is_stale(log) {
+                session.upstream.look(log).await?;
+                session.inputs.look(log).await?;
+                match is_asked {
+                    true => session.inputs.aim(),
+                    // The partition may be idle now.
+                    false => intake.is_idle &= session.ledger.clock.waits_for().is_none(),
+                }
+            }
+            session.inputs.pause(log, session.ledger.clock.ahead());
+            let is_still = session.ledger.clock.is_still();
+            let records = intake.gather(log, session.committed_at, is_still).await?;
+            if status.is_stopped() {
+                return Ok(());
+            }
+            status.note_read(records.len());
+            session.inputs.advance(log);
+            let is_awaited = intake.is_awaited(&mut session.inputs);
+            self.step(log, session, &records).await?;
+            intake.report(log, session.inputs.lag(), records.is_empty());
+            drop(records);
+            status.note_released();
+            let (group, positions) = (&mut session.group, session.inputs.positions());
+            intake.is_idle = group.publish(log, positions, is_awaited, status).await;
+            let read = Read {
+                offsets: positions.values().sum::<i64>().unsigned_abs(),
+                request: is_awaited.then_some(intake.request),
+            };
+            if let Some(read) = settling.settle(read, &session.ledger.clock) {
+                status.set_processed(read.offsets);
+                if read.request.is_some_and(|it| status.note_reached(it)) {
+                    return Ok(());
+                }
+            }
+        }
     }
 }
 

@@ -1,16 +1,17 @@
 //! What a job has while it runs: its state topic, its inputs, and one way to commit.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use mainstem_client::{NewRecord, Record};
 use mainstem_protocol::Str;
 
 use crate::clock::Timing;
+use crate::group::Group;
 use crate::inputs::Inputs;
 use crate::job::{Job, JobError};
 use crate::ledger::{Ledger, new_topic};
 use crate::letters::{Letter, copy, headers_of};
-use crate::log::{Log, Place};
+use crate::log::Log;
 use crate::output::{Output, Rejected};
 use crate::progress::Stored;
 use crate::status::Status;
@@ -26,8 +27,7 @@ pub(crate) struct Session<'a> {
     pub(crate) upstream: Upstream,
     /// What the stored positions must not fall below. Empty, unless a sink keeps the real ones.
     pub(crate) least: Stored,
-    /// Where the records start that a sink holds back.
-    pub(crate) held: BTreeMap<Place, i64>,
+    pub(crate) group: Group,
     /// When the last transaction ended.
     pub(crate) committed_at: i64,
     /// The topics for dead letters and late records, once they exist.
@@ -49,7 +49,7 @@ impl<'a> Session<'a> {
             ledger,
             inputs,
             least,
-            held: BTreeMap::new(),
+            group: Group::new(job.id()),
             upstream: Upstream::default(),
             committed_at: 0,
             side_topics: BTreeSet::new(),
@@ -82,21 +82,6 @@ impl<'a> Session<'a> {
         let looked_at = self.inputs.looked_at().min(self.upstream.complete_at());
         let ends = (self.inputs.topics(), looked_at);
         self.ledger.clock.survey(now, ends, positions);
-    }
-
-    /// The positions before all records that are unread or held back.
-    pub(crate) fn done(&self) -> BTreeMap<Place, i64> {
-        let mut positions = self.inputs.positions().clone();
-        positions.extend(self.held.clone());
-        positions
-    }
-
-    /// Records that are unread or held back.
-    pub(crate) fn lag(&self) -> u64 {
-        let read = self.inputs.positions();
-        let held = self.held.iter();
-        let held = held.filter_map(|(place, first)| Some(read.get(place)?.abs_diff(*first)));
-        self.inputs.lag() + held.sum::<u64>()
     }
 
     /// Tells other workers that this one runs the job now.

@@ -14,14 +14,10 @@ pub(crate) const LOGGERS_MAX: usize = 1000;
 pub(crate) const CAUSE_CHARS_MAX: usize = 4000;
 /// Topics that one task of a source may write.
 pub(crate) const TOPICS_MAX: usize = 10_000;
-/// A task ends its step after this much memory for records.
+/// A source ends its step after this much memory for records.
 pub(crate) const STEP_BYTES: usize = 4 * 1024 * 1024;
-/// A sink must commit after this much memory for records.
-pub(crate) const PENDING_BYTES: usize = 64 * 1024 * 1024;
 /// Offsets of dead letters that a sink remembers for each partition. After a crash, letters beyond these may be written again.
 pub(crate) const LETTERS_REMEMBERED: usize = 10_000;
-/// A sink proves before a commit that it still owns its task, if the last proof is this old. No worker loses its tasks that fast.
-pub(crate) const PROOF_AGE: Duration = Duration::from_secs(3);
 /// The first pause before a task or a worker starts again.
 pub(crate) const RETRY_FIRST: Duration = Duration::from_millis(50);
 /// The longest pause before a worker connects again.

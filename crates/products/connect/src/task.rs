@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use mainstem_access::{Denied, Rights};
 use mainstem_jobs::limits::IDLE_WAIT;
-use mainstem_jobs::{Log, LogError, Status};
+use mainstem_jobs::{JobError, Log, LogError, Status};
 use mainstem_plugin::{Context, Direction, Error, Files};
 use mainstem_protocol::Str;
 use mainstem_stdx::{Backoff, lock};
@@ -56,6 +56,17 @@ pub(crate) enum TaskError {
     NoPartition { topic: Str, partition: i32 },
     #[error("{0}; gave up after errors.retry.timeout")]
     GaveUp(Box<Self>),
+}
+
+impl From<JobError> for TaskError {
+    fn from(error: JobError) -> Self {
+        match error {
+            JobError::Log(error) => Self::Log(error),
+            JobError::TakenOver { .. } => Error::Fenced.into(),
+            error if error.is_retriable() => Error::retry(error).into(),
+            error => Error::fatal(error).into(),
+        }
+    }
 }
 
 impl TaskError {

@@ -27,6 +27,16 @@ pub struct Topic {
     pub partitions: BTreeMap<i32, Range<i64>>,
 }
 
+impl Topic {
+    /// True if both lists have the same topics with the same partitions, whatever their offsets are.
+    pub fn are_same(left: &BTreeMap<Str, Self>, right: &BTreeMap<Str, Self>) -> bool {
+        let is_same = |(left, right): (&Self, &Self)| {
+            left.id == right.id && left.partitions.keys().eq(right.partitions.keys())
+        };
+        left.keys().eq(right.keys()) && left.values().zip(right.values()).all(is_same)
+    }
+}
+
 /// A log, as the only worker of a job sees it.
 ///
 /// After an error, the job calls `claim` and starts from there. Callers may stop waiting for `poll`, `rest` and `sleep` at any point. No other future

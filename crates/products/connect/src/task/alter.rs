@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_jobs::{Log, Place};
-use mainstem_plugin::{Direction, Position};
+use mainstem_jobs::{Log, Outlet, Place, Position};
+use mainstem_plugin::Direction;
 
-use super::inputs::Inputs;
+use super::inputs::find_inputs;
 pub(crate) use super::inputs::partition_key;
 use super::outbox::Outbox;
 use super::{Task, TaskError};
@@ -58,36 +58,43 @@ async fn move_sink(
     let Direction::Sink(start) = task.plan.connector.direction else {
         return Ok(());
     };
-    let (inputs, group) = (Inputs::find(task, log).await?, task.plan.group());
+    let (topics, group) = (find_inputs(task, log).await?, task.plan.group());
     let mut moved: BTreeMap<Place, i64> = match &alteration {
         Alteration::Sink(changes) => changes
             .iter()
             .map(|(place, next)| (place.clone(), next.unwrap_or(UNSET)))
             .collect(),
-        _ => inputs
-            .places
-            .keys()
-            .map(|place| (place.clone(), UNSET))
+        _ => topics
+            .values()
+            .flat_map(|topic| {
+                topic
+                    .partitions
+                    .keys()
+                    .map(|index| (topic.name.clone(), *index))
+            })
+            .map(|place| (place, UNSET))
             .collect(),
     };
     let mut positions = Vec::new();
     for (place, &next) in &moved {
-        let input = inputs
-            .places
-            .get(place)
+        let topic = topics
+            .get(&place.0)
+            .filter(|topic| topic.partitions.contains_key(&place.1))
             .ok_or_else(|| TaskError::NoPartition {
                 topic: place.0.clone(),
                 partition: place.1,
             })?;
         positions.push(Position {
-            partition: input.partition.clone(),
+            topic_id: topic.id.clone(),
+            topic: topic.name.clone(),
+            partition: place.1,
             next,
         });
     }
-    let mut sink = start(task.context()).await?;
-    let mut kept = sink.claim(&inputs.partitions()).await?;
+    let mut sink = Outlet::new(start(task.context()).await?, false);
+    let mut kept = sink.claim(&topics).await?;
     if !kept.is_empty() {
-        kept.retain(|kept| positions.iter().all(|new| new.partition != kept.partition));
+        kept.retain(|kept| !moved.contains_key(&(kept.topic.clone(), kept.partition)));
         sink.commit(&[kept, positions].concat()).await?;
     }
     if matches!(alteration, Alteration::Reset) {

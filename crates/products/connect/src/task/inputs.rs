@@ -5,23 +5,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::Arc;
 
 use mainstem_access::{Operation, Resource};
-use mainstem_jobs::{Log, LogError, Place, Topic};
-use mainstem_plugin::{Partition, Position};
+use mainstem_client::Record;
+use mainstem_jobs::limits::OFFSETS_AGE;
+use mainstem_jobs::{Book, Inputs, Log, Moment, Place, Position, Topic};
 use mainstem_protocol::Str;
 use mainstem_protocol::hash::murmur2;
 use serde_json::Value as Json;
 
-use super::{Task, TaskError, lock};
+use super::letters::Rejection;
+use super::outbox::Outbox;
+use super::{Task, TaskError, lock, since};
 use crate::limits::LETTERS_REMEMBERED;
-use crate::topics::Entry;
 use crate::topics::offsets::{Object, Offsets};
 
 /// What the runtime keeps about a partition of a sink.
 #[derive(Default)]
-pub(super) struct Mark {
+struct Mark {
     /// The topic that the group's offset belongs to.
     topic_id: String,
     /// Offsets after the committed position that have a dead letter. After a crash, they get no second one.
@@ -55,7 +56,7 @@ impl Mark {
     }
 
     /// False if the offset has a dead letter already.
-    pub(super) fn add_letter(&mut self, offset: i64) -> bool {
+    fn add_letter(&mut self, offset: i64) -> bool {
         if self.letters.contains(&offset) {
             return false;
         }
@@ -78,216 +79,198 @@ pub(crate) fn partition_key((topic, partition): &Place) -> Object {
         .collect()
 }
 
-pub(super) struct Input {
-    pub(super) partition: Arc<Partition>,
-    /// Its offsets at the last look.
-    range: Range<i64>,
-    /// The offset after the last processed record.
-    pub(super) next: i64,
-    /// Where a new start would continue.
-    committed: i64,
-    pub(super) mark: Mark,
-}
-
-pub(super) struct Inputs {
-    topics: BTreeMap<Str, Topic>,
-    pub(super) places: BTreeMap<Place, Input>,
-}
-
-impl Inputs {
-    /// Finds the partitions of a task. They depend only on names and numbers, so tasks needn't agree on anything.
-    pub(super) async fn find(task: &Task, log: &mut impl Log) -> Result<Self, TaskError> {
-        task.plan.permit(&task.rights)?;
-        let mut names = match task.plan.pattern {
-            Some(_) => log.topics().await?,
-            None => task
-                .plan
-                .transport
-                .list("topics")
-                .into_iter()
-                .map(Str::from)
-                .collect(),
-        };
-        // A broad pattern mustn't copy the passwords of other connectors, or its own offsets.
-        names.retain(|name| task.plan.reads(name) && !task.names.contains(name));
-        names.retain(|name| task.rights.allows(Operation::Read, Resource::topic(name)));
-        let mut inputs = Self {
-            topics: BTreeMap::new(),
-            places: BTreeMap::new(),
-        };
-        for name in names {
-            let Some(topic) = log.find(&name).await? else {
-                continue;
-            };
-            let owners = (0..task.tasks)
-                .cycle()
-                .skip(murmur2(name.as_bytes()) as usize % task.tasks);
-            for ((&index, range), _) in topic
-                .partitions
-                .iter()
-                .zip(owners)
-                .filter(|(_, owner)| *owner == task.id.index)
-            {
-                let partition = Arc::new(Partition {
-                    topic: name.as_str().into(),
-                    topic_id: topic.id.as_str().into(),
-                    index,
-                });
-                let input = Input {
-                    partition,
-                    range: range.clone(),
-                    next: range.start,
-                    committed: range.start,
-                    mark: Mark::default(),
-                };
-                inputs.places.insert((name.clone(), index), input);
-            }
-            inputs.topics.insert(name, topic);
-        }
-        Ok(inputs)
-    }
-
-    pub(super) fn partitions(&self) -> Vec<Arc<Partition>> {
-        self.places
-            .values()
-            .map(|input| input.partition.clone())
-            .collect()
-    }
-
-    /// Decides where each partition continues, and starts to read there. `kept` are the sink's own positions.
-    pub(super) async fn seek(
-        &mut self,
-        task: &Task,
-        log: &mut impl Log,
-        kept: &[Position],
-        offsets: &Offsets,
-    ) -> Result<(), LogError> {
-        let (group, marks) = (log.committed(&task.plan.group()).await?, offsets.all());
-        let starts_late = task
+/// Finds the topics of a task, each with only the partitions of this task. They depend only on names and numbers, so tasks needn't agree on anything.
+pub(super) async fn find_inputs(
+    task: &Task,
+    log: &mut impl Log,
+) -> Result<BTreeMap<Str, Topic>, TaskError> {
+    task.plan.permit(&task.rights)?;
+    let mut names = match task.plan.pattern {
+        Some(_) => log.topics().await?,
+        None => task
             .plan
             .transport
-            .text("consumer.override.auto.offset.reset")
-            == "latest";
-        for (place, input) in &mut self.places {
-            let key = partition_key(place);
-            let mark = marks
-                .iter()
-                .find(|mark| mark.partition == key)
-                .map(|mark| Mark::parse(&mark.offset));
-            let is_replaced = mark
-                .as_ref()
-                .is_some_and(|mark| *mark.topic_id != *input.partition.topic_id);
-            let new_mark = Mark {
-                topic_id: input.partition.topic_id.to_string(),
-                is_changed: true,
-                ..Mark::default()
-            };
-            input.mark = mark.filter(|_| !is_replaced).unwrap_or(new_mark);
+            .list("topics")
+            .into_iter()
+            .map(Str::from)
+            .collect(),
+    };
+    // A broad pattern mustn't copy the passwords of other connectors, or its own offsets.
+    names.retain(|name| task.plan.reads(name) && !task.names.contains(name));
+    names.retain(|name| task.rights.allows(Operation::Read, Resource::topic(name)));
+    let mut topics = BTreeMap::new();
+    for name in names {
+        let Some(mut topic) = log.find(&name).await? else {
+            continue;
+        };
+        let mut owners = (0..task.tasks)
+            .cycle()
+            .skip(murmur2(name.as_bytes()) as usize % task.tasks);
+        topic
+            .partitions
+            .retain(|_, _| owners.next() == Some(task.id.index));
+        if !topic.partitions.is_empty() {
+            topics.insert(name, topic);
+        }
+    }
+    Ok(topics)
+}
 
-            let Range { start, end } = input.range;
-            let own = kept
-                .iter()
-                .find(|kept| kept.partition == input.partition)
-                .map(|kept| kept.next);
-            let shared = if is_replaced {
-                Some(start)
-            } else {
-                group.get(place).copied()
-            };
-            let stored = [own, shared].into_iter().flatten().find(|next| *next >= 0);
-            let wanted = stored.unwrap_or(if starts_late { end } else { start });
-            input.next = wanted.clamp(start, end.max(start));
-            input.committed = input.next;
-            if input.next != wanted {
-                let (topic, index) = place;
-                let warning = format!(
-                    "{topic}-{index} has offsets {start} to {end}, and the sink needs {wanted}: it continues at {}",
-                    input.next
-                );
-                // The status loses it at the next restart, and skipped records must leave a trace.
-                let warning = task.describe(&warning);
-                tracing::warn!(task = %task.id, "{warning}");
-                lock(&task.notes).warning = Some(warning);
+/// The book of a sink connector: its consumer group, and a mark for each partition.
+pub(super) struct Marks<'a> {
+    task: &'a Task,
+    offsets: &'a Offsets,
+    inputs: Inputs,
+    marks: BTreeMap<Place, Mark>,
+    letters: Outbox,
+    published_at: i64,
+}
+
+impl<'a> Marks<'a> {
+    /// Decides where each partition continues, and starts to read there. `kept` are the sink's own positions.
+    pub(super) async fn open(
+        task: &'a Task,
+        log: &mut impl Log,
+        topics: BTreeMap<Str, Topic>,
+        kept: &[Position],
+        offsets: &'a Offsets,
+    ) -> Result<Self, TaskError> {
+        let (group, stored) = (log.committed(&task.plan.group()).await?, offsets.all());
+        let (mut marks, mut positions) = (BTreeMap::new(), BTreeMap::new());
+        for topic in topics.values() {
+            for (&index, range) in &topic.partitions {
+                let place = (topic.name.clone(), index);
+                let key = partition_key(&place);
+                let mark = stored.iter().find(|mark| mark.partition == key);
+                let mark = mark.map(|mark| Mark::parse(&mark.offset));
+                let is_replaced = mark.as_ref().is_some_and(|it| *it.topic_id != *topic.id);
+                let new_mark = Mark {
+                    topic_id: topic.id.to_string(),
+                    is_changed: true,
+                    ..Mark::default()
+                };
+                let mut own = kept.iter();
+                let own = own.find(|it| it.topic == topic.name && it.partition == index);
+                let shared = match is_replaced {
+                    true => Some(range.start),
+                    false => group.get(&place).copied(),
+                };
+                let mut known = [own.map(|own| own.next), shared].into_iter().flatten();
+                let next = first_offset(task, &place, range, known.find(|next| *next >= 0));
+                positions.insert(place.clone(), next);
+                marks.insert(place, mark.filter(|_| !is_replaced).unwrap_or(new_mark));
             }
         }
-        log.assign(&self.topics, &self.committed());
+        let mut book = Self {
+            task,
+            offsets,
+            inputs: Inputs::at(log, topics, positions.clone()),
+            marks,
+            letters: Outbox::default(),
+            published_at: 0,
+        };
+        // In this order: a new mark vouches for the group's offset.
+        book.store(log, &positions).await?;
+        book.write_letters(log, false).await?;
+        Ok(book)
+    }
+}
+
+/// Where a partition with these offsets continues. Warns if that isn't its stored position.
+fn first_offset(task: &Task, place: &Place, range: &Range<i64>, stored: Option<i64>) -> i64 {
+    let (&Range { start, end }, transport) = (range, &task.plan.transport);
+    let starts_late = transport.text("consumer.override.auto.offset.reset") == "latest";
+    let wanted = stored.unwrap_or(if starts_late { end } else { start });
+    let next = wanted.clamp(start, end.max(start));
+    if next != wanted {
+        let (topic, index) = place;
+        let warning = format!(
+            "{topic}-{index} has offsets {start} to {end}, and the sink needs {wanted}: it continues at {next}"
+        );
+        // The status loses it at the next restart, and skipped records must leave a trace.
+        let warning = task.describe(&warning);
+        tracing::warn!(task = %task.id, "{warning}");
+        lock(&task.notes).warning = Some(warning);
+    }
+    next
+}
+
+impl Book for Marks<'_> {
+    type Error = TaskError;
+    type Cause = Rejection;
+
+    fn inputs(&mut self) -> &mut Inputs {
+        &mut self.inputs
+    }
+
+    async fn look(&mut self, log: &mut impl Log) -> Result<bool, TaskError> {
+        let found = find_inputs(self.task, log).await?;
+        Ok(self.inputs.update(log, found))
+    }
+
+    fn note_read(&mut self, records: &[Record], now: i64) {
+        let runs = records.chunk_by(|left, right| left.topic == right.topic);
+        let topics = runs.map(|run| (run[0].topic.clone(), now));
+        lock(&self.task.notes).topics.extend(topics);
+    }
+
+    fn reject(&mut self, record: &Record, cause: Rejection, _: Moment) -> Result<(), TaskError> {
+        if !self.task.plan.tolerates_errors() {
+            return Err(cause.fatal(&record.topic, Some((record.partition, record.offset))));
+        }
+        let mark = self
+            .marks
+            .get_mut(&(record.topic.clone(), record.partition));
+        if mark.is_none_or(|mark| mark.add_letter(record.offset)) {
+            cause.tolerate(self.task, record, &mut self.letters);
+        }
         Ok(())
     }
 
-    /// Takes the log ends of a newer look. False if it found other partitions.
-    pub(super) fn update(&mut self, found: Self) -> bool {
-        let is_same = self.partitions() == found.partitions();
-        if is_same {
-            self.places
-                .values_mut()
-                .zip(found.places.into_values())
-                .for_each(|(input, found)| input.range = found.range);
+    /// Even without letters, this fails if a topic was replaced while it was read.
+    async fn write_letters(
+        &mut self,
+        log: &mut impl Log,
+        must_prove: bool,
+    ) -> Result<(), TaskError> {
+        let mut entries = Vec::new();
+        for (at, (place, mark)) in self.marks.iter_mut().enumerate() {
+            // The cluster refuses any mark if another worker has taken over the task.
+            if std::mem::take(&mut mark.is_changed) || (must_prove && at == 0) {
+                entries.push(
+                    self.offsets
+                        .entry(&partition_key(place), Some(mark.encode())),
+                );
+            }
         }
-        is_same
+        self.letters.commit(self.task, log, &entries).await
     }
 
-    /// Moves past transaction markers and aborted records.
-    pub(super) fn advance(&mut self, log: &impl Log) {
-        for (place, input) in &mut self.places {
-            input.next = log.positions().get(place).copied().unwrap_or(input.next);
+    async fn store(
+        &mut self,
+        log: &mut impl Log,
+        stored: &BTreeMap<Place, i64>,
+    ) -> Result<(), TaskError> {
+        for (mark, next) in self.marks.values_mut().zip(stored.values()) {
+            mark.letters = mark.letters.split_off(next);
         }
-    }
-
-    pub(super) fn positions(&self) -> Vec<Position> {
-        self.places
-            .values()
-            .map(|input| Position {
-                partition: input.partition.clone(),
-                next: input.next,
-            })
-            .collect()
-    }
-
-    /// Called when the sink has stored everything, except what it holds.
-    pub(super) fn commit(&mut self, held: &[Position]) {
-        for input in self.places.values_mut() {
-            let held = held.iter().find(|held| held.partition == input.partition);
-            input.committed = held.map_or(input.next, |held| held.next);
-            input.mark.letters = input.mark.letters.split_off(&input.committed);
+        if !stored.is_empty() {
+            log.publish(&self.task.plan.group(), stored).await?;
         }
+        self.published_at = log.now();
+        Ok(())
     }
 
-    pub(super) fn committed(&self) -> BTreeMap<Place, i64> {
-        self.places
-            .iter()
-            .map(|(place, input)| (place.clone(), input.committed))
-            .collect()
-    }
-
-    pub(super) fn is_committed(&self) -> bool {
-        self.places
-            .values()
-            .all(|input| input.next == input.committed)
-    }
-
-    pub(super) fn lag(&self) -> u64 {
-        self.places
-            .values()
-            .map(|input| (input.range.end.max(input.next) - input.committed).unsigned_abs())
-            .sum()
-    }
-
-    /// Has a mark written again. The cluster refuses that if another worker has taken over the task.
-    pub(super) fn renew_a_mark(&mut self) {
-        if let Some(input) = self.places.values_mut().next() {
-            input.mark.is_changed = true;
+    async fn publish(
+        &mut self,
+        log: &mut impl Log,
+        stored: &BTreeMap<Place, i64>,
+        _: bool,
+    ) -> Result<bool, TaskError> {
+        if since(log, self.published_at) >= OFFSETS_AGE {
+            self.write_letters(log, true).await?;
+            self.store(log, stored).await?;
         }
-    }
-
-    /// The marks that have changed since the last call.
-    pub(super) fn take_marks(&mut self, offsets: &Offsets) -> Vec<Entry> {
-        let changed = self
-            .places
-            .iter_mut()
-            .filter_map(|(place, Input { mark, .. })| {
-                std::mem::take(&mut mark.is_changed)
-                    .then(|| offsets.entry(&partition_key(place), Some(mark.encode())))
-            });
-        changed.collect()
+        Ok(true)
     }
 }

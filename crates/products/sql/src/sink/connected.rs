@@ -1,12 +1,11 @@
 //! One start of a sink that writes through a connector.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_client::Record;
-use mainstem_jobs::{JobError, Keeps, Position, Refused, Topic};
-use mainstem_plugin::{self as plugin, Commit, Context, Direction, Error, Origin, Partition};
+use mainstem_jobs::{JobError, Keeps, Outlet, Position, Refused, Topic};
+use mainstem_plugin::{self as plugin, Context, Direction, Error};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_security::Files;
@@ -15,7 +14,7 @@ use mainstem_security::redact::Secrets;
 use super::plan::{Plan, System, renamed};
 use super::records::Records;
 use crate::decode::Decoder;
-use crate::limits::{BATCH_BYTES, SINK_CAUSE_CHARS, SINK_ROWS_MAX};
+use crate::limits::SINK_CAUSE_CHARS;
 use crate::registry::job_error;
 
 /// What stays the same between the starts.
@@ -34,13 +33,7 @@ pub(super) struct Connected<'a> {
     decoder: Decoder,
     secrets: Secrets,
     /// `None` before the claim.
-    sink: Option<Box<dyn plugin::Sink>>,
-    /// By their numbers, because a sink reads one topic.
-    partitions: BTreeMap<i32, Arc<Partition>>,
-    /// What the connector got since the last commit, in case it refuses some.
-    pending: Vec<Record>,
-    pending_bytes: usize,
-    held: Vec<Position>,
+    outlet: Option<Outlet>,
 }
 
 impl<'a> Connected<'a> {
@@ -49,15 +42,11 @@ impl<'a> Connected<'a> {
             to,
             decoder,
             secrets: Secrets::default(),
-            sink: None,
-            partitions: BTreeMap::new(),
-            pending: Vec::new(),
-            pending_bytes: 0,
-            held: Vec::new(),
+            outlet: None,
         }
     }
 
-    async fn open(&mut self) -> Result<Vec<plugin::Position>, Error> {
+    async fn open(&mut self, topics: &BTreeMap<Str, Topic>) -> Result<Vec<Position>, Error> {
         let (plan, files) = (self.to.plan, self.to.files);
         let Direction::Sink(start) = plan.system.connector().direction else {
             unreachable!("the alias of a source doesn't end with -sink");
@@ -66,28 +55,18 @@ impl<'a> Connected<'a> {
             files: files.clone(),
             ..Context::single(&self.to.id, plan.resolve(files, &mut self.secrets)?)
         };
-        let partitions: Vec<_> = self.partitions.values().cloned().collect();
-        self.sink
-            .insert(start(context).await?)
-            .claim(&partitions)
-            .await
+        let outlet = Outlet::new(start(context).await?, true);
+        self.outlet.insert(outlet).claim(topics).await
     }
 
     fn put(&mut self, record: &Record, row: plugin::Record) -> Result<(), plugin::BadRecord> {
-        let origin = Origin {
-            partition: self.partitions[&record.partition].clone(),
-            offset: record.offset,
-        };
         let row = plugin::Record {
             partition: Some(record.partition),
             offset: Some(record.offset),
             timestamp: (record.timestamp >= 0).then_some(record.timestamp),
             ..row
         };
-        self.sink.as_mut().expect(CLAIMED).put(origin, row)?;
-        self.pending_bytes += record.size();
-        self.pending.push(record.clone());
-        Ok(())
+        self.outlet.as_mut().expect(CLAIMED).put(record, row)
     }
 
     fn hide(&self, cause: &impl ToString) -> String {
@@ -117,19 +96,8 @@ impl mainstem_jobs::Sink for Connected<'_> {
     }
 
     async fn claim(&mut self, topics: &BTreeMap<Str, Topic>) -> Result<Vec<Position>, Error> {
-        for topic in topics.values() {
-            for &index in topic.partitions.keys() {
-                let partition = Partition {
-                    topic: topic.name.as_str().into(),
-                    topic_id: topic.id.as_str().into(),
-                    index,
-                };
-                self.partitions.insert(index, partition.into());
-            }
-        }
-        let kept = self.open().await;
-        let kept = kept.map_err(|error| self.without_secrets(error))?;
-        Ok(kept.iter().map(position).collect())
+        let kept = self.open(topics).await;
+        kept.map_err(|error| self.without_secrets(error))
     }
 
     async fn prepare(&mut self, records: &[Record]) -> Result<(), JobError> {
@@ -157,40 +125,18 @@ impl mainstem_jobs::Sink for Connected<'_> {
     }
 
     fn is_due(&self, since: Duration) -> bool {
-        since >= self.to.interval
-            || self.pending.len() >= SINK_ROWS_MAX
-            || self.pending_bytes >= BATCH_BYTES
+        since >= self.to.interval || self.outlet.as_ref().is_some_and(Outlet::is_full)
     }
 
     async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused>, Error> {
-        let positions = positions.iter().map(|position| plugin::Position {
-            partition: self.partitions[&position.partition].clone(),
-            next: position.next,
-        });
-        let positions: Vec<_> = positions.collect();
-        let committed = self.sink.as_mut().expect(CLAIMED).commit(&positions).await;
-        self.held = match committed.map_err(|error| self.without_secrets(error))? {
-            Commit::Stored => Vec::new(),
-            Commit::Holding(held) => held.iter().map(position).collect(),
-            Commit::Refused(refused) => {
-                let place = |record: &Record| (record.partition, record.offset);
-                self.pending.sort_by_key(place);
-                let found = refused.iter().map(|(origin, cause)| {
-                    let wanted = (origin.partition.index, origin.offset);
-                    let at = self.pending.binary_search_by_key(&wanted, place);
-                    let at =
-                        at.expect("a connector refuses only what it got since its last commit");
-                    (self.pending[at].clone(), self.hide(cause))
-                });
-                return Ok(found.collect());
-            }
-        };
-        (self.pending, self.pending_bytes) = (Vec::new(), 0);
-        Ok(Vec::new())
+        let refused = self.outlet.as_mut().expect(CLAIMED).commit(positions).await;
+        let refused = refused.map_err(|error| self.without_secrets(error))?;
+        let hide = |(record, cause)| (record, self.hide(&cause));
+        Ok(refused.into_iter().map(hide).collect())
     }
 
     fn held(&self) -> &[Position] {
-        &self.held
+        self.outlet.as_ref().map_or(&[], Outlet::held)
     }
 
     fn is_retriable(error: &Error) -> bool {
@@ -199,14 +145,5 @@ impl mainstem_jobs::Sink for Connected<'_> {
 
     fn is_fenced(error: &Error) -> bool {
         matches!(error, Error::Fenced)
-    }
-}
-
-fn position(kept: &plugin::Position) -> Position {
-    Position {
-        topic_id: Str::from(&*kept.partition.topic_id),
-        topic: Str::from(&*kept.partition.topic),
-        partition: kept.partition.index,
-        next: kept.next,
     }
 }

@@ -1,0 +1,261 @@
+//! The loop of every sink: read, add, commit.
+//!
+//! Invariant: the dead letter of a record is durable before the sink's position passes it, and the positions in the [`Book`] move last.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use mainstem_client::Record;
+
+use super::{Sink, failure, report_if_slow};
+use crate::inputs::Inputs;
+use crate::intake::Intake;
+use crate::job::JobError;
+use crate::limits::{PROOF_AGE, SINK_CHUNK};
+use crate::log::{Log, Place};
+use crate::status::Status;
+
+/// When a sink has turned a record down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Moment {
+    /// In [`Sink::add`], so it does that at every start.
+    Add,
+    Commit,
+}
+
+/// What the log stores for a sink: its positions, its dead letters, and marks that keep a letter from being written twice.
+pub trait Book {
+    type Error: From<JobError>;
+    /// Why a record is a dead letter.
+    type Cause;
+
+    fn inputs(&mut self) -> &mut Inputs;
+
+    /// Looks for new log ends. False if the partitions have changed: then the sink commits, and the loop ends.
+    fn look(&mut self, log: &mut impl Log) -> impl Future<Output = Result<bool, Self::Error>>;
+
+    /// Gets the records of each step, and the time.
+    fn note_read(&mut self, _: &[Record], _: i64) {}
+
+    /// Prepares the dead letter of a record, unless it has one. Fails if the job tolerates none.
+    fn reject(
+        &mut self,
+        record: &Record,
+        cause: Self::Cause,
+        moment: Moment,
+    ) -> Result<(), Self::Error>;
+
+    /// Writes those letters and their marks in one transaction. With `must_prove`, it fails if another worker has taken over a sink that can't tell.
+    fn write_letters(
+        &mut self,
+        log: &mut impl Log,
+        must_prove: bool,
+    ) -> impl Future<Output = Result<(), Self::Error>>;
+
+    /// Called when the sink has stored everything before these positions.
+    fn store(
+        &mut self,
+        log: &mut impl Log,
+        stored: &BTreeMap<Place, i64>,
+    ) -> impl Future<Output = Result<(), Self::Error>>;
+
+    /// Called after each step, to keep the offsets of the consumer group fresh. True if they are these positions.
+    fn publish(
+        &mut self,
+        log: &mut impl Log,
+        stored: &BTreeMap<Place, i64>,
+        is_awaited: bool,
+    ) -> impl Future<Output = Result<bool, Self::Error>>;
+}
+
+/// What the sink got since its last commit.
+#[derive(Default)]
+struct Pending {
+    added: usize,
+    rejected: usize,
+    /// The lowest timestamp.
+    oldest: Option<i64>,
+}
+
+/// One start of a sink, after its claim.
+pub struct Copying<'a, S, B> {
+    name: &'a str,
+    status: &'a Status,
+    pub(super) intake: Intake<'a>,
+    sink: &'a mut S,
+    book: B,
+    pending: Pending,
+    /// Where a new start would continue.
+    stored: BTreeMap<Place, i64>,
+    /// The offsets that the sink held back at its last commit.
+    held: u64,
+    committed_at: i64,
+    /// When the job last proved that nobody has fenced it.
+    proved_at: Option<i64>,
+}
+
+impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
+    pub fn new(name: &'a str, status: &'a Status, sink: &'a mut S, mut book: B) -> Self {
+        Self {
+            name,
+            status,
+            intake: Intake::new(status),
+            sink,
+            pending: Pending::default(),
+            stored: book.inputs().positions().clone(),
+            book,
+            held: 0,
+            committed_at: 0,
+            proved_at: None,
+        }
+    }
+
+    /// Runs until the job is finished or stopped, or its partitions change.
+    pub async fn run(mut self, log: &mut impl Log) -> Result<(), B::Error> {
+        let status = self.status;
+        self.committed_at = log.now();
+        loop {
+            status.resumed().await;
+            let is_asked = self.intake.take_request();
+            if status.is_stopped() || !self.look(log, is_asked).await? {
+                break;
+            }
+            let records = self.intake.gather(log, self.committed_at, true).await?;
+            if status.is_stopped() {
+                break;
+            }
+            self.add(log, &records).await?;
+            let was_empty = records.is_empty() && self.pending.added == 0;
+            drop(records);
+            let is_awaited = self.intake.is_awaited(self.book.inputs());
+            if self.has_moved() && (is_awaited || self.is_due(log)) {
+                self.commit(log, &[]).await?;
+            }
+            let pending = u64::try_from(self.pending.added).unwrap_or(0);
+            let lag = self.book.inputs().lag() + pending + self.held;
+            self.intake.report(log, lag, was_empty);
+            let is_published = self.book.publish(log, &self.stored, is_awaited).await?;
+            self.intake.is_idle = is_published && !self.has_moved();
+            if pending == 0 {
+                status.note_released();
+                status.set_processed(self.stored.values().sum::<i64>().unsigned_abs());
+            }
+            if is_awaited && status.note_reached(self.intake.request) {
+                return Ok(());
+            }
+        }
+        match self.has_moved() {
+            true => self.commit(log, &[]).await,
+            false => Ok(()),
+        }
+    }
+
+    /// False if the partitions have changed.
+    async fn look(&mut self, log: &mut impl Log, is_asked: bool) -> Result<bool, B::Error> {
+        let is_due = is_asked || self.book.inputs().is_stale(log);
+        let is_same = !is_due || self.book.look(log).await?;
+        if is_asked {
+            self.book.inputs().aim();
+        }
+        Ok(is_same)
+    }
+
+    fn has_moved(&mut self) -> bool {
+        *self.book.inputs().positions() != self.stored
+    }
+
+    /// False if only transaction markers were read. They aren't worth a commit in a database, or a snapshot in a lake.
+    fn has_rows(&self) -> bool {
+        self.pending.added > 0 || self.held > 0
+    }
+
+    fn is_due(&self, log: &impl Log) -> bool {
+        // Only a commit shows that the sink works again, and the next one may be minutes away.
+        let is_urgent = self.status.is_retrying();
+        !self.has_rows() || is_urgent || self.sink.is_due(since(log, self.committed_at))
+    }
+
+    /// Passes the records of a step to the sink, and writes the dead letters.
+    async fn add(&mut self, log: &mut impl Log, records: &[Record]) -> Result<(), B::Error> {
+        self.status.note_read(records.len());
+        self.book.note_read(records, log.now());
+        self.book.inputs().advance(log);
+        let times = records.iter().map(|record| record.timestamp);
+        self.pending.oldest = times.chain(self.pending.oldest).min();
+        let (rejected_before, mut done) = (self.pending.rejected, 0);
+        for chunk in records.chunks(SINK_CHUNK) {
+            self.sink.prepare(chunk).await?;
+            let added = self.sink.add(chunk);
+            for (at, cause) in added.map_err(|error| failure::<S, _>(self.name, error))? {
+                if let Err(error) = self.book.reject(&chunk[at], cause, Moment::Add) {
+                    // The records before the bad one are stored, so the position points at it.
+                    self.pending.added += at;
+                    return self
+                        .commit(log, &records[done + at..])
+                        .await
+                        .and(Err(error));
+                }
+                self.pending.rejected += 1;
+            }
+            self.pending.added += chunk.len();
+            done += chunk.len();
+        }
+        if self.pending.rejected > rejected_before {
+            self.book.write_letters(log, false).await?;
+        }
+        Ok(())
+    }
+
+    /// Stores everything before the `unprocessed` records, or writes a dead letter for it.
+    async fn commit(&mut self, log: &mut impl Log, unprocessed: &[Record]) -> Result<(), B::Error> {
+        let positions = self.book.inputs().progress(unprocessed);
+        loop {
+            // A cache or a file can't fence. After a long pause, this worker would write old records over those of its successor.
+            let is_old = self.proved_at.is_none_or(|at| since(log, at) >= PROOF_AGE);
+            let must_prove = is_old || self.status.is_stopped();
+            if must_prove {
+                self.proved_at = Some(log.now());
+            }
+            self.book.write_letters(log, must_prove).await?;
+            if !self.has_rows() {
+                break;
+            }
+            let committed = self.sink.commit(&positions);
+            let committed = report_if_slow(log, self.name, self.status, committed).await;
+            let refused = committed.map_err(|error| failure::<S, _>(self.name, error))?;
+            if refused.is_empty() {
+                break;
+            }
+            self.pending.rejected += refused.len();
+            for (record, cause) in refused {
+                self.book.reject(&record, cause, Moment::Commit)?;
+            }
+        }
+        let had_rows = self.has_rows();
+        let all = positions.iter().chain(self.sink.held());
+        // An entry for held records replaces the one before it.
+        self.stored
+            .extend(all.map(|it| ((it.topic.clone(), it.partition), it.next)));
+        let read: i64 = positions.iter().map(|position| position.next).sum();
+        self.held = read.abs_diff(self.stored.values().sum());
+        self.book.store(log, &self.stored).await?;
+        let Pending {
+            added,
+            rejected,
+            oldest,
+        } = std::mem::take(&mut self.pending);
+        if had_rows {
+            let now = log.now();
+            self.committed_at = now;
+            let written = added.saturating_sub(rejected + self.sink.take_dropped());
+            self.status
+                .note_committed(written, oldest.unwrap_or(now), now);
+        }
+        Ok(())
+    }
+}
+
+/// The time since a reading of the log's clock, which can go back.
+fn since(log: &impl Log, then: i64) -> Duration {
+    Duration::from_millis(log.now().abs_diff(then))
+}

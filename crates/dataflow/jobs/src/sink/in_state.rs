@@ -1,0 +1,232 @@
+//! The sinks of SQL: their [`Book`] is the state topic of their job.
+//!
+//! The job's progress has the positions up to which dead letters are written. So after a crash before the sink's commit, no letter is written again.
+//!
+//! Some records are refused only when the sink stores them, such as by a constraint of a database. The state has an entry for each of them until
+//! the sink's position has passed it. It also has the positions of a sink that can't keep them, such as a cache.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use mainstem_client::Record;
+use mainstem_protocol::Str;
+
+use super::copy::{Book, Copying, Moment};
+use super::{Keeps, Sink, failure};
+use crate::inputs::Inputs;
+use crate::intake::Intake;
+use crate::job::{Job, JobError};
+use crate::ledger::Ledger;
+use crate::log::{Log, Place, Topic};
+use crate::output::{Output, Rejected};
+use crate::progress::{Position, Stored};
+use crate::session::Session;
+use crate::status::Status;
+use crate::task::{self, Claimed, Work};
+
+/// Starts the key of a position in the state. A topic id and a partition follow.
+const NEXT: &str = "next ";
+
+/// Copies records to a sink until the job is finished or stopped, or fails for good. `sink` makes a new sink for each start.
+pub async fn run_sink<L: Log, S: Sink>(
+    log: &mut L,
+    job: &Job,
+    mut sink: impl FnMut() -> S,
+    status: &Status,
+) -> Result<(), JobError> {
+    let work = || Start {
+        job: &job.name,
+        sink: sink(),
+    };
+    task::run(log, job, work, status).await
+}
+
+struct Start<'a, S> {
+    job: &'a Str,
+    sink: S,
+}
+
+impl<S: Sink> Work for Start<'_, S> {
+    const HAS_STATE: bool = false;
+
+    async fn claim(
+        &mut self,
+        topics: &BTreeMap<Str, Topic>,
+        ledger: &Ledger,
+    ) -> Result<Claimed, JobError> {
+        let read = &ledger.progress.positions;
+        let is_replaced = |old: &&Position| {
+            let topic = topics.get(&old.topic);
+            topic.is_some_and(|topic| topic.id != old.topic_id)
+        };
+        if self.sink.keeps() != Keeps::Topic
+            && let Some(old) = read.iter().find(is_replaced)
+        {
+            let (job, topic) = (self.job.clone(), old.topic.clone());
+            return Err(JobError::CopyOutdated { job, topic });
+        }
+        let claimed = self.sink.claim(topics).await;
+        let claimed = claimed.map_err(|error| failure::<S, _>(self.job, error))?;
+        Ok(Claimed {
+            positions: match self.sink.keeps() {
+                Keeps::Topic | Keeps::Positions => claimed,
+                Keeps::Nothing => kept_positions(ledger)?,
+            },
+            least: Stored::new(read),
+        })
+    }
+
+    async fn run(
+        &mut self,
+        log: &mut impl Log,
+        session: &mut Session<'_>,
+        intake: Intake<'_>,
+    ) -> Result<(), JobError> {
+        let status = session.status;
+        let book = InState {
+            session,
+            has_positions: self.sink.keeps() == Keeps::Nothing,
+            letters: Vec::new(),
+        };
+        let mut copying = Copying::new(self.job, status, &mut self.sink, book);
+        copying.intake = intake;
+        copying.run(log).await
+    }
+}
+
+struct InState<'a, 'b> {
+    session: &'a mut Session<'b>,
+    has_positions: bool,
+    letters: Vec<Rejected>,
+}
+
+impl Book for InState<'_, '_> {
+    type Error = JobError;
+    type Cause = String;
+
+    fn inputs(&mut self) -> &mut Inputs {
+        &mut self.session.inputs
+    }
+
+    async fn look(&mut self, log: &mut impl Log) -> Result<bool, JobError> {
+        let inputs = &mut self.session.inputs;
+        let claimed = inputs.positions().len();
+        inputs.look(log).await?;
+        match inputs.positions().len() == claimed {
+            true => Ok(true),
+            false => Err(JobError::NewPartitions),
+        }
+    }
+
+    fn reject(&mut self, record: &Record, cause: String, moment: Moment) -> Result<(), JobError> {
+        let Session {
+            inputs,
+            ledger,
+            least,
+            ..
+        } = &mut *self.session;
+        let topic = &inputs.topics()[&record.topic];
+        let is_new = match moment {
+            Moment::Add => {
+                let written = least.next(topic, record.partition);
+                written.is_none_or(|written| record.offset >= written)
+            }
+            Moment::Commit => {
+                let key = format!("{} {} {}", topic.id, record.partition, record.offset);
+                let is_new = ledger.state.get(key.as_bytes()).is_none();
+                ledger.state.put(key.into(), Bytes::new());
+                is_new
+            }
+        };
+        if is_new {
+            let record = record.clone();
+            self.letters.push(Rejected::Record { record, cause });
+        }
+        Ok(())
+    }
+
+    async fn write_letters(
+        &mut self,
+        log: &mut impl Log,
+        must_prove: bool,
+    ) -> Result<(), JobError> {
+        // The sink may be dropped, and its state topic deleted. The next start reads the pending records again.
+        if self.session.status.is_stopped() {
+            return Err(JobError::Stopped);
+        }
+        if !self.letters.is_empty() || (must_prove && self.has_positions) {
+            let letters = std::mem::take(&mut self.letters);
+            self.session.commit(log, &letters.into(), &[]).await?;
+        }
+        Ok(())
+    }
+
+    async fn store(
+        &mut self,
+        log: &mut impl Log,
+        stored: &BTreeMap<Place, i64>,
+    ) -> Result<(), JobError> {
+        let (topics, state) = (self.session.inputs.topics(), &mut self.session.ledger.state);
+        let is_passed = |key: &&[u8]| {
+            let refused = refused_record(key, topics);
+            let is_ahead = |(place, offset): (Place, i64)| stored.get(&place) <= Some(&offset);
+            !key.starts_with(NEXT.as_bytes()) && !refused.is_some_and(is_ahead)
+        };
+        // The next transaction stores this. Until then, the entries have no effect.
+        let passed = state.scan(b"").map(|(key, _)| key).filter(is_passed);
+        for key in passed.map(Bytes::copy_from_slice).collect::<Vec<_>>() {
+            state.remove(key);
+        }
+        let mut has_moved = false;
+        for ((topic, partition), next) in stored.iter().filter(|_| self.has_positions) {
+            let (key, next) = (key_of(&topics[topic].id, *partition), next.to_string());
+            if state.get(key.as_bytes()) != Some(next.as_bytes()) {
+                state.put(key.into(), next.into());
+                has_moved = true;
+            }
+        }
+        if has_moved {
+            self.session.commit(log, &Output::default(), &[]).await?;
+        }
+        Ok(())
+    }
+
+    async fn publish(
+        &mut self,
+        log: &mut impl Log,
+        stored: &BTreeMap<Place, i64>,
+        is_awaited: bool,
+    ) -> Result<bool, JobError> {
+        let Session { group, status, .. } = &mut *self.session;
+        Ok(group.publish(log, stored, is_awaited, status).await)
+    }
+}
+
+fn key_of(topic_id: &str, partition: i32) -> String {
+    format!("{NEXT}{topic_id} {partition}")
+}
+
+/// The positions of a sink that keeps none.
+fn kept_positions(ledger: &Ledger) -> Result<Vec<Position>, JobError> {
+    let mut positions = Vec::new();
+    for read in &ledger.progress.positions {
+        let key = key_of(&read.topic_id, read.partition);
+        if let Some(next) = ledger.state.get(key.as_bytes()) {
+            let next = str::from_utf8(next).ok().and_then(|next| next.parse().ok());
+            positions.push(Position {
+                next: next.ok_or_else(|| ledger.unreadable(0))?,
+                ..read.clone()
+            });
+        }
+    }
+    Ok(positions)
+}
+
+/// The partition and the offset in the entry of a refused record. `None` if it belongs to an earlier topic.
+fn refused_record(key: &[u8], topics: &BTreeMap<Str, Topic>) -> Option<(Place, i64)> {
+    let mut words = str::from_utf8(key).ok()?.split(' ');
+    let id = words.next()?;
+    let topic = topics.values().find(|topic| *topic.id == *id)?;
+    let place = (topic.name.clone(), words.next()?.parse().ok()?);
+    Some((place, words.next()?.parse().ok()?))
+}

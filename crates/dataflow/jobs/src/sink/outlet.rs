@@ -1,0 +1,171 @@
+//! Passes records to a connector's sink, and traces its refusals back to them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use mainstem_client::Record;
+use mainstem_plugin::{self as plugin, BadRecord, Commit, Error, Origin, Partition};
+use mainstem_protocol::Str;
+
+use super::Refused;
+use crate::intake::size;
+use crate::limits::PENDING_BYTES;
+use crate::log::{Place, Topic};
+use crate::progress::Position;
+
+/// The sink of a connector, for one start.
+pub struct Outlet {
+    sink: Box<dyn plugin::Sink>,
+    partitions: BTreeMap<Place, Arc<Partition>>,
+    /// That of the previous record.
+    last: Option<Arc<Partition>>,
+    /// The records since the last commit as they were read, if a refusal needs them.
+    originals: Option<Vec<Record>>,
+    bytes: usize,
+    held: Vec<Position>,
+}
+
+impl Outlet {
+    /// Without `has_letters`, a refused record comes back with only its place.
+    pub fn new(sink: Box<dyn plugin::Sink>, has_letters: bool) -> Self {
+        Self {
+            sink,
+            partitions: BTreeMap::new(),
+            last: None,
+            originals: has_letters.then(Vec::new),
+            bytes: 0,
+            held: Vec::new(),
+        }
+    }
+
+    /// Takes over all partitions of these topics, then returns the positions that the sink has for them.
+    pub async fn claim(&mut self, topics: &BTreeMap<Str, Topic>) -> Result<Vec<Position>, Error> {
+        for topic in topics.values() {
+            for &index in topic.partitions.keys() {
+                let partition = Partition {
+                    topic: topic.name.as_str().into(),
+                    topic_id: topic.id.as_str().into(),
+                    index,
+                };
+                let place = (topic.name.clone(), index);
+                self.partitions.insert(place, partition.into());
+            }
+        }
+        let partitions: Vec<_> = self.partitions.values().cloned().collect();
+        let kept = self.sink.claim(&partitions).await?;
+        let claimed = kept.iter().filter(|it| self.has(&it.partition));
+        Ok(claimed.map(position).collect())
+    }
+
+    fn has(&self, partition: &Arc<Partition>) -> bool {
+        let place = (Str::from(&*partition.topic), partition.index);
+        self.partitions.get(&place) == Some(partition)
+    }
+
+    /// The claimed partition that a record is from.
+    pub fn partition_of(&mut self, record: &Record) -> &Arc<Partition> {
+        self.last
+            .take_if(|last| last.index != record.partition || *last.topic != *record.topic);
+        let place = || (record.topic.clone(), record.partition);
+        self.last
+            .get_or_insert_with(|| self.partitions[&place()].clone())
+    }
+
+    /// Buffers what a record was decoded to.
+    pub fn put(&mut self, record: &Record, decoded: plugin::Record) -> Result<(), BadRecord> {
+        let origin = Origin {
+            partition: self.partition_of(record).clone(),
+            offset: record.offset,
+        };
+        self.sink.put(origin, decoded)?;
+        self.bytes += size(record);
+        if let Some(originals) = &mut self.originals {
+            originals.push(record.clone());
+        }
+        Ok(())
+    }
+
+    /// True if the sink must commit, whatever the time is.
+    pub fn is_full(&self) -> bool {
+        self.bytes >= PENDING_BYTES
+    }
+
+    pub fn is_due(&self, since: Duration) -> bool {
+        self.is_full() || self.sink.is_due(since)
+    }
+
+    /// See [`super::Sink::commit`]. The positions are those of claimed partitions.
+    pub async fn commit(
+        &mut self,
+        positions: &[Position],
+    ) -> Result<Vec<Refused<BadRecord>>, Error> {
+        let positions = positions.iter().map(|it| plugin::Position {
+            partition: self.partitions[&(it.topic.clone(), it.partition)].clone(),
+            next: it.next,
+        });
+        let positions: Vec<_> = positions.collect();
+        let held = loop {
+            match self.sink.commit(&positions).await? {
+                Commit::Stored => break Vec::new(),
+                Commit::Holding(held) => break held,
+                // To the caller, an empty list would mean that everything is stored.
+                Commit::Refused(refused) if refused.is_empty() => {}
+                Commit::Refused(refused) => return self.trace(refused),
+            }
+        };
+        let held = held.iter().filter(|it| self.has(&it.partition));
+        self.held = held.map(position).collect();
+        self.originals = self.originals.is_some().then(Vec::new);
+        self.bytes = 0;
+        Ok(Vec::new())
+    }
+
+    /// See [`super::Sink::held`].
+    pub fn held(&self) -> &[Position] {
+        &self.held
+    }
+
+    fn trace(
+        &mut self,
+        refused: Vec<(Origin, BadRecord)>,
+    ) -> Result<Vec<Refused<BadRecord>>, Error> {
+        fn place(record: &Record) -> (&str, i32, i64) {
+            (record.topic.as_str(), record.partition, record.offset)
+        }
+        if let Some(originals) = &mut self.originals {
+            originals.sort_by(|left, right| place(left).cmp(&place(right)));
+        }
+        let trace = |(Origin { partition, offset }, cause): (Origin, BadRecord)| {
+            let wanted = Record {
+                topic: Str::from(&*partition.topic),
+                partition: partition.index,
+                offset,
+                timestamp: -1,
+                key: None,
+                value: None,
+                headers: Vec::new(),
+            };
+            let Some(originals) = &self.originals else {
+                return Ok((wanted, cause));
+            };
+            match originals.binary_search_by_key(&place(&wanted), place) {
+                Ok(at) => Ok((originals[at].clone(), cause)),
+                Err(_) => Err(Error::fatal(format!(
+                    "the sink refuses offset {offset} of {}-{}, which it got before its last commit: {cause}",
+                    partition.topic, partition.index
+                ))),
+            }
+        };
+        refused.into_iter().map(trace).collect()
+    }
+}
+
+fn position(kept: &plugin::Position) -> Position {
+    Position {
+        topic_id: Str::from(&*kept.partition.topic_id),
+        topic: Str::from(&*kept.partition.topic),
+        partition: kept.partition.index,
+        next: kept.next,
+    }
+}
