@@ -53,6 +53,9 @@ const FIELD_DEFAULT: &str = "io.confluent.connect.avro.field.default";
 const FIXED_SIZE: &str = "connect.fixed.size";
 const PRECISION: &str = "connect.decimal.precision";
 
+/// The parameter for a logical type of Avro that Connect lacks, such as `timestamp-micros`. The value keeps its physical form.
+pub const LOGICAL_TYPE: &str = "logicalType";
+
 /// Avro requires a precision, and Connect doesn't.
 const DEFAULT_PRECISION: i64 = 64;
 

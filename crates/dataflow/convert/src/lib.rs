@@ -11,6 +11,7 @@ pub mod java;
 pub mod json;
 mod json_schema;
 mod limits;
+pub mod number;
 mod predicates;
 mod primitive;
 mod protobuf;

@@ -29,7 +29,7 @@ pub const PLUGIN: Plugin<dyn Converter> = Plugin {
     new: |config, part| RegistryConverter::boxed(Protobuf::new(config), config, part),
 };
 
-const OPTIONS: [OptionDef; SHARED_OPTIONS + 12] = with_shared_options(&[
+const OPTIONS: [OptionDef; SHARED_OPTIONS + 13] = with_shared_options(&[
     OptionDef::new(
         "optional.for.nullables",
         Boolean,
@@ -84,6 +84,11 @@ const OPTIONS: [OptionDef; SHARED_OPTIONS + 12] = with_shared_options(&[
         "false",
         "Keeps a null instead of writing the field's default.",
     ),
+    OptionDef::optional(
+        "time.precision",
+        Choice(&["milliseconds", "microseconds", "nanoseconds"]),
+        "The unit in which `Timestamp` and `TimeOfDay` are read. Finer digits are dropped. Without this option the unit is milliseconds, and a finer time is a bad record. Confluent doesn't have this option.",
+    ),
     OptionDef::new(
         "optional.for.proto2",
         Choice(&["true"]),
@@ -106,7 +111,7 @@ const OPTIONS: [OptionDef; SHARED_OPTIONS + 12] = with_shared_options(&[
 
 /// Parameters and names in Connect schemas that record their Protobuf origin.
 const TAG: &str = "io.confluent.connect.protobuf.Tag";
-const TYPE: &str = "io.confluent.connect.protobuf.Type";
+pub(crate) const TYPE: &str = "io.confluent.connect.protobuf.Type";
 const ENUM: &str = "io.confluent.connect.protobuf.Enum";
 const UNION_PREFIX: &str = "io.confluent.connect.protobuf.Union.";
 const PRECISION: &str = "connect.decimal.precision";
@@ -125,6 +130,17 @@ struct Protobuf {
     numbers_unions: bool,
     flattens_unions: bool,
     replaces_null: bool,
+    precision: Precision,
+}
+
+/// The unit of the times that are read.
+#[derive(Clone, Copy, PartialEq)]
+enum Precision {
+    /// Refuses finer times.
+    WholeMillis,
+    Millis,
+    Micros,
+    Nanos,
 }
 
 impl Protobuf {
@@ -139,6 +155,12 @@ impl Protobuf {
             numbers_unions: config.boolean("generate.index.for.unions"),
             flattens_unions: config.boolean("flatten.unions"),
             replaces_null: !config.boolean("ignore.default.for.nullables"),
+            precision: match config.text("time.precision") {
+                "milliseconds" => Precision::Millis,
+                "microseconds" => Precision::Micros,
+                "nanoseconds" => Precision::Nanos,
+                _ => Precision::WholeMillis,
+            },
         }
     }
 }

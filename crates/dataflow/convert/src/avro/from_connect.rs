@@ -11,9 +11,10 @@ use serde_json::{Value as Json, json};
 use super::plan::{FieldPlan, Plan};
 use super::{
     Avro, DEFAULT_PRECISION, ENUM, ENUM_DEFAULT, ENUM_DOC, FIELD_DEFAULT, FIELD_DOC, FIXED_SIZE,
-    MAP_ENTRY, PRECISION, RECORD_DOC, UNION, UNNAMED,
+    LOGICAL_TYPE, MAP_ENTRY, PRECISION, RECORD_DOC, UNION, UNNAMED,
 };
 use crate::decimal::scale_of;
+use crate::number::is_unsigned;
 
 type Translated = Result<(Json, Plan), Violation>;
 
@@ -64,6 +65,7 @@ impl<'a> Translator<'a> {
             Kind::Int8 => primitive("int", Plan::Integer { bits: 8 }),
             Kind::Int16 => primitive("int", Plan::Integer { bits: 16 }),
             Kind::Int32 => primitive("int", Plan::Integer { bits: 32 }),
+            Kind::Int64 if is_unsigned(schema) => primitive("long", Plan::Unsigned),
             Kind::Int64 => primitive("long", Plan::Integer { bits: 64 }),
             Kind::Float32 => primitive("float", Plan::Float),
             Kind::Float64 => primitive("double", Plan::Double),
@@ -249,9 +251,9 @@ impl<'a> Translator<'a> {
             Some(logical::DATE) => Some("date"),
             Some(logical::TIME) => Some("time-millis"),
             Some(logical::TIMESTAMP) => Some("timestamp-millis"),
-            _ => None,
+            _ => schema.parameter(LOGICAL_TYPE),
         };
-        set(json, "logicalType", logical_type);
+        set(json, LOGICAL_TYPE, logical_type);
         for (key, value) in parameters(schema).filter(|(key, _)| key.starts_with("avro")) {
             set(json, key, Some(value.as_str()));
         }

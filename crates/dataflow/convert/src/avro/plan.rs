@@ -12,6 +12,8 @@ pub enum Plan {
     Integer {
         bits: u32,
     },
+    /// A `long` for Protobuf's `uint64`. It holds the lower half of the range.
+    Unsigned,
     Float,
     Double,
     String,
@@ -70,6 +72,7 @@ impl Plan {
             Self::Null => Value::Null,
             Self::Boolean => Value::Boolean(reader.boolean()?),
             Self::Integer { bits } => Value::Int(check_width(reader.long()?, *bits)?),
+            Self::Unsigned => Value::Int(reader.long()?),
             Self::Float => Value::Float(reader.float()?.into()),
             Self::Double => Value::Float(reader.double()?),
             Self::String => reader.string()?.into(),
@@ -113,6 +116,13 @@ impl Plan {
             (Self::Boolean, &Value::Boolean(flag)) => out.push(flag.into()),
             (&Self::Integer { bits }, &Value::Int(number)) => {
                 write_long(check_width(number, bits)?, out);
+            }
+            (Self::Unsigned, &Value::Int(number @ 0..)) => write_long(number, out),
+            (Self::Unsigned, &Value::Int(wrapped)) => {
+                return Err(Violation::new(format!(
+                    "{} is beyond the range of Avro's long. Make it a string with the transform Cast",
+                    wrapped.cast_unsigned()
+                )));
             }
             (Self::Float, &Value::Float(number)) => out.extend((number as f32).to_le_bytes()),
             (Self::Double, Value::Float(number)) => out.extend(number.to_le_bytes()),

@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 use super::plan::{FieldPlan, Plan};
 use super::{
     Avro, DEFAULT_PRECISION, ENUM, ENUM_DEFAULT, ENUM_DOC, FIELD_DEFAULT, FIELD_DOC, FIXED_SIZE,
-    MAP_ENTRY, PRECISION, RECORD_DOC, UNION, UNNAMED,
+    LOGICAL_TYPE, MAP_ENTRY, PRECISION, RECORD_DOC, UNION, UNNAMED,
 };
 use crate::limits::DECIMAL_DIGITS_MAX;
 use crate::registry::Expansion;
@@ -259,7 +259,8 @@ fn scalar(this: &avro::Type) -> (Schema, Plan) {
         Some(Logical::Date) => Schema::logical(kind, logical::DATE),
         Some(Logical::Time(TimeUnit::Millis)) => Schema::logical(kind, logical::TIME),
         Some(Logical::Timestamp(TimeUnit::Millis)) => Schema::logical(kind, logical::TIMESTAMP),
-        _ => Schema::new(kind),
+        Some(_) => with_logical_type(Schema::new(kind), this),
+        None => Schema::new(kind),
     };
     (schema, plan)
 }
@@ -270,7 +271,7 @@ fn bytes(this: &avro::Type) -> (Schema, Plan) {
     let is_decimal = property(this, "logicalType") == "decimal"
         && scale.unsigned_abs() <= DECIMAL_DIGITS_MAX as u64;
     let schema = match property(this, "precision").as_i64() {
-        _ if !is_decimal => Schema::new(Kind::Bytes),
+        _ if !is_decimal => with_logical_type(Schema::new(Kind::Bytes), this),
         None | Some(DEFAULT_PRECISION) => Schema::decimal(scale as i32),
         Some(precision) => {
             Schema::decimal(scale as i32).with_parameter(PRECISION, precision.to_string())
@@ -285,6 +286,13 @@ fn bytes(this: &avro::Type) -> (Schema, Plan) {
             },
         ),
         _ => (schema, Plan::Bytes),
+    }
+}
+
+fn with_logical_type(schema: Schema, this: &avro::Type) -> Schema {
+    match property(this, LOGICAL_TYPE).as_str() {
+        Some(name) => schema.with_parameter(LOGICAL_TYPE, name),
+        None => schema,
     }
 }
 

@@ -4,7 +4,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use mainstem_plugin::{Kind, Schema, Value, logical};
 
 use super::date::civil;
-use crate::decimal;
+use crate::{decimal, number};
 
 pub const DAY_MS: i64 = 86_400_000;
 
@@ -58,6 +58,9 @@ pub fn write_float(schema: Option<&Schema>, number: f64, out: &mut Vec<u8>) {
 
 impl Notation {
     fn print(self, schema: Option<&Schema>, value: &Value) -> String {
+        if let Some(text) = number::long(schema, value) {
+            return text.to_owned();
+        }
         let (keys, items) = match schema.map(|schema| &schema.kind) {
             Some(Kind::Array(items)) => (None, Some(&**items)),
             Some(Kind::Map(keys, items)) => (Some(&**keys), Some(&**items)),
@@ -75,7 +78,7 @@ impl Notation {
             Value::Boolean(truth) => truth.to_string(),
             Value::Int(number) => schema
                 .and_then(|schema| self.time(to_millis(schema, *number)?))
-                .unwrap_or_else(|| number.to_string()),
+                .unwrap_or_else(|| number::widen(schema, *number).to_string()),
             Value::Float(number) => {
                 let mut text = Vec::new();
                 write_float(schema, *number, &mut text);

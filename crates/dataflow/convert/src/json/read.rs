@@ -9,8 +9,8 @@ use mainstem_plugin::{Datum, Field, Kind, Schema, Value};
 
 use super::error::JsonError;
 use super::scanner::Scanner;
-use crate::decimal;
 use crate::entries::deduplicate;
+use crate::{decimal, number};
 
 type Result<T = Value> = std::result::Result<T, JsonError>;
 
@@ -121,12 +121,7 @@ pub fn schemaless(json: &mut Scanner) -> Result {
         Some(b'"') => Ok(Value::String(json.string()?.into_owned())),
         Some(b't' | b'f') => json.boolean().map(Value::Boolean),
         _ if json.accept(b"null") => Ok(Value::Null),
-        _ => json.number("a value", |text| {
-            text.parse()
-                .map(Value::Int)
-                .or_else(|_| text.parse().map(Value::Float))
-                .ok()
-        }),
+        _ => json.number("a value", number::read),
     }
 }
 
@@ -171,8 +166,9 @@ fn float<T: std::str::FromStr + Into<f64>>(json: &mut Scanner) -> Result {
         .find(|(text, _)| json.accept(text.as_bytes()))
     {
         Some((_, number)) => Ok(Value::Float(*number)),
-        None => json.number("a number", |text| {
-            Some(Value::Float(text.parse::<T>().ok()?.into()))
+        None => json.number("a number in the range of its type", |text| {
+            let number: f64 = text.parse::<T>().ok()?.into();
+            number.is_finite().then_some(Value::Float(number))
         }),
     }
 }

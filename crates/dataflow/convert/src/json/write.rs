@@ -5,7 +5,7 @@ use mainstem_plugin::{Kind, Schema, Value};
 
 use super::error::JsonError;
 use super::scanner::plain_length;
-use crate::{decimal, java};
+use crate::{decimal, java, number};
 
 type Result = std::result::Result<(), JsonError>;
 
@@ -30,6 +30,12 @@ impl Writer {
             (Value::Null, _) => self.null(schema, out)?,
             (Value::Boolean(true), None | Some(Kind::Boolean)) => out.extend_from_slice(b"true"),
             (Value::Boolean(false), None | Some(Kind::Boolean)) => out.extend_from_slice(b"false"),
+            (&Value::Int(wrapped @ ..0), Some(Kind::Int64))
+                if schema.is_some_and(number::is_unsigned) =>
+            {
+                let number = wrapped.cast_unsigned();
+                out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+            }
             (
                 Value::Int(number),
                 None | Some(Kind::Int8 | Kind::Int16 | Kind::Int32 | Kind::Int64),
@@ -69,7 +75,11 @@ impl Writer {
                     },
                 )?;
             }
-            _ => return Err(JsonError::Mismatch),
+            _ => out.extend(
+                number::long(schema, value)
+                    .ok_or(JsonError::Mismatch)?
+                    .bytes(),
+            ),
         }
         Ok(())
     }

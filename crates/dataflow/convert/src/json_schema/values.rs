@@ -7,6 +7,7 @@ use crate::json::error::JsonError;
 use crate::json::read::{Reader, list, object};
 use crate::json::scanner::Scanner;
 use crate::json::write::{join, write_string};
+use crate::number;
 
 type Result<T = Value> = std::result::Result<T, JsonError>;
 
@@ -106,6 +107,11 @@ impl JsonSchema {
             Kind::String if is_named(schema, ANY) => Ok(Value::String(
                 String::from_utf8_lossy(json.skip()?).into_owned(),
             )),
+            // JSON Schema's `number` has any number of digits, and Connect's float64 doesn't.
+            Kind::Float64 if json.peek() != Some(b'"') => json.number(
+                "a number that a float64 holds with all its digits",
+                |text| number::to_double(text).map(Value::Float),
+            ),
             _ => reader.value(schema, json),
         }
     }

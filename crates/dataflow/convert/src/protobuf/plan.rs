@@ -8,7 +8,7 @@ use mainstem_schema::protobuf::model::{EnumId, MessageId, Role, Type};
 use mainstem_schema::protobuf::{Schema as File, Value as Wire};
 
 use super::from_connect::identifier;
-use super::{Protobuf, union_name};
+use super::{Precision, Protobuf, union_name};
 use crate::decimal;
 use crate::limits::RESCALE_MAX;
 
@@ -17,7 +17,7 @@ type Result<T> = std::result::Result<T, Violation>;
 const EPOCH: Date = Date::constant(1970, 1, 1);
 const NANOS_PER_MILLI: i64 = 1_000_000;
 
-pub enum Plan {
+pub(super) enum Plan {
     Scalar,
     /// An int8 or int16, which Protobuf stores as an int32.
     Narrow {
@@ -29,8 +29,9 @@ pub enum Plan {
         scale: i32,
     },
     Date,
-    Time,
-    Timestamp,
+    /// The precision applies to reading. Only times in milliseconds are written as these messages.
+    Time(Precision),
+    Timestamp(Precision),
     Wrapper(MessageId, Box<Plan>),
     Array(Box<Plan>),
     Map(Box<[Slot; 2]>),
@@ -38,14 +39,14 @@ pub enum Plan {
 }
 
 /// A field of a Connect struct.
-pub enum Member {
+pub(super) enum Member {
     Field(Slot),
     /// A nested struct for a oneof. In Protobuf, its fields belong to the enclosing message.
     Union(Vec<Slot>),
 }
 
 /// A field of a Protobuf message.
-pub struct Slot {
+pub(super) struct Slot {
     message: MessageId,
     index: usize,
     plan: Plan,
@@ -75,8 +76,8 @@ impl Planner<'_> {
                     scale: decimal::scale_of(schema).ok_or_else(mismatch)?,
                 },
                 Role::Date => Plan::Date,
-                Role::Time => Plan::Time,
-                Role::Timestamp => Plan::Timestamp,
+                Role::Time => Plan::Time(self.options.precision),
+                Role::Timestamp => Plan::Timestamp(self.options.precision),
                 Role::Wrapper => {
                     Plan::Wrapper(id, self.plan(self.file[id].fields[0].kind, schema)?.into())
                 }
@@ -154,11 +155,11 @@ impl Plan {
                 let elapsed = SignedDuration::from_secs(days.saturating_mul(86_400));
                 Wire::date(EPOCH.checked_add(elapsed).map_err(|_| out_of_range())?)
             }
-            (Self::Time, &Value::Int(millis)) => {
+            (Self::Time(_), &Value::Int(millis)) => {
                 let elapsed = SignedDuration::from_millis(millis);
                 Wire::time(Time::MIN.checked_add(elapsed).map_err(|_| out_of_range())?)
             }
-            (Self::Timestamp, Value::Int(millis)) => Wire::timestamp(
+            (Self::Timestamp(_), Value::Int(millis)) => Wire::timestamp(
                 millis.div_euclid(1000),
                 millis.rem_euclid(1000) * NANOS_PER_MILLI,
             ),
@@ -208,14 +209,16 @@ impl Plan {
                     .as_hours()
                     / 24,
             ),
-            (Self::Time, _) => {
+            (&Self::Time(precision), _) => {
                 let elapsed = wire
                     .to_time()
                     .ok_or_else(out_of_range)?
                     .duration_since(Time::MIN);
-                millis((elapsed.as_secs(), elapsed.subsec_nanos()))?
+                count(precision, (elapsed.as_secs(), elapsed.subsec_nanos()))?
             }
-            (Self::Timestamp, _) => millis(wire.to_timestamp().ok_or_else(out_of_range)?)?,
+            (&Self::Timestamp(precision), _) => {
+                count(precision, wire.to_timestamp().ok_or_else(out_of_range)?)?
+            }
             (Self::Wrapper(id, plan), _) => {
                 plan.read(file, wire.get(0).or_implied(&file[*id].fields[0]))?
             }
@@ -306,12 +309,20 @@ fn rescale(wire: &Wire, scale: i32) -> Result<Vec<u8>> {
     })
 }
 
-fn millis((seconds, nanos): (i64, i32)) -> Result<Value> {
-    let millis = i128::from(seconds) * 1000 + i128::from(i64::from(nanos) / NANOS_PER_MILLI);
-    millis
-        .try_into()
-        .map(Value::Int)
-        .map_err(|_| out_of_range())
+/// A time as a number of units.
+fn count(precision: Precision, (seconds, nanos): (i64, i32)) -> Result<Value> {
+    let unit = match precision {
+        Precision::WholeMillis | Precision::Millis => 1_000_000,
+        Precision::Micros => 1000,
+        Precision::Nanos => 1,
+    };
+    if precision == Precision::WholeMillis && nanos % unit != 0 {
+        return Err(Violation::new(
+            "the time is finer than a millisecond. Set the converter's time.precision to microseconds or nanoseconds to keep its digits, or to milliseconds to drop them",
+        ));
+    }
+    let units = i128::from(seconds) * i128::from(1_000_000_000 / unit) + i128::from(nanos / unit);
+    units.try_into().map(Value::Int).map_err(|_| out_of_range())
 }
 
 fn mismatch() -> Violation {

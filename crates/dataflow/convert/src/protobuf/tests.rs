@@ -84,6 +84,35 @@ fn a_decimal_gets_the_scale_of_its_field() {
 }
 
 #[test]
+fn a_time_keeps_its_digits_unless_the_user_drops_them() {
+    let source =
+        "import 'google/protobuf/timestamp.proto'; message A { google.protobuf.Timestamp t = 1; }";
+    let cases: [(&[_], _); 4] = [
+        (&[], "finer than a millisecond"),
+        (&[("time.precision", "milliseconds")], r#"{"t":-877}"#),
+        (&[("time.precision", "microseconds")], r#"{"t":-876544}"#),
+        (&[("time.precision", "nanoseconds")], r#"{"t":-876543211}"#),
+    ];
+    for (options, expected) in cases {
+        let format = Protobuf::new(&config(&PLUGIN, options));
+        let json = r#"{"t":"1969-12-31T23:59:59.123456789Z"}"#;
+        let found = show(read_json(&format, source, json));
+        assert!(found.contains(expected), "{found}");
+    }
+}
+
+#[test]
+fn an_unsigned_number_never_becomes_negative() {
+    let json = r#"{"a":18446744073709551615,"b":[9223372036854775808],"c":-1}"#;
+    let source = "message A { uint64 a = 1; repeated fixed64 b = 2; sint64 c = 3; }";
+    let datum = read_json(&format(&[]), source, json).unwrap();
+    assert_eq!(show(Ok(datum.clone())), json);
+    let avro = crate::avro::Encoder::new(datum.schema.as_ref().unwrap()).unwrap();
+    let refusal = avro.encode(&datum.value, &mut Vec::new()).unwrap_err();
+    assert!(refusal.0.contains("18446744073709551615 is beyond"));
+}
+
+#[test]
 fn invalid_names_are_refused_or_scrubbed() {
     let fields = vec![Field::new("1st price$", Schema::new(Kind::Int8))];
     let datum = Datum::new(

@@ -6,7 +6,8 @@ use mainstem_plugin::{Field, Kind, Schema, logical};
 use mainstem_schema::protobuf::model::{self, Label, Message, MessageId, Role, Type};
 use mainstem_schema::{Violation, protobuf};
 
-use super::{ENUM, LOGICAL_NAME, PRECISION, Protobuf, TAG, TYPE, UNION_PREFIX};
+use super::{ENUM, LOGICAL_NAME, PRECISION, Precision, Protobuf, TAG, TYPE, UNION_PREFIX};
+use crate::avro::LOGICAL_TYPE;
 use crate::registry::Expansion;
 
 type Result<T = Schema> = std::result::Result<T, Violation>;
@@ -118,14 +119,27 @@ impl Translator<'_> {
             Type::Message(id) => match self.file[id].role {
                 Role::Decimal => decimal(field),
                 Role::Date => Schema::logical(Kind::Int32, logical::DATE),
-                Role::Time => Schema::logical(Kind::Int32, logical::TIME),
-                Role::Timestamp => Schema::logical(Kind::Int64, logical::TIMESTAMP),
+                Role::Time => self.time("time", Schema::logical(Kind::Int32, logical::TIME)),
+                Role::Timestamp => self.time(
+                    "timestamp",
+                    Schema::logical(Kind::Int64, logical::TIMESTAMP),
+                ),
                 Role::Wrapper if self.options.wraps_nullables => {
                     self.single(field, self.file[id].fields[0].kind)?
                 }
                 _ => self.message(id)?,
             },
         })
+    }
+
+    /// Connect has only milliseconds, so finer units take Avro's names.
+    fn time(&self, kind: &str, in_millis: Schema) -> Schema {
+        let unit = match self.options.precision {
+            Precision::WholeMillis | Precision::Millis => return in_millis,
+            Precision::Micros => "micros",
+            Precision::Nanos => "nanos",
+        };
+        Schema::new(Kind::Int64).with_parameter(LOGICAL_TYPE, format!("{kind}-{unit}"))
     }
 
     fn enumeration(&self, declared: &model::Enum) -> Schema {

@@ -7,7 +7,7 @@ use mainstem_plugin::{
 use super::edit::{self, Edit};
 use super::error::{Result, TransformError};
 use super::{Built, REPLACE_NULL, names};
-use crate::{decimal, header, java};
+use crate::{decimal, header, java, number};
 
 pub const PLUGIN: Plugin<dyn Transform> = Plugin {
     class: "org.apache.kafka.connect.transforms.Cast",
@@ -67,6 +67,12 @@ impl Cast {
     }
 
     fn convert(&self, schema: Option<&Schema>, old: &Value) -> Option<Value> {
+        if let Some(text) = number::long(schema, old) {
+            return match self.0.kind {
+                Kind::String => Some(text.into()),
+                _ => self.convert(None, &Value::Float(text.parse().ok()?)),
+            };
+        }
         Some(match (old, &self.0.kind) {
             (Value::Null | Value::Array(_) | Value::Map(_) | Value::Struct(_), _) => return None,
             (_, Kind::String) => Value::String(java::to_literal(schema, old)),
@@ -75,6 +81,9 @@ impl Cast {
             }
             (Value::String(text), _) => header::parse(&self.0, text)?,
             (Value::Boolean(truth), _) => self.integer(i64::from(*truth)),
+            (&Value::Int(wrapped @ ..0), Kind::Float32 | Kind::Float64) => {
+                header::parse(&self.0, &number::widen(schema, wrapped).to_string())?
+            }
             (Value::Int(number), _) => self.integer(*number),
             (Value::Float(number), Kind::Float64) => Value::Float(*number),
             (Value::Float(number), Kind::Float32) => Value::Float((*number as f32).into()),

@@ -6,6 +6,7 @@ use mainstem_plugin::{Field, Kind, Schema, Value};
 
 use crate::json::read_plain;
 use crate::limits::EXPANSION_BYTES_MAX;
+use crate::number;
 
 /// Nulls and empty arrays show no type. Their fields are left out, or get a fixed type.
 #[derive(Clone, Copy)]
@@ -33,10 +34,14 @@ impl Expansion {
                 .as_int()
                 .is_some_and(|number| i32::try_from(number).is_err())
         };
+        let long = || values.iter().filter_map(|value| number::long(None, value));
         let kind = match values.iter().find(|value| !value.is_null()) {
             None if values.is_empty() => self.keeps_empty_arrays.then_some(Kind::String)?,
             None => self.keeps_nulls.then_some(Kind::Bytes)?,
             Some(Value::Boolean(_)) => Kind::Boolean,
+            // Text keeps the digits that a double would lose.
+            Some(_) if long().any(|text| number::to_double(text).is_none()) => Kind::String,
+            Some(_) if long().next().is_some() => Kind::Float64,
             Some(_) if values.iter().any(|value| matches!(value, Value::Float(_))) => Kind::Float64,
             Some(Value::Int(_)) if values.iter().any(is_wide) => Kind::Int64,
             Some(Value::Int(_)) => Kind::Int32,
@@ -91,6 +96,13 @@ fn members<'a>(objects: &[&'a Value]) -> Vec<(&'a str, Vec<&'a Value>)> {
 
 fn fit(schema: &Schema, value: Value, budget: &mut usize) -> Option<Value> {
     spend(budget, size_of::<Value>())?;
+    if let Some(text) = number::long(None, &value) {
+        return match schema.kind {
+            Kind::Float64 => number::to_double(text).map(Value::Float),
+            Kind::String => Some(text.into()),
+            _ => None,
+        };
+    }
     match (&schema.kind, value) {
         (Kind::Struct(fields), Value::Map(mut entries)) => {
             let mut by_name: HashMap<_, _> = entries

@@ -5,7 +5,7 @@ use mainstem_plugin::{Config, OptionDef, OptionType, Part, Plugin, Schema, Trans
 use super::edit::{self, Edit};
 use super::error::{Result, TransformError};
 use super::{Built, REPLACE_NULL, filled, names};
-use crate::{decimal, header};
+use crate::{decimal, header, number};
 
 pub const PLUGIN: Plugin<dyn Transform> = Plugin {
     class: "org.apache.kafka.connect.transforms.MaskField",
@@ -37,6 +37,7 @@ impl Edit for Mask {
     }
 
     fn value(&self, schema: Option<&Schema>, old: &Value) -> Result<Value> {
+        let old = number::long(schema, old).map_or(old, |_| &Value::Float(0.0));
         match &self.0 {
             Some(text) => replacement(text, schema, old).ok_or(TransformError::Expected(
                 "a type that can hold the replacement",

@@ -1,0 +1,108 @@
+//! Numbers that Connect has no type for: unsigned ones of 64 bits, and those of JSON that have more digits than a double.
+//!
+//! Plugins match on [`Value`], so it can't gain a variant. A long number is a struct without a schema, which nothing else is. Its one item is its text.
+
+use mainstem_plugin::{Schema, Value};
+
+use crate::limits::DOUBLE_DIGITS_MAX;
+use crate::protobuf;
+
+/// A JSON number without a schema. It keeps all its digits.
+pub(crate) fn read(text: &str) -> Option<Value> {
+    if let Ok(number) = text.parse() {
+        return Some(Value::Int(number));
+    }
+    let number: f64 = text.parse().ok()?;
+    let is_double = text.contains(['.', 'e', 'E']) && is_shortest(text, number);
+    Some(match is_double {
+        true => Value::Float(number),
+        false => Value::Struct(vec![text.into()]),
+    })
+}
+
+/// The text of a JSON number that neither an `i64` nor a double keeps.
+pub fn long<'a>(schema: Option<&Schema>, value: &'a Value) -> Option<&'a str> {
+    match (schema, value) {
+        (None, Value::Struct(items)) if items.len() == 1 => items[0].as_str(),
+        _ => None,
+    }
+}
+
+/// The double that has these digits. `0.1` and `0.10000000000000001` have the same one, and `9007199254740993` has none.
+pub fn to_double(text: &str) -> Option<f64> {
+    let number: f64 = text.parse().ok()?;
+    let is_rounded_print = || {
+        let places = significant(text.as_bytes()).count().saturating_sub(1);
+        number.is_normal() && places < DOUBLE_DIGITS_MAX && prints_as(number, places, text)
+    };
+    (is_shortest(text, number) || is_rounded_print()).then_some(number)
+}
+
+/// True for Protobuf's `uint64` and `fixed64`. Their values from 2^63 on are negative in Connect.
+pub fn is_unsigned(schema: &Schema) -> bool {
+    matches!(schema.parameter(protobuf::TYPE), Some("uint64" | "fixed64"))
+}
+
+/// The number that an integer stands for.
+#[inline]
+pub fn widen(schema: Option<&Schema>, number: i64) -> i128 {
+    match number < 0 && schema.is_some_and(is_unsigned) {
+        true => number.cast_unsigned().into(),
+        false => number.into(),
+    }
+}
+
+/// True if the double is printed with the digits of the text.
+fn is_shortest(text: &str, number: f64) -> bool {
+    if number.is_normal() && text.len() <= f64::DIGITS as usize + 1 && text.contains('.') {
+        return true;
+    }
+    let mut printed = [0; 32];
+    number.is_finite()
+        && serde_json::to_writer(&mut printed[..], &number).is_ok()
+        && significant(&printed).eq(significant(text.as_bytes()))
+}
+
+fn prints_as(number: f64, places: usize, text: &str) -> bool {
+    significant(format!("{number:.places$e}").as_bytes()).eq(significant(text.as_bytes()))
+}
+
+/// Example: `-0.01250e3` has `125`.
+fn significant(text: &[u8]) -> impl Iterator<Item = &u8> {
+    let mantissa = text.split(|byte| matches!(byte, b'e' | b'E')).next();
+    let mantissa = mantissa.unwrap_or_default();
+    let counts = |byte: &u8| matches!(byte, b'1'..=b'9');
+    let start = mantissa.iter().position(counts).unwrap_or(0);
+    let end = mantissa.iter().rposition(counts).map_or(0, |last| last + 1);
+    mantissa[start..end].iter().filter(|byte| **byte != b'.')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_is_a_double_only_if_it_keeps_its_digits() {
+        // The text, whether it is read as a long number, and whether a double has its digits.
+        let cases = [
+            ("-9223372036854775808", false, true),
+            ("9007199254740993", false, false),
+            ("0.30000000000000004", false, true),
+            ("1.2500000000000000000e3", false, true),
+            ("-0.0", false, true),
+            ("5e-324", false, true),
+            ("0.10000000000000001", true, true),
+            ("100000000000000000000", true, true),
+            ("18446744073709551615", true, false),
+            ("9007199254740993.0", true, false),
+            ("0.1234567890123456789", true, false),
+            ("1.0e999", true, false),
+            ("1.0e-999", true, false),
+        ];
+        for (text, is_long, is_double) in cases {
+            let value = read(text).unwrap();
+            assert_eq!(long(None, &value), is_long.then_some(text), "{text}");
+            assert_eq!(to_double(text).is_some(), is_double, "{text}");
+        }
+    }
+}
