@@ -10,6 +10,7 @@ pub(crate) mod cell;
 pub(crate) mod claims;
 pub(crate) mod commit;
 pub(crate) mod dialect;
+mod fit;
 pub(crate) mod plan;
 pub(crate) mod postgres;
 pub(crate) mod server;

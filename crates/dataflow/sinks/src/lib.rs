@@ -13,7 +13,7 @@ use arrow_array::{BooleanArray, RecordBatch};
 use arrow_schema::SchemaRef;
 use futures::future::BoxFuture;
 
-pub use database::cell::{Cell, Double};
+pub use database::cell::{Cell, Double, Either};
 pub use database::claims::{Input, InputPositions};
 pub use database::dialect::Dialect;
 pub use database::plan::{Action, Change};
@@ -157,6 +157,13 @@ pub enum SinkError {
     /// The database can't store this value.
     #[error("the value {value} can't be stored: {why}")]
     Value { value: String, why: &'static str },
+    /// The database would store another value, without an error.
+    #[error("the value {value} doesn't fit a column of type {data_type}: {why}")]
+    Changed {
+        value: String,
+        data_type: String,
+        why: &'static str,
+    },
     /// Somebody deleted the database while the sink used it. A new sink creates it again.
     #[error("{path} was deleted or replaced")]
     Deleted { path: String },

@@ -24,3 +24,6 @@ pub const SNAPSHOTS_KEPT: usize = 100;
 pub const PARTITION_DAYS_MAX: i64 = 3_650_000;
 /// The percent-encoded text in the name of a partition's folder. File systems allow 255 bytes for the whole name.
 pub const PARTITION_TEXT_BYTES: usize = 190;
+
+/// The exact value of a double has at most this many digits.
+pub(crate) const FLOAT_DIGITS_MAX: usize = 767;

@@ -44,6 +44,16 @@ pub enum Cell<'a> {
     Infinity {
         is_negative: bool,
     },
+    Either(Box<Either>),
+}
+
+/// A value whose form depends on its column. Example: an hour is `1:00:00` in an `interval`, and 3600000000 in a `bigint`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Either {
+    pub plain: Cell<'static>,
+    /// For columns whose type starts with one of `types`.
+    pub own: Cell<'static>,
+    pub types: &'static [&'static str],
 }
 
 /// A floating-point number, with a total order.
@@ -120,6 +130,21 @@ impl<'a> Cell<'a> {
         }
     }
 
+    /// The form for a column of this type.
+    pub(super) fn in_column(&self, data_type: &str) -> &Self {
+        let Self::Either(either) = self else {
+            return self;
+        };
+        let starts_with = |name: &&str| {
+            let start = data_type.get(..name.len());
+            start.is_some_and(|start| start.eq_ignore_ascii_case(name))
+        };
+        match either.types.iter().any(starts_with) {
+            true => &either.own,
+            false => &either.plain,
+        }
+    }
+
     pub fn into_owned(self) -> Cell<'static> {
         match self {
             Self::Null => Cell::Null,
@@ -134,6 +159,7 @@ impl<'a> Cell<'a> {
             Self::Time(micros) => Cell::Time(micros),
             Self::Timestamp(micros) => Cell::Timestamp(micros),
             Self::Infinity { is_negative } => Cell::Infinity { is_negative },
+            Self::Either(either) => Cell::Either(either),
         }
     }
 }
@@ -176,6 +202,7 @@ impl fmt::Display for Cell<'_> {
             }
             Self::Infinity { is_negative: true } => out.write_str("-infinity"),
             Self::Infinity { is_negative: false } => out.write_str("infinity"),
+            Self::Either(either) => either.plain.fmt(out),
         }
     }
 }

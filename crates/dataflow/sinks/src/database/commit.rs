@@ -99,7 +99,7 @@ impl Commit<'_> {
     /// True if the values of some row are the problem.
     fn is_refusal(&self, error: &SinkError) -> bool {
         let is_about_row = match error {
-            SinkError::Value { .. } | SinkError::NoRow { .. } => true,
+            SinkError::Value { .. } | SinkError::Changed { .. } | SinkError::NoRow { .. } => true,
             SinkError::Postgres(error) => postgres::is_refusal(error),
             SinkError::Sqlite(error) => sqlite::is_refusal(error),
             _ => false,

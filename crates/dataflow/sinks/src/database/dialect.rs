@@ -57,53 +57,90 @@ impl Dialect {
     pub(super) fn loses(self, data_type: &DataType, found: &str) -> bool {
         match self {
             Self::Postgres => postgres_loses(data_type, found),
-            Self::Sqlite => sqlite_loses(data_type, &found.to_uppercase()),
+            Self::Sqlite => sqlite_loses(data_type, Affinity::of(found)),
         }
     }
 }
 
 /// SQLite converts values by the "affinity" of a column, which it derives from parts of the type's name.
-fn sqlite_loses(data_type: &DataType, found: &str) -> bool {
-    let has =
-        |parts: &[&str]| !found.contains("INT") && parts.iter().any(|part| found.contains(part));
-    let keeps_text = found.is_empty() || has(&["CHAR", "CLOB", "TEXT", "BLOB"]);
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Affinity {
+    /// Text stays text.
+    Text,
+    /// Text becomes an integer or a double, if it looks like one.
+    Numeric,
+    /// Every number becomes a double.
+    Real,
+}
+
+impl Affinity {
+    pub(super) fn of(found: &str) -> Self {
+        let found = found.to_uppercase();
+        let has = |parts: &[&str]| parts.iter().any(|part| found.contains(part));
+        if has(&["INT"]) {
+            Self::Numeric
+        } else if found.is_empty() || has(&["CHAR", "CLOB", "TEXT", "BLOB"]) {
+            Self::Text
+        } else if has(&["REAL", "FLOA", "DOUB"]) {
+            Self::Real
+        } else {
+            Self::Numeric
+        }
+    }
+}
+
+/// A type of PostgreSQL, such as `numeric(10,2)[]` or `time(3) with time zone`.
+pub(super) struct PostgresType<'a> {
+    /// Without limits and brackets. A time with a precision lacks the words on its zone.
+    pub(super) name: &'a str,
+    /// The digits after the point that a `numeric`, a time or an interval keeps, if it limits them.
+    pub(super) places: Option<i32>,
+}
+
+impl<'a> PostgresType<'a> {
+    pub(super) fn of(found: &'a str) -> Self {
+        let found = found.trim_end_matches("[]");
+        let (name, limits) = found.split_once('(').unwrap_or((found, ""));
+        let limits = limits.split_once(')').map_or("", |(limits, _)| limits);
+        let places = match limits.split_once(',') {
+            Some((_, scale)) => scale.trim().parse().ok(),
+            // `numeric(10)` has no decimals.
+            None if name == "numeric" && !limits.is_empty() => Some(0),
+            None if name.starts_with("time") || name.starts_with("interval") => limits.parse().ok(),
+            None => None,
+        };
+        Self { name, places }
+    }
+}
+
+fn sqlite_loses(data_type: &DataType, found: Affinity) -> bool {
     match data_type {
-        DataType::Decimal128(precision, _) => *precision > 15 && !keeps_text,
-        DataType::Int64 => has(&["REAL", "FLOA", "DOUB"]),
+        DataType::Decimal128(precision, _) => *precision > 15 && found != Affinity::Text,
+        DataType::Int64 => found == Affinity::Real,
         _ => false,
     }
 }
 
 /// Example: `12.55` in a column of type `numeric(10,1)`.
 fn postgres_loses(data_type: &DataType, found: &str) -> bool {
-    let (name, limits) = found.split_once('(').unwrap_or((found, ""));
-    let limits = limits.split_once(')').map_or("", |(limits, _)| limits);
-    let last_limit: Option<i32> = limits
-        .rsplit(',')
-        .next()
-        .and_then(|limit| limit.trim().parse().ok());
+    let PostgresType { name, places } = PostgresType::of(found);
     let is_approximate = matches!(name, "real" | "double precision");
     match data_type {
         DataType::Decimal128(_, scale) => {
             is_approximate
-                || (name == "numeric"
-                    && last_limit.is_some_and(|found| {
-                        // `numeric(10)` has no decimals.
-                        let found = if limits.contains(',') { found } else { 0 };
-                        found < i32::from(*scale)
-                    }))
+                || (name == "numeric" && places.is_some_and(|found| found < i32::from(*scale)))
         }
         DataType::Int32 => name == "real",
         DataType::Int64 => is_approximate,
-        DataType::Float64 => name == "real" || (name == "numeric" && last_limit.is_some()),
-        DataType::Float32 => name == "numeric" && last_limit.is_some(),
+        DataType::Float64 => name == "real" || (name == "numeric" && places.is_some()),
+        DataType::Float32 => name == "numeric" && places.is_some(),
         DataType::Timestamp(..) => {
             matches!(
                 name,
                 "date" | "time without time zone" | "time with time zone"
-            ) || last_limit.is_some_and(|digits| digits < 6)
+            ) || places.is_some_and(|digits| digits < 6)
         }
-        DataType::Time64(_) => last_limit.is_some_and(|digits| digits < 6),
+        DataType::Time64(_) => places.is_some_and(|digits| digits < 6),
         _ => false,
     }
 }

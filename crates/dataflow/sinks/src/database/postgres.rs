@@ -5,18 +5,20 @@
 //!
 //! Invariant: nothing outlives a transaction: no setting, lock or named statement. A pooler may give the connection to another client after each one.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
-use tokio_postgres::error::SqlState;
+use tokio_postgres::error::{DbError, SqlState};
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 use super::Driver;
 use super::cell::Cell;
 use super::dialect::Dialect;
+use super::fit::Fit;
 use super::plan::{Row, Statement};
 use super::server::PostgresServer;
 use super::table::{Column, Table};
@@ -24,9 +26,19 @@ use super::topic::TopicCopy;
 use crate::limits::{CONNECT_PATIENCE, POSTGRES_PATIENCE};
 use crate::{Changes, Job, Layout, Positions, Sink, SinkError};
 
-const COLUMNS: &str = "SELECT attname::text, format_type(atttypid, atttypmod), format_type(atttypid, -1),
-        attnotnull AND NOT atthasdef AND attidentity = ''
-    FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped ORDER BY attnum";
+/// Follows each domain to its base type, because a cast to a domain applies its limits without an error.
+/// An array of a domain keeps its own type for the cast, which reads each item like a literal.
+const COLUMNS: &str = "WITH RECURSIVE levels (place, name, is_required, depth, type, modifier, list) AS (
+        SELECT attnum, attname::text, attnotnull AND NOT atthasdef AND attidentity = '', 0, atttypid, atttypmod, NULL::oid
+        FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped
+      UNION ALL
+        SELECT place, name, is_required, depth + 1, CASE this.typtype WHEN 'd' THEN this.typbasetype ELSE this.typelem END, this.typtypmod,
+            CASE this.typtype WHEN 'd' THEN list ELSE coalesce(list, this.oid) END
+        FROM levels JOIN pg_type this ON this.oid = type LEFT JOIN pg_type item ON item.oid = this.typelem
+        WHERE 'd' IN (this.typtype, item.typtype))
+    SELECT DISTINCT ON (place) name, format_type(type, modifier) || CASE WHEN list IS NULL THEN '' ELSE '[]' END,
+        format_type(coalesce(list, type), -1), is_required
+    FROM levels ORDER BY place, depth DESC";
 
 /// Where the table is.
 #[derive(Clone, Debug)]
@@ -134,8 +146,9 @@ impl Postgres {
         let client = within(CONNECT_PATIENCE.min(patience), server.connect()).await?;
         let (limit, patience) = (patience * 2, patience.as_millis());
         // Without the limits, a lost worker could hold locks for hours. And each statement must see what was committed before it.
+        // A time without an offset is in UTC, whatever the database's own zone is.
         let begin = format!(
-            "BEGIN ISOLATION LEVEL READ COMMITTED;
+            "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL TimeZone = 'UTC';
              SET LOCAL statement_timeout = {patience}; SET LOCAL idle_in_transaction_session_timeout = {patience}"
         );
         Ok(Self {
@@ -186,7 +199,8 @@ impl Driver for Postgres {
         let mut buffers = vec![String::new(); statement.columns.len()];
         let mut arrays = Vec::new();
         for (column, buffer) in statement.columns.iter().zip(&mut buffers) {
-            arrays.push(texts(rows, *column, buffer)?);
+            let data_type = statement.table.found_type(*column);
+            arrays.push(texts(rows, *column, data_type, buffer)?);
         }
         let (sql, parameters) = (statement.sql(), typed(&arrays, &Type::TEXT_ARRAY));
         let changed = within(self.limit, self.client.execute_typed(&sql, &parameters)).await?;
@@ -200,11 +214,19 @@ impl Driver for Postgres {
             Ok(Column {
                 name: row.try_get(0)?,
                 data_type: row.try_get(1)?,
-                cast: row.try_get(2)?,
+                cast: keep_offset(row.try_get(2)?),
                 is_required: row.try_get(3)?,
             })
         });
         columns.collect()
+    }
+}
+
+/// A cast from text to `timestamp` ignores the offset in `12:00+02:00`. A `timestamptz` in between applies it.
+fn keep_offset(cast: String) -> String {
+    match cast.strip_prefix("timestamp without time zone") {
+        Some(brackets) => format!("timestamptz{brackets}::{cast}"),
+        None => cast,
     }
 }
 
@@ -229,14 +251,22 @@ fn typed<'a>(values: &'a [impl ToSql + Sync], of: &Type) -> Vec<(&'a (dyn ToSql 
 fn texts<'a>(
     rows: &'a [Row<'_>],
     column: usize,
+    data_type: &str,
     buffer: &'a mut String,
 ) -> Result<Vec<Option<&'a str>>, SinkError> {
-    let cells = rows.iter().map(|row| &row.cells[column]);
+    let cells = rows
+        .iter()
+        .map(|row| row.cells[column].in_column(data_type));
+    let fit = Fit::of(Dialect::Postgres, data_type);
+    let is_hstore = data_type.rsplit('.').next() == Some("hstore");
     let mut ranges = Vec::with_capacity(rows.len());
     for cell in cells.clone() {
+        fit.check(cell, data_type)?;
         let start = buffer.len();
-        if !matches!(cell, Cell::Text(_)) {
-            write!(buffer, "{cell}").expect("a string accepts any text");
+        match cell {
+            Cell::Text(json) if is_hstore => buffer.extend(to_hstore(json)),
+            Cell::Text(_) => {}
+            _ => write!(buffer, "{cell}").expect("a string accepts any text"),
         }
         ranges.push(start..buffer.len());
     }
@@ -247,10 +277,22 @@ fn texts<'a>(
             value: format!("{text:?}"),
             why: "it contains a NUL character",
         }),
-        Cell::Text(text) => Ok(Some(&**text)),
+        Cell::Text(text) if range.is_empty() => Ok(Some(&**text)),
         _ => Ok(Some(&buffer[range])),
     });
     texts.collect()
+}
+
+/// An `hstore` travels as a JSON object. Example: `{"a":"x","b":null}` becomes `"a"=>"x","b"=>NULL`.
+fn to_hstore(json: &str) -> Option<String> {
+    let quote = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
+    let entries: BTreeMap<String, Option<String>> = serde_json::from_str(json).ok()?;
+    let entries = entries.iter().map(|(key, value)| {
+        let value = value.as_deref().map_or("NULL".to_owned(), quote);
+        format!("{}=>{value}", quote(key))
+    });
+    // The space keeps an empty `hstore` apart from a text that wasn't converted.
+    Some(Vec::from_iter(entries).join(",") + " ")
 }
 
 /// True if another transaction got in the way, and this one was rolled back.
@@ -267,7 +309,10 @@ pub(super) fn is_refusal(error: &tokio_postgres::Error) -> bool {
     // Two spellings of one key, wrong data, constraints, a key that is too long for its index, and a trigger's RAISE EXCEPTION.
     let classes = ["21", "22", "23", "54000", "P0001"];
     let code = error.code().map_or("", SqlState::code);
+    // Types such as `ltree` report a bad value as a syntax error. One in a statement has a position.
+    let is_bad_literal = |error: &DbError| code == "42601" && error.position().is_none();
     classes.iter().any(|class| code.starts_with(class))
+        || error.as_db_error().is_some_and(is_bad_literal)
 }
 
 /// True if the same work may succeed later.

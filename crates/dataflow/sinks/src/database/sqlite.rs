@@ -12,6 +12,7 @@ use rusqlite::{Connection, params_from_iter};
 use super::Driver;
 use super::cell::{Cell, Double};
 use super::dialect::Dialect;
+use super::fit::Fit;
 use super::plan::{Row, Statement};
 use super::table::{Column, Table};
 use super::topic::TopicCopy;
@@ -141,8 +142,16 @@ impl Driver for Sqlite {
     ) -> Result<usize, SinkError> {
         let mut prepared = self.connection.prepare_cached(&statement.sql())?;
         let mut changed = 0;
+        let columns = Vec::from_iter(statement.columns.iter().map(|&at| {
+            let data_type = statement.table.found_type(at);
+            (at, data_type, Fit::of(Dialect::Sqlite, data_type))
+        }));
         for row in rows {
-            let cells = statement.columns.iter().map(|at| &row.cells[*at]);
+            let cells = columns.iter();
+            let cells = cells.map(|(at, data_type, _)| row.cells[*at].in_column(data_type));
+            for (cell, (_, data_type, fit)) in cells.clone().zip(&columns) {
+                fit.check(cell, data_type)?;
+            }
             changed += match prepared.execute(params_from_iter(cells)) {
                 Err(error) if is_refusal(&error) && self.connection.is_autocommit() => {
                     let table = statement.table.name.clone();

@@ -12,7 +12,7 @@ use crate::{Layout, SinkError};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Column {
     pub(super) name: String,
-    /// In full, such as `numeric(10,2)`.
+    /// In full, such as `numeric(10,2)`. For a domain, that of its base type.
     pub(super) data_type: String,
     /// The type without its limits, such as `numeric`. A cast to it never cuts off a value.
     pub(super) cast: String,
@@ -262,6 +262,12 @@ impl Table {
             "" => format!(" ON CONFLICT ({key}) DO NOTHING"),
             set => format!(" ON CONFLICT ({key}) DO UPDATE SET {set}"),
         }
+    }
+
+    /// The type that the database has for a parameter of [`Self::change`].
+    pub(super) fn found_type(&self, at: usize) -> &str {
+        let found = self.find(&self.columns[at % self.columns.len()]);
+        found.map_or("text", |found| &found.data_type)
     }
 
     fn parameter(&self, index: usize, column: &RowColumn) -> String {

@@ -1,0 +1,249 @@
+//! Finds the values that a column would change without an error, such as `12.55` in a `numeric(10,1)`.
+//!
+//! No column keeps digits finer than a microsecond, so the user would have no remedy: these aren't refused.
+
+use std::fmt::LowerExp;
+use std::str::FromStr;
+
+use super::cell::Cell;
+use super::dialect::{Affinity, Dialect, PostgresType};
+use crate::SinkError;
+use crate::limits::{FLOAT_DIGITS_MAX, POSTGRES_NAME_BYTES};
+
+/// What a column keeps of a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fit {
+    /// The database keeps the value or refuses it.
+    All,
+    /// An exact number, with a limit on its decimals.
+    Number {
+        places: Option<i32>,
+    },
+    Real,
+    Double,
+    /// SQLite's integer or double.
+    IntegerOrDouble,
+    Date,
+    Time {
+        places: Option<i32>,
+        has_zone: bool,
+    },
+    Timestamp {
+        places: i32,
+    },
+    Interval {
+        places: Option<i32>,
+    },
+    /// PostgreSQL's `name` and `"char"`.
+    Bytes(usize),
+}
+
+impl Fit {
+    pub(super) fn of(dialect: Dialect, found: &str) -> Self {
+        if dialect == Dialect::Sqlite {
+            return match Affinity::of(found) {
+                Affinity::Text => Self::All,
+                Affinity::Numeric => Self::IntegerOrDouble,
+                Affinity::Real => Self::Double,
+            };
+        }
+        let PostgresType { name, places } = PostgresType::of(found);
+        match (name, places.filter(|places| *places < 6)) {
+            ("smallint" | "integer" | "bigint" | "numeric", _) => Self::Number { places },
+            ("real", _) => Self::Real,
+            ("double precision", _) => Self::Double,
+            ("date", _) => Self::Date,
+            ("timestamp", Some(places)) => Self::Timestamp { places },
+            ("time" | "time without time zone" | "time with time zone", places) => Self::Time {
+                places,
+                has_zone: found.contains("with time zone"),
+            },
+            (_, places) if name.starts_with("interval") => Self::Interval { places },
+            ("name", _) if found == name => Self::Bytes(POSTGRES_NAME_BYTES),
+            ("\"char\"", _) if found == name => Self::Bytes(1),
+            _ => Self::All,
+        }
+    }
+
+    /// `data_type` is that of the column. A text for an array is checked item by item.
+    pub(super) fn check(self, cell: &Cell<'_>, data_type: &str) -> Result<(), SinkError> {
+        const EXACT_IN_REAL: u64 = 1 << f32::MANTISSA_DIGITS;
+        let why = match (self, cell) {
+            (Self::All, _) | (_, Cell::Null | Cell::Boolean(_) | Cell::Bytes(_)) => None,
+            (
+                Self::Number {
+                    places: None | Some(0..),
+                }
+                | Self::IntegerOrDouble,
+                Cell::Int(_),
+            ) => None,
+            (Self::Real | Self::Double, Cell::Int(number))
+                if number.unsigned_abs() <= EXACT_IN_REAL =>
+            {
+                None
+            }
+            (Self::Number { places }, Cell::Decimal { scale, .. })
+                if places.is_none_or(|places| places >= i32::from(*scale)) =>
+            {
+                None
+            }
+            (
+                Self::Double | Self::IntegerOrDouble | Self::Number { places: None },
+                Cell::Double(_),
+            )
+            | (Self::Date, Cell::Date(_) | Cell::Int(_))
+            | (Self::IntegerOrDouble, Cell::Date(_) | Cell::Time(_) | Cell::Timestamp(_))
+            | (Self::Time { places: None, .. }, Cell::Time(_)) => None,
+            (_, Cell::Text(text)) if data_type.ends_with("[]") => {
+                let mut items = text.split(['{', '}', '"', ',']);
+                items.find_map(|item| self.change(item))
+            }
+            (_, Cell::Text(text)) => self.change(text),
+            _ => self.change(&cell.to_string()),
+        };
+        why.map_or(Ok(()), |why| {
+            Err(SinkError::Changed {
+                value: cell.to_string().chars().take(80).collect(),
+                data_type: data_type.to_owned(),
+                why,
+            })
+        })
+    }
+
+    /// How the column would change a literal. The database judges those that aren't of its type.
+    fn change(self, text: &str) -> Option<&'static str> {
+        const ROUNDED: &str = "it would be rounded";
+        let is_finer = |places: i32| {
+            let fraction = text.split_once('.').map_or("", |(_, fraction)| fraction);
+            let digits = fraction.bytes().take_while(u8::is_ascii_digit);
+            digits.skip(places as usize).any(|digit| digit != b'0')
+        };
+        match self {
+            Self::All => None,
+            Self::Bytes(bytes) => (text.len() > bytes).then_some("it would be cut off"),
+            Self::Date => has_time_of_day(text).then_some("it would lose its time of day"),
+            Self::Time { .. } | Self::Interval { .. } if Digits::of(text).is_some() => {
+                Some("a number has no unit; send it with a schema, or as text")
+            }
+            Self::Time {
+                has_zone: false, ..
+            } if has_offset(text) => Some("it would lose its date or its offset from UTC"),
+            Self::Time { places, .. } | Self::Interval { places } => {
+                places.is_some_and(is_finer).then_some(ROUNDED)
+            }
+            Self::Timestamp { places } => is_finer(places).then_some(ROUNDED),
+            _ if Digits::of(text)?.is_code => Some("it would lose its leading zero or plus sign"),
+            Self::Number { places } => {
+                (Digits::of(text)?.places > places?.into()).then_some(ROUNDED)
+            }
+            Self::IntegerOrDouble if text.parse::<i64>().is_ok() => None,
+            Self::Real => (!is_kept::<f32>(text)).then_some(ROUNDED),
+            Self::Double | Self::IntegerOrDouble => (!is_kept::<f64>(text)).then_some(ROUNDED),
+        }
+    }
+}
+
+/// A number in decimal notation.
+struct Digits {
+    /// Example: `125` for `-0.01250e3`.
+    significant: String,
+    /// The place of the last of them after the point. It is -2 for 1200.
+    places: i64,
+    /// True for a postcode such as `01067`, or a phone number such as `+4930`.
+    is_code: bool,
+}
+
+impl Digits {
+    fn of(text: &str) -> Option<Self> {
+        let text = text.trim();
+        let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
+        let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
+        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+        let mut all = whole.bytes().chain(fraction.bytes()).peekable();
+        if all.peek().is_none() || !all.all(|byte| byte.is_ascii_digit()) {
+            return None;
+        }
+        let all = [whole, fraction].concat();
+        let (kept, exponent) = (all.trim_end_matches('0'), exponent.parse::<i32>().ok()?);
+        Some(Self {
+            significant: kept.trim_start_matches('0').to_owned(),
+            places: match kept {
+                "" => i64::MIN,
+                _ => kept.len() as i64 - whole.len() as i64 - i64::from(exponent),
+            },
+            is_code: text.starts_with('+') || (whole.len() > 1 && whole.starts_with('0')),
+        })
+    }
+}
+
+/// True if the nearest floating-point number has the digits of the text, in its shortest form or in one as long as the text.
+fn is_kept<T: FromStr + LowerExp>(text: &str) -> bool {
+    let (Some(wanted), Ok(number)) = (Digits::of(text), text.trim().parse::<T>()) else {
+        return true;
+    };
+    let is_same = |printed: String| {
+        Digits::of(&printed).is_some_and(|found| found.significant == wanted.significant)
+    };
+    let places = wanted
+        .significant
+        .len()
+        .saturating_sub(1)
+        .min(FLOAT_DIGITS_MAX);
+    is_same(format!("{number:e}")) || is_same(format!("{number:.places$e}"))
+}
+
+/// True unless the text has no clock, or one at midnight in UTC.
+fn has_time_of_day(text: &str) -> bool {
+    let Some((before, after)) = text.split_once(':') else {
+        return false;
+    };
+    let hour = before.bytes().rev().take_while(u8::is_ascii_digit);
+    hour.chain(after.bytes())
+        .any(|byte| matches!(byte, b'1'..=b'9'))
+}
+
+/// Example: `12:00:00+02`. The dashes of a date count, too.
+fn has_offset(text: &str) -> bool {
+    let offset = text.split_once(['+', '-']).map_or("", |(_, offset)| offset);
+    offset.bytes().any(|byte| matches!(byte, b'1'..=b'9'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use Dialect::{Postgres, Sqlite};
+
+    /// The type of a column, texts that it keeps or refuses itself, and texts that it would change.
+    #[rustfmt::skip]
+    const CASES: &[(Dialect, &str, &[&str], &[&str])] = &[
+        (Postgres, "numeric(10,1)", &["12.5", "12.500", "125e-1", "0.000", "NaN", "x"], &["12.55", "1e-2"]),
+        (Postgres, "numeric(10)", &["12", "12.0"], &["12.5"]),
+        (Postgres, "numeric(3,-2)", &["1200", "0"], &["1250"]),
+        (Postgres, "numeric(6,1)[]", &[r#"{"1.5",NULL}"#], &[r#"{"1.5","1.55"}"#]),
+        (Postgres, "bigint", &["7", "-7", "0"], &["01067", "+4930"]),
+        (Postgres, "real", &["0.1", "0.10000000149011612", "inf"], &["16777217", "3.141592653589793"]),
+        (Postgres, "double precision", &["0.10000000000000001"], &["9007199254740993", "1e-999"]),
+        (Postgres, "date", &["2026-01-31", "2026-01-31T00:00:00Z"], &["2026-01-31T10:00:00Z", "2026-01-31 00:00+02"]),
+        (Postgres, "time without time zone", &["24:00:00", "12:00:00+00"], &["12:00:00+02:00", "123456"]),
+        (Postgres, "time(0) with time zone", &["12:00:00+02:00"], &["12:00:00.5Z"]),
+        (Postgres, "timestamp(3) with time zone", &["2026-01-31T12:00:00.250000+01"], &["2026-01-31T12:00:00.2501Z"]),
+        (Postgres, "interval", &["1:00:00", "PT90S"], &["3600000000"]),
+        (Postgres, "\"char\"", &["a"], &["ab"]),
+        (Sqlite, "INTEGER", &["9007199254740993", "0.1", "2026-01-31"], &["18446744073709551615", "007"]),
+        (Sqlite, "REAL", &["0.1"], &["9007199254740993"]),
+        (Sqlite, "TEXT", &["007"], &[]),
+    ];
+
+    #[test]
+    fn a_column_keeps_a_value_or_it_is_refused() {
+        for (dialect, found, kept, changed) in CASES {
+            let fits = |text: &&str| {
+                Fit::of(*dialect, found)
+                    .check(&(*text).into(), found)
+                    .is_ok()
+            };
+            assert_eq!(kept.iter().find(|text| !fits(text)), None, "{found}");
+            assert_eq!(changed.iter().find(|text| fits(text)), None, "{found}");
+        }
+    }
+}
