@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use mainstem_convert::json::read_plain;
 use mainstem_plugin::{
     Commit, Config, Connector, Context, Datum, Direction, Error, Origin, Partition, Position,
-    Record, Sink, Source, SourceOffset, Value,
+    Record, Sink, Source, SourceOffset,
 };
-use serde_json::Value as Json;
 
 /// Parses options such as `a=1 b=2`.
 pub fn config(connector: &Connector, options: &str) -> Config {
@@ -51,7 +51,7 @@ pub fn origin(offset: i64) -> Origin {
 
 /// A record of the topic `t` without schemas. Key and value are JSON.
 pub fn record(key: &str, value: &str) -> Record {
-    let datum = |text| Datum::schemaless(from_json(&serde_json::from_str(text).unwrap()));
+    let datum = |text: &str| Datum::schemaless(read_plain(text.as_bytes()).unwrap());
     Record {
         topic: "t".into(),
         key: datum(key),
@@ -98,22 +98,4 @@ pub fn show(rows: &arrow_array::RecordBatch) -> Vec<String> {
     let all = arrow_array::StructArray::from(rows.clone());
     let show = |row| arrow_cast::display::array_value_to_string(&all, row).unwrap();
     (0..rows.num_rows()).map(show).collect()
-}
-
-fn from_json(json: &Json) -> Value {
-    match json {
-        Json::Null => Value::Null,
-        Json::Bool(flag) => Value::Boolean(*flag),
-        Json::Number(number) => number
-            .as_i64()
-            .map_or(Value::Float(number.as_f64().unwrap()), Value::Int),
-        Json::String(text) => text.as_str().into(),
-        Json::Array(items) => Value::Array(items.iter().map(from_json).collect()),
-        Json::Object(entries) => Value::Map(
-            entries
-                .iter()
-                .map(|(name, value)| (name.as_str().into(), from_json(value)))
-                .collect(),
-        ),
-    }
 }

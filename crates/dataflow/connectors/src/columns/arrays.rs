@@ -131,7 +131,7 @@ impl Filler {
         slots.iter().map(move |slot| {
             let schema = slot.typed.schema.map(std::ptr::from_ref);
             if schema != previous {
-                (previous, meaning) = (schema, Meaning::of(slot.typed.schema));
+                (previous, meaning) = (schema, Meaning::in_column(slot.typed.schema, field));
             }
             let converted = match meaning.cell(slot.typed) {
                 Ok(Cell::Null) => return None,
@@ -147,6 +147,9 @@ impl Filler {
     fn nested(&mut self, field: &Field, slots: &[Slot<'_>]) -> Result<ArrayRef, ArrowError> {
         let (mut keys, mut items, mut offsets) = (Vec::new(), Vec::new(), vec![0]);
         for slot in slots {
+            if slot.typed.long_number().is_some() {
+                self.refuse(slot, field.name(), &misfit(field));
+            }
             let child = |schema, value| Slot {
                 typed: Typed { schema, value },
                 ..*slot

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use arrow_schema::{DataType, Field, FieldRef, Fields, SchemaRef, TimeUnit};
-use mainstem_plugin::{Datum, Kind, Schema, Value, logical};
+use mainstem_plugin::{Datum, Kind, Schema, Value};
 
 use super::limits::{DEPTH_MAX, DIGITS_MAX, FIELDS_MAX};
-use super::{Meaning, Typed};
+use super::{Meaning, Typed, is_instant};
 
 /// The columns of all rows, in the order in which they appear. A field without a schema gets no column while it is null or empty.
 pub(crate) fn schema(rows: &[&Datum]) -> SchemaRef {
@@ -44,6 +44,9 @@ fn widen(known: Option<&DataType>, typed: Typed<'_>, depth: usize) -> Option<Dat
         let new = declared(schema, depth);
         return Some(known.map_or(new.clone(), |known| union(known, &new)));
     }
+    if let Some(text) = typed.long_number() {
+        return matches!(known, None | Some(DataType::Int64)).then(|| long_number(text));
+    }
     match (known, typed.value) {
         (_, Value::Null) => None,
         (None, Value::Boolean(_)) => Some(DataType::Boolean),
@@ -60,6 +63,16 @@ fn widen(known: Option<&DataType>, typed: Typed<'_>, depth: usize) -> Option<Dat
         }
         (None, _) => Some(DataType::Utf8),
         _ => None,
+    }
+}
+
+/// A type that keeps all digits. A table can't change the scale of a decimal, so a long fraction is text.
+fn long_number(text: &str) -> DataType {
+    let digits = text.trim_start_matches('-');
+    match digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        true if digits.len() <= DIGITS_MAX.into() => DataType::Decimal128(DIGITS_MAX, 0),
+        false if mainstem_convert::number::to_double(text).is_some() => DataType::Float64,
+        _ => DataType::Utf8,
     }
 }
 
@@ -117,10 +130,13 @@ fn declared(schema: &Schema, depth: usize) -> DataType {
     let inner = |schema: &Schema| declared(schema, depth + 1);
     match (Meaning::of(Some(schema)), &schema.kind) {
         (Meaning::Decimal { scale }, _) => decimal(schema, scale).unwrap_or(DataType::Utf8),
+        (Meaning::Unsigned, _) => DataType::Decimal128(20, 0),
+        (meaning, _) if meaning.is_finer_than_columns(Some(schema)) => DataType::Int64,
+        (Meaning::BigDecimal | Meaning::Period | Meaning::Uuid, _) => DataType::Utf8,
         (Meaning::Date, _) => DataType::Date32,
         (Meaning::Time(_), _) => DataType::Time64(TimeUnit::Microsecond),
         (Meaning::ZonedTimestamp, _) => instant(),
-        _ if schema.name.as_deref() == Some(logical::TIMESTAMP) => instant(),
+        (Meaning::Timestamp(_), _) if is_instant(schema) => instant(),
         (Meaning::Timestamp(_), _) => DataType::Timestamp(TimeUnit::Microsecond, None),
         (Meaning::VariableDecimal, _) | (_, Kind::String) => DataType::Utf8,
         (_, Kind::Boolean) => DataType::Boolean,

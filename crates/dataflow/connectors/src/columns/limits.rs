@@ -6,3 +6,5 @@ pub(super) const FIELDS_MAX: usize = 1600;
 pub(super) const DEPTH_MAX: usize = 16;
 /// Digits of a decimal column in Arrow, Parquet and Iceberg. Longer numbers become text.
 pub(super) const DIGITS_MAX: u8 = 38;
+/// The longest bit string that is padded with zeros.
+pub(super) const BITS_MAX: usize = 1 << 16;

@@ -1,11 +1,13 @@
-//! The logical types of Kafka Connect and Debezium.
+//! The logical types of Kafka Connect, Debezium, Avro and Protobuf.
 
+use arrow_schema::{DataType, Field};
+use mainstem_convert::avro::LOGICAL_TYPE;
 use mainstem_convert::{decimal, json};
 use mainstem_plugin::{BadRecord, Kind, Schema, Value, logical};
 use mainstem_sinks::{Cell, Double};
 
-use super::Typed;
-use super::limits::DIGITS_MAX;
+use super::limits::{BITS_MAX, DIGITS_MAX};
+use super::{Typed, encoded};
 
 /// Debezium writes PostgreSQL's `infinity` and `-infinity` as numbers beyond these, whatever the unit is.
 const INFINITE_TIMESTAMP: u64 = 9_223_372_036_825_200_000;
@@ -21,10 +23,20 @@ pub(crate) enum Meaning {
     },
     /// A struct of scale and bytes: PostgreSQL's `numeric` without a precision.
     VariableDecimal,
+    /// Avro's `big-decimal`: bytes that include the scale.
+    BigDecimal,
+    /// Protobuf's `uint64` and `fixed64`.
+    Unsigned,
     Date,
     Time(Unit),
-    /// Without a time zone.
+    /// Without a time zone, or in UTC: see [`is_instant`].
     Timestamp(Unit),
+    Duration(Unit),
+    /// Avro's `duration`, which has months and days.
+    Period,
+    Bits {
+        length: usize,
+    },
     ZonedTime,
     ZonedTimestamp,
     Uuid,
@@ -60,9 +72,71 @@ impl Meaning {
             "io.debezium.data.VariableScaleDecimal" => Self::VariableDecimal,
             "io.debezium.data.Uuid" => Self::Uuid,
             "io.debezium.data.Json" => Self::Json,
+            "io.debezium.time.MicroDuration" => Self::Duration(Unit::Micros),
+            "io.debezium.time.NanoDuration" => Self::Duration(Unit::Nanos),
+            "io.debezium.data.Bits" => {
+                let length = schema
+                    .parameter("length")
+                    .and_then(|text| text.parse().ok());
+                let length = length.filter(|length| *length <= BITS_MAX);
+                length.map_or(Self::Plain, |length| Self::Bits { length })
+            }
             _ if matches!(schema.kind, Kind::Float32) => Self::Float32,
-            _ => Self::Plain,
+            _ if mainstem_convert::number::is_unsigned(schema) => Self::Unsigned,
+            _ => match schema.parameter(LOGICAL_TYPE).unwrap_or_default() {
+                "time-micros" => Self::Time(Unit::Micros),
+                "time-nanos" => Self::Time(Unit::Nanos),
+                "local-timestamp-millis" => Self::Timestamp(Unit::Millis),
+                "timestamp-micros" | "local-timestamp-micros" => Self::Timestamp(Unit::Micros),
+                "timestamp-nanos" | "local-timestamp-nanos" => Self::Timestamp(Unit::Nanos),
+                "duration" => Self::Period,
+                "big-decimal" => Self::BigDecimal,
+                "uuid" => Self::Uuid,
+                _ => Self::Plain,
+            },
         }
+    }
+
+    /// Like [`Self::of`], but a column of numbers or bytes gets the physical value of a type that has [`Self::own_types`].
+    pub(super) fn in_column(schema: Option<&Schema>, column: &Field) -> Self {
+        use DataType::{Binary, FixedSizeBinary, LargeBinary};
+        let meaning = Self::of(schema);
+        let is_physical = match schema.map(|schema| &schema.kind) {
+            Some(Kind::Bytes) => matches!(
+                column.data_type(),
+                Binary | LargeBinary | FixedSizeBinary(_)
+            ),
+            _ => !column.data_type().is_temporal(),
+        };
+        match is_physical && !meaning.own_types(schema).is_empty() {
+            true => Self::Plain,
+            false => meaning,
+        }
+    }
+
+    /// How the names of the SQL types start that take [`Self::cell`]. Other columns take the physical value. Empty if all take the cell.
+    ///
+    /// Confluent's sinks don't know these logical types, so tables may have columns of their physical types.
+    pub(crate) fn own_types(self, schema: Option<&Schema>) -> &'static [&'static str] {
+        let has_name = schema.is_some_and(|schema| schema.name.is_some());
+        match self {
+            Self::Time(_) | Self::Timestamp(_) if !has_name => &["time", "date"],
+            Self::Duration(_) => &["interval", "time"],
+            Self::Period => &["interval", "text", "character"],
+            Self::BigDecimal => &["numeric", "double", "real", "text", "character"],
+            Self::Uuid if schema.is_some_and(|schema| schema.kind == Kind::Bytes) => {
+                &["uuid", "text", "character"]
+            }
+            // A `bit varying` can't be restored, because the bytes lack its length.
+            Self::Bits { .. } => &["bit("],
+            _ => &[],
+        }
+    }
+
+    /// True for Avro's nanoseconds. Columns of times have microseconds, so a new column keeps the number.
+    pub(crate) fn is_finer_than_columns(self, schema: Option<&Schema>) -> bool {
+        matches!(self, Self::Time(Unit::Nanos) | Self::Timestamp(Unit::Nanos))
+            && !self.own_types(schema).is_empty()
     }
 
     /// Reads a value as one cell. A nested value becomes JSON text.
@@ -74,10 +148,32 @@ impl Meaning {
                 [Value::Int(scale), Value::Bytes(bytes)] => number(bytes, narrow(*scale)?),
                 _ => return Err(BadRecord::new("a decimal needs a scale and a value")),
             },
+            (Self::BigDecimal, Value::Bytes(bytes)) => {
+                let (unscaled, scale) = encoded::big_decimal(bytes).ok_or_else(malformed)?;
+                number(unscaled, scale)
+            }
+            (Self::Unsigned, &Value::Int(wrapped @ ..0)) => Cell::Decimal {
+                unscaled: wrapped.cast_unsigned().into(),
+                scale: 0,
+            },
+            (Self::Duration(_), &Value::Int(end @ (i64::MIN | i64::MAX))) => infinity(end < 0),
+            (Self::Duration(unit), Value::Int(length)) => {
+                Cell::Text(encoded::duration(unit.micros(*length)?).into())
+            }
+            (Self::Period, Value::Bytes(bytes)) => {
+                Cell::Text(encoded::period(bytes).ok_or_else(malformed)?.into())
+            }
+            (Self::Bits { length }, Value::Bytes(bytes)) => {
+                Cell::Text(encoded::bits(bytes, length).into())
+            }
+            (Self::Uuid, Value::Bytes(bytes)) => {
+                let uuid = uuid::Uuid::from_slice(bytes).map_err(|_| malformed())?;
+                Cell::Text(uuid.to_string().into())
+            }
             (Self::Date, Value::Int(days)) => date(narrow(*days)?),
             (Self::Time(unit), Value::Int(time)) => Cell::Time(unit.micros(*time)?),
             (Self::Timestamp(unit), Value::Int(time)) => match time.unsigned_abs() {
-                INFINITE_TIMESTAMP.. => infinity(*time < 0),
+                INFINITE_TIMESTAMP.. if unit != Unit::Nanos => infinity(*time < 0),
                 _ => Cell::Timestamp(unit.micros(*time)?),
             },
             (Self::ZonedTimestamp, Value::String(text)) => zoned(text),
@@ -91,18 +187,45 @@ impl Meaning {
             (_, Value::Float(value)) => Cell::Double(Double(*value)),
             (_, Value::String(text)) => Cell::Text(text.into()),
             (_, Value::Bytes(bytes)) => Cell::Bytes(bytes.into()),
-            (_, Value::Array(_) | Value::Map(_) | Value::Struct(_)) => {
-                let mut text = Vec::new();
-                json::write_plain(
-                    typed.schema,
-                    typed.value,
-                    json::DecimalFormat::Numeric,
-                    &mut text,
-                )?;
-                Cell::Text(String::from_utf8(text).map_err(BadRecord::new)?.into())
-            }
+            (_, Value::Array(_) | Value::Map(_) | Value::Struct(_)) => match typed.long_number() {
+                Some(text) => long_number(text),
+                None => Cell::Text(to_json(typed)?.into()),
+            },
         })
     }
+}
+
+/// True for a timestamp in UTC, and false for the reading of a clock somewhere.
+pub(crate) fn is_instant(schema: &Schema) -> bool {
+    let avro = schema.parameter(LOGICAL_TYPE).unwrap_or_default();
+    schema.name.as_deref() == Some(logical::TIMESTAMP) || avro.starts_with("timestamp-")
+}
+
+fn to_json(typed: Typed<'_>) -> Result<String, BadRecord> {
+    let mut text = Vec::new();
+    json::write_plain(
+        typed.schema,
+        typed.value,
+        json::DecimalFormat::Numeric,
+        &mut text,
+    )?;
+    String::from_utf8(text).map_err(BadRecord::new)
+}
+
+/// One with an exponent or with too many digits stays text.
+fn long_number(text: &str) -> Cell<'_> {
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    match (
+        [whole, fraction].concat().parse(),
+        i32::try_from(fraction.len()),
+    ) {
+        (Ok(unscaled), Ok(scale)) => number(&decimal::from_i128(unscaled), scale),
+        _ => text.into(),
+    }
+}
+
+fn malformed() -> BadRecord {
+    BadRecord::new("the bytes aren't a value of their logical type")
 }
 
 impl Unit {

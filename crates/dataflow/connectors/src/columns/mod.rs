@@ -5,6 +5,7 @@
 
 mod arrays;
 mod derive;
+mod encoded;
 mod limits;
 mod meaning;
 mod scalars;
@@ -13,7 +14,7 @@ use mainstem_plugin::{BadRecord, Datum, Schema, Value};
 
 pub(crate) use arrays::batch;
 pub(crate) use derive::{data_type, schema, widen_schema};
-pub(crate) use meaning::Meaning;
+pub(crate) use meaning::{Meaning, is_instant};
 
 /// The parameter of a decimal's schema that has its number of digits.
 pub const PRECISION: &str = "connect.decimal.precision";
@@ -41,7 +42,12 @@ impl<'a> Typed<'a> {
     }
 
     pub(crate) fn has_fields(self) -> bool {
-        matches!(self.value, Value::Struct(_) | Value::Map(_))
+        matches!(self.value, Value::Struct(_) | Value::Map(_)) && self.long_number().is_none()
+    }
+
+    /// The text of a JSON number that has more digits than an `i64` or a double.
+    pub(crate) fn long_number(self) -> Option<&'a str> {
+        mainstem_convert::number::long(self.schema, self.value)
     }
 
     /// The name and value of a field of a struct, or of an entry of a map.

@@ -109,6 +109,8 @@ pub(super) fn time(cell: Cell<'_>) -> Option<i64> {
 
 pub(super) fn timestamp(cell: Cell<'_>) -> Option<i64> {
     match cell {
+        // As milliseconds, this is after the year 9999. So it has a finer unit, and nothing shows which.
+        Cell::Int(253_402_300_800_000..) => None,
         Cell::Timestamp(micros) => Some(micros),
         Cell::Infinity { is_negative } => Some(if is_negative { -i64::MAX } else { i64::MAX }),
         Cell::Int(millis) => millis.checked_mul(1000),

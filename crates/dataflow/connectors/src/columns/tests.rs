@@ -56,6 +56,24 @@ fn columns_are_inferred_from_all_rows() {
 }
 
 #[test]
+fn a_logical_type_of_avro_keeps_its_unit_unless_the_column_is_a_number() {
+    #[rustfmt::skip]
+    let cases = [
+        ("timestamp-micros", "Timestamp(µs)", "1970-01-01T00:00:01.000001Z"),
+        ("local-timestamp-millis", "Timestamp(µs)", "1970-01-01T00:16:40.001Z"),
+        ("time-micros", "Time64(µs)", "00:00:01.000001"),
+        ("timestamp-micros", "Int64", "1000001"),
+    ];
+    for (name, column, expected) in cases {
+        let schema = Schema::new(Kind::Int64).with_parameter("logicalType", name);
+        let datum = Datum::new(schema, Value::Int(1_000_001));
+        let column = arrow_schema::Field::new("a", column.parse().unwrap(), true);
+        let cell = Meaning::in_column(datum.schema.as_deref(), &column).cell(Typed::of(&datum));
+        assert_eq!(cell.unwrap().to_string(), expected);
+    }
+}
+
+#[test]
 fn a_schema_gives_maps_and_decimals() {
     let map = Kind::Map(Schema::new(Kind::Int8).into(), Schema::decimal(2).into());
     let prices = Value::Map(vec![(Value::Int(1), Value::Bytes(vec![4, 226]))]);

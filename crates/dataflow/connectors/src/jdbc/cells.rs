@@ -2,7 +2,7 @@
 
 use arrow_schema::{DataType, TimeUnit};
 use mainstem_plugin::{BadRecord, Kind, Schema, Value};
-use mainstem_sinks::{Cell, Dialect};
+use mainstem_sinks::{Cell, Dialect, Either};
 use md5::{Digest, Md5};
 
 use crate::columns::{self, Meaning, Typed};
@@ -28,7 +28,14 @@ pub(super) fn column_type(dialect: Dialect, typed: Typed<'_>) -> Option<String> 
         {
             return usual();
         }
-        (Meaning::Decimal { .. } | Meaning::VariableDecimal, _) => "NUMERIC",
+        (Meaning::Decimal { .. } | Meaning::VariableDecimal | Meaning::BigDecimal, _) => "NUMERIC",
+        _ if typed.long_number().is_some() => "NUMERIC",
+        (Meaning::Duration(_), _) if dialect == Dialect::Sqlite => return usual(),
+        (Meaning::Duration(_) | Meaning::Period, _) => "INTERVAL",
+        // Avro's own types show whether they have a zone.
+        (meaning @ Meaning::Timestamp(_), _) if !meaning.own_types(typed.schema).is_empty() => {
+            return usual();
+        }
         (Meaning::Uuid, _) => "UUID",
         (Meaning::ZonedTime, _) => "TIMETZ",
         (Meaning::Timestamp(_), _) => {
@@ -54,7 +61,7 @@ pub(super) fn value_type(dialect: Dialect, typed: Typed<'_>) -> Option<String> {
 }
 
 /// The schema of the items, if the field becomes an array of PostgreSQL. Other arrays become JSON.
-pub(super) fn array_item(dialect: Dialect, typed: Typed<'_>) -> Option<&Schema> {
+fn array_item(dialect: Dialect, typed: Typed<'_>) -> Option<&Schema> {
     let (Dialect::Postgres, Kind::Array(item)) = (dialect, &typed.schema?.kind) else {
         return None;
     };
@@ -62,8 +69,43 @@ pub(super) fn array_item(dialect: Dialect, typed: Typed<'_>) -> Option<&Schema> 
     (!is_nested || Meaning::of(Some(item)) == Meaning::VariableDecimal).then_some(item)
 }
 
+/// How the values of a field become cells.
+pub(super) struct Reading {
+    /// For an array, that of its items.
+    meaning: Meaning,
+    own_types: &'static [&'static str],
+    is_array: bool,
+}
+
+impl Reading {
+    pub(super) fn new(dialect: Dialect, typed: Typed<'_>) -> Self {
+        let item = array_item(dialect, typed);
+        let meaning = Meaning::of(item.or(typed.schema));
+        Self {
+            meaning,
+            own_types: meaning.own_types(item.or(typed.schema)),
+            is_array: item.is_some(),
+        }
+    }
+
+    pub(super) fn cell<'a>(&self, typed: Typed<'a>) -> Result<Cell<'a>, BadRecord> {
+        let read = |meaning: Meaning| match self.is_array {
+            true => array(meaning, typed),
+            false => meaning.cell(typed),
+        };
+        if self.own_types.is_empty() {
+            return read(self.meaning);
+        }
+        Ok(Cell::Either(Box::new(Either {
+            plain: read(Meaning::Plain)?.into_owned(),
+            own: read(self.meaning)?.into_owned(),
+            types: self.own_types,
+        })))
+    }
+}
+
 /// Example: `{"a",NULL,"say \"b\""}`.
-pub(super) fn array(meaning: Meaning, typed: Typed<'_>) -> Result<Cell<'static>, BadRecord> {
+fn array(meaning: Meaning, typed: Typed<'_>) -> Result<Cell<'_>, BadRecord> {
     let items = typed.items().map(|item| {
         Ok(match meaning.cell(item)? {
             Cell::Null => "NULL".to_owned(),

@@ -199,7 +199,8 @@ fn sign(typed: Typed<'_>, out: &mut Vec<u8>) {
         Value::Float(_) => 0xfb,
         Value::String(_) => 0xfc,
         Value::Bytes(_) => 0xfd,
-        Value::Array(_) | Value::Map(_) | Value::Struct(_) => 0xfe,
+        Value::Struct(_) => 0xf7,
+        Value::Array(_) | Value::Map(_) => 0xfe,
     };
     let address = typed
         .schema

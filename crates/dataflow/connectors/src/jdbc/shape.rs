@@ -5,7 +5,7 @@ use mainstem_sinks::{Cell, RowColumn, Table};
 
 use super::cells;
 use super::config::{KeyMode, Settings};
-use crate::columns::{Meaning, Typed};
+use crate::columns::Typed;
 
 /// The parts of a record that become a row. The value of a deleted row is null.
 #[derive(Clone, Copy)]
@@ -20,9 +20,7 @@ pub(super) struct Shape(Vec<Column>);
 struct Column {
     name: String,
     source: Source,
-    /// For an array, that of its items.
-    meaning: Meaning,
-    is_array: bool,
+    reading: cells::Reading,
     is_key: bool,
 }
 
@@ -57,12 +55,10 @@ impl Shape {
         let (mut columns, mut definitions) = (Vec::new(), Vec::new());
         for &(name, source) in &all {
             let typed = parts.get(source);
-            let item = cells::array_item(settings.dialect, typed);
             columns.push(Column {
                 name: name.to_owned(),
                 source,
-                meaning: Meaning::of(item.or(typed.schema)),
-                is_array: item.is_some(),
+                reading: cells::Reading::new(settings.dialect, typed),
                 is_key: in_key(name).is_some(),
             });
             let data_type = match source {
@@ -124,8 +120,7 @@ impl Shape {
                 _ if !column.is_key && placeholder.is_some_and(|it| it.matches(typed.value)) => {
                     Ok(Cell::Unchanged)
                 }
-                _ if column.is_array => cells::array(column.meaning, typed),
-                _ => column.meaning.cell(typed),
+                _ => column.reading.cell(typed),
             };
             let named = |cause| BadRecord(format!("field \"{}\": {cause}", column.name));
             cells.push(cell.map_err(named)?.into_owned());

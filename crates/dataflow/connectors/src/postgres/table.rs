@@ -44,6 +44,8 @@ struct Column {
     not_sent: Value,
     /// True until the status says that the converter replaces its NULL.
     must_warn_of_null: bool,
+    /// What Protobuf makes of a null, until the status has warned of it.
+    protobuf_null: Option<&'static str>,
 }
 
 impl Table {
@@ -167,6 +169,7 @@ impl Column {
                 false => Value::Null,
             },
             must_warn_of_null: schema.default.is_some() && !has_rule_for_nulls(config),
+            protobuf_null: protobuf_null(config, &schema),
             field: Field::new(name, schema),
             mapping,
         }
@@ -179,6 +182,29 @@ fn has_rule_for_nulls(config: &Config) -> bool {
     ["replace.null.with.default", "ignore.default.for.nullables"]
         .iter()
         .any(|name| options.contains_key(*name))
+}
+
+/// `None` unless the converter writes Protobuf, and can't mark a null of this type.
+fn protobuf_null(config: &Config, schema: &Schema) -> Option<&'static str> {
+    let options = config.with_prefix("value.converter");
+    options.get("").filter(|class| class.contains("Protobuf"))?;
+    let is_on = |name: &str| {
+        options
+            .get(name)
+            .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    };
+    let is_message = schema
+        .name
+        .as_ref()
+        .is_some_and(|name| name.starts_with("org.apache.kafka."));
+    match schema.kind {
+        Kind::Array(_) | Kind::Map(..) => Some("an empty value. Use Avro or JSON"),
+        Kind::Struct(_) => None,
+        _ if is_message || is_on(".optional.for.nullables") || is_on(".wrapper.for.nullables") => {
+            None
+        }
+        _ => Some("0, false or an empty value. Set value.converter.optional.for.nullables=true"),
+    }
 }
 
 impl Projection {
@@ -222,8 +248,23 @@ impl Projection {
             unchanged,
             not_sent,
             must_warn_of_null,
+            protobuf_null,
         } in &mut self.columns
         {
+            let loss = match row.get(*index) {
+                Some(Cell::Text(text)) => mapping.take_loss(text).map(str::to_owned),
+                Some(Cell::Null) => protobuf_null
+                    .take()
+                    .map(|form| format!("Protobuf turned NULL into {form}")),
+                _ => None,
+            };
+            if let Some(loss) = loss {
+                warnings.push(format!(
+                    "in {}.{}, {loss}",
+                    relation.full_name(),
+                    field.name
+                ));
+            }
             values.push(match row.get(*index) {
                 Some(Cell::Text(text)) => mapping.parse(text).ok_or_else(|| CaptureError::BadValue {
                     table: relation.full_name(),

@@ -5,6 +5,7 @@ use std::fmt::Write;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use mainstem_convert::java::DatePattern;
+use mainstem_convert::number::widen;
 use mainstem_plugin::{BadRecord, Config, Problem, Record, Value};
 use mainstem_sinks::Cell;
 
@@ -152,6 +153,11 @@ impl Partitioner {
         let local = |text: &str| self.zone.to_timestamp(text.parse()?);
         match Meaning::of(field.schema).cell(field).ok()? {
             Cell::Int(millis) => Some(millis),
+            Cell::Date(days) => {
+                let midnight = Timestamp::from_millisecond(i64::from(days) * DAY_MS).ok()?;
+                let local = self.zone.to_timestamp(TimeZone::UTC.to_datetime(midnight));
+                Some(local.ok()?.as_millisecond())
+            }
             Cell::Timestamp(micros) => Some(micros.div_euclid(1000)),
             Cell::Text(text) => Some(
                 text.parse()
@@ -203,10 +209,14 @@ fn field<'a>(record: &'a Record, path: &str) -> Option<Typed<'a>> {
 /// Escapes as Hive does, so a value can't add directories.
 fn write_field(record: &Record, name: &str, out: &mut String) -> Result<(), BadRecord> {
     out.extend(["/", name, "="]);
-    match field(record, name).map(|field| field.value) {
+    let found = field(record, name);
+    match found.map(|field| field.value) {
         Some(Value::Null) => out.push_str("null"),
         Some(Value::Boolean(flag)) => out.push_str(if *flag { "true" } else { "false" }),
-        Some(Value::Int(number)) => out.push_str(itoa::Buffer::new().format(*number)),
+        Some(Value::Int(number)) => {
+            let number = widen(found.and_then(|field| field.schema), *number);
+            out.push_str(itoa::Buffer::new().format(number));
+        }
         Some(Value::String(text)) => {
             for letter in text.chars() {
                 match letter {

@@ -35,6 +35,17 @@ pub fn bits(length: i32) -> Mapping {
     Mapping::of(schema, "", parse).with_defaults("")
 }
 
+pub fn varying_bits(length: i32) -> Mapping {
+    bits(length).with_loss(move |text| {
+        let is_lost = if length == 1 {
+            text.is_empty()
+        } else {
+            text.starts_with('0')
+        };
+        is_lost.then_some("a bit string lost its length. Use a column of type bit(n) or text")
+    })
+}
+
 pub fn bytes(config: &Config, decode: fn(&str) -> Option<Vec<u8>>) -> Mapping {
     let (kind, encode): (_, fn(Vec<u8>) -> Value) = match config.text("binary.handling.mode") {
         "hex" => (Kind::String, |bytes| Value::String(to_hex(&bytes))),

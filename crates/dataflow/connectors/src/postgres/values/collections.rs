@@ -9,7 +9,16 @@ use serde_json::Value as Json;
 use super::{Mapping, debezium, map_to};
 
 /// The type of a column doesn't fix the dimensions of its values, so all arrays become flat.
-pub fn array(element: Mapping, delimiter: char) -> Mapping {
+pub fn array(mut element: Mapping, delimiter: char) -> Mapping {
+    let item_loss = element.loss.take();
+    let loss = move |text: &str| {
+        if text.starts_with('[') || text.starts_with("{{") {
+            return Some("an array lost its dimensions or its bounds. Use a column of type jsonb");
+        }
+        let loss = item_loss.as_ref()?;
+        let items = split(text, &['{', '}', delimiter])?;
+        items.iter().flatten().find_map(|item| loss(item))
+    };
     let schema = Schema::new(Kind::Array(Arc::new(element.schema.clone().optional())));
     Mapping::of(schema, "{}", move |text| {
         // Bounds may come first: `[0:1]={4,5}`.
@@ -17,6 +26,7 @@ pub fn array(element: Mapping, delimiter: char) -> Mapping {
         let values = items.map(|item| item.map_or(Some(Value::Null), |text| element.parse(&text)));
         values.collect::<Option<_>>().map(Value::Array)
     })
+    .with_loss(loss)
 }
 
 pub fn hstore(config: &Config) -> Mapping {

@@ -20,12 +20,16 @@ use super::pgoutput::RelationColumn;
 
 type Parser = Box<dyn Fn(&str) -> Option<Value>>;
 
+/// Returns what a field loses of a text, and the remedy.
+type Loss = Box<dyn Fn(&str) -> Option<&'static str>>;
+
 /// How the values of one type become those of a field. All options are resolved when it is built.
 pub struct Mapping {
     pub schema: Schema,
     /// Fills a required field of an old row if PostgreSQL didn't send the column.
     pub zero: Value,
     parser: Parser,
+    loss: Option<Loss>,
     /// Stands for a default that a function computes, such as `now()`. `None` if Debezium reports no defaults for the type.
     computed_default: Option<&'static str>,
     is_hstore: bool,
@@ -53,6 +57,11 @@ impl Mapping {
         (self.parser)(text)
     }
 
+    /// What the field loses of this text, because Debezium's form can't hold it. Only the first loss is returned.
+    pub fn take_loss(&mut self, text: &str) -> Option<&'static str> {
+        self.loss.as_ref()?(text).inspect(|_| self.loss = None)
+    }
+
     /// The default of the field, from the SQL expression of the column's.
     pub fn default_value(&self, sql: &str) -> Option<Value> {
         let value = self.parse(&defaults::text(sql, self.computed_default?)?)?;
@@ -74,6 +83,7 @@ impl Mapping {
             schema,
             zero: parser(zero).unwrap_or_default(),
             parser: Box::new(parser),
+            loss: None,
             computed_default: None,
             is_hstore: false,
         }
@@ -81,6 +91,13 @@ impl Mapping {
 
     fn text(schema: Schema) -> Self {
         Self::of(schema, "", |text| Some(text.into()))
+    }
+
+    fn with_loss(self, loss: impl Fn(&str) -> Option<&'static str> + 'static) -> Self {
+        Self {
+            loss: Some(Box::new(loss)),
+            ..self
+        }
     }
 
     fn with_defaults(self, computed: &'static str) -> Self {
@@ -159,7 +176,8 @@ fn scalar(config: &Config, entry: &TypeEntry, modifier: i32) -> Option<Mapping> 
         "ltree" => named("data.Ltree"),
         "tsvector" => named("data.Tsvector"),
         "bytea" => binary::bytes(config, binary::from_hex),
-        "bit" | "varbit" => binary::bits(modifier),
+        "bit" => binary::bits(modifier),
+        "varbit" => binary::varying_bits(modifier),
         "date" => time::date(config),
         "time" => time::time(config, modifier),
         "timetz" => time::zoned_time(),

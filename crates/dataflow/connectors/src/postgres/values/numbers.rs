@@ -67,7 +67,9 @@ fn by_mode(config: &Config, scale: i32, precise: Mapping) -> Mapping {
                 None => text.into(),
             })
         }),
-        _ => precise,
+        _ => precise.with_loss(|text| {
+            special(text).map(|_| "NaN or infinity became null. Set decimal.handling.mode=string")
+        }),
     };
     mapping.with_defaults("0")
 }

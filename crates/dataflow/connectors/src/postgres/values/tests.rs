@@ -87,6 +87,29 @@ fn no_text_causes_a_panic() {
 }
 
 #[test]
+fn a_value_that_its_field_cannot_hold_is_named() {
+    let cases = [
+        ("numeric", "1.5", "NaN"),
+        ("numeric[]", "{1,NULL}", "{1,-Infinity}"),
+        ("int4[]", "{1,2}", "{{1},{2}}"),
+        ("int4[]", "{}", "[0:1]={4,5}"),
+        ("interval", "P3DT5M", "P5M"),
+        ("interval", "infinity", "P2147483647D"),
+        (
+            "timestamp",
+            "294246-12-31 00:00:00",
+            "294276-12-31 00:00:00",
+        ),
+        ("varbit", "10", "01"),
+    ];
+    for (kind, kept, changed) in cases {
+        let mut mapping = mapping("", kind, -1);
+        assert_eq!(mapping.take_loss(kept), None, "{kept}");
+        assert!(mapping.take_loss(changed).is_some(), "{changed}");
+    }
+}
+
+#[test]
 fn only_constants_and_calls_become_defaults() {
     let cases = [
         ("int4", "'-5'::integer", Some(Value::Int(-5))),

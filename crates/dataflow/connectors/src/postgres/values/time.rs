@@ -48,7 +48,7 @@ pub fn timestamp(config: &Config, precision: i32) -> Mapping {
     } else {
         INFINITE_MILLIS
     };
-    number(schema, "1970-01-01 00:00:00", move |text| {
+    let mapping = number(schema, "1970-01-01 00:00:00", move |text| {
         infinite(text, ends).or_else(|| {
             let moment = Moment::split(text)?;
             // PostgreSQL's last 30 years don't fit into microseconds since 1970. They become infinity.
@@ -59,6 +59,11 @@ pub fn timestamp(config: &Config, precision: i32) -> Mapping {
                     .saturating_add(clock_micros(moment.clock)? / unit),
             )
         })
+    });
+    mapping.with_loss(move |text| {
+        // Only a year of six digits has no dash among its first six characters.
+        let is_late = unit == 1 && !text.get(..6)?.contains('-') && Moment::split(text)?.year >= 294_247;
+        is_late.then_some("a timestamp after the year 294246 may have become infinity. Use a column of type timestamptz or text")
     })
 }
 
@@ -149,8 +154,18 @@ pub fn interval(config: &Config) -> Mapping {
             .with_defaults("PT0S");
     }
     let schema = debezium(Kind::Int64, "time.MicroDuration");
-    number(schema, "PT0S", |text| {
+    let mapping = number(schema, "PT0S", |text| {
         infinite(text, INFINITE_MICROS).or_else(|| interval_micros(text))
+    });
+    mapping.with_loss(|text| {
+        let [years, months, ..] = interval_parts(text)?;
+        if [years, months] != ["0", "0"] {
+            return Some(
+                "each month of an interval became 30.4375 days. Set interval.handling.mode=string",
+            );
+        }
+        let is_cut = INFINITE_MICROS.contains(&interval_micros(text)?);
+        is_cut.then_some("a very long interval became infinite. Set interval.handling.mode=string")
     })
 }
 
