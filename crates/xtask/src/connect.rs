@@ -20,6 +20,7 @@ const MAINSTEM_ONLY: [&str; 10] = [
     "schedules",
     "shared_lake",
     "transforms",
+    "types",
     "upgrade",
 ];
 
