@@ -5,7 +5,9 @@
 use mainstem_plugin::{Schema, Value};
 
 use crate::limits::DOUBLE_DIGITS_MAX;
-use crate::protobuf;
+
+/// The schema parameter that names a type of Protobuf, such as `fixed64`.
+pub(crate) const PROTOBUF_TYPE: &str = "io.confluent.connect.protobuf.Type";
 
 /// A JSON number without a schema. It keeps all its digits.
 pub(crate) fn read(text: &str) -> Option<Value> {
@@ -40,7 +42,7 @@ pub fn to_double(text: &str) -> Option<f64> {
 
 /// True for Protobuf's `uint64` and `fixed64`. Their values from 2^63 on are negative in Connect.
 pub fn is_unsigned(schema: &Schema) -> bool {
-    matches!(schema.parameter(protobuf::TYPE), Some("uint64" | "fixed64"))
+    matches!(schema.parameter(PROTOBUF_TYPE), Some("uint64" | "fixed64"))
 }
 
 /// The number that an integer stands for.

@@ -111,7 +111,7 @@ const OPTIONS: [OptionDef; SHARED_OPTIONS + 13] = with_shared_options(&[
 
 /// Parameters and names in Connect schemas that record their Protobuf origin.
 const TAG: &str = "io.confluent.connect.protobuf.Tag";
-pub(crate) const TYPE: &str = "io.confluent.connect.protobuf.Type";
+const TYPE: &str = crate::number::PROTOBUF_TYPE;
 const ENUM: &str = "io.confluent.connect.protobuf.Enum";
 const UNION_PREFIX: &str = "io.confluent.connect.protobuf.Union.";
 const PRECISION: &str = "connect.decimal.precision";
