@@ -16,7 +16,15 @@ use rusty_s3::{Bucket, Credentials, UrlStyle};
 use serde::{Deserialize, Serialize};
 
 use crate::http;
-use crate::s3::{Client, S3Error};
+use crate::s3::{Client, OptionNames, S3Error, aws_endpoint};
+
+const OPTION_NAMES: OptionNames = OptionNames {
+    bucket: "iceberg.catalog.warehouse",
+    region: "iceberg.catalog.client.region",
+    endpoint: "iceberg.catalog.s3.endpoint",
+    credentials: "iceberg.catalog.s3.*, the keys from the catalogue or the worker's AWS_* variables",
+    conditional_writes: None,
+};
 
 /// Iceberg's traits demand serialization, but nothing uses it.
 #[derive(Clone, Serialize, Deserialize)]
@@ -68,8 +76,8 @@ impl Objects {
         let region = setting("client.region", ["AWS_REGION", "AWS_DEFAULT_REGION"])
             .unwrap_or_else(|| "us-east-1".to_owned());
         let endpoint = setting("s3.endpoint", ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"])
-            .unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
-        let endpoint = http::base_url("iceberg.catalog.s3.endpoint", &endpoint).map_err(invalid)?;
+            .unwrap_or_else(|| aws_endpoint(&region));
+        let endpoint = http::base_url(OPTION_NAMES.endpoint, &endpoint).map_err(invalid)?;
         let wants_path = self
             .option("s3.path-style-access")
             .is_some_and(|value| value.eq_ignore_ascii_case("true"));
@@ -82,6 +90,7 @@ impl Objects {
             http: self.http.clone(),
             bucket: Bucket::new(endpoint, style, name.to_owned(), region).map_err(invalid)?,
             credentials: self.credentials()?,
+            option_names: &OPTION_NAMES,
         };
         Ok((client, key))
     }
@@ -193,15 +202,7 @@ pub(super) fn is_s3(scheme: &str) -> bool {
 }
 
 fn failed(cause: S3Error) -> Error {
-    let may_pass = cause.is_transient();
-    let message = match cause {
-        // Its own message names options of the S3 sink.
-        S3Error::Status { status, code, url } => format!(
-            "the store returned {status} {code} for {url}; check iceberg.catalog.s3.* and iceberg.catalog.client.region"
-        ),
-        other => other.to_string(),
-    };
-    Error::new(ErrorKind::Unexpected, message).with_retryable(may_pass)
+    Error::new(ErrorKind::Unexpected, cause.to_string()).with_retryable(cause.is_transient())
 }
 
 fn invalid(cause: impl fmt::Display) -> Error {

@@ -2,18 +2,38 @@
 
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
+use md5::{Digest, Md5};
 use reqwest::StatusCode;
 use rusty_s3::{Bucket, Credentials, S3Action};
 
-use super::error::S3Error;
+use super::error::{OptionNames, S3Error};
 use super::limits::{HEAD_TIMEOUT, SIGNATURE_LIFETIME, UPLOAD_BYTES_PER_SECOND_MIN};
 use crate::http::{self, Response};
+
+/// The regions outside `amazonaws.com`, by the start of their names.
+const DOMAINS: [(&str, &str); 6] = [
+    ("cn-", "amazonaws.com.cn"),
+    ("eusc-", "amazonaws.eu"),
+    ("us-iso-", "c2s.ic.gov"),
+    ("us-isob-", "sc2s.sgov.gov"),
+    ("eu-isoe-", "cloud.adc-e.uk"),
+    ("us-isof-", "csp.hci.ic.gov"),
+];
 
 pub struct Client {
     pub http: reqwest::Client,
     pub bucket: Bucket,
     pub credentials: Credentials,
+    pub option_names: &'static OptionNames,
+}
+
+/// The URL of S3 in a region of AWS.
+pub fn aws_endpoint(region: &str) -> String {
+    let found = DOMAINS.iter().find(|(start, _)| region.starts_with(start));
+    let domain = found.map_or("amazonaws.com", |(_, domain)| domain);
+    format!("https://s3.{region}.{domain}")
 }
 
 impl Client {
@@ -53,12 +73,15 @@ impl Client {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<(), S3Error> {
+        // The store rejects a damaged body. A bucket with a retention period of Object Lock takes no upload without a checksum.
+        let checksum = BASE64_STANDARD.encode(Md5::digest(&body));
+        let headers = [headers, &[("content-md5", checksum.as_str())]].concat();
         let mut action = self.bucket.put_object(Some(&self.credentials), key);
-        for &(name, value) in headers {
+        for &(name, value) in &headers {
             action.headers_mut().insert(name, value);
         }
         let mut request = self.http.put(action.sign(SIGNATURE_LIFETIME));
-        for &(name, value) in headers {
+        for &(name, value) in &headers {
             request = request.header(name, value);
         }
         let timeout =
@@ -77,10 +100,18 @@ impl Client {
             .split('<')
             .find_map(|element| element.strip_prefix("Code>"));
         let code = code.or_else(|| StatusCode::from_u16(status).ok()?.canonical_reason());
+        let region = response.headers.get("x-amz-bucket-region");
+        let region = region.and_then(|region| region.to_str().ok());
+        let other_region = region.filter(|region| *region != self.bucket.region());
         Err(S3Error::Status {
             status,
             code: code.unwrap_or_default().to_owned(),
             url: format!("s3://{}/{key}", self.bucket.name()),
+            other_region: other_region.map(|region| format!("{region:.40}")),
+            option_names: self.option_names,
         })
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -15,8 +15,8 @@ use mainstem_plugin::{
     BadRecord, Commit, Config, Connector, Direction, Error, Origin, Pending, Position, Record, Sink,
 };
 
-pub use client::Client;
-pub use error::S3Error;
+pub use client::{Client, aws_endpoint};
+pub use error::{OptionNames, S3Error};
 use limits::{MEMORY_BYTES_MAX, UPLOADS_IN_FLIGHT_MAX};
 use spans::Spans;
 use store::Store;

@@ -11,14 +11,21 @@ use mainstem_plugin::{Config, Error, Problem};
 use mainstem_stdx::Backoff;
 use rusty_s3::{Bucket, Credentials, UrlStyle};
 
-use super::client::Client;
-use super::error::S3Error;
+use super::client::{Client, aws_endpoint};
+use super::error::{OptionNames, S3Error};
 use super::limits::{BACKOFF_MAX, HEAD_TIMEOUT};
 use super::spans::File;
 use crate::http::{self, Response};
 
 const TOPIC_ID: &str = "x-amz-meta-topic-id";
 const LAST_OFFSET: &str = "x-amz-meta-last-offset";
+pub(super) const OPTION_NAMES: OptionNames = OptionNames {
+    bucket: "s3.bucket.name",
+    region: "s3.region",
+    endpoint: "store.url",
+    credentials: "aws.access.key.id and aws.secret.access.key, or the worker's AWS_* variables",
+    conditional_writes: Some("enable.conditional.writes"),
+};
 
 pub struct Store {
     client: Client,
@@ -38,7 +45,7 @@ struct Object<'a> {
 pub fn bucket(config: &Config) -> Result<Bucket, Problem> {
     let (name, region) = (config.text("s3.bucket.name"), config.text("s3.region"));
     let endpoint = match config.text("store.url") {
-        "" => http::base_url("s3.region", &format!("https://s3.{region}.amazonaws.com"))?,
+        "" => http::base_url("s3.region", &aws_endpoint(region))?,
         url => http::base_url("store.url", url)?,
     };
     let style = match config.boolean("s3.path.style.access.enabled") {
@@ -65,6 +72,7 @@ impl Store {
             credentials: credentials.ok_or_else(|| Problem::new("aws.access.key.id", remedy))?,
             http: http::client(HEAD_TIMEOUT)?,
             bucket: bucket(&config)?,
+            option_names: &OPTION_NAMES,
         };
         client.check_bucket().await?;
         Ok(Self {
