@@ -3,15 +3,18 @@
 //! A commit adds the rows, and sets a property of the table to the job's positions. The catalogue rejects it if another worker has claimed the job.
 
 mod catalog;
+mod defaults;
 mod disk;
 mod document;
 mod durable;
 mod lake;
 mod local;
 mod mark;
+mod metadata;
 mod partition;
 mod read;
 mod remote;
+mod split;
 mod upkeep;
 mod write;
 
@@ -23,14 +26,16 @@ use ::iceberg::spec::DataFile;
 use ::iceberg::table::Table;
 use ::iceberg::transaction::{ApplyTransactionAction, Transaction};
 use ::iceberg::{Catalog, ErrorKind, NamespaceIdent, TableCreation, TableIdent};
-use arrow_array::{RecordBatch, new_null_array};
+use arrow_array::RecordBatch;
 use arrow_schema::{DataType, Field, Schema, SchemaRef};
 use futures::future::BoxFuture;
 use mainstem_security::Files;
 
 use crate::{Changes, Job, Layout, Positions, Sink, SinkError};
 use catalog::SqliteCatalog;
+pub use defaults::Defaults;
 pub use lake::{Append, Lake, NewTable, Target};
+pub use metadata::read_metadata;
 pub use partition::PartitionField;
 pub use read::{LakeTable, read_lake};
 pub use remote::RemoteCatalog;
@@ -146,6 +151,7 @@ impl IcebergSink {
                 self.catalog.create_table(namespace, creation).await?
             }
         };
+        metadata::check_writable(&table)?;
         self.check_columns(&table)?;
         let positions = mark::read(&table, &self.job)?;
         self.commit_transaction(write::widen(&table, &self.schema)?)
@@ -153,15 +159,18 @@ impl IcebergSink {
         Ok(positions)
     }
 
-    /// The table may lack some of our columns, and may have others if they can be null.
+    /// The table may lack some of our columns, and may have others if they can be null or have a default.
     fn check_columns(&self, table: &Table) -> Result<(), SinkError> {
         let found = schema_to_arrow_schema(table.metadata().current_schema())?;
+        let defaults = Defaults::of(table.metadata().current_schema())?;
         let is_other = |ours: &Field| {
             let theirs = found.field_with_name(ours.name());
             theirs.is_ok_and(|theirs| theirs.data_type() != ours.data_type())
         };
         let is_needed = |theirs: &Field| {
-            !theirs.is_nullable() && self.schema.field_with_name(theirs.name()).is_err()
+            !theirs.is_nullable()
+                && defaults.get(theirs).is_none()
+                && self.schema.field_with_name(theirs.name()).is_err()
         };
         let is_foreign = found.field_with_name(DELETED).is_err();
         if is_foreign
@@ -187,7 +196,10 @@ impl IcebergSink {
         let transaction = write::append(&table, files)?;
         let (property, mark) = mark::format(&self.job, positions);
         let store = transaction.update_table_properties().set(property, mark);
-        let table = self.commit_transaction(store.apply(transaction)?).await?;
+        let table = match self.commit_transaction(store.apply(transaction)?).await {
+            Ok(table) => table,
+            Err(error) => return Err(write::explain(&self.catalog, &table, error).await),
+        };
         let expired = self.catalog.expire(&table).await;
         expired.map_err(|error| self.failure(error))
     }
@@ -207,6 +219,7 @@ impl IcebergSink {
     async fn write(&self, table: &Table, changes: &[Changes]) -> Result<Vec<DataFile>, SinkError> {
         let schema = table.metadata().current_schema().clone();
         let arrow = Arc::new(schema_to_arrow_schema(&schema)?);
+        let defaults = Defaults::of(&schema)?;
         let mut batches = Vec::new();
         for changes in changes {
             let mut columns = changes.rows.columns().to_vec();
@@ -215,9 +228,10 @@ impl IcebergSink {
             let columns = arrow.fields().iter().map(|field| {
                 let ours = self.schema.index_of(field.name()).ok();
                 let ours = ours.and_then(|at| columns.get(at).cloned());
-                ours.unwrap_or_else(|| new_null_array(field.data_type(), changes.deleted.len()))
+                ours.map_or_else(|| defaults.column(field, changes.deleted.len()), Ok)
             });
-            batches.push(RecordBatch::try_new(arrow.clone(), columns.collect())?);
+            let columns = columns.collect::<Result<_, _>>()?;
+            batches.push(RecordBatch::try_new(arrow.clone(), columns)?);
         }
         write::files(table, batches).await
     }

@@ -23,6 +23,7 @@ pub use database::sqlite::{SqliteOptions, SqliteSink};
 pub use database::table::{RowColumn, Table};
 pub use database::tables::{Database, Permits};
 pub use iceberg::{Append, Lake, LakeOptions, NewTable, PartitionField, RemoteCatalog, Target};
+pub use iceberg::{Defaults, read_metadata};
 pub use iceberg::{IcebergOptions, IcebergSink, LakeTable, read_lake};
 
 /// The format of the positions that this release reads and writes, in every kind of sink.
@@ -200,6 +201,12 @@ pub enum SinkError {
     Sqlite(#[from] rusqlite::Error),
     #[error("Iceberg: {0}")]
     Iceberg(Box<::iceberg::Error>),
+    /// The files of a commit were written for other partitions. A retry writes them again.
+    #[error("the partitioning of table {table} changed during a commit")]
+    Repartitioned { table: String },
+    /// An Iceberg table uses a feature that the sink lacks.
+    #[error("table {table} can't be written: {why}")]
+    Unwritable { table: String, why: String },
     /// Iceberg rejects the columns or partitions of a new table.
     #[error("can't create the table: {}", .0.message())]
     Definition(Box<::iceberg::Error>),
@@ -219,6 +226,7 @@ impl SinkError {
         match self {
             Self::Unclaimed | Self::NoResponse { .. } | Self::Deleted { .. } => true,
             Self::Altered { .. } | Self::Unreachable { .. } => true,
+            Self::Repartitioned { .. } => true,
             // A handshake also fails if the server stops during it.
             Self::Tls(_) => true,
             Self::Postgres(error) => database::postgres::may_pass(error),

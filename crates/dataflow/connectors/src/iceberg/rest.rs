@@ -3,13 +3,12 @@
 use std::fmt;
 
 use async_trait::async_trait;
-use iceberg::spec::TableMetadata;
 use iceberg::table::Table;
 use iceberg::{
     Error, ErrorKind, NamespaceIdent, Result, Runtime, TableCommit, TableCreation, TableIdent,
 };
 use mainstem_plugin::Properties;
-use mainstem_sinks::RemoteCatalog;
+use mainstem_sinks::{RemoteCatalog, read_metadata};
 use reqwest::Client;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -50,21 +49,9 @@ struct Grant {
 #[serde(rename_all = "kebab-case")]
 struct Loaded {
     metadata_location: String,
-    metadata: TableMetadata,
+    metadata: Value,
     config: Option<Properties>,
     storage_credentials: Option<Vec<StorageCredential>>,
-}
-
-/// [`TableMetadata`] hides its refs, and drops those of a version 1 table.
-#[derive(Deserialize)]
-struct LoadedRefs {
-    metadata: Refs,
-}
-
-#[derive(Deserialize)]
-struct Refs {
-    #[serde(default)]
-    refs: Value,
 }
 
 #[derive(Deserialize)]
@@ -169,10 +156,10 @@ impl Rest {
     }
 
     /// Each commit loads its table, so credentials from the catalogue are always fresh.
-    fn table(&self, name: &TableIdent, response: &Response) -> Result<Table> {
-        let loaded: Loaded = parse(response)?;
+    fn table(&self, name: &TableIdent, loaded: Loaded) -> Result<Table> {
+        let metadata = read_metadata(&loaded.metadata)?;
         let credentials = loaded.storage_credentials.into_iter().flatten();
-        let folder = format!("{}/", loaded.metadata.location());
+        let folder = format!("{}/", metadata.location());
         let closest = credentials
             .filter(|credential| folder.starts_with(&credential.prefix))
             .max_by_key(|credential| credential.prefix.len());
@@ -181,7 +168,7 @@ impl Rest {
         properties.extend(closest.into_iter().flat_map(|credential| credential.config));
         Table::builder()
             .identifier(name.clone())
-            .metadata(loaded.metadata)
+            .metadata(metadata)
             .metadata_location(loaded.metadata_location)
             .file_io(Objects::file_io(self.http.clone(), properties)?)
             .runtime(Runtime::current())
@@ -196,8 +183,10 @@ impl RemoteCatalog for Rest {
         if response.status == 404 {
             return Ok(None);
         }
-        *self.refs.lock().await = parse::<LoadedRefs>(&response)?.metadata.refs;
-        self.table(name, &response).map(Some)
+        let loaded: Loaded = parse(&response)?;
+        // The crate hides the refs, and drops those of a version 1 table.
+        *self.refs.lock().await = loaded.metadata["refs"].clone();
+        self.table(name, loaded).map(Some)
     }
 
     async fn create(&self, namespace: &NamespaceIdent, table: TableCreation) -> Result<Table> {
@@ -220,7 +209,7 @@ impl RemoteCatalog for Rest {
         {
             return Ok(theirs);
         }
-        self.table(&name, &response)
+        self.table(&name, parse(&response)?)
     }
 
     async fn update(&self, mut commit: TableCommit) -> Result<Table> {
@@ -229,7 +218,11 @@ impl RemoteCatalog for Rest {
         let body = json!({"requirements": commit.take_requirements(), "updates": updates});
         let name = commit.identifier();
         let response = self.call(&self.table_url(name), Some(&body)).await?;
-        self.table(name, &response)
+        if response.status == 400 {
+            let refused = refusal(&response, "check the table, and the catalogue's log");
+            return Err(Error::new(ErrorKind::DataInvalid, refused.message()));
+        }
+        self.table(name, parse(&response)?)
     }
 }
 

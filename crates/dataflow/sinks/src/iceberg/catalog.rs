@@ -369,9 +369,9 @@ impl Catalog for SqliteCatalog {
     }
 
     async fn load_table(&self, ident: &TableIdent) -> Result<Table> {
-        let location = self.existing_location(ident)?;
-        let metadata = TableMetadata::read_from(&self.files, &location).await?;
-        self.table(ident, metadata, location)
+        let document = self.document(ident).await?;
+        let location = document.location().to_owned();
+        self.table(ident, document.metadata, location)
     }
 
     async fn drop_table(&self, _: &TableIdent) -> Result<()> {

@@ -16,6 +16,7 @@ use iceberg::{Error, ErrorKind, MetadataLocation, Result, TableUpdate};
 use serde_json::{Value, json};
 
 use super::catalog::unsupported;
+use super::read_metadata;
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
@@ -58,7 +59,7 @@ impl Document {
         }
         Ok(Self {
             location: location.to_owned(),
-            metadata: serde_json::from_slice(&bytes)?,
+            metadata: read_metadata(&json)?,
             json,
         })
     }

@@ -13,7 +13,7 @@ use iceberg::{TableCreation, TableIdent};
 use super::local::Local;
 use super::partition::{self, PartitionField};
 use super::remote::{Remote, RemoteCatalog};
-use super::{LakeOptions, write};
+use super::{Defaults, LakeOptions, write};
 use crate::{Input, InputPositions, SinkError};
 
 /// One task's connection to a catalogue. After an error, open a new one.
@@ -124,6 +124,11 @@ impl Target {
         )?))
     }
 
+    /// The values for the fields of [`Self::schema`] that a row lacks.
+    pub fn defaults(&self) -> Result<Defaults, SinkError> {
+        Defaults::of(self.0.metadata().current_schema())
+    }
+
     /// The URIs of the folders that get new files.
     pub fn locations(&self) -> impl Iterator<Item = &str> {
         let metadata = self.0.metadata();
@@ -137,7 +142,7 @@ impl Target {
 
     /// Refuses the rows that belong to no partition.
     pub fn check(&self, rows: &RecordBatch) -> Result<(), SinkError> {
-        partition::check(self.0.metadata(), rows)
+        write::check(&self.0, std::slice::from_ref(rows))
     }
 
     /// Writes rows that have the columns of [`Self::schema`].

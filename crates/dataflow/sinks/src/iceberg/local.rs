@@ -8,7 +8,7 @@ use iceberg::table::Table;
 use iceberg::{Catalog, NamespaceIdent, TableCreation, TableIdent};
 
 use super::catalog::SqliteCatalog;
-use super::{Append, LakeOptions, Target, write};
+use super::{Append, LakeOptions, Target, metadata, write};
 use crate::database::claims::Claims;
 use crate::database::{Driver, end};
 use crate::{Input, InputPositions, SinkError};
@@ -32,7 +32,11 @@ impl Local {
     pub(super) async fn load(&self, name: &str) -> Result<Option<Target>, SinkError> {
         let name = TableIdent::from_strs(name.split('.'))?;
         Ok(match self.catalog.table_exists(&name).await? {
-            true => Some(Target(self.catalog.load_table(&name).await?)),
+            true => {
+                let table = self.catalog.load_table(&name).await?;
+                metadata::check_writable(&table)?;
+                Some(Target(table))
+            }
             false => None,
         })
     }
@@ -88,7 +92,10 @@ impl Local {
             .write(self.catalog.driver())
             .await?;
         for Append { table, files } in appends {
-            let new = write::append(&table, files)?.commit(&self.catalog).await?;
+            let new = match write::append(&table, files)?.commit(&self.catalog).await {
+                Ok(new) => new,
+                Err(error) => return Err(write::explain(&self.catalog, &table, error.into()).await),
+            };
             // The files have the column ids of the table that they were written for.
             if new.metadata().uuid() != table.metadata().uuid() {
                 let table = table.identifier().to_string();

@@ -1,11 +1,6 @@
-//! The partitions of a table.
+//! The partitions of a new table.
 
-use arrow_array::RecordBatch;
-use iceberg::spec::{PartitionSpec, Schema, TableMetadata, Transform};
-
-use crate::database::cell::{Cell, is_supported};
-use crate::limits::{PARTITION_DAYS_MAX, PARTITION_TEXT_BYTES};
-use crate::{RefusedRow, SinkError};
+use iceberg::spec::{PartitionSpec, Schema, Transform};
 
 /// A column, and how its values become partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,38 +69,4 @@ pub(super) fn spec(schema: &Schema, fields: &[PartitionField]) -> iceberg::Resul
         spec = spec.add_partition_field(&field.column, name, field.transform)?;
     }
     spec.build()
-}
-
-/// Refuses the rows whose values can't be the name of a folder.
-pub(super) fn check(table: &TableMetadata, rows: &RecordBatch) -> Result<(), SinkError> {
-    for field in table.default_partition_spec().fields() {
-        let name = table.current_schema().name_by_field_id(field.source_id);
-        let column = name.and_then(|name| rows.column_by_name(name));
-        let Some(column) = column.filter(|column| is_supported(column.data_type())) else {
-            continue;
-        };
-        let refused = (0..rows.num_rows()).filter_map(|row| {
-            let cell = Cell::at(column, row);
-            let why = "it is too large to name a partition";
-            (!fits(&cell, field.transform)).then(|| {
-                let value = format!("{:.40}", cell.to_string());
-                RefusedRow::new(row, &SinkError::Value { value, why })
-            })
-        });
-        SinkError::refuse(refused.collect())?;
-    }
-    Ok(())
-}
-
-fn fits(cell: &Cell<'_>, transform: Transform) -> bool {
-    match (cell, transform) {
-        (_, Transform::Bucket(_) | Transform::Void) => true,
-        (Cell::Date(days), _) => i64::from(*days).abs() <= PARTITION_DAYS_MAX,
-        (Cell::Timestamp(micros), _) => (micros / 86_400_000_000).abs() <= PARTITION_DAYS_MAX,
-        (Cell::Text(text), Transform::Identity) => {
-            let encoded = |byte: u8| if byte.is_ascii_alphanumeric() { 1 } else { 3 };
-            text.bytes().map(encoded).sum::<usize>() <= PARTITION_TEXT_BYTES
-        }
-        _ => true,
-    }
 }

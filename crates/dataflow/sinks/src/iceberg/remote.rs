@@ -8,6 +8,7 @@
 
 use std::collections::HashMap;
 use std::fmt::Debug;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use arrow_schema::Schema;
 use async_trait::async_trait;
@@ -21,7 +22,7 @@ use iceberg::{
 use uuid::Uuid;
 
 use super::catalog::unsupported;
-use super::{mark, write};
+use super::{mark, metadata, write};
 use crate::{Input, InputPositions, SinkError};
 
 const COMMIT_ID: &str = "commit-id";
@@ -37,7 +38,7 @@ pub trait RemoteCatalog: Debug + Send + Sync {
     /// If another task creates the table first, this returns that one.
     async fn create(&self, namespace: &NamespaceIdent, table: TableCreation) -> Result<Table>;
 
-    /// Checks the requirements and applies the updates, in one atomic step.
+    /// Checks the requirements and applies the updates, in one atomic step. Invalid updates give [`ErrorKind::DataInvalid`].
     async fn update(&self, commit: TableCommit) -> Result<Table>;
 }
 
@@ -51,6 +52,8 @@ pub(super) struct Remote {
     claimed: Vec<Input>,
     /// `None` if there was no table to claim. Then the first task that commits an input owns it.
     commit_id: Option<String>,
+    /// The last sequence number of the table that the current attempt builds on.
+    base_sequence: AtomicI64,
 }
 
 impl Remote {
@@ -62,6 +65,7 @@ impl Remote {
             uuid: None,
             claimed: Vec::new(),
             commit_id: None,
+            base_sequence: AtomicI64::new(0),
         }
     }
 
@@ -73,6 +77,7 @@ impl Remote {
             return Err(SinkError::Dropped { table });
         }
         table.iter().try_for_each(mark::check_version)?;
+        table.iter().try_for_each(metadata::check_writable)?;
         Ok(table)
     }
 
@@ -172,9 +177,9 @@ impl Remote {
             Ok(table) => table,
             Err(error) => match self.load().await? {
                 // Only the response was lost.
-                Some(now) if self.has_id(&now, inputs, Some(&id)) => now,
+                Some(now) if !inputs.is_empty() && self.has_id(&now, inputs, Some(&id)) => now,
                 Some(now) if !self.owns(&now) => return Err(SinkError::fenced(&self.connector)),
-                _ => return Err(error.into()),
+                _ => return Err(write::explain(self, table, error.into()).await),
             },
         };
         self.commit_id = Some(id);
@@ -213,11 +218,22 @@ impl Catalog for Remote {
                 format!("table {name} was dropped or taken over"),
             )
         };
-        table.filter(|table| self.owns(table)).ok_or_else(lost)
+        let table = table.filter(|table| self.owns(table)).ok_or_else(lost)?;
+        let sequence = table.metadata().last_sequence_number();
+        self.base_sequence.store(sequence, Ordering::Relaxed);
+        Ok(table)
     }
 
     async fn update_table(&self, commit: TableCommit) -> Result<Table> {
-        self.catalog.update(commit).await
+        let error = match self.catalog.update(commit).await {
+            Err(error) if error.kind() == ErrorKind::DataInvalid => error,
+            outcome => return outcome,
+        };
+        // A commit to another branch breaks no requirement, but takes our sequence number. Some catalogues then call our commit invalid.
+        let base = self.base_sequence.load(Ordering::Relaxed);
+        let now = self.catalog.load(&self.name).await?;
+        let was_overtaken = now.is_some_and(|now| now.metadata().last_sequence_number() != base);
+        Err(error.with_retryable(was_overtaken))
     }
 
     async fn list_namespaces(&self, _: Option<&NamespaceIdent>) -> Result<Vec<NamespaceIdent>> {

@@ -2,30 +2,60 @@
 
 use arrow_array::RecordBatch;
 use arrow_schema::Schema;
-use iceberg::arrow::{RecordBatchPartitionSplitter, arrow_schema_to_schema_auto_assign_ids};
-use iceberg::spec::{DataFile, DataFileFormat, StructType, Type};
+use iceberg::Catalog;
+use iceberg::arrow::arrow_schema_to_schema_auto_assign_ids;
+use iceberg::spec::{DataFile, DataFileFormat, PartitionKey, StructType, Type};
 use iceberg::table::Table;
 use iceberg::transaction::{AddColumn, ApplyTransactionAction, Transaction};
 use iceberg::writer::base_writer::data_file_writer::DataFileWriterBuilder;
 use iceberg::writer::file_writer::ParquetWriterBuilder;
 use iceberg::writer::file_writer::location_generator::{
-    DefaultFileNameGenerator, DefaultLocationGenerator,
+    DefaultFileNameGenerator, DefaultLocationGenerator, LocationGenerator,
 };
 use iceberg::writer::file_writer::rolling_writer::RollingFileWriterBuilder;
 use iceberg::writer::{IcebergWriter, IcebergWriterBuilder};
 use parquet::basic::Compression;
 use parquet::file::properties::WriterProperties;
 
-use super::durable;
-use crate::SinkError;
+use super::{durable, split};
+use crate::limits::FOLDER_NAME_BYTES_MAX;
+use crate::{RefusedRow, SinkError};
 
 pub(super) const CODEC: &str = "write.parquet.compression-codec";
+
+/// Cuts the names of folders to a length that file systems allow. Readers take partitions from the manifests, not from these names.
+#[derive(Clone)]
+struct ShortFolders(DefaultLocationGenerator);
+
+impl LocationGenerator for ShortFolders {
+    fn generate_location(&self, key: Option<&PartitionKey>, file_name: &str) -> String {
+        let key = key.filter(|key| !key.spec().is_unpartitioned());
+        let folders = key.map(PartitionKey::to_path).unwrap_or_default();
+        // The names are percent-encoded, so each character is one byte.
+        let folders = folders.split_terminator('/');
+        let folders = folders.map(|name| format!("{name:.FOLDER_NAME_BYTES_MAX$}/"));
+        let path = folders.collect::<String>() + file_name;
+        self.0.generate_location(None, &path)
+    }
+}
+
+/// Refuses the rows that belong to no partition.
+pub(super) fn check(table: &Table, batches: &[RecordBatch]) -> Result<(), SinkError> {
+    let mut refused = Vec::new();
+    for (changes, rows) in batches.iter().enumerate() {
+        let misfits = split::misfits(table.metadata(), rows)?.into_iter();
+        refused.extend(misfits.map(|row| RefusedRow { changes, ..row }));
+    }
+    SinkError::refuse(refused)
+}
 
 /// Writes and syncs files. The batches have the columns of the table.
 pub(super) async fn files(
     table: &Table,
     batches: Vec<RecordBatch>,
 ) -> Result<Vec<DataFile>, SinkError> {
+    super::metadata::check_writable(table)?;
+    check(table, &batches)?;
     let metadata = table.metadata();
     let (schema, spec) = (metadata.current_schema(), metadata.default_partition_spec());
     let properties = WriterProperties::builder().set_compression(compression(table));
@@ -33,26 +63,22 @@ pub(super) async fn files(
     let writers = DataFileWriterBuilder::new(RollingFileWriterBuilder::new_with_default_file_size(
         ParquetWriterBuilder::new(properties.build(), schema.clone()),
         table.file_io().clone(),
-        DefaultLocationGenerator::new(metadata)?,
+        ShortFolders(DefaultLocationGenerator::new(metadata)?),
         DefaultFileNameGenerator::new(prefix, None, DataFileFormat::Parquet),
     ));
     let mut parts = Vec::new();
     if spec.is_unpartitioned() {
-        parts.push((None, batches));
+        parts.push((split::only_partition(metadata), batches));
     } else {
-        let splitter = RecordBatchPartitionSplitter::try_new_with_computed_values(
-            schema.clone(),
-            spec.clone(),
-        )?;
         for batch in batches {
-            let split = splitter.split(&batch)?.into_iter();
-            parts.extend(split.map(|(key, rows)| (Some(key), vec![rows])));
+            let split = split::split(metadata, &batch)?.into_iter();
+            parts.extend(split.map(|(key, rows)| (key, vec![rows])));
         }
     }
     // One partition at a time, so that only one file is open.
     let mut files = Vec::new();
     for (key, batches) in parts {
-        let mut writer = writers.build(key).await?;
+        let mut writer = writers.build(Some(key)).await?;
         for batch in batches {
             writer.write(batch).await?;
         }
@@ -71,6 +97,20 @@ pub(super) fn append(table: &Table, files: Vec<DataFile>) -> iceberg::Result<Tra
     // The names are random, and the check would read every manifest.
     let append = transaction.fast_append().with_check_duplicate(false);
     append.add_data_files(files).apply(transaction)
+}
+
+/// Finds out whether a commit failed because the partitioning has changed since its files were written for `table`.
+pub(super) async fn explain(catalog: &dyn Catalog, table: &Table, error: SinkError) -> SinkError {
+    let spec_id = |table: &Table| table.metadata().default_partition_spec_id();
+    let is_invalid = matches!(&error, SinkError::Iceberg(cause) if cause.kind() == iceberg::ErrorKind::DataInvalid);
+    if is_invalid
+        && let Ok(now) = catalog.load_table(table.identifier()).await
+        && spec_id(&now) != spec_id(table)
+    {
+        let table = table.identifier().to_string();
+        return SinkError::Repartitioned { table };
+    }
+    error
 }
 
 /// Adds the columns of `wanted` that the table lacks, also inside structs.
@@ -134,3 +174,6 @@ fn compression(table: &Table) -> Compression {
         Some(_) => Compression::ZSTD(Default::default()),
     }
 }
+
+#[cfg(test)]
+mod tests;
