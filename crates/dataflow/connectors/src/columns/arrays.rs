@@ -4,15 +4,29 @@ use std::collections::BTreeMap;
 
 use arrow_array::{
     Array, ArrayRef, BinaryArray, BooleanArray, Date32Array, Decimal128Array, FixedSizeBinaryArray,
-    Float32Array, Float64Array, Int32Array, Int64Array, LargeBinaryArray, RecordBatch, StringArray,
-    Time64MicrosecondArray, TimestampMicrosecondArray, make_array, new_empty_array, new_null_array,
+    Float32Array, Float64Array, Int32Array, Int64Array, LargeBinaryArray, RecordBatch, Scalar,
+    StringArray, Time64MicrosecondArray, TimestampMicrosecondArray, TimestampNanosecondArray,
+    make_array, new_empty_array, new_null_array,
 };
 use arrow_schema::{ArrowError, DataType, Field, Fields, SchemaRef, TimeUnit};
+use arrow_select::zip::zip;
 use mainstem_plugin::{BadRecord, Datum, Kind, Value};
-use mainstem_sinks::Cell;
+use mainstem_sinks::{Cell, Defaults};
 
 use super::limits::FIELDS_MAX;
+use super::meaning::Unit;
 use super::{Meaning, Typed, scalars};
+
+/// Where the types of columns come from.
+#[derive(Clone, Copy)]
+pub(crate) enum Types<'a> {
+    /// The schema of the rows.
+    Declared,
+    /// The values of some rows. Nobody chose these types, so text becomes another type only if that prints as the same text.
+    Inferred,
+    /// A table, which may have defaults for missing fields.
+    Table(&'a Defaults),
+}
 
 /// One value of a column.
 #[derive(Clone, Copy)]
@@ -20,13 +34,13 @@ struct Slot<'a> {
     /// The row that it belongs to. A list has many values per row.
     row: usize,
     typed: Typed<'a>,
-    /// False if the struct around it is null.
-    has_parent: bool,
+    /// False if the struct around it is null, or if a default replaces it.
+    is_used: bool,
 }
 
 /// Collects the first problem of each row while the columns are built.
-#[derive(Default)]
-struct Filler {
+struct Filler<'t> {
+    types: Types<'t>,
     refused: BTreeMap<usize, BadRecord>,
 }
 
@@ -35,14 +49,18 @@ struct Filler {
 /// The error has the index of each row that doesn't fit.
 pub(crate) fn batch(
     schema: &SchemaRef,
+    types: Types<'_>,
     rows: &[&Datum],
 ) -> Result<RecordBatch, Vec<(usize, BadRecord)>> {
     let slots = rows.iter().enumerate().map(|(row, datum)| Slot {
         row,
         typed: Typed::of(datum),
-        has_parent: true,
+        is_used: true,
     });
-    let mut filler = Filler::default();
+    let mut filler = Filler {
+        types,
+        refused: BTreeMap::new(),
+    };
     let columns = filler.columns(schema.fields(), &slots.collect::<Vec<_>>());
     if !filler.refused.is_empty() {
         return Err(filler.refused.into_iter().collect());
@@ -56,7 +74,7 @@ pub(crate) fn batch(
     batch.map_err(|cause| (0..rows.len()).map(|row| (row, cause.clone())).collect())
 }
 
-impl Filler {
+impl Filler<'_> {
     fn columns(
         &mut self,
         fields: &Fields,
@@ -67,12 +85,28 @@ impl Filler {
         }
         let mut columns = Vec::new();
         for (mut index, field) in fields.iter().enumerate() {
-            let slots = parents.iter().map(|parent| Slot {
-                row: parent.row,
-                typed: find(parent.typed, field.name(), &mut index).unwrap_or(Typed::NULL),
-                has_parent: parent.typed.has_fields(),
+            let default = match self.types {
+                Types::Table(defaults) => defaults.get(field),
+                Types::Declared | Types::Inferred => None,
+            };
+            let slots = parents.iter().map(|parent| {
+                let found = find(parent.typed, field.name(), &mut index);
+                Slot {
+                    row: parent.row,
+                    typed: found.unwrap_or(Typed::NULL),
+                    is_used: parent.typed.has_fields() && (found.is_some() || default.is_none()),
+                }
             });
-            columns.push(self.column(field, &slots.collect::<Vec<_>>())?);
+            let slots = Vec::from_iter(slots);
+            let mut column = self.column(field, &slots)?;
+            if let Some(default) = default {
+                let pairs = parents.iter().zip(&slots);
+                let missing =
+                    pairs.map(|(parent, slot)| parent.typed.has_fields() && !slot.is_used);
+                let missing = BooleanArray::from(Vec::from_iter(missing));
+                column = zip(&missing, &Scalar::new(default), &column)?;
+            }
+            columns.push(column);
         }
         Ok(columns)
     }
@@ -81,7 +115,7 @@ impl Filler {
         if !field.is_nullable() {
             for slot in slots
                 .iter()
-                .filter(|slot| slot.has_parent && slot.typed.value.is_null())
+                .filter(|slot| slot.is_used && slot.typed.value.is_null())
             {
                 self.refuse(slot, field.name(), "it is required, but has no value");
             }
@@ -95,7 +129,7 @@ impl Filler {
             DataType::Boolean => &array!(BooleanArray, scalars::boolean),
             DataType::Int32 => &array!(Int32Array, scalars::integer::<i32>),
             DataType::Int64 => &array!(Int64Array, scalars::integer::<i64>),
-            DataType::Float32 => &array!(Float32Array, |cell| Some(scalars::double(cell)? as f32)),
+            DataType::Float32 => &array!(Float32Array, scalars::float),
             DataType::Float64 => &array!(Float64Array, scalars::double),
             DataType::Utf8 => &array!(StringArray, scalars::text),
             DataType::Binary => &array!(BinaryArray, scalars::bytes),
@@ -107,6 +141,20 @@ impl Filler {
             DataType::Timestamp(TimeUnit::Microsecond, zone) => {
                 &array!(TimestampMicrosecondArray, scalars::timestamp)
                     .with_timezone_opt(zone.clone())
+            }
+            DataType::Timestamp(TimeUnit::Nanosecond, zone) => {
+                // A cell has only microseconds, so the values that have more digits bypass it.
+                let times = self.values(field, slots, |meaning, typed| {
+                    Ok(match (meaning, typed.value, meaning.cell(typed)?) {
+                        (.., cell @ Cell::Infinity { .. }) => scalars::timestamp(cell),
+                        (Meaning::Timestamp(Unit::Nanos), Value::Int(nanos), _) => Some(*nanos),
+                        (_, Value::String(text), _) => scalars::parse_nanos(text),
+                        (.., cell) => {
+                            scalars::timestamp(cell).and_then(|micros| micros.checked_mul(1000))
+                        }
+                    })
+                });
+                &TimestampNanosecondArray::from_iter(times).with_timezone_opt(zone.clone())
             }
             &DataType::Decimal128(precision, scale) => {
                 let convert = |cell| scalars::decimal(cell, precision, scale);
@@ -127,20 +175,39 @@ impl Filler {
         slots: &[Slot<'a>],
         convert: impl Fn(Cell<'a>) -> Option<T>,
     ) -> impl Iterator<Item = Option<T>> {
+        let keeps_text =
+            matches!(self.types, Types::Inferred) && *field.data_type() != DataType::Utf8;
+        self.values(field, slots, move |meaning, typed| {
+            Ok(match meaning.cell(typed)? {
+                Cell::Text(text) if keeps_text && !scalars::prints_alike(&text) => None,
+                cell => convert(cell),
+            })
+        })
+    }
+
+    /// `convert` gets no nulls. It returns `None` if the value doesn't fit.
+    fn values<'a, T>(
+        &mut self,
+        field: &Field,
+        slots: &[Slot<'a>],
+        convert: impl Fn(Meaning, Typed<'a>) -> Result<Option<T>, BadRecord>,
+    ) -> impl Iterator<Item = Option<T>> {
         let (mut previous, mut meaning) = (None, Meaning::Plain);
         slots.iter().map(move |slot| {
+            if slot.typed.value.is_null() {
+                return None;
+            }
             let schema = slot.typed.schema.map(std::ptr::from_ref);
             if schema != previous {
                 (previous, meaning) = (schema, Meaning::in_column(slot.typed.schema, field));
             }
-            let converted = match meaning.cell(slot.typed) {
-                Ok(Cell::Null) => return None,
-                Ok(cell) => convert(cell).ok_or_else(|| misfit(field)),
-                Err(BadRecord(cause)) => Err(cause),
+            let cause = match convert(meaning, slot.typed) {
+                Ok(Some(value)) => return Some(value),
+                Ok(None) => misfit(field),
+                Err(BadRecord(cause)) => cause,
             };
-            converted
-                .inspect_err(|cause| self.refuse(slot, field.name(), cause))
-                .ok()
+            self.refuse(slot, field.name(), &cause);
+            None
         })
     }
 
@@ -156,7 +223,14 @@ impl Filler {
             };
             let item_schema = slot.typed.item_schema();
             match (field.data_type(), slot.typed.value) {
-                (_, Value::Null) | (DataType::Struct(_), Value::Struct(_) | Value::Map(_)) => {}
+                (_, Value::Null) => {}
+                // Arrow shows a variant as a struct of encoded bytes.
+                _ if field.extension_type_name() == Some("arrow.parquet.variant") => {
+                    self.refuse(slot, field.name(), "a variant column can only stay null");
+                }
+                (DataType::Struct(_), Value::Struct(_)) => {}
+                (DataType::Struct(_), Value::Map(entries))
+                    if entries.iter().all(|(key, _)| key.as_str().is_some()) => {}
                 (DataType::List(_), Value::Array(values)) => {
                     items.extend(values.iter().map(|value| child(item_schema, value)));
                 }
@@ -233,7 +307,7 @@ fn find<'a>(parent: Typed<'a>, name: &str, index: &mut usize) -> Option<Typed<'a
 
 fn misfit(field: &Field) -> String {
     format!(
-        "the value doesn't fit a column of type {}",
+        "the value doesn't fit a column of type {} without a change",
         field.data_type()
     )
 }

@@ -12,7 +12,7 @@ mod scalars;
 
 use mainstem_plugin::{BadRecord, Datum, Schema, Value};
 
-pub(crate) use arrays::batch;
+pub(crate) use arrays::{Types, batch};
 pub(crate) use derive::{data_type, schema, widen_schema};
 pub(crate) use meaning::{Meaning, is_instant};
 

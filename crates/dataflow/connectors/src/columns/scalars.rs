@@ -1,12 +1,21 @@
 //! Converts a cell to the type of a column. `None` means that it doesn't fit.
 //!
 //! JSON without a schema has no dates or decimals. So text is parsed, and numbers count days or milliseconds, as in Kafka Connect.
+//!
+//! Invariant: no number is rounded, and no code such as `01067` becomes a number.
 
 use std::borrow::Cow;
+use std::fmt::LowerExp;
+use std::str::FromStr;
 
-use arrow_array::types::{Date32Type, Time64MicrosecondType};
-use arrow_cast::parse::Parser;
+use arrow_array::timezone::Tz;
+use arrow_array::types::Date32Type;
+use arrow_cast::parse::{Parser, string_to_datetime, string_to_time_nanoseconds};
 use mainstem_sinks::{Cell, Double};
+
+use super::limits::FLOAT_DIGITS_MAX;
+
+const DAY_MICROS: i64 = 86_400_000_000;
 
 pub(super) fn boolean(cell: Cell<'_>) -> Option<bool> {
     match cell {
@@ -19,6 +28,8 @@ pub(super) fn boolean(cell: Cell<'_>) -> Option<bool> {
 pub(super) fn integer<T: TryFrom<i128>>(cell: Cell<'_>) -> Option<T> {
     let number = match cell {
         Cell::Int(number) => number.into(),
+        // Nobody writes an integer as `12E3`, but codes look like that.
+        Cell::Text(text) if text.contains(['e', 'E']) => return None,
         other => decimal(other, 19, 0)?,
     };
     number.try_into().ok()
@@ -27,9 +38,55 @@ pub(super) fn integer<T: TryFrom<i128>>(cell: Cell<'_>) -> Option<T> {
 pub(super) fn double(cell: Cell<'_>) -> Option<f64> {
     match cell {
         Cell::Double(Double(value)) => Some(value),
-        Cell::Int(value) => Some(value as f64),
-        other => text(other)?.parse().ok(),
+        Cell::Int(value) if value as f64 as i128 == i128::from(value) => Some(value as f64),
+        Cell::Int(_) => None,
+        other => parse_float(&number_text(other)?),
     }
+}
+
+pub(super) fn float(cell: Cell<'_>) -> Option<f32> {
+    match cell {
+        Cell::Double(Double(value)) if f64::from(value as f32) == value => Some(value as f32),
+        Cell::Int(value) => (value as f32 as i128 == i128::from(value)).then_some(value as f32),
+        other => parse_float(&number_text(other)?),
+    }
+}
+
+/// `None` if a digit would change. `0.1` and `0.10000000000000001` both name a double, but `9007199254740993` names none.
+fn parse_float<T: FromStr + LowerExp>(text: &str) -> Option<T> {
+    let (number, wanted): (T, _) = (text.parse().ok()?, significant_digits(text));
+    let shortest = format!("{number:e}");
+    // A number beyond the range becomes infinite, which has no digits.
+    let has_digits = |text: &str| text.contains(|symbol: char| symbol.is_ascii_digit());
+    let is_same = has_digits(text) == has_digits(&shortest)
+        && (significant_digits(&shortest) == wanted || {
+            let decimals = wanted.len().saturating_sub(1).min(FLOAT_DIGITS_MAX);
+            significant_digits(&format!("{number:.decimals$e}")) == wanted
+        });
+    is_same.then_some(number)
+}
+
+/// Example: `-0.01250e3` has `125`.
+fn significant_digits(number: &str) -> String {
+    let digits = number.split(['e', 'E']).next().unwrap_or_default();
+    let digits: String = digits.chars().filter(char::is_ascii_digit).collect();
+    digits.trim_matches('0').to_owned()
+}
+
+/// `None` for a postcode such as `01067` or a phone number such as `+4930`. As numbers, they would lose their start.
+fn number_text(cell: Cell<'_>) -> Option<Cow<'_, str>> {
+    let text = text(cell)?;
+    let unsigned = text.strip_prefix('-').unwrap_or(&text).as_bytes();
+    let is_code = matches!(unsigned, [b'+', b'0'..=b'9', ..] | [b'0', b'0'..=b'9', ..]);
+    (!is_code).then_some(text)
+}
+
+/// True if the text is how a boolean or a number prints. `1.10` isn't.
+pub(super) fn prints_alike(text: &str) -> bool {
+    fn is_printed<T: FromStr + ToString>(text: &str) -> bool {
+        text.parse().is_ok_and(|value: T| value.to_string() == text)
+    }
+    is_printed::<bool>(text) || is_printed::<i64>(text) || is_printed::<f64>(text)
 }
 
 /// The unscaled number. It is never rounded.
@@ -37,7 +94,7 @@ pub(super) fn decimal(cell: Cell<'_>, precision: u8, wanted_scale: i8) -> Option
     let (unscaled, scale) = match cell {
         Cell::Decimal { unscaled, scale } => (unscaled, scale.into()),
         Cell::Int(number) => (number.into(), 0),
-        other => parse_decimal(&text(other)?)?,
+        other => parse_decimal(&number_text(other)?)?,
     };
     let shift = i32::from(wanted_scale).checked_sub(scale)?;
     let factor = 10_i128.checked_pow(shift.unsigned_abs())?;
@@ -91,6 +148,11 @@ pub(super) fn date(cell: Cell<'_>) -> Option<i32> {
         Cell::Date(days) => Some(days),
         Cell::Infinity { is_negative } => Some(if is_negative { -i32::MAX } else { i32::MAX }),
         Cell::Int(days) => days.try_into().ok(),
+        // The parser of dates would drop a time of day.
+        Cell::Text(text) if text.contains(':') => {
+            let micros = timestamp(Cell::Text(text))?;
+            (micros % DAY_MICROS == 0).then_some((micros / DAY_MICROS).try_into().ok()?)
+        }
         Cell::Text(text) => Date32Type::parse(&text),
         _ => None,
     }
@@ -101,10 +163,10 @@ pub(super) fn time(cell: Cell<'_>) -> Option<i64> {
     let micros = match cell {
         Cell::Time(micros) => micros,
         Cell::Int(millis) => millis.checked_mul(1000)?,
-        Cell::Text(text) => Time64MicrosecondType::parse(&text)?,
+        Cell::Text(text) => string_to_time_nanoseconds(&text).ok()? / 1000,
         _ => return None,
     };
-    (0..86_400_000_000).contains(&micros).then_some(micros)
+    (0..DAY_MICROS).contains(&micros).then_some(micros)
 }
 
 pub(super) fn timestamp(cell: Cell<'_>) -> Option<i64> {
@@ -114,11 +176,18 @@ pub(super) fn timestamp(cell: Cell<'_>) -> Option<i64> {
         Cell::Timestamp(micros) => Some(micros),
         Cell::Infinity { is_negative } => Some(if is_negative { -i64::MAX } else { i64::MAX }),
         Cell::Int(millis) => millis.checked_mul(1000),
-        Cell::Text(text) => {
-            let utc: arrow_array::timezone::Tz = "+00:00".parse().ok()?;
-            let time = arrow_cast::parse::string_to_datetime(&utc, &text).ok()?;
-            Some(time.timestamp_micros())
-        }
+        Cell::Text(text) => Some(string_to_datetime(&utc()?, &text).ok()?.timestamp_micros()),
         _ => None,
     }
+}
+
+/// Nanoseconds since 1970. They reach from 1677 to 2262.
+pub(super) fn parse_nanos(text: &str) -> Option<i64> {
+    string_to_datetime(&utc()?, text)
+        .ok()?
+        .timestamp_nanos_opt()
+}
+
+fn utc() -> Option<Tz> {
+    "+00:00".parse().ok()
 }

@@ -7,7 +7,8 @@ use mainstem_plugin::{BadRecord, Datum};
 use mainstem_sinks::{Append, SinkError, Target};
 
 use super::limits::CELLS_MAX;
-use crate::{bridge, columns};
+use crate::bridge;
+use crate::columns::{self, Types};
 
 #[derive(Default)]
 pub(super) struct Staging {
@@ -26,14 +27,14 @@ impl Staging {
         rows: &[&Datum],
         indexes: &[usize],
     ) -> Result<(), SinkError> {
-        let schema = target.schema()?;
+        let (schema, defaults) = (target.schema()?, target.defaults()?);
         let width = schema.flattened_fields().len().max(1);
         let size = CELLS_MAX.div_ceil(width);
         for (rows, indexes) in rows.chunks(size).zip(indexes.chunks(size)) {
             if self.cells + width * rows.len() > CELLS_MAX {
                 self.write().await?;
             }
-            let misfits = match columns::batch(&schema, rows) {
+            let misfits = match columns::batch(&schema, Types::Table(&defaults), rows) {
                 Err(misfits) => misfits,
                 Ok(batch) => {
                     let checked = target.check(&batch);

@@ -14,6 +14,7 @@ const CASES: &[(&str, &str, &str, &str)] = &[
     ("~s=n.a", "{'x':1} null | null | {'x':2,'y':3}", "{x: 1} {x: 2}", ""),
     ("~s=n.a", "{'x':null} | {'x':1}", "{x: 1}", "0: all fields are null"),
     ("~s=n.a,n.b", "{'x':1} {'x':'one'} {'x':3}", "{x: 1} {x: 3}", "1: table n.a: field \"x\""),
+    ("~s=n.a", "{'x':10115} | {'x':'01067'} {'x':'80331'}", "{x: 10115} {x: 80331}", "0: table n.a: field \"x\""),
     ("~s=n.a ~s.evolve-schema-enabled=true", "{'x':1} | {'y':true}", "{x: , y: true} {x: 1, y: }", ""),
     ("~s=n.a,n.b ~s.route-field=x.y ~.n.a.route-regex=1 ~.n.b.route-regex=.*", "{'x':{'y':1}} {'x':{'y':11}} {}", "{x: {y: 1}}", ""),
     ("~s.dynamic-enabled=true ~s.route-field=x", "{'x':'N.A'} {'x':'n.b'} {'x':'n./etc'}", "{x: N.A}", "2: \"n./etc\" isn't a table"),
@@ -37,6 +38,48 @@ async fn records_become_rows() {
         assert!(refused.starts_with(refusal), "{refused}");
         assert_eq!(rows(&dir).await, *expected, "{values}");
     }
+}
+
+#[tokio::test]
+async fn a_missing_field_gets_the_default_of_its_column() {
+    let field = |id, name, kind, default| json!({"id": id, "name": name, "type": kind, "required": id == 2, "write-default": default});
+    let inner =
+        json!({"type": "struct", "fields": [field(5, "d", json!("date"), json!("2026-01-31"))]});
+    let list = json!({"type": "list", "element-id": 6, "element": "int", "element-required": true});
+    let fields = json!([
+        field(1, "x", json!("long"), json!(null)),
+        field(2, "c", json!("string"), json!("EUR")),
+        field(3, "s", inner, json!({})),
+        field(4, "l", list, json!([7, 8])),
+    ]);
+    let dir = TempDir::new().unwrap();
+    let (mut sink, _) = open(&dir, "~s=n.a").await;
+    store(&mut *sink, "{'x':0}").await.unwrap();
+    let catalog = rusqlite::Connection::open(dir.path().join("catalog.db")).unwrap();
+    let sql = "SELECT replace(metadata_location, 'file://', '') FROM iceberg_tables";
+    let path: String = catalog.query_row(sql, [], |row| row.get(0)).unwrap();
+    let mut metadata: serde_json::Value =
+        serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    metadata["schemas"][0]["fields"] = fields;
+    (metadata["format-version"], metadata["next-row-id"]) = (json!(3), json!(0));
+    // The first row has only created the table.
+    for name in ["current-snapshot-id", "snapshots", "snapshot-log", "refs"] {
+        metadata.as_object_mut().unwrap().remove(name);
+    }
+    std::fs::write(path, metadata.to_string()).unwrap();
+    let values = "{'x':1} {'x':2,'c':'USD','s':{},'l':[]} {'x':3,'s':{'d':null},'l':null} {'x':4,'s':null} {'c':null}";
+    let refused = store(&mut *sink, values).await.unwrap();
+    assert!(
+        refused.starts_with("4: table n.a: field \"c\": it is required"),
+        "{refused}"
+    );
+    let expected = [
+        "{x: 1, c: EUR, s: {d: 2026-01-31}, l: [7, 8]}",
+        "{x: 2, c: USD, s: {d: 2026-01-31}, l: []}",
+        "{x: 3, c: EUR, s: {d: }, l: }",
+        "{x: 4, c: EUR, s: , l: [7, 8]}",
+    ];
+    assert_eq!(rows(&dir).await, expected.join(" "));
 }
 
 #[tokio::test]

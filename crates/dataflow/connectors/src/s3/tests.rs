@@ -221,7 +221,17 @@ fn the_schedule_ends_a_quiet_span() {
 fn parquet_infers_the_columns_of_a_whole_file() {
     let wide = Vec::from_iter((0..1000).map(|at| format!("'{at}':1"))).join(",");
     let wide = format!("{{'a':1}} {{{wide}}} {{'a':2}}");
-    let cases: [(&str, &str, &[i64]); 5] = [
+    let cases: [(&str, &str, &[i64]); 7] = [
+        (
+            "{'a':1,'b':0.5,'c':1} {'a':'007','b':'1.10','c':'7'}",
+            "{a: 1, b: 0.5, c: 1} {a: 007, b: 1.10, c: 7}",
+            &[],
+        ),
+        (
+            "{'a':9007199254740993} {'a':0.5}",
+            "{a: 9007199254740993} {a: 0.5}",
+            &[],
+        ),
         (
             "{'a':1,'b':null} {'a':0.5,'b':{'c':['\\n']}}",
             "{a: 1.0, b: } {a: 0.5, b: {c: [\n]}}",

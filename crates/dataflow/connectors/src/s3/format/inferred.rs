@@ -11,7 +11,7 @@ use parquet::basic::Compression;
 use parquet::errors::ParquetError;
 
 use super::{Content, S3Error, Spool};
-use crate::columns;
+use crate::columns::{self, Types};
 use crate::s3::limits::{INFERRED_BATCH_ROWS, INFERRED_COLUMNS_MAX};
 
 pub struct Table {
@@ -87,16 +87,20 @@ fn widen(known: &Schema, row: &Datum) -> Result<Option<SchemaRef>, BadRecord> {
 fn write(lines: &[u8], schema: &SchemaRef, codec: Compression) -> Result<Vec<u8>, S3Error> {
     let mut writer = super::parquet::writer(schema, codec)?;
     for_each_batch(lines, |rows| {
-        let batch = columns::batch(schema, rows)
+        let batch = columns::batch(schema, Types::Inferred, rows)
             .map_err(|mut misfits| unwritable(misfits.swap_remove(0).1))?;
         Ok(writer.write(&batch)?)
     })?;
     Ok(writer.into_inner()?.into_bytes()?)
 }
 
-/// Text holds any value. Example: `1` and `[2]` in one field.
+/// Text holds any value. Example: `1` and `[2]` or `"007"` in one field.
 fn text_unless_fits(field: &FieldRef, rows: &[&Datum]) -> FieldRef {
-    match columns::batch(&Arc::new(Schema::new([field.clone()])), rows) {
+    match columns::batch(
+        &Arc::new(Schema::new([field.clone()])),
+        Types::Inferred,
+        rows,
+    ) {
         Ok(_) => field.clone(),
         Err(_) => Arc::new(Field::new(field.name(), DataType::Utf8, true)),
     }

@@ -8,7 +8,7 @@ use parquet::basic::Compression;
 use parquet::file::properties::WriterProperties;
 
 use super::{Content, S3Error, Spool};
-use crate::columns;
+use crate::columns::{self, Types};
 
 pub struct Table {
     schema: SchemaRef,
@@ -42,6 +42,7 @@ impl Content for Table {
         while !rows.is_empty() {
             match columns::batch(
                 &self.schema,
+                Types::Declared,
                 &Vec::from_iter(rows.iter().map(|(_, row)| row)),
             ) {
                 Ok(batch) => {
