@@ -42,6 +42,14 @@ struct Slot<'a> {
 struct Filler<'t> {
     types: Types<'t>,
     refused: BTreeMap<usize, BadRecord>,
+    left_out: Option<String>,
+}
+
+/// Rows in their columns.
+pub(crate) struct Filled {
+    pub(crate) rows: RecordBatch,
+    /// A field that has a value, but no column.
+    pub(crate) left_out: Option<String>,
 }
 
 /// Converts rows to the columns of `schema`, by name. A field without a column is left out.
@@ -51,7 +59,7 @@ pub(crate) fn batch(
     schema: &SchemaRef,
     types: Types<'_>,
     rows: &[&Datum],
-) -> Result<RecordBatch, Vec<(usize, BadRecord)>> {
+) -> Result<Filled, Vec<(usize, BadRecord)>> {
     let slots = rows.iter().enumerate().map(|(row, datum)| Slot {
         row,
         typed: Typed::of(datum),
@@ -60,6 +68,7 @@ pub(crate) fn batch(
     let mut filler = Filler {
         types,
         refused: BTreeMap::new(),
+        left_out: None,
     };
     let columns = filler.columns(schema.fields(), &slots.collect::<Vec<_>>());
     if !filler.refused.is_empty() {
@@ -71,7 +80,9 @@ pub(crate) fn batch(
             .and_then(|columns| RecordBatch::try_new(schema.clone(), columns))
             .map_err(BadRecord::new),
     };
-    batch.map_err(|cause| (0..rows.len()).map(|row| (row, cause.clone())).collect())
+    let left_out = filler.left_out;
+    let filled = batch.map(|rows| Filled { rows, left_out });
+    filled.map_err(|cause| (0..rows.len()).map(|row| (row, cause.clone())).collect())
 }
 
 impl Filler<'_> {
@@ -83,14 +94,15 @@ impl Filler<'_> {
         if fields.len() >= FIELDS_MAX {
             self.refuse_further_fields(fields, parents);
         }
-        let mut columns = Vec::new();
+        let (mut columns, mut counts) = (Vec::new(), vec![0; parents.len()]);
         for (mut index, field) in fields.iter().enumerate() {
             let default = match self.types {
                 Types::Table(defaults) => defaults.get(field),
                 Types::Declared | Types::Inferred => None,
             };
-            let slots = parents.iter().map(|parent| {
+            let slots = parents.iter().zip(&mut counts).map(|(parent, count)| {
                 let found = find(parent.typed, field.name(), &mut index);
+                *count += usize::from(found.is_some_and(|found| !found.value.is_null()));
                 Slot {
                     row: parent.row,
                     typed: found.unwrap_or(Typed::NULL),
@@ -107,6 +119,11 @@ impl Filler<'_> {
                 column = zip(&missing, &Scalar::new(default), &column)?;
             }
             columns.push(column);
+        }
+        if self.left_out.is_none() {
+            let mut parents = parents.iter().zip(counts);
+            self.left_out =
+                parents.find_map(|(parent, count)| left_out(parent.typed, fields, count));
         }
         Ok(columns)
     }
@@ -303,6 +320,15 @@ fn find<'a>(parent: Typed<'a>, name: &str, index: &mut usize) -> Option<Typed<'a
             parent.at(*index).map(|(_, value)| value)
         }
     }
+}
+
+/// A field with a value but no column. `stored` values of the parent have one, so the usual row needs no search.
+fn left_out(parent: Typed<'_>, columns: &Fields, stored: usize) -> Option<String> {
+    parent.at(stored)?;
+    let values = || parent.fields().filter(|(_, typed)| !typed.value.is_null());
+    values().nth(stored)?;
+    let (name, _) = values().find(|(name, _)| columns.find(name).is_none())?;
+    Some(format!("{name:.80}"))
 }
 
 fn misfit(field: &Field) -> String {

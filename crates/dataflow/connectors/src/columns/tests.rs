@@ -68,7 +68,11 @@ fn a_value_fits_its_column_or_is_refused() {
             &[&row],
         );
         let expected = expected.map(|text| vec![format!("{{a: {text}}}")]);
-        assert_eq!(rows.as_ref().map(show).ok(), expected, "{value}");
+        assert_eq!(
+            rows.map(|filled| show(&filled.rows)).ok(),
+            expected,
+            "{value}"
+        );
     }
 }
 
@@ -81,7 +85,7 @@ fn columns_are_inferred_from_all_rows() {
     let rows = rows.map(|row| record("null", row).value);
     let found = batch(&schema(&rows.each_ref()), Types::Declared, &rows.each_ref()).unwrap();
     assert_eq!(
-        show(&found),
+        show(&found.rows),
         [
             "{a: 1.0, c: []}",
             "{a: 0.5, c: [{x: 1, y: }, , {x: , y: z}]}"
@@ -117,7 +121,7 @@ fn a_schema_gives_maps_and_decimals() {
         Value::Struct(vec![prices]),
     );
     let found = batch(&schema(&[&row]), Types::Declared, &[&row]).unwrap();
-    assert_eq!(show(&found), ["{prices: {1: 12.50}}"]);
+    assert_eq!(show(&found.rows), ["{prices: {1: 12.50}}"]);
 }
 
 #[test]
@@ -158,6 +162,9 @@ fn a_column_of_nanoseconds_keeps_those_of_a_logical_type() {
         let fields = Kind::Struct(vec![Field::new("a", time)]);
         let row = Datum::new(Schema::new(fields), Value::Struct(vec![value]));
         let found = batch(&columns, Types::Declared, &[&row]).unwrap();
-        assert_eq!(show(&found), [format!("{{a: 1970-01-01T00:00:{seconds}}}")]);
+        assert_eq!(
+            show(&found.rows),
+            [format!("{{a: 1970-01-01T00:00:{seconds}}}")]
+        );
     }
 }

@@ -46,6 +46,8 @@ struct IcebergSink {
     origins: Vec<Origin>,
     /// The tables that this task has used. If one is dropped, it isn't silently created again.
     seen: BTreeSet<String>,
+    /// The latest table that has lost a value for lack of a column, and the field.
+    left_out: Option<(String, String)>,
 }
 
 async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
@@ -57,6 +59,7 @@ async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
         rows: Vec::new(),
         origins: Vec::new(),
         seen: BTreeSet::new(),
+        left_out: None,
     }))
 }
 
@@ -87,6 +90,7 @@ impl IcebergSink {
                 .commit(staging.appends, &positions)
                 .await
                 .map_err(failure)?;
+            self.left_out = staging.left_out.or(self.left_out.take());
         }
         Ok(staging.refused)
     }
@@ -160,6 +164,17 @@ impl Sink for IcebergSink {
             self.origins.push(origin);
         }
         Ok(())
+    }
+
+    fn warning(&self) -> Option<String> {
+        // With evolution, only empty lists and objects wait for a column.
+        let (table, field) = self
+            .left_out
+            .as_ref()
+            .filter(|_| !self.settings.may_evolve)?;
+        Some(format!(
+            "values of the field \"{field}\" were left out, because table {table} has no column for it; set iceberg.tables.evolve-schema-enabled=true, or drop the field with the transform ReplaceField"
+        ))
     }
 
     fn is_due(&self, since: Duration) -> bool {

@@ -17,6 +17,8 @@ pub(super) struct Staging {
     pub(super) appends: Vec<Append>,
     /// By their indexes in the sink's buffer.
     pub(super) refused: Vec<(usize, BadRecord)>,
+    /// A table, and a field that has a value but no column there.
+    pub(super) left_out: Option<(String, String)>,
 }
 
 impl Staging {
@@ -36,10 +38,13 @@ impl Staging {
             }
             let misfits = match columns::batch(&schema, Types::Table(&defaults), rows) {
                 Err(misfits) => misfits,
-                Ok(batch) => {
-                    let checked = target.check(&batch);
+                Ok(filled) => {
+                    let checked = target.check(&filled.rows);
+                    if let Some(field) = filled.left_out {
+                        self.left_out = Some((name.to_owned(), field));
+                    }
                     self.cells += width * rows.len();
-                    self.converted.push((target.clone(), batch));
+                    self.converted.push((target.clone(), filled.rows));
                     bridge::refusals(checked)?
                 }
             };

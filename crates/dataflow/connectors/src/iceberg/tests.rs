@@ -83,6 +83,25 @@ async fn a_missing_field_gets_the_default_of_its_column() {
 }
 
 #[tokio::test]
+async fn a_value_without_a_column_gives_a_warning() {
+    for (options, value, field) in [
+        ("", "{'y':null,'x':{'a':1}}", None),
+        ("", "{'y':1}", Some("y")),
+        ("", "{'x':{'a':null,'b':1}}", Some("b")),
+        ("~s.evolve-schema-enabled=true", "{'y':1,'z':[]}", None),
+    ] {
+        let dir = TempDir::new().unwrap();
+        let (mut sink, _) = open(&dir, &format!("~s=n.a {options}")).await;
+        for commit in ["{'x':{'a':1}}", value, "{'x':null}"] {
+            store(&mut *sink, commit).await.unwrap();
+        }
+        let warning = sink.warning();
+        let named = warning.as_ref().and_then(|text| text.split('"').nth(1));
+        assert_eq!(named, field, "{value}");
+    }
+}
+
+#[tokio::test]
 async fn the_second_committer_from_one_base_is_refused() {
     let dir = TempDir::new().unwrap();
     let (mut old, _) = open(&dir, "~s=n.a").await;

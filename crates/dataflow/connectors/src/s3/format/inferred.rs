@@ -89,7 +89,7 @@ fn write(lines: &[u8], schema: &SchemaRef, codec: Compression) -> Result<Vec<u8>
     for_each_batch(lines, |rows| {
         let batch = columns::batch(schema, Types::Inferred, rows)
             .map_err(|mut misfits| unwritable(misfits.swap_remove(0).1))?;
-        Ok(writer.write(&batch)?)
+        Ok(writer.write(&batch.rows)?)
     })?;
     Ok(writer.into_inner()?.into_bytes()?)
 }

@@ -46,8 +46,8 @@ impl Content for Table {
                 &Vec::from_iter(rows.iter().map(|(_, row)| row)),
             ) {
                 Ok(batch) => {
-                    self.batch_bytes += batch.get_array_memory_size();
-                    self.batches.push(batch);
+                    self.batch_bytes += batch.rows.get_array_memory_size();
+                    self.batches.push(batch.rows);
                     break;
                 }
                 Err(misfits) => {
