@@ -409,7 +409,7 @@ struct Copy<'a> {
     registry: &'a Registry,
     files: &'a Files,
     decoder: Decoder,
-    /// The records of the rows that aren't stored yet. Empty for a lake, which accepts every row.
+    /// The records of the rows that aren't stored yet.
     records: Vec<Record>,
     /// The rows of a commit that was refused.
     changes: Option<Changes>,
@@ -471,12 +471,10 @@ impl mainstem_jobs::Sink for Copy<'_> {
     }
 
     fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, SinkError> {
-        let is_strict = !self.job.is_history;
         let mut rejected = Vec::new();
         for (at, record) in records.iter().enumerate() {
             match self.decoder.push(record) {
-                Ok(()) if is_strict => self.records.push(record.clone()),
-                Ok(()) => {}
+                Ok(()) => self.records.push(record.clone()),
                 Err(cause) => rejected.push((at, cause.to_string())),
             }
         }
