@@ -149,6 +149,40 @@ for status in (504, 409):
     send("orders")
     exact(f"it isn't repeated after the response {status}", "orders")
 
+
+
+def race(what, name, interfere):
+    """Another writer commits after the sink has loaded the table."""
+    outcomes = []
+
+    def fault(forward):
+        interfere(catalog.load_table(f"shop.{name}"))
+        outcomes.append(forward().status_code)
+        return outcomes[0]
+
+    Gateway.faults.append(fault)
+    send(name, 1)
+    check(f"the catalogue refuses a commit after {what}", wait("the commit", lambda: outcomes)[0] in (400, 409))
+    exact("the sink commits again", name)
+
+
+def repartition(table):
+    table.update_spec().add_identity("id").commit()
+    table.append(arrow.table({"id": [-1]}))
+    sent["raced"].append(-1)
+
+
+theirs = catalog.create_table("shop.raced", arrow.schema({"id": arrow.int64()}))
+theirs.append(arrow.table({"id": [0]}))
+lake.add_refs(theirs)
+sent["raced"] = [0]
+send("raced")
+sink("raced", S3 | KEYS | {"token": "lasting"})
+exact("rows arrive in a table with a branch", "raced")
+race("one to another branch", "raced", lambda table: table.append(arrow.table({"id": [-2]}), branch="work"))
+race("a new partition field", "raced", repartition)
+worker.delete("raced")
+
 held = []
 Gateway.faults.append(lambda forward: worker.process.send_signal(signal.SIGSTOP) or held.append(forward) or 504)
 send("orders")

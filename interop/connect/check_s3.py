@@ -126,13 +126,13 @@ def nothing_is_overwritten():
 
 
 def parquet_without_a_schema():
-    rows = [{"price": 10, "buyer": None}] * 999 + [{"price": 10.5, "buyer": {"tags": ["a"]}}]
+    rows = [{"price": 10, "zip": 10115, "buyer": None}] * 999 + [{"price": 10.5, "zip": "01067", "buyer": {"tags": ["a"]}}]
     cluster.produce("plain", [("key", json.dumps(row)) for row in rows])
     converters = {"key.converter": "org.apache.kafka.connect.storage.StringConverter", "value.converter": "org.apache.kafka.connect.json.JsonConverter"}
     connect("plain", converters | {"value.converter.schemas.enable": False, "topics": "plain", "format.class": FORMAT("parquet.Parquet"), "flush.size": 1000})
     wait_for_offset("plain", 1000)
     [data] = files("plain").values()
-    check("the last row of a file can widen its columns", pyarrow.parquet.read_table(io.BytesIO(data)).to_pylist(), rows)
+    check("the last row of a file can widen its columns", pyarrow.parquet.read_table(io.BytesIO(data)).to_pylist(), [row | {"zip": str(row["zip"])} for row in rows])
 
 
 def mistakes():
