@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::{
-    BatchError, BatchHeader, BatchRejection, RecordRef, RecordRules, Records, TimestampType,
-    check_produced, check_records, patch_append_time, patch_create_time, recompress, records,
-    retain_records, without_tail,
+    BatchError, BatchHeader, BatchRejection, HEADER_BYTES, RecordRef, RecordRules, Records,
+    TimestampType, check_produced, check_records, patch_append_time, patch_create_time, recompress,
+    records, retain_records, without_tail,
 };
 use mainstem_protocol::compress::{Codec, CompressError};
 
@@ -108,6 +108,8 @@ pub fn validate_within(
         if config.timestamp_type == TimestampType::CreateTime {
             valid.correct_timestamps(max_timestamp)?;
         }
+    } else {
+        check_magic(&header, &valid.bytes).map_err(BatchRejection::from)?;
     }
     if let CompressionPolicy::Codec(codec) = config.compression
         && header.attributes.codec().map_err(BatchRejection::from)? != codec
@@ -167,6 +169,23 @@ fn needs_walk(header: &BatchHeader, config: &LogConfig, rules: &RecordRules) -> 
     };
     let says_append_time = header.attributes.timestamp_type() == TimestampType::LogAppendTime;
     is_wanted || rules.needs_keys || is_timestamp_unclear || says_append_time
+}
+
+/// Checks that the payload starts as its codec demands. This finds a wrong codec without unpacking anything.
+fn check_magic(header: &BatchHeader, batch: &[u8]) -> Result<(), BatchError> {
+    let codec = header.attributes.codec()?;
+    match (codec, batch.get(HEADER_BYTES..).unwrap_or_default()) {
+        // A raw snappy block has no magic number.
+        (Codec::None | Codec::Snappy, _)
+        | (Codec::Gzip, [0x1f, 0x8b, 8, ..])
+        | (Codec::Lz4, [0x04, 0x22, 0x4d, 0x18, ..])
+        // The second is a skippable frame (RFC 8878).
+        | (Codec::Zstd, [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..]) => Ok(()),
+        _ => {
+            let what = "it doesn't start with the codec's magic number".to_owned();
+            Err(CompressError::Corrupt { codec, what }.into())
+        }
+    }
 }
 
 fn check_size(bytes: usize, config: &LogConfig) -> Result<(), Invalid> {

@@ -167,3 +167,25 @@ fn unreadable_batches_are_rejected_depending_on_record_validation() {
         node.stop().unwrap();
     }
 }
+
+#[test]
+fn a_payload_of_another_codec_is_rejected() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let mut wire = Wire::to(&node);
+    topic(&mut wire, "orders");
+    for claimed in [Codec::Gzip, Codec::Lz4, Codec::Zstd] {
+        for actual in Codec::ALL {
+            // The attributes, and the upper half of the last offset delta.
+            let attributes = (21, i32::from(claimed.bits()) << 16);
+            let sent = forged(&records(actual, &[(5, None)]), &[attributes]);
+            let expected = match claimed == actual {
+                true => ErrorCode::None,
+                false => ErrorCode::InvalidRecord,
+            };
+            let response = produce(&mut wire, "orders", sent);
+            assert_eq!(code(&response), expected, "{actual} as {claimed}");
+        }
+    }
+    node.stop().unwrap();
+}
