@@ -76,6 +76,12 @@ def outages():
 
 def mistakes():
     cases = [("wrong-password", {"redis.password": "not-sesame"}, "redis.password"), ("no-password", {"redis.uri": f"redis://127.0.0.1:{server.port}"}, "redis.password")]
+    cache.acl_setuser("writer", enabled=True, passwords=["+writer-sesame"], keys=["*"], commands=["+@all", "-select"])
+    cases += [
+        ("wrong-database", {"redis.database": 99}, "redis.database"),
+        ("database-without-password", {"redis.uri": f"redis://127.0.0.1:{server.port}/1"}, "redis.password"),
+        ("database-without-right", {"redis.database": 1, "redis.username": "writer", "redis.password": "writer-sesame"}, "give the user access"),
+    ]
     if not cache.module_list():
         cases.append(("no-module", {"redis.type": "JSON"}, "JSON module"))
     for name, options, hint in cases:

@@ -138,18 +138,43 @@ impl RedisSink {
 
 fn classify(address: &str, cause: RedisError) -> Error {
     const LOGIN: &str = "check redis.username and redis.password";
+    const RIGHTS: &str = "give the user access to these keys and commands";
+    const CLUSTER: &str = "Redis Cluster isn't supported";
+    // The client reports a refused SELECT without its code.
+    let text = cause.to_string();
     let (is_fatal, remedy) = match cause.code() {
+        _ if text.contains("DB index is out of range") => {
+            (true, "check redis.database, or the database in redis.uri")
+        }
+        _ if text.contains("not allowed in cluster mode") => (true, CLUSTER),
+        _ if text.contains("Authentication required") => (true, LOGIN),
+        _ if text.contains("has no permissions") => (true, RIGHTS),
+        _ if text.contains("running in protected mode") => {
+            (true, "give Redis a password, and set redis.password")
+        }
+        _ if text.contains("invalid peer certificate") => (
+            false,
+            "check the host's name, or set SSL_CERT_FILE for the worker",
+        ),
+        _ if cause.kind() == ErrorKind::Parse => (
+            true,
+            "the server isn't Redis; check redis.uri, or redis.host and redis.port",
+        ),
         _ if cause.kind() == ErrorKind::AuthenticationFailed => (true, LOGIN),
         Some("NOAUTH" | "WRONGPASS") => (true, LOGIN),
-        Some("NOPERM") => (true, "give the user access to these keys and commands"),
-        Some("MOVED" | "ASK" | "CROSSSLOT") => (true, "Redis Cluster isn't supported"),
-        Some("ERR") if cause.to_string().contains("JSON.SET") => {
+        Some("NOPERM") => (true, RIGHTS),
+        Some("MOVED" | "ASK" | "CROSSSLOT") => (true, CLUSTER),
+        Some("ERR") if text.contains("JSON.SET") => {
             (true, "load the JSON module, or set redis.type=STRING")
         }
+        Some("ERR") if text.contains("unknown command") => (
+            true,
+            "connect to a Redis that has this command, not to Sentinel or a proxy",
+        ),
         Some("OOM") => (false, "raise its maxmemory, or set redis.key.ttl"),
         _ => (
             false,
-            "check the address, and that Redis is running and accepts writes",
+            "check the address and redis.tls, and that Redis is running and accepts writes",
         ),
     };
     let error = CacheError::Failed {
