@@ -97,6 +97,8 @@ pub const FILTER_BYTES_MAX: usize = 1024;
 pub const WINDOW_BYTES: usize = 2 << 20;
 pub const WINDOW_OFFSETS_FIRST: i64 = 16;
 pub const WINDOW_OFFSETS_MAX: i64 = 1 << 15;
+/// Unjudged records after its cursor that a search remembers. The next page counts any others again.
+pub const UNJUDGED_AHEAD_MAX: usize = 1 << 16;
 
 pub const TAILS_MAX: usize = 128;
 /// Records that a tail sends per tick.

@@ -49,6 +49,11 @@ impl<'a> Decoded<'a> {
         &self.content
     }
 
+    /// True if its schema didn't decode it.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.error.is_some()
+    }
+
     pub(crate) fn view(&self, bytes_max: usize) -> Payload {
         let content = self.content();
         let (format, text) = match str::from_utf8(content) {

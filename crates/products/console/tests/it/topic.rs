@@ -59,6 +59,26 @@ async fn keys(site: &Site, query: &str) -> String {
 }
 
 #[tokio::test]
+async fn pages_count_each_unjudged_record_once() {
+    let site = site_with_topic().await;
+    let value = |n| match n % 3 {
+        0 => "price=500".into(),
+        _ => json!({ "price": n }).to_string().into(),
+    };
+    fill(&site, 600, value).await;
+    let (mut cursor, mut matches, mut unjudged) = (Some(String::new()), 0, 0);
+    while let Some(rest) = cursor {
+        let (records, last) = search(&site, &format!("where=price>=300&limit=30{rest}")).await;
+        matches += records.len();
+        unjudged += last["records_unjudged"].as_u64().unwrap();
+        cursor = last["cursor"]
+            .as_str()
+            .map(|next| format!("&cursor={next}"));
+    }
+    assert_eq!((matches, unjudged), (200, 200));
+}
+
+#[tokio::test]
 async fn searches_cover_the_whole_history() {
     let site = site_with_topic().await;
     assert_eq!(keys(&site, "").await, "");

@@ -31,6 +31,14 @@ describe("the records of a topic", () => {
       await audit(page, "topic-search");
     }));
 
+  test("says how many records the filter couldn't judge", async () => {
+    await site.run(["produce", "prices"], 'price=500\n{"price":500}\n{"price":1}\n');
+    await visit(site, `/topics/prices?${new URLSearchParams({ where: "price > 400" })}`, async (page) => {
+      await page.getByText("1 record · 3 checked").waitFor();
+      await page.getByText("The filter couldn't judge 1 record").waitFor();
+    });
+  });
+
   test("selects a time range by dragging", () =>
     visit(site, "/topics/orders", async (page) => {
       const plots = page.locator(".plots");

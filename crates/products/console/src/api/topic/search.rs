@@ -47,6 +47,8 @@ pub(super) struct ScanUpdate {
     records: Vec<RecordView>,
     /// Records that this request has checked.
     records_read: u64,
+    /// Records up to the cursor that the filter couldn't judge, such as a value that isn't JSON. They aren't among the matches.
+    records_unjudged: u64,
     /// Offsets in the range of this request.
     offsets: u64,
     offsets_left: u64,
@@ -136,6 +138,7 @@ impl Running {
         ScanUpdate {
             records,
             records_read: self.scan.records_read,
+            records_unjudged: self.scan.settle_unjudged(),
             offsets: self.offsets,
             offsets_left: rest.offsets(),
             cursor: (rest.offsets() > 0).then(|| rest.to_string()),

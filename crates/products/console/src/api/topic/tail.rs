@@ -40,6 +40,8 @@ pub(super) struct TailUpdate {
     records: Vec<RecordView>,
     /// New offsets that were left out. Above zero, `records` is a sample.
     skipped: u64,
+    /// New records that the filter couldn't judge, such as a value that isn't JSON.
+    records_unjudged: u64,
     /// Continues after this line.
     tail_cursor: String,
     /// An error ends the tail.
@@ -114,6 +116,7 @@ impl Tail {
         Ok(TailUpdate {
             records: scan.page.take_all(),
             skipped: scan.page.rest().offsets(),
+            records_unjudged: scan.settle_unjudged(),
             tail_cursor: self.seen.to_string(),
             error: None,
         })

@@ -2,19 +2,19 @@
 
 use std::cmp::Ordering;
 
-use super::{Literal, Operator, Subject, Term};
+use super::{Literal, Number, Operator, Subject, Term};
 use crate::limits::FILTER_BYTES_MAX;
 
 /// Longer operators come first, so that `<=` isn't read as `<`.
 const OPERATORS: [(&str, Operator); 9] = [
     ("!=", Operator::Differs),
     ("<>", Operator::Differs),
-    ("<=", Operator::Compares(Ordering::is_le)),
-    (">=", Operator::Compares(Ordering::is_ge)),
-    ("==", Operator::Compares(Ordering::is_eq)),
-    ("=", Operator::Compares(Ordering::is_eq)),
-    ("<", Operator::Compares(Ordering::is_lt)),
-    (">", Operator::Compares(Ordering::is_gt)),
+    ("<=", Operator::Orders(Ordering::is_le)),
+    (">=", Operator::Orders(Ordering::is_ge)),
+    ("==", Operator::Equals),
+    ("=", Operator::Equals),
+    ("<", Operator::Orders(Ordering::is_lt)),
+    (">", Operator::Orders(Ordering::is_gt)),
     ("~", Operator::Contains),
 ];
 
@@ -88,6 +88,7 @@ fn literal(rest: &mut &str) -> Result<Literal, FilterError> {
     Ok(Literal {
         text: text.to_owned(),
         is_quoted,
+        number: Number::parse(text).filter(|_| !is_quoted),
     })
 }
 

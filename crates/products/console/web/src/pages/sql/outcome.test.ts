@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { CHARACTERS_MAX, ROWS_MAX, STARTED, fold, span } from "./outcome";
+import { CHARACTERS_MAX, ROWS_MAX, STARTED, fold, span, whyEmpty } from "./outcome";
 
 test("a result is bounded in rows and in size", () => {
   for (const [count, cell, kept, state] of [
@@ -14,6 +14,11 @@ test("a result is bounded in rows and in size", () => {
     });
     assert.deepEqual([outcome.result?.rows.length, outcome.state], [kept, state]);
   }
+});
+
+test("only a query that has ended has no rows", () => {
+  for (const state of ["running", "done", "cut", "cancelled", "failed"] as const)
+    assert.equal(whyEmpty({ ...STARTED, state }) === "No rows.", state === "done", state);
 });
 
 test("a place counts code points", () => {

@@ -52,6 +52,12 @@ function withRows(outcome: Outcome, more: Row["cells"][]): Outcome {
   return { ...outcome, result };
 }
 
+/** What a result without rows says. Only a query that has ended is known to have none. */
+export function whyEmpty({ state }: Outcome): string {
+  if (state === "done") return "No rows.";
+  return state === "running" ? "Waiting for the first row." : "The request ended before a row arrived.";
+}
+
 /** Whether all statements ran, and none changed anything. */
 export const onlyRead = ({ state, confirmations }: Outcome) => state === "done" && confirmations.length === 0;
 

@@ -17,7 +17,7 @@ import {
   setParams,
   type Column,
 } from "../../kit";
-import type { Outcome, Row } from "./outcome";
+import { whyEmpty, type Outcome, type Row } from "./outcome";
 import type { Run } from "./run";
 
 type Rows = NonNullable<Outcome["result"]>;
@@ -52,8 +52,8 @@ export function Summary({ run: { result, read, state, origin, place, tookMs, sta
     );
   return (
     <>
-      <b>{format.plural(result.rows.length, "row")}</b> in {format.duration(tookMs / 1000)}, as of{" "}
-      {format.time(startedAt)}.
+      <b>{format.plural(result.rows.length, "row")}</b>
+      {state === "done" ? "" : " so far,"} in {format.duration(tookMs / 1000)}, as of {format.time(startedAt)}.
       {read && ` The query read ${format.plural(read.records, "record")}, ${format.bytes(read.bytes)}.`}
     </>
   );
@@ -82,7 +82,12 @@ export function Result({ run }: { run: Run }) {
           <Note>A link can only read. To make a change, check the statements and choose Run.</Note>
         )}
       </div>
-      {run.result && (run.origin === "explain" ? <Plan {...run.result} /> : <Grid key={run.sql} {...run.result} />)}
+      {run.result &&
+        (run.origin === "explain" ? (
+          <Plan {...run.result} />
+        ) : (
+          <Grid key={run.sql} {...run.result} empty={whyEmpty(run)} />
+        ))}
     </>
   );
 }
@@ -116,7 +121,7 @@ function measure({ columns, rows }: Pick<Rows, "columns" | "rows">) {
   });
 }
 
-function Grid({ columns, rows }: Rows) {
+function Grid({ columns, rows, empty }: Rows & { empty: string }) {
   const measured = useMemo(() => measure({ columns, rows }), [rows]);
   const open = rows[Number(param("row")) - 1];
   const details = open && (
@@ -139,7 +144,7 @@ function Grid({ columns, rows }: Rows) {
         columns={measured}
         selected={open?.index}
         onOpen={(row) => setParams({ row: row.index + 1 })}
-        empty="No rows."
+        empty={empty}
       />
     </WithDetails>
   );

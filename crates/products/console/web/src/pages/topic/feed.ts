@@ -18,6 +18,8 @@ export class Feed {
   readonly cursor = signal<string | null>(null);
   /** Records that the tail left out. */
   readonly skipped = signal(0);
+  /** Records that the filter couldn't judge. */
+  readonly unjudged = signal(0);
   /** True once rows were dropped to stay below `ROWS_MAX`. */
   readonly isTrimmed = signal(false);
   readonly error = signal<Failure | undefined>(undefined);
@@ -31,6 +33,7 @@ export class Feed {
   async search(): Promise<void> {
     const { signal } = (this.searching = new AbortController());
     const readBefore = this.progress.value?.read ?? 0;
+    let unjudgedBefore = 0;
     this.isSearching.value = true;
     await this.read<Api["ScanUpdate"]>(searchUrl(this.topic, this.cursor.value), signal, (update) => {
       const rows = [...this.rows.value, ...update.records];
@@ -39,6 +42,9 @@ export class Feed {
       this.isTrimmed.value ||= rows.length > ROWS_MAX;
       this.rows.value = rows.slice(-ROWS_MAX);
       this.cursor.value = update.cursor ?? null;
+      // A line has the total of its request, and the tail may add to the count meanwhile.
+      this.unjudged.value += update.records_unjudged - unjudgedBefore;
+      unjudgedBefore = update.records_unjudged;
       this.progress.value = {
         read: readBefore + update.records_read,
         share: 1 - update.offsets_left / (this.offsets || 1),
@@ -57,6 +63,7 @@ export class Feed {
       const waiting = [...update.records, ...this.waiting.value];
       this.tailCursor = update.tail_cursor;
       this.skipped.value += update.skipped + waiting.splice(ROWS_MAX).length;
+      this.unjudged.value += update.records_unjudged;
       this.waiting.value = waiting;
       if (waiting.length > 0 && !isBeingRead()) this.showWaiting();
     });

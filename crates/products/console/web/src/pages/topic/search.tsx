@@ -113,6 +113,11 @@ export function SearchStatus({ feed, onShowWaiting }: { feed: Feed; onShowWaitin
       {feed.skipped.value > 0 && (
         <Status level="warn">Sampled: ≈ {format.plural(feed.skipped.value, "record")} skipped</Status>
       )}
+      {feed.unjudged.value > 0 && (
+        <Status level="warn">
+          The filter couldn't judge {format.plural(feed.unjudged.value, "record")}: not JSON, or not a number
+        </Status>
+      )}
       <span class="row-wrap push-right">
         {waiting > 0 && (
           <Button small primary shortcut="n" onClick={onShowWaiting}>
