@@ -8,6 +8,7 @@ mod pipelines;
 mod reconcile;
 mod screen;
 mod shop;
+mod stages;
 mod templates;
 mod traffic;
 

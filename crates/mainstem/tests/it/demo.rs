@@ -15,6 +15,17 @@ fn everything_counts_once_while_everything_is_killed() {
     let out = check(&["--chaos", "--seconds", "6"]);
     assert!(out.contains("the node was killed"), "{out}");
     assert!(out.contains("the worker was killed"), "{out}");
+    let rows = |line: &str| -> Option<[u64; 3]> {
+        let parts = line.strip_prefix("orders ")?.split(" · ").skip(2).take(3);
+        let counts = parts.filter_map(|part| part.split(' ').nth(1)?.replace(',', "").parse().ok());
+        Vec::from_iter(counts).try_into().ok()
+    };
+    let shown: Vec<_> = out.lines().filter_map(rows).collect();
+    for stage in 0..3 {
+        assert!(shown.is_sorted_by_key(|rows| rows[stage]), "{out}");
+    }
+    let [view, live, lake] = *shown.last().unwrap();
+    assert!(view > 0 && live == view && lake == view, "{out}");
 }
 
 #[test]

@@ -1,12 +1,10 @@
 //! Shows the flow from topics through SQL to the sinks. On a terminal, it redraws one block. Otherwise, it prints one line per second.
 
 use std::io::Write;
-use std::time::Duration;
-
-use mainstem_sql::JobListing;
 
 use super::Run;
 use super::events::Generator;
+use super::stages::{Stage, Stages};
 use crate::output::thousands;
 use crate::streams::{printable, stdout, stdout_is_terminal};
 
@@ -23,37 +21,17 @@ pub(super) struct Flow {
     dead_letters: Vec<(String, u64)>,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
-struct Stage {
-    rows: u64,
-    lag: f64,
-}
-
 impl Flow {
-    pub(super) fn new(run: &Run, generator: &Generator, jobs: &[JobListing]) -> Self {
+    pub(super) fn new(run: &Run, generator: &Generator, stages: &Stages) -> Self {
         let topic = |name| generator.ledger.by_topic.get(name).copied().unwrap_or(0);
-        let report = |name| {
-            jobs.iter()
-                .find(|job| *job.name == *run.name(name))?
-                .report
-                .as_ref()
-        };
-        let stage = |name| {
-            report(name).map_or_else(Stage::default, |report| Stage {
-                rows: report.written,
-                lag: Duration::from_millis(report.delay_ms).as_secs_f64(),
-            })
-        };
-        let letters = report("order_payment_status");
-        let letters = letters.map(|report| report.dead_letters.clone());
         Self {
             database: run.live.name(),
             orders: topic("orders"),
             payments: topic("payments"),
-            view: stage("order_payment_status"),
-            live: stage("live"),
-            lake: stage("lake"),
-            dead_letters: letters.unwrap_or_default().into_iter().collect(),
+            view: stages.view,
+            live: stages.live,
+            lake: stages.lake,
+            dead_letters: stages.dead_letters.clone(),
         }
     }
 
@@ -175,7 +153,11 @@ mod tests {
 
     #[test]
     fn the_flow_fits_a_terminal() {
-        let stage = |rows, lag| Stage { rows, lag };
+        let stage = |rows, lag| Stage {
+            rows,
+            lag,
+            committed_at_ms: 0,
+        };
         let flow = Flow {
             database: "SQLite",
             orders: 1_012_450,

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use mainstem_client::when::now_ms;
 use mainstem_client::{ClientError, Deliveries, NewRecord, Producer, ProducerOptions};
 use mainstem_pipeline::Template;
-use mainstem_sql::{JobListing, Session};
+use mainstem_sql::Session;
 use tokio::time::timeout;
 
 use super::chaos::Chaos;
@@ -13,6 +13,7 @@ use super::clicks::{self, Clicks};
 use super::events::{Event, Generator};
 use super::reconcile::{self, failed};
 use super::screen::{Flow, Screen};
+use super::stages::Stages;
 use super::traffic::Traffic;
 use super::{DRAIN_MAX, Run};
 use crate::cli::DemoOptions;
@@ -31,6 +32,7 @@ pub(super) struct Shop<'a> {
     traffic: Option<Traffic>,
     session: Session,
     screen: Screen,
+    stages: Stages,
     shown: Flow,
 }
 
@@ -48,6 +50,7 @@ impl<'a> Shop<'a> {
                 .transpose()?,
             session,
             screen: Screen::new(options.headless),
+            stages: Stages::new(run, options.chaos, now_ms()),
             shown: Flow::default(),
         };
         shop.send().await?;
@@ -111,20 +114,27 @@ impl<'a> Shop<'a> {
         events
     }
 
-    /// Without an answer in time, the screen stays as it is.
+    /// Without reports in time, the screen stays as it is. With chaos, it shows that the jobs fall behind.
     async fn glance(&mut self) {
         if let Some(traffic) = &mut self.traffic {
             let _ = timeout(SHOW_MAX, traffic.look(self.run)).await;
         }
-        if let Ok(Ok(jobs)) = timeout(SHOW_MAX, self.session.jobs()).await {
-            self.show(&jobs, 1);
+        let jobs = match timeout(SHOW_MAX, self.session.jobs()).await {
+            Ok(Ok(jobs)) => jobs,
+            _ if self.options.chaos => Vec::new(),
+            _ => return,
+        };
+        self.stages.update(self.run, &jobs, Some(now_ms()));
+        if self.orders.is_some() {
+            let _ = timeout(SHOW_MAX, self.stages.recount(self.run)).await;
         }
+        self.show(1);
     }
 
-    fn show(&mut self, jobs: &[JobListing], seconds: u64) {
+    fn show(&mut self, seconds: u64) {
         let mut panels = Vec::new();
         if let Some(orders) = &self.orders {
-            let flow = Flow::new(self.run, orders, jobs);
+            let flow = Flow::new(self.run, orders, &self.stages);
             panels.push(flow.panel(&self.shown, seconds));
             self.shown = flow;
         }
@@ -147,8 +157,12 @@ impl<'a> Shop<'a> {
         if let Some(traffic) = &mut self.traffic {
             traffic.wait_for_alert(self.run).await;
         }
+        self.stages.update(self.run, &jobs, None);
+        if self.orders.is_some() {
+            self.stages.recount(self.run).await?;
+        }
         self.shown = Flow::default();
-        self.show(&jobs, self.options.seconds);
+        self.show(self.options.seconds);
         Ok(())
     }
 
