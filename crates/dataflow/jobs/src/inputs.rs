@@ -235,12 +235,14 @@ impl Inputs {
         self.caught_up.are_reached(&self.positions)
     }
 
-    /// Records that aren't read yet, as far as known.
+    /// Offsets that still exist and aren't read yet, as far as known.
     pub(crate) fn lag(&self) -> u64 {
         let lags = self.positions.iter().map(|((topic, partition), next)| {
             let topic = self.topics.get(topic);
             let range = topic.and_then(|topic| topic.partitions.get(partition));
-            range.map_or(0, |range| (range.end - next).max(0).unsigned_abs())
+            range.map_or(0, |range| {
+                (range.end - range.start.max(*next)).max(0).unsigned_abs()
+            })
         });
         lags.sum()
     }

@@ -100,6 +100,15 @@ impl Cluster {
         Self::connect_on(options, Arc::new(lane)).await
     }
 
+    /// Connects to the same cluster again, as the same user, with another client id.
+    pub async fn connect_as(&self, client_id: &str) -> Result<Self, ClientError> {
+        Self::connect(ClusterOptions {
+            client_id: client_id.to_owned(),
+            ..ClusterOptions::clone(&self.inner.options)
+        })
+        .await
+    }
+
     pub(crate) async fn connect_on(
         options: Arc<ClusterOptions>,
         lane: Arc<Lane>,

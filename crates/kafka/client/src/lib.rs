@@ -44,7 +44,7 @@ pub use admin::{ConfigChange, NewTopic, PartitionDetail, TopicDetail};
 pub use assign::RangeAssignor;
 pub use cluster::Cluster;
 pub use cluster_admin::{ClusterDetail, ConfigEntry, ConfigTarget, FeatureDetail, NodeDetail};
-pub use consumer::{Consumer, ConsumerOptions, Isolation, ReadError, Record, Start};
+pub use consumer::{Consumer, ConsumerOptions, Isolation, ReadError, Record, Start, Unread};
 pub use error::ClientError;
 pub use group_admin::{GroupDetail, GroupListing, Member};
 pub use group_consumer::{GroupConsumer, GroupOptions, GroupReadError};

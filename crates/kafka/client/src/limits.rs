@@ -38,9 +38,11 @@ pub const LEAVE_WAIT: Duration = Duration::from_secs(5);
 /// Bytes of keys and values that a table holds back until their transactions end. Also the limit of one write.
 pub const TABLE_UNFINISHED_BYTES: usize = 64 * 1024 * 1024;
 /// The size of a fetch that looks for one record. A larger batch still arrives whole.
-pub const PEEK_BYTES: i32 = 4 << 10;
-/// How many such fetches may find only markers and aborted records.
+pub const PEEK_BYTES: usize = 4 << 10;
+/// Fetches for the lag of one partition.
 pub const PEEK_FETCHES_MAX: usize = 16;
+/// Bytes of batches whose records are counted for that lag. Each later offset is taken for a record.
+pub const LAG_COUNT_BYTES: usize = 256 << 10;
 /// A connection retires after this part of its session's lifetime. The rest is for requests that wait at the broker.
 pub const SESSION_USED: f64 = 0.75;
 /// SASL messages that one login may send.

@@ -218,5 +218,9 @@ pub const METRICS_TOPICS_MAX: usize = 10_000;
 pub const METRICS_PARTITIONS_MAX: usize = 10_000;
 /// Lags (of a group on a partition) that `/metrics` shows.
 pub const METRICS_LAGS_MAX: usize = 10_000;
-/// Transaction markers that are skipped to find the oldest unread batch of a group.
-pub(crate) const MARKERS_SKIPPED_MAX: usize = 32;
+/// Bytes of batches in one look for the oldest unread record of a group.
+pub(crate) const LAG_LOOK_BYTES: usize = 4 << 10;
+/// Looks for one lag.
+pub(crate) const LAG_LOOKS_MAX: usize = 16;
+/// Bytes of batches whose records are counted for one lag. Each later offset is taken for a record.
+pub(crate) const LAG_COUNT_BYTES: usize = 256 << 10;

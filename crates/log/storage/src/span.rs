@@ -198,12 +198,23 @@ impl Span {
         Ok(Some(LogSlice { bytes, next_offset }))
     }
 
-    /// The header of the batch that holds the requested offset, without the rest of the batch. `None` as for [`Self::read`].
-    pub fn header(&self) -> Result<Option<BatchHeader>, ReadError> {
+    /// The headers of the batch that holds the requested offset, and of those that [`Self::read`] would return after it.
+    pub fn headers(&self) -> Result<Option<Vec<BatchHeader>>, ReadError> {
         // Index entries may be far apart. Read in pieces instead of using a large buffer.
         let mut scan = self.scan_from(self.start()?, Some(self.slack.min(SCAN_BYTES)));
-        let found = self.skip_to_wanted(&mut scan)?;
-        Ok(found.map(|(_, header)| header))
+        let Some((_, mut last)) = self.skip_to_wanted(&mut scan)? else {
+            return Ok(None);
+        };
+        let (mut headers, mut length) = (vec![last], last.size_in_bytes());
+        while length < self.max_bytes
+            && let Ok(Found::Batch(_, header)) = scan.next()
+            && self.may_follow(&header, length, last.next_offset())
+        {
+            length += header.size_in_bytes();
+            headers.push(header);
+            last = header;
+        }
+        Ok(Some(headers))
     }
 
     /// Whether reading probably doesn't wait for the disk.

@@ -1,12 +1,11 @@
 //! `mainstem group …`
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::ops::Range;
 
 use mainstem_client::when::{now_ms, span};
 use mainstem_client::{
-    ClientError, Cluster, Consumer, ConsumerOptions, GroupDetail, Member, OffsetMove, OffsetSpec,
-    ResetTo, Start, state_word,
+    Cluster, GroupDetail, Member, OffsetMove, OffsetSpec, ResetTo, Unread, state_word,
 };
 use mainstem_protocol::Str;
 use mainstem_stdx::nearest;
@@ -17,9 +16,6 @@ use crate::cli::{Global, GroupCommand, ResetOptions, ResetTarget};
 use crate::confirm::confirm;
 use crate::failure::Failure;
 use crate::output::{Column, counted, rows, say};
-
-/// How long to wait for the record that says how old the lag is.
-const RECORD_WAIT: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(global: &Global, command: GroupCommand) -> Result<(), Failure> {
     let cluster = connect(global).await?;
@@ -92,29 +88,6 @@ async fn list(global: &Global, cluster: &Cluster) -> Result<(), Failure> {
     Ok(rows(global, &columns, &table)?)
 }
 
-/// The lag in time: the age of the next record that the group will read.
-async fn behind_ms(
-    cluster: &Cluster,
-    topic: &Str,
-    partition: i32,
-    offset: i64,
-) -> Result<Option<i64>, Failure> {
-    let options = ConsumerOptions {
-        partition_max_bytes: 1,
-        reset: Some(Start::Earliest),
-        ..ConsumerOptions::default()
-    };
-    let mut consumer = Consumer::new(cluster, options);
-    consumer.seek(topic, partition, offset);
-    let records = consumer
-        .poll(RECORD_WAIT)
-        .await
-        .map_err(ClientError::from)?;
-    Ok(records
-        .first()
-        .map(|record| (now_ms() - record.timestamp).max(0)))
-}
-
 /// A partition with a committed offset or a member.
 struct Line {
     topic: Str,
@@ -123,24 +96,30 @@ struct Line {
     /// The log start offset.
     start: i64,
     end: i64,
+    unread: Option<Unread>,
     behind_ms: Option<i64>,
     member: Option<Member>,
 }
 
 impl Line {
     fn lag(&self) -> Option<i64> {
-        self.committed
-            .map(|committed| (self.end - committed).max(0))
+        self.unread.map(|unread| unread.records.cast_signed())
     }
 
-    /// How many records of the lag were deleted before the group read them.
+    /// True if the lag has gaps, and is too long to find them all.
+    fn is_upper_bound(&self) -> bool {
+        self.unread
+            .is_some_and(|unread| unread.gaps > 0 && !unread.is_complete)
+    }
+
+    /// How many records were deleted before the group read them.
     fn deleted(&self) -> i64 {
         self.committed
             .map_or(0, |committed| (self.start.min(self.end) - committed).max(0))
     }
 
     fn row(self, json: bool) -> Vec<Value> {
-        let (lag, deleted) = (self.lag(), self.deleted());
+        let (lag, deleted, is_upper_bound) = (self.lag(), self.deleted(), self.is_upper_bound());
         let behind = match self.behind_ms {
             Some(behind) if !json => json!(span(behind)),
             behind => json!(behind.map(|behind| behind as f64 / 1000.0)),
@@ -159,6 +138,7 @@ impl Line {
             row.push(json!(self.member.map(|member| member.id)));
             row.push(json!(deleted));
             row.push(json!(self.behind_ms));
+            row.push(json!(is_upper_bound));
         }
         row
     }
@@ -187,24 +167,42 @@ async fn lines(cluster: &Cluster, group: &GroupDetail) -> Result<Vec<Line>, Fail
     for (place, end) in cluster.offsets(&places, OffsetSpec::Latest).await? {
         let start = starts.get(&place).copied().unwrap_or(0);
         let committed = committed.get(&place).copied();
-        let behind_ms = match committed {
-            Some(committed) if end > committed.max(start) => {
-                behind_ms(cluster, &place.0, place.1, committed.max(start)).await?
-            }
-            Some(_) => Some(0),
+        let unread = match committed {
+            Some(committed) => Some(count(cluster, &place, committed.max(start)..end).await?),
             None => None,
         };
+        let age = |oldest: i64| now_ms().saturating_sub(oldest).max(0);
         lines.push(Line {
             partition: place.1,
             committed,
             start,
             end,
-            behind_ms,
+            unread,
+            behind_ms: unread.map(|unread| unread.oldest.map_or(0, age)),
             member: readers.get(&place).copied().cloned(),
             topic: place.0,
         });
     }
     Ok(lines)
+}
+
+async fn count(
+    cluster: &Cluster,
+    place: &(Str, i32),
+    offsets: Range<i64>,
+) -> Result<Unread, Failure> {
+    match cluster.unread(&place.0, place.1, offsets.clone()).await {
+        Ok(unread) => Ok(unread),
+        Err(error) => {
+            // Retention may have moved the log start since it was read.
+            let starts = cluster.offsets(std::slice::from_ref(place), OffsetSpec::Earliest);
+            let start = starts.await?.remove(place);
+            let start = start.filter(|start| *start > offsets.start).ok_or(error)?;
+            Ok(cluster
+                .unread(&place.0, place.1, start..offsets.end)
+                .await?)
+        }
+    }
 }
 
 async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), Failure> {
@@ -214,10 +212,12 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
         let lag = lines.iter().filter_map(Line::lag).sum();
         let worst = lines.iter().filter_map(|line| line.behind_ms).max();
         let members = i64::try_from(group.members.len()).unwrap_or(i64::MAX);
+        let is_upper_bound = lines.iter().any(Line::is_upper_bound);
+        let bound = if is_upper_bound { "at most " } else { "" };
         say(
             global,
             &format!(
-                "{name} · classic, {} · coordinator {} · {} · lag {}, {}",
+                "{name} · classic, {} · coordinator {} · {} · lag {bound}{}, {}",
                 state_word(&group.state),
                 group.coordinator,
                 counted(members, "member"),
@@ -239,6 +239,7 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
         columns.push(Column("MEMBER ID", "member_id", false));
         columns.push(Column("DELETED", "deleted", true));
         columns.push(Column("BEHIND MS", "behind_ms", true));
+        columns.push(Column("UPPER BOUND", "lag_is_upper_bound", false));
     }
     let deleted = lines.iter().map(Line::deleted).sum();
     let table: Vec<Vec<Value>> = lines
@@ -250,7 +251,7 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
         let records = counted(deleted, "record");
         say(
             global,
-            &format!("the lag includes {records} that were deleted before {name} read them"),
+            &format!("{name} has missed {records}, deleted before it could read that far"),
         );
     }
     Ok(())

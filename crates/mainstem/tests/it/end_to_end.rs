@@ -233,7 +233,7 @@ fn consume_starts_at_a_given_position() {
 }
 
 #[test]
-fn lag_includes_deleted_records_and_mentions_them() {
+fn lag_leaves_out_deleted_records_and_mentions_them() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
     node.run_with(&["produce", "t"], "a\nb\nc\nd\n");
@@ -253,9 +253,9 @@ fn lag_includes_deleted_records_and_mentions_them() {
     assert_eq!(deleted.topics[0].partitions[0].low_watermark, 3);
     let described = node.must("group describe g --json").out;
     let line: serde_json::Value = serde_json::from_str(described.trim()).unwrap();
-    assert_eq!((&line["lag"], &line["deleted"]), (&3.into(), &2.into()));
+    assert_eq!((&line["lag"], &line["deleted"]), (&1.into(), &2.into()));
     let said = node.must("group describe g").err;
-    let note = "the lag includes 2 records that were deleted before g read them";
+    let note = "g has missed 2 records, deleted before it could read that far";
     assert!(said.contains(note), "{said}");
 }
 

@@ -65,21 +65,31 @@ impl Chunk {
             .inspect_err(|_| found.truncate(before))
     }
 
-    /// Like [`Self::next_batch`], but only finds the timestamp of the first record.
+    /// Like [`Self::next_batch`], but only counts the records. It unpacks the batch only to set `oldest`, the timestamp of the first record.
+    ///
+    /// The count may be too high for a compacted batch that starts before the position.
     pub(super) fn peek_batch(
         &mut self,
-        found: &mut Option<i64>,
-    ) -> Result<Option<BatchHeader>, BatchError> {
-        self.advance(|chunk, header, batch| {
-            for record in records(header, batch, UNPACK_BYTES_MAX)?.iter() {
-                let record = record?;
-                if record.offset >= chunk.position {
-                    *found = Some(record.timestamp);
-                    break;
+        oldest: &mut Option<i64>,
+    ) -> Result<Option<(BatchHeader, i64)>, BatchError> {
+        let mut count = 0;
+        let header = self.advance(|chunk, header, batch| {
+            if oldest.is_none() {
+                for record in records(header, batch, UNPACK_BYTES_MAX)?.iter() {
+                    let record = record?;
+                    if record.offset >= chunk.position {
+                        *oldest = Some(record.timestamp);
+                        break;
+                    }
                 }
             }
+            if oldest.is_some() {
+                let offsets = header.next_offset().saturating_sub(chunk.position);
+                count = offsets.min(header.record_count.into()).max(0);
+            }
             Ok(())
-        })
+        })?;
+        Ok(header.map(|header| (header, count)))
     }
 
     /// Moves past the next batch, and reads it if it is visible.

@@ -28,6 +28,7 @@ use chunk::Chunk;
 use state::{State, Taken};
 
 pub use error::ReadError;
+pub use peek::Unread;
 
 /// A partition of a topic.
 pub(crate) type Place = (Str, i32);

@@ -1,5 +1,8 @@
-//! Looks at the next record of a partition, without a consumer.
+//! Looks at the unread records of a partition, without a consumer.
 
+use std::ops::Range;
+
+use mainstem_protocol::batch::BatchError;
 use mainstem_protocol::messages::FetchRequest;
 use mainstem_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use mainstem_protocol::messages::fetch_response::PartitionData;
@@ -8,53 +11,83 @@ use mainstem_protocol::{ErrorCode, RecordBatches, Str};
 use super::chunk::Chunk;
 use super::{Isolation, Place};
 use crate::admin::check;
-use crate::limits::{PEEK_BYTES, PEEK_FETCHES_MAX};
+use crate::limits::{LAG_COUNT_BYTES, PEEK_BYTES, PEEK_FETCHES_MAX};
 use crate::{ClientError, Cluster};
 
+/// What a `read_committed` consumer has yet to read in a partition.
+///
+/// Records of open transactions count, because they hold readers back. So does the rest of a very long run of aborted records.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Unread {
+    /// The timestamp of the first record. `None` if there is no record.
+    pub oldest: Option<i64>,
+    /// The records that were counted, and one for each offset after them.
+    pub records: u64,
+    /// The counted offsets that have no record to read: markers, aborted records, and the gaps of compaction.
+    pub gaps: u64,
+    /// True if the count reached the end.
+    pub is_complete: bool,
+}
+
 impl Cluster {
-    /// The timestamp of the first record at or after an offset. `None` if only markers and aborted records follow.
-    ///
-    /// Records of open transactions count, because they hold readers back. So does a very long run of aborted records.
-    pub async fn next_timestamp(
+    /// Counts the records in a range of offsets, up to [`LAG_COUNT_BYTES`]. A log without transactions and gaps at the start of the range costs
+    /// one small fetch.
+    pub async fn unread(
         &self,
         topic: &str,
         partition: i32,
-        mut offset: i64,
-    ) -> Result<Option<i64>, ClientError> {
+        offsets: Range<i64>,
+    ) -> Result<Unread, ClientError> {
         let (place, mut isolation) = ((Str::from(topic), partition), Isolation::ReadCommitted);
         let broken = |cause| ClientError::Batch {
             topic: topic.to_owned(),
             partition,
             cause,
         };
-        let (mut found, mut skipped) = (None, None);
+        let Range {
+            start: mut next,
+            end,
+        } = offsets;
+        let (mut gaps, mut bytes, mut is_sparse) = (0, 0, false);
+        let (mut oldest, mut last) = (None, None);
         for _ in 0..PEEK_FETCHES_MAX {
-            let data = self.peek(&place, offset, isolation).await?;
-            let aborted = data.aborted_transactions.unwrap_or_default();
+            if next >= end || (oldest.is_some() && (!is_sparse || bytes >= LAG_COUNT_BYTES)) {
+                break;
+            }
+            let look = oldest.map_or(PEEK_BYTES, |_| LAG_COUNT_BYTES - bytes);
+            let data = self.peek(&place, next, isolation, look).await?;
+            let batches = data.records.and_then(RecordBatches::into_memory);
             let mut chunk = Chunk::new(
                 place.clone(),
-                offset,
-                data.records
-                    .and_then(RecordBatches::into_memory)
-                    .unwrap_or_default(),
-                aborted,
+                next,
+                batches.unwrap_or_default(),
+                data.aborted_transactions.unwrap_or_default(),
                 isolation,
             );
-            while let Some(header) = chunk.peek_batch(&mut found).map_err(broken)? {
-                if found.is_some() {
-                    return Ok(found);
-                }
-                skipped = Some(header.max_timestamp);
+            while next < end {
+                let (header, count) = match chunk.peek_batch(&mut oldest) {
+                    Ok(Some(batch)) => batch,
+                    // Apache Kafka cuts the last batch of a response short.
+                    Ok(None) | Err(BatchError::Truncated { .. }) => break,
+                    Err(cause) => return Err(broken(cause)),
+                };
+                gaps += (chunk.position.min(end) - next - count).max(0);
+                is_sparse |= gaps > 0 || header.attributes.is_transactional();
+                bytes += header.size_in_bytes();
+                (next, last) = (chunk.position, Some(header.max_timestamp));
             }
-            offset = chunk.position;
-            if offset >= data.high_watermark {
-                return Ok(None);
-            }
-            if offset >= data.last_stable_offset {
+            if next >= data.last_stable_offset {
                 isolation = Isolation::ReadUncommitted;
             }
         }
-        Ok(skipped)
+        Ok(Unread {
+            oldest: oldest.or(last.filter(|_| next < end)),
+            records: (end.saturating_sub(offsets.start) - gaps)
+                .max(0)
+                .unsigned_abs(),
+            gaps: gaps.unsigned_abs(),
+            is_complete: next >= end,
+        })
     }
 
     async fn peek(
@@ -62,15 +95,17 @@ impl Cluster {
         (topic, partition): &Place,
         offset: i64,
         isolation: Isolation,
+        bytes: usize,
     ) -> Result<PartitionData, ClientError> {
+        let max_bytes = i32::try_from(bytes).unwrap_or(i32::MAX);
         let wanted = FetchPartition {
             partition: *partition,
             fetch_offset: offset,
-            partition_max_bytes: PEEK_BYTES,
+            partition_max_bytes: max_bytes,
             ..FetchPartition::default()
         };
         let request = |_| FetchRequest {
-            max_bytes: PEEK_BYTES,
+            max_bytes,
             isolation_level: isolation as i8,
             session_epoch: -1,
             topics: vec![FetchTopic {

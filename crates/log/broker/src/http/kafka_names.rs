@@ -111,7 +111,7 @@ pub(super) fn exporter_groups(text: &mut Text, groups: &[GroupLag]) {
         ("kafka_consumergroup_lag", "Lag in records."),
     ];
     let lags = groups.iter().flat_map(|group| &group.lags);
-    let series = lags.map(|lag| (lag.labels("consumergroup"), [lag.committed, lag.records]));
+    let series = lags.map(|lag| (lag.labels("consumergroup"), [lag.committed, lag.offsets]));
     text.families("gauge", families, series);
     let families = [
         (
@@ -124,7 +124,7 @@ pub(super) fn exporter_groups(text: &mut Text, groups: &[GroupLag]) {
         let [group, topic, _] = lags[0].labels("consumergroup");
         (
             [group, topic],
-            [sum(lags, |lag| lag.committed), sum(lags, |lag| lag.records)],
+            [sum(lags, |lag| lag.committed), sum(lags, |lag| lag.offsets)],
         )
     });
     text.families("gauge", families, series);
@@ -139,7 +139,7 @@ pub(super) fn lag_exporter_groups(text: &mut Text, groups: &[GroupLag]) {
     ];
     let series = lags
         .clone()
-        .map(|lag| (lag.labels("group"), [lag.committed, lag.records]));
+        .map(|lag| (lag.labels("group"), [lag.committed, lag.offsets]));
     text.families("gauge", families, series);
     let family = ("kafka_consumergroup_group_lag_seconds", "Lag in time.");
     let series = lags.filter_map(|lag| Some((lag.labels("group"), [lag.seconds?])));
@@ -150,7 +150,7 @@ pub(super) fn lag_exporter_groups(text: &mut Text, groups: &[GroupLag]) {
     );
     let series = by_topic(groups).map(|lags| {
         let [group, topic, _] = lags[0].labels("group");
-        ([group, topic], [sum(lags, |lag| lag.records)])
+        ([group, topic], [sum(lags, |lag| lag.offsets)])
     });
     text.families("gauge", [family], series);
     let families = [
@@ -164,10 +164,10 @@ pub(super) fn lag_exporter_groups(text: &mut Text, groups: &[GroupLag]) {
         ),
     ];
     let series = complete(groups).filter_map(|group| {
-        let most = group.lags.iter().map(|lag| lag.records).max()?;
+        let most = group.lags.iter().map(|lag| lag.offsets).max()?;
         Some((
             [("group", &*group.name)],
-            [sum(&group.lags, |lag| lag.records), most],
+            [sum(&group.lags, |lag| lag.offsets), most],
         ))
     });
     text.families("gauge", families, series);

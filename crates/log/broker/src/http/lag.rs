@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use mainstem_coordinator::group::{CommittedOffset, GroupInput, GroupReply};
 use mainstem_protocol::Str;
+use mainstem_protocol::batch::BatchHeader;
 
 use crate::clock::age_of;
 use crate::coordinators::GroupCoordinator;
@@ -20,7 +21,9 @@ pub(super) struct Lag {
     index: String,
     pub(super) committed: i64,
     /// High watermark minus committed offset, as Apache Kafka's tools compute it. Deleted records count, too.
-    pub(super) records: i64,
+    pub(super) offsets: i64,
+    /// Unread records, without deleted and aborted ones, and without markers.
+    records: i64,
     /// Age of the batch with the next record to read. 0 if there is no lag, `None` if the batch has no timestamp.
     pub(super) seconds: Option<f64>,
 }
@@ -51,7 +54,7 @@ pub(super) fn write(text: &mut Text, groups: &[GroupLag]) {
     let lags = groups.iter().flat_map(|group| &group.lags);
     let family = (
         "mainstem_group_lag_records",
-        "Lag of a group: high watermark minus committed offset.",
+        "Records that a group has yet to read.",
     );
     let series = lags.clone().map(|lag| (lag.labels("group"), [lag.records]));
     text.families("gauge", [family], series);
@@ -139,30 +142,28 @@ fn of_partition(group: &Str, partition: &Partition, committed: &CommittedOffset)
         return None; // the topic was deleted
     }
     let offsets = partition.offsets().ok()?;
-    let records = offsets
-        .high_watermark
-        .saturating_sub(committed.offset)
-        .max(0);
     // The next record that the group can read may be after the committed offset.
-    let from = committed.offset.max(offsets.log_start);
-    let seconds = match from < offsets.high_watermark {
-        true => age_seconds(partition, from),
-        false => Some(0.0),
+    let (from, end) = (
+        committed.offset.max(offsets.log_start),
+        offsets.high_watermark,
+    );
+    let (records, seconds) = match partition.unread(from, end) {
+        Ok(unread) => (unread.records, unread.oldest.map_or(Some(0.0), age_seconds)),
+        // A log that can't be read still has a lag.
+        Err(_) => (end - from, None),
     };
     Some(Lag {
         group: group.clone(),
         topic: partition.topic.clone(),
         index: partition.index.to_string(),
         committed: committed.offset,
+        offsets: end.saturating_sub(committed.offset).max(0),
         records,
         seconds,
     })
 }
 
-/// Age of the first batch of records from an offset on, or 0 if only markers follow. `None` if the batch has no timestamp.
-fn age_seconds(partition: &Partition, offset: i64) -> Option<f64> {
-    let Some(header) = partition.data_header(offset).ok()? else {
-        return Some(0.0);
-    };
+/// `None` if the batch has no timestamp.
+fn age_seconds(header: BatchHeader) -> Option<f64> {
     Some(age_of(written_ms(&header))?.as_secs_f64())
 }

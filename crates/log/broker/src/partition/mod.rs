@@ -14,6 +14,7 @@ mod produced;
 mod reads;
 mod syncs;
 mod transactions;
+mod unread;
 mod waits;
 
 pub(crate) use compaction::{Pass, PassError};

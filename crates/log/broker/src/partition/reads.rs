@@ -12,7 +12,7 @@ use mainstem_storage::{
 };
 
 use super::{Offsets, Partition, PartitionError, State, offsets_of};
-use crate::limits::{MARKERS_SKIPPED_MAX, SEARCHES_MAX};
+use crate::limits::SEARCHES_MAX;
 
 /// Which records a client may read (`isolation.level`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,23 +80,6 @@ impl Partition {
             next_offset: from,
         };
         Ok((slice.unwrap_or(nothing), offsets))
-    }
-
-    /// Reads only the header of the batch that contains `from`. Returns `None` if there is no such batch below the high watermark.
-    pub(crate) fn header(&self, from: i64) -> Result<Option<BatchHeader>, PartitionError> {
-        let wanted = (Isolation::Uncommitted, from, 0, true);
-        Ok(self.search(wanted, Span::header)?.0)
-    }
-
-    /// Like [`Self::header`], but skips transaction markers. A consumer that has read everything often commits the offset of one.
-    pub(crate) fn data_header(&self, mut from: i64) -> Result<Option<BatchHeader>, PartitionError> {
-        for _ in 0..MARKERS_SKIPPED_MAX {
-            match self.header(from)? {
-                Some(header) if header.attributes.is_control() => from = header.next_offset(),
-                found => return Ok(found),
-            }
-        }
-        self.header(from)
     }
 
     /// Like [`Self::read`], but for a Fetch response: it respects the isolation level and lists the aborted transactions. Large batches stay in their
@@ -181,7 +164,7 @@ impl Partition {
     }
 
     /// Finds the position of `from` under the lock, then reads without the lock.
-    fn search<T>(
+    pub(super) fn search<T>(
         &self,
         (isolation, from, max_bytes, min_one_batch): Wanted,
         read: impl Fn(&Span) -> Result<Option<T>, ReadError>,

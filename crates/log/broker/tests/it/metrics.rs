@@ -123,7 +123,7 @@ fn a_commit_that_would_need_too_much_memory_is_rejected() {
 }
 
 #[test]
-fn deleted_records_count_as_lag() {
+fn deleted_records_are_lag_only_under_the_names_of_exporters() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = NodeConfig::for_tests(dir.path().to_owned());
     config.http = Some("127.0.0.1:0".parse().unwrap());
@@ -139,13 +139,14 @@ fn deleted_records_count_as_lag() {
     commit(&mut wire, 1);
     let lag = "{group=\"billing\",topic=\"orders\",partition=\"0\"}";
     // Delete records up to an offset, then all of them. The log end minus the committed offset is still 4.
-    for (offset, has_age) in [(3, true), (5, false)] {
+    for (offset, unread) in [(3, 2.0), (5, 0.0)] {
         let deleted = wire.ask(2, &delete_records_request("orders", offset));
         assert_eq!(deleted.topics[0].partitions[0].error_code, 0);
         let page = samples(&get(node.http_address.unwrap(), "/metrics"));
-        assert_eq!(page[&format!("mainstem_group_lag_records{lag}")], 4.0);
+        assert_eq!(page[&format!("mainstem_group_lag_records{lag}")], unread);
+        assert_eq!(page[&format!("kafka_consumergroup_group_lag{lag}")], 4.0);
         let seconds = page[&format!("mainstem_group_behind_seconds{lag}")];
-        assert_eq!(seconds > 0.0, has_age, "{seconds}");
+        assert_eq!(seconds > 0.0, unread > 0.0, "{seconds}");
     }
     node.stop().unwrap();
 }

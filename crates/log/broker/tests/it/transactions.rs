@@ -15,6 +15,7 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::administration::topics;
+use super::metrics::{commit, get, samples};
 use super::offsets::isolated_offset;
 use super::serving::{fetch_request, fetched};
 use super::wire::{Wire, batch, config, produce, produce_request, request_bytes};
@@ -228,4 +229,33 @@ fn a_request_has_the_transactional_batches_of_one_producer() {
     request.topic_data[0].partition_data.remove(1);
     assert_eq!(codes(&request), [0, 0]);
     running.stop().unwrap();
+}
+
+#[test]
+fn markers_and_aborted_records_are_no_lag() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = ["transaction.partition.verification.enable=false"];
+    let mut config = config(dir.path(), &options);
+    config.http = Some("127.0.0.1:0".parse().unwrap());
+    let node = start(config).unwrap();
+    let mut wire = Wire::to(&node);
+    topics(&mut wire, &[("orders", 1)]);
+    // Each transaction has a record and a marker, and every fourth is aborted. One look doesn't cover them all.
+    for sequence in 0..60 {
+        append(&mut wire, 7, sequence);
+        let ended = end(&mut wire, vec![marker("orders", 7, sequence % 4 != 3)]);
+        assert_eq!(ended, [ErrorCode::None]);
+    }
+    for (committed, unread) in [(0, 45.0), (1, 44.0), (116, 1.0), (117, 0.0), (119, 0.0)] {
+        commit(&mut wire, committed);
+        let page = samples(&get(node.http_address.unwrap(), "/metrics"));
+        let labels = r#"{group="billing",topic="orders",partition="0"}"#;
+        let lags = [
+            "mainstem_group_lag_records",
+            "kafka_consumergroup_group_lag",
+        ];
+        let lags = lags.map(|name| page[&format!("{name}{labels}")]);
+        assert_eq!(lags, [unread, (120 - committed) as f64], "{committed}");
+    }
+    node.stop().unwrap();
 }

@@ -351,7 +351,7 @@ fn a_batch_header_is_read_without_its_records() {
         read.store(0, Ordering::Relaxed);
         for offset in 0..12 {
             let span = log.find(offset, 12, 0, true).unwrap().unwrap();
-            let header = span.header().unwrap().unwrap();
+            let header = span.headers().unwrap().unwrap()[0];
             let first = offset - offset % 2;
             assert_eq!(
                 (header.base_offset, header.last_offset()),

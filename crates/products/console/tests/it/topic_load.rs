@@ -176,8 +176,8 @@ async fn a_compression_bomb_is_an_error() {
             search.next().await.unwrap()["error"]["why"],
             format!("zstd data exceeds {UNPACK_BYTES_MAX} bytes when decompressed")
         );
-        let oldest = site.cluster.next_timestamp("orders", partition, 0).await;
-        assert_eq!(oldest.unwrap(), Some(7), "lag is still known");
+        let unread = site.cluster.unread("orders", partition, 0..1).await;
+        assert_eq!(unread.unwrap().oldest, Some(7), "lag is still known");
     }
 }
 

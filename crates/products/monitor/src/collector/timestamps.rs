@@ -1,4 +1,4 @@
-//! Finds the age of the oldest unread record in each partition of a group.
+//! Finds the age of the oldest unread record in each partition of a group, and takes the offsets without a record out of its lag.
 //!
 //! A lookup fetches a batch, so each snapshot makes a limited number of them. Every group's worst partition goes first. A position that
 //! hasn't moved rarely needs a new lookup.
@@ -26,6 +26,10 @@ struct Position {
 struct Unread {
     /// `None` if only markers and aborted records follow.
     timestamp: Option<i64>,
+    /// Unread offsets without a record.
+    gaps: u64,
+    /// True if another lookup would find the gaps among newer offsets.
+    counts_on: bool,
     /// When the monitor first saw the record. It is at least that old, whatever its timestamp claims.
     seen_ms: i64,
     end_at_lookup: i64,
@@ -39,8 +43,9 @@ impl Unread {
     }
 
     /// The record's transaction may have been aborted since. One more lookup finds that out, once the log has come to rest.
+    /// A short lag with gaps is counted again whenever it grows.
     fn needs_check_at(&self, end: i64) -> bool {
-        self.end_at_lookup != end && self.end == end
+        self.end_at_lookup != end && (self.end == end || self.counts_on)
     }
 
     fn apply(&self, at_ms: i64, read: &mut GroupPartition) {
@@ -48,6 +53,7 @@ impl Unread {
             (read.lag, read.behind_seconds) = (Some(0), Some(0.0));
             return;
         };
+        read.lag = read.lag.map(|lag| lag.saturating_sub(self.gaps));
         let is_credible = (0..=self.seen_ms).contains(&timestamp);
         let since_ms = if is_credible { timestamp } else { self.seen_ms };
         read.behind_seconds = Some((at_ms - since_ms).max(0) as f64 / 1000.0);
@@ -131,16 +137,19 @@ impl Timestamps {
         position: Position,
         end: i64,
     ) -> Option<(Position, Unread)> {
-        let timestamp = cluster
-            .next_timestamp(&position.topic, position.partition, position.offset)
+        let found = cluster
+            .unread(&position.topic, position.partition, position.offset..end)
             .await
             .ok()?;
+        let timestamp = found.oldest;
         let same = self
             .known
             .get(&position)
             .filter(|known| known.timestamp == timestamp);
         let unread = Unread {
             timestamp,
+            gaps: found.gaps,
+            counts_on: found.is_complete && found.gaps > 0,
             seen_ms: same.map_or_else(now_ms, |known| known.seen_ms),
             end_at_lookup: end,
             end,

@@ -38,7 +38,7 @@ pub struct GroupPartition {
     pub index: i32,
     pub committed: Option<Int64>,
     pub end: Option<Int64>,
-    /// Unread offsets that still exist. 0 if only transaction markers remain.
+    /// Unread records, without deleted and aborted ones, and without transaction markers. For a long lag, this is an upper bound.
     pub lag: Option<u64>,
     /// The age of the oldest unread record.
     pub behind_seconds: Option<f64>,

@@ -101,9 +101,16 @@ async fn markers_and_aborted_records_are_no_lag() {
         .unwrap()
         .await
         .unwrap();
-    assert_eq!(lag_at_end("3").await, "2 unread, 5 min");
+    assert_eq!(lag_at_end("3").await, "1 unread, 5 min");
     writer.abort().await.unwrap();
     assert_eq!(lag_at_end("4").await, "0 unread, 0 min");
+    // One fetch doesn't cover these.
+    for _ in 0..40 {
+        let sent = writer.append(record(&topic, 300)).await.unwrap();
+        sent.await.unwrap();
+        assert!(matches!(writer.commit().await, Outcome::Committed));
+    }
+    assert_eq!(lag_at_end("84").await, "40 unread, 5 min");
 }
 
 #[tokio::test]
