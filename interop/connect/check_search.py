@@ -72,6 +72,77 @@ def versions_and_bad_documents():
     check("only bad documents become dead letters", sorted(record.key()[:4] for record in cluster.read("dead")), [b"huge", b"kkkk", b"text"])
 
 
+def summary(name, records):
+    """The summary once the sink has handled so many records."""
+
+    def counted():
+        found = worker.call("GET", f"/connectors/{name}/summary")
+        return found.get("written", 0) + found.get("dropped", 0) + found.get("bad_records", 0) == records and found
+
+    found = wait(f"{records} records in the summary", counted)
+    return {count: found[count] for count in ["written", "dropped", "bad_records"]}
+
+
+def warns(name, text):
+    return wait(f"the warning of {name}", lambda: text in worker.tasks(name)[0].get("trace", "")) and worker.tasks(name)[0]["state"] == "RUNNING"
+
+
+def other_writers():
+    for _ in range(5):
+        call("PUT", "seeded/_doc/a?refresh", {"n": -1})
+    cluster.produce("seeded", [("a", json.dumps({"n": n})) for n in range(3)])
+    connect("seeded", {})
+    check("records that meet a higher version aren't written", summary("seeded", 3), {"written": 0, "dropped": 3, "bad_records": 0})
+    check("the status names the document", warns("seeded", '"a", with a higher version'))
+    cluster.produce("seeded", [("a", json.dumps({"n": n})) for n in range(3, 6)])
+    expect("a record replaces a document of the same version", "seeded", {"a": {"n": 5}})
+    check("the status says that the index had documents", warns("seeded", "had documents before"))
+    worker.delete("seeded")
+
+
+def rollover():
+    call("PUT", "rolled-000001", {"aliases": {"rolled": {"is_write_index": True}}})
+    cluster.produce("rolled", [("a", '{"n":1}'), ("b", '{"n":1}')])
+    connect("rolled", {})
+    summary("rolled", 2)
+    check("an alias of one index gives no warning", worker.wait_for("rolled")[0].get("trace"), None)
+    call("POST", "rolled/_rollover")
+    cluster.produce("rolled", [("a", None), ("b", '{"n":2}')])
+    check("the status warns after a rollover", warns("rolled", "several indexes"))
+    worker.delete("rolled")
+
+
+def broken_indexes():
+    def point_alias(is_write_index):
+        call("POST", "_aliases", {"actions": [{"add": {"index": "real", "alias": "unwritable", "is_write_index": is_write_index}}]})
+
+    call("PUT", "real")
+    point_alias(False)
+    call("PUT", "piped", {"settings": {"index.default_pipeline": "missing"}})
+    cases = [
+        ("unwritable", "write index", lambda: point_alias(True)),
+        ("piped", "index.default_pipeline", lambda: call("PUT", "piped/_settings", {"index.default_pipeline": None})),
+    ]
+    for name, hint, repair in cases:
+        cluster.produce(name, [("a", '{"n":1}'), ("a", '{"n":"x"}'), ("a", "[]")])
+        connect(name, {"behavior.on.malformed.documents": "ignore", "drop.invalid.message": True})
+        check(f"the status shows why {name} is broken", hint in worker.trace(name))
+        repair()
+        expect("no record is lost to the index", name, {"a": {"n": 1}})
+        check("dropped documents aren't written", summary(name, 3), {"written": 1, "dropped": 2, "bad_records": 0})
+        worker.delete(name)
+
+    call("PUT", "routed", {"mappings": {"_routing": {"required": True}}})
+    call("PUT", "_index_template/streamed", {"index_patterns": ["streamed"], "data_stream": {}})
+    call("PUT", "_data_stream/streamed")
+    call("PUT", "sourceless", {"mappings": {"_source": {"enabled": False}}})
+    for name, hint, method in [("routed", "require routing", "insert"), ("streamed", "data streams aren't", "insert"), ("sourceless", "stores _source", "upsert")]:
+        cluster.produce(name, [("a", '{"n":1}'), ("a", '{"n":2}')])
+        connect(name, {"behavior.on.malformed.documents": "ignore", "write.method": method})
+        trace = worker.wait_for(name, "FAILED")[0]["trace"]
+        check(f"the index {name} fails the task", hint in trace or trace)
+
+
 def full_disk():
     """OpenSearch sets this block when its disk is full, and then returns 429 for each item."""
     call("PUT", "blocked")
@@ -112,6 +183,9 @@ def absent_cluster():
 
 kills()
 versions_and_bad_documents()
+other_writers()
+rollover()
+broken_indexes()
 full_disk()
 mapping_and_new_topic()
 absent_cluster()

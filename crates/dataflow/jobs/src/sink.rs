@@ -78,6 +78,11 @@ pub trait Sink<Cause = String> {
         0
     }
 
+    /// Something that needs attention although the sink works. The job's status shows the first one of each start.
+    fn warning(&self) -> Option<String> {
+        None
+    }
+
     /// True if the sink may succeed when the job starts again.
     fn is_retriable(error: &Self::Error) -> bool;
 

@@ -67,4 +67,14 @@ pub trait Sink {
 
     /// Stores the buffered records. A sink that keeps positions stores them in the same atomic step, even without records and even if they fall.
     fn commit<'a>(&'a mut self, positions: &'a [Position]) -> Pending<'a, Commit>;
+
+    /// How many records the sink has accepted but left out since the last call. They don't count as written. The runtime asks after each commit.
+    fn take_dropped(&mut self) -> usize {
+        0
+    }
+
+    /// Something that needs attention although the task works. The runtime asks after each commit, and the status shows it.
+    fn warning(&self) -> Option<String> {
+        None
+    }
 }

@@ -310,12 +310,16 @@ async fn status(
         let lag = status["lag"]
             .as_i64()
             .map(|lag| format!("lag {}", thousands(lag)));
+        let dropped = status["dropped"]
+            .as_i64()
+            .filter(|dropped| *dropped > 0)
+            .map(|dropped| format!("dropped {}", thousands(dropped)));
         let letters = status["dead_letter_topic"]
             .as_str()
             .map(|topic| format!("dead letters go to {topic}"));
         say(
             global,
-            &[Some(headline(&status)), lag, letters]
+            &[Some(headline(&status)), lag, dropped, letters]
                 .into_iter()
                 .flatten()
                 .collect::<Vec<_>>()

@@ -30,6 +30,9 @@ pub(crate) const TOPICS_CHECK: Duration = Duration::from_secs(3);
 pub(crate) const FOLLOW_WAIT: Duration = Duration::from_secs(10);
 /// How long a request may wait for an internal topic, or for tasks to stop.
 pub(crate) const REQUEST_TIME: Duration = Duration::from_secs(60);
+/// Partitions in which the summary of a sink looks for markers, and the time for that.
+pub(crate) const LAGS_COUNTED_MAX: usize = 32;
+pub(crate) const LAG_COUNT_TIME: Duration = Duration::from_millis(500);
 /// How often a change is tried while other workers write, too.
 pub(crate) const WRITE_ATTEMPTS: usize = 20;
 /// Redrives of one user at a time. One that waits for its quota keeps its connections, even after its client has gone.

@@ -14,6 +14,8 @@ pub struct TaskMetrics {
     pub read: u64,
     pub written: u64,
     pub bad_records: u64,
+    /// Records that a sink left out without a dead letter.
+    pub dropped: u64,
     /// Records that a sink hasn't stored yet.
     pub lag: u64,
     /// The time of the last commit, in milliseconds since 1970.

@@ -9,13 +9,13 @@ pub(crate) mod statuses;
 
 use mainstem_client::stored::{Unreadable, Version};
 use mainstem_client::{
-    Cluster, NewRecord, NewTopic, OffsetSpec, Outcome, Producer, ProducerOptions, Record,
-    TransactionError, TransactionalWriter, WriterOptions,
+    ClientError, Cluster, NewRecord, NewTopic, OffsetSpec, Outcome, Producer, ProducerOptions,
+    Record, TransactionError, TransactionalWriter, WriterOptions,
 };
 use mainstem_protocol::Str;
 use mainstem_stdx::Backoff;
 use serde_json::Value as Json;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OnceCell};
 
 use crate::error::RequestError;
 use crate::limits::{RECONNECT_MAX, RETRY_FIRST, TOPICS_CHECK, WRITE_ATTEMPTS};
@@ -144,6 +144,7 @@ pub(crate) struct Topics {
     producer: Producer,
     /// Keeps the requests of this worker from fencing each other.
     writing: Mutex<()>,
+    observer: OnceCell<Cluster>,
 }
 
 impl Topics {
@@ -180,7 +181,14 @@ impl Topics {
             statuses: Follower::open(cluster, &names.statuses, Statuses::default()).await?,
             producer: Producer::new(cluster, ProducerOptions::default()),
             writing: Mutex::default(),
+            observer: OnceCell::new(),
         }))
+    }
+
+    /// The cluster for fetches that only measure lag. A node doesn't count this client id as a reader.
+    pub(crate) async fn observer(&self) -> Result<&Cluster, ClientError> {
+        let connect = || self.cluster.connect_as("mainstem-monitor");
+        self.observer.get_or_try_init(connect).await
     }
 
     pub(crate) async fn is_following(&self) -> Result<bool, RequestError> {

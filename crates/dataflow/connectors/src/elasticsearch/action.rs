@@ -53,6 +53,11 @@ impl Encoder {
         self.ignores_key.is_on(topic) || (!self.is_upsert && self.version_header.is_empty())
     }
 
+    /// True if later records can replace or delete a document.
+    pub fn uses_keys(&self, topic: &str) -> bool {
+        !self.ignores_key.is_on(topic)
+    }
+
     /// `None` if the record has no effect.
     pub fn encode(
         &self,
@@ -60,7 +65,7 @@ impl Encoder {
         origin: Origin,
         mut record: Record,
     ) -> Result<Option<Action>, BadRecord> {
-        let uses_key = !self.ignores_key.is_on(&record.topic);
+        let uses_key = self.uses_keys(&record.topic);
         let is_delete = record.value.value.is_null();
         if is_delete {
             match self.on_tombstone {
@@ -92,7 +97,11 @@ impl Encoder {
         // Upserts count their own versions, which can pass the offset. So their deletes have no version either.
         let is_versioned = uses_key && self.has_versions;
         if is_versioned {
-            lines.extend(br#","version_type":"external","version":"#);
+            // An equal offset is this record again, or the version that another writer left. Either may be replaced.
+            lines.extend_from_slice(match self.version_header.is_empty() {
+                true => br#","version_type":"external_gte","version":"#,
+                false => br#","version_type":"external","version":"#,
+            });
             lines.extend(
                 itoa::Buffer::new()
                     .format(self.version(&origin, &record)?)

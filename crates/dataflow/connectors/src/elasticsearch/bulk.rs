@@ -2,7 +2,9 @@
 //!
 //! Invariant: the last action sent for a document is its newest. If one is sent again, so are the later ones for the same document.
 
+use std::borrow::Cow;
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use mainstem_plugin::{BadRecord, Config, Origin};
 use serde::Deserialize;
@@ -10,14 +12,26 @@ use serde_json::Value as Json;
 
 use super::action::Action;
 use super::error::SearchError;
+use super::limits::STALE_DOCUMENTS_MAX;
 use crate::http::Response;
 
 /// The filter shrinks the response to what [`Bulk::apply`] reads.
-pub const PATH: &str = "_bulk?filter_path=items.*.status,items.*.error";
+pub const PATH: &str =
+    "_bulk?filter_path=items.*.status,items.*.error,items.*.result,items.*._index";
 
 pub struct Bulk {
     pub queue: VecDeque<Action>,
     pub rejected: Vec<(Origin, BadRecord)>,
+    /// Records that had no effect, and aren't in `rejected`.
+    pub dropped: usize,
+    /// The indexes that got writes through an alias.
+    pub aliased: BTreeSet<String>,
+    /// Index and id of the documents whose last record met a higher version. A repeat after a crash ends with the record that has this version,
+    /// so only the documents of another writer stay here.
+    stale: BTreeSet<(Arc<str>, String)>,
+    /// With versions from a header, old records are expected.
+    has_offsets_as_versions: bool,
+    is_upsert: bool,
     batch_size: usize,
     /// Less than `batch_size` while the sink looks for an action that fails a whole request.
     actions_max: usize,
@@ -26,19 +40,24 @@ pub struct Bulk {
 }
 
 #[derive(Deserialize)]
-struct Items {
-    items: Vec<Item>,
+struct Items<'a> {
+    #[serde(borrow)]
+    items: Vec<Item<'a>>,
 }
 
 #[derive(Deserialize)]
-struct Item {
-    #[serde(rename = "index", alias = "update", alias = "delete")]
-    outcome: Outcome,
+struct Item<'a> {
+    #[serde(borrow, rename = "index", alias = "update", alias = "delete")]
+    outcome: Outcome<'a>,
 }
 
 #[derive(Deserialize)]
-struct Outcome {
+struct Outcome<'a> {
     status: u16,
+    #[serde(borrow, default, rename = "_index")]
+    index: Cow<'a, str>,
+    #[serde(borrow, default)]
+    result: Cow<'a, str>,
     #[serde(default)]
     error: Json,
 }
@@ -48,6 +67,11 @@ impl Bulk {
         Self {
             queue: VecDeque::new(),
             rejected: Vec::new(),
+            dropped: 0,
+            aliased: BTreeSet::new(),
+            stale: BTreeSet::new(),
+            has_offsets_as_versions: config.text("external.version.header").is_empty(),
+            is_upsert: config.text("write.method") == "upsert",
             batch_size: config.number("batch.size"),
             actions_max: config.number("batch.size"),
             bytes_max: config.number("bulk.size.bytes"),
@@ -57,6 +81,14 @@ impl Bulk {
 
     pub fn is_full(&self) -> bool {
         self.queue.len() >= self.batch_size
+    }
+
+    pub fn warning(&self) -> Option<String> {
+        let (index, id) = self.stale.first()?;
+        Some(format!(
+            "records were dropped: the index {index} has documents, such as \"{id}\", with a higher version than the offset of their last record. \
+             Another program wrote them, or their keys moved to another partition; use a new index, external.version.header or write.method=upsert"
+        ))
     }
 
     /// The body of the next request. Its actions stay in the queue until [`Self::apply`].
@@ -75,15 +107,17 @@ impl Bulk {
 
     /// Removes the actions that are done or rejected. After a transient error, the queue has the rest.
     pub fn apply(&mut self, response: &Response) -> Result<(), SearchError> {
-        match response.status {
-            200 => return self.apply_items(&response.body),
-            400 | 413 if self.in_flight > 1 => self.actions_max = self.in_flight / 2,
-            400 | 413 => {
-                let cause = BadRecord::new(SearchError::of_response(response));
-                self.rejected
-                    .extend(self.queue.pop_front().map(|action| (action.origin, cause)));
-            }
-            _ => return Err(SearchError::of_response(response)),
+        if response.status == 200 {
+            return self.apply_items(&response.body);
+        }
+        let cause = SearchError::of_response(response);
+        if !cause.blames_document() {
+            return Err(cause);
+        }
+        if self.in_flight > 1 {
+            self.actions_max = self.in_flight / 2;
+        } else if let Some(action) = self.queue.pop_front() {
+            self.rejected.push((action.origin, BadRecord::new(cause)));
         }
         Ok(())
     }
@@ -101,8 +135,22 @@ impl Bulk {
                 again.push(action);
                 continue;
             }
-            // A version conflict means that the index has this record already, or a newer one.
-            if outcome.error.is_null() || (outcome.status == 409 && action.is_versioned) {
+            if outcome.error.is_null() {
+                if *outcome.index != *action.index && !self.aliased.contains(&*outcome.index) {
+                    self.aliased.insert(outcome.index.into_owned());
+                }
+                // An ingest pipeline dropped the document. For an upsert, it means that the document has these values.
+                self.dropped += usize::from(outcome.result == "noop" && !self.is_upsert);
+                if !self.stale.is_empty() {
+                    self.stale.remove(&document());
+                }
+                continue;
+            }
+            if outcome.status == 409 && action.is_versioned {
+                self.dropped += 1;
+                if self.has_offsets_as_versions && self.stale.len() < STALE_DOCUMENTS_MAX {
+                    self.stale.insert(document());
+                }
                 continue;
             }
             let cause = SearchError::status(outcome.status, &outcome.error);
@@ -110,7 +158,7 @@ impl Bulk {
                 delayed.insert(document());
                 again.push(action);
                 result = Err(cause);
-            } else if outcome.status == 400 {
+            } else if cause.blames_document() {
                 self.rejected.push((action.origin, BadRecord::new(cause)));
             } else {
                 return Err(cause);

@@ -6,11 +6,31 @@ use serde_json::Value as Json;
 use super::limits::REASON_CHARS_MAX;
 use crate::http::{self, HttpError, Response};
 
+/// A fault of the index that has the status of a bad document or a missing privilege.
+struct IndexFault {
+    /// The start of the reason.
+    start: &'static str,
+    may_pass: bool,
+    remedy: &'static str,
+}
+
+#[rustfmt::skip]
+const INDEX_FAULTS: [IndexFault; 8] = [
+    IndexFault { start: "index_closed_", may_pass: true, remedy: "open the index" },
+    IndexFault { start: "cluster_block_", may_pass: true, remedy: "check the blocks of the index, and the cluster's free space" },
+    IndexFault { start: "illegal_argument_exception: no write index", may_pass: true, remedy: "give the alias a write index" },
+    IndexFault { start: "illegal_argument_exception: pipeline with id", may_pass: true, remedy: "check index.default_pipeline and index.final_pipeline" },
+    IndexFault { start: "validation_exception: Validation Failed: 1: this action would add", may_pass: true, remedy: "delete old indexes, or raise cluster.max_shards_per_node" },
+    IndexFault { start: "illegal_argument_exception: only write ops with an op_type of create", may_pass: false, remedy: "data streams aren't supported" },
+    IndexFault { start: "routing_missing_", may_pass: false, remedy: "use an index that doesn't require routing" },
+    IndexFault { start: "document_source_missing_", may_pass: false, remedy: "upserts need an index that stores _source" },
+];
+
 #[derive(Debug, thiserror::Error)]
 pub enum SearchError {
     #[error(transparent)]
     Http(#[from] HttpError),
-    #[error("the search cluster returned {status}: {reason}; {}", remedy(*.status))]
+    #[error("the search cluster returned {status}: {reason}; {}", remedy(*.status, .reason))]
     Status { status: u16, reason: String },
     #[error("the response isn't from Elasticsearch or OpenSearch; check connection.url")]
     Unreadable,
@@ -44,14 +64,16 @@ impl SearchError {
         Self::status(response.status, &body["error"])
     }
 
+    pub fn blames_document(&self) -> bool {
+        matches!(self, Self::Status { status: 400 | 413, reason } if index_fault(reason).is_none())
+    }
+
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Http(_) => true,
-            // A closed or blocked index has the status of a bad document or a missing privilege.
             Self::Status { status, reason } => {
                 http::is_transient(*status)
-                    || reason.starts_with("index_closed_")
-                    || reason.starts_with("cluster_block_")
+                    || index_fault(reason).is_some_and(|fault| fault.may_pass)
             }
             Self::Unreadable | Self::TopicRecreated { .. } | Self::Positions(_) => false,
         }
@@ -67,7 +89,17 @@ impl From<SearchError> for Error {
     }
 }
 
-fn remedy(status: u16) -> &'static str {
+fn index_fault(reason: &str) -> Option<&'static IndexFault> {
+    // Only the start counts. The rest may quote the document.
+    INDEX_FAULTS
+        .iter()
+        .find(|fault| reason.starts_with(fault.start))
+}
+
+fn remedy(status: u16, reason: &str) -> &'static str {
+    if let Some(fault) = index_fault(reason) {
+        return fault.remedy;
+    }
     match status {
         400 => "check the document and the index",
         401 => "check connection.username and connection.password",

@@ -16,12 +16,19 @@ const TOPIC_IDS: &str = "mainstem_topic_ids";
 /// The key of their format version. Without it, they have version 1.
 const VERSION: &str = "mainstem_positions_version";
 
+#[derive(Default)]
 pub struct Index {
     pub name: Arc<str>,
     /// The schema of the first record that had one, unless schemas are ignored.
     pub schema: Option<Arc<Schema>>,
     /// The ids of the topics whose offsets are in the documents' ids or versions, by name.
     pub topic_ids: BTreeMap<Arc<str>, Arc<str>>,
+    /// True if later records replace or delete documents.
+    pub uses_keys: bool,
+    /// The indexes that the name stood for when it was prepared. An alias may have several.
+    pub members: Vec<String>,
+    /// True if the index had documents before the task stored the ids of its topics there.
+    pub is_adopted: bool,
     pub is_prepared: bool,
 }
 
@@ -65,9 +72,15 @@ impl Index {
                         "the task won't notice a re-created topic: {cause}"
                     );
                 }
-                other => drop(other?),
+                other => {
+                    other?;
+                    self.is_adopted |=
+                        self.uses_keys && self.has_foreign_documents(client, &found).await;
+                }
             }
         }
+        let members = found.as_object().into_iter().flat_map(Map::keys);
+        self.members = members.cloned().collect();
         // Null if the name is an alias. Then the user manages the fields.
         let mappings = &found[&*self.name]["mappings"];
         if mappings.is_object()
@@ -78,6 +91,32 @@ impl Index {
         }
         self.is_prepared = true;
         Ok(())
+    }
+
+    pub fn warning(&self) -> Option<String> {
+        let name = &self.name;
+        if self.uses_keys && self.members.len() > 1 {
+            return Some(format!(
+                "the alias {name} has several indexes, and writes reach only one. Updates and deletes miss the documents in the others; \
+                 use a single index, or set key.ignore=true"
+            ));
+        }
+        self.is_adopted.then(|| {
+            format!(
+                "the index {name} had documents before this connector. A record is dropped if its document has a higher version than its offset; \
+                 use a new index or write.method=upsert, or restart the task to accept this"
+            )
+        })
+    }
+
+    /// False also if the user may not count documents.
+    async fn has_foreign_documents(&self, client: &mut Client, found: &Json) -> bool {
+        let mut indexes = found.as_object().into_iter().flat_map(Map::values);
+        if indexes.any(|index| !index["mappings"]["_meta"][TOPIC_IDS].is_null()) {
+            return false;
+        }
+        let counted = client.get(&format!("{}/_count", self.name)).await;
+        counted.is_ok_and(|counted| counted["count"].as_u64() > Some(0))
     }
 
     /// Compares the ids of the topics with a response of `_mapping`. Returns the update that adds those which the index lacks.

@@ -12,3 +12,5 @@ pub const MAPPING_DEPTH_MAX: usize = 20;
 pub const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// How much of a reason from the cluster an error shows.
 pub const REASON_CHARS_MAX: usize = 500;
+/// Documents that a task remembers because their last record met a higher version. It only counts the others.
+pub const STALE_DOCUMENTS_MAX: usize = 10_000;

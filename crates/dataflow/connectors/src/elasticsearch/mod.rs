@@ -63,7 +63,10 @@ fn start(config: Config) -> Result<Box<dyn Sink>, Error> {
 impl Sink for SearchSink {
     fn put(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord> {
         match self.enqueue(origin, record) {
-            Err(_) if self.config.boolean("drop.invalid.message") => Ok(()),
+            Err(_) if self.config.boolean("drop.invalid.message") => {
+                self.bulk.dropped += 1;
+                Ok(())
+            }
             result => result,
         }
     }
@@ -74,26 +77,35 @@ impl Sink for SearchSink {
 
     fn commit<'a>(&'a mut self, _: &'a [Position]) -> Pending<'a, Commit> {
         Box::pin(async {
-            for index in self.indexes.values_mut().filter(|index| !index.is_prepared) {
-                index.prepare(&mut self.client).await?;
-            }
+            self.prepare().await?;
             if self.indexes.len() > INDEXES_MAX {
                 self.indexes.clear();
             }
             self.flush().await?;
+            self.follow_aliases().await?;
             let rejected = std::mem::take(&mut self.bulk.rejected);
             match self.config.text("behavior.on.malformed.documents") {
                 "fail" if !rejected.is_empty() => return Ok(Commit::Refused(rejected)),
                 "warn" => {
-                    for (Origin { partition, offset }, cause) in rejected {
+                    for (Origin { partition, offset }, cause) in &rejected {
                         let (topic, partition) = (&*partition.topic, partition.index);
                         tracing::warn!(topic, partition, offset, "dropped a document: {cause}");
                     }
                 }
                 _ => {}
             }
+            self.bulk.dropped += rejected.len();
             Ok(Commit::Stored)
         })
+    }
+
+    fn take_dropped(&mut self) -> usize {
+        std::mem::take(&mut self.bulk.dropped)
+    }
+
+    fn warning(&self) -> Option<String> {
+        let of_indexes = || self.indexes.values().find_map(Index::warning);
+        self.bulk.warning().or_else(of_indexes)
     }
 }
 
@@ -104,9 +116,8 @@ impl SearchSink {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => entry.insert(Index {
                 name: index::name(topic)?,
-                schema: None,
-                topic_ids: BTreeMap::new(),
-                is_prepared: false,
+                uses_keys: self.encoder.uses_keys(topic),
+                ..Index::default()
             }),
         };
         let source = &origin.partition;
@@ -123,10 +134,35 @@ impl SearchSink {
             index.schema.clone_from(&record.value.schema);
             index.is_prepared = false;
         }
-        self.bulk
-            .queue
-            .extend(self.encoder.encode(index.name.clone(), origin, record)?);
+        match self.encoder.encode(index.name.clone(), origin, record)? {
+            Some(action) => self.bulk.queue.push_back(action),
+            None => self.bulk.dropped += 1,
+        }
         Ok(())
+    }
+
+    async fn prepare(&mut self) -> Result<(), SearchError> {
+        for index in self.indexes.values_mut().filter(|index| !index.is_prepared) {
+            index.prepare(&mut self.client).await?;
+        }
+        Ok(())
+    }
+
+    /// Prepares the indexes again if a write reached an unknown one, as after a rollover.
+    async fn follow_aliases(&mut self) -> Result<(), SearchError> {
+        let reached = std::mem::take(&mut self.bulk.aliased);
+        let is_known = |name| {
+            self.indexes
+                .values()
+                .any(|index| index.members.contains(name))
+        };
+        if reached.iter().all(is_known) {
+            return Ok(());
+        }
+        for index in self.indexes.values_mut() {
+            index.is_prepared = false;
+        }
+        self.prepare().await
     }
 
     async fn flush(&mut self) -> Result<(), SearchError> {

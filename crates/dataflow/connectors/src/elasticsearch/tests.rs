@@ -45,11 +45,14 @@ fn transcript() {
     assert_eq!(actual, expected);
 }
 
-/// An item is `STATUS` or `STATUS:ERROR`.
+/// An item is `STATUS`, `STATUS:noop` or `STATUS:ERROR`. A `+` in the error stands for a space.
 fn respond(bulk: &mut Bulk, status: &str, items: &[&str]) -> String {
     let items = items.iter().map(|item| {
-        let error = item.get(4..).map(|kind| json!({ "type": kind }));
-        json!({ "index": { "status": item[..3].parse::<u16>().unwrap(), "error": error } })
+        let status = item[..3].parse::<u16>().unwrap();
+        match item.get(4..).map(|kind| kind.replace('+', " ")) {
+            Some(result) if result == "noop" => json!({ "index": { "status": status, "result": result } }),
+            kind => json!({ "index": { "status": status, "error": kind.map(|kind| json!({ "type": kind })) } }),
+        }
     });
     bulk.request().unwrap();
     let result = bulk.apply(&Response {
@@ -64,7 +67,9 @@ fn respond(bulk: &mut Bulk, status: &str, items: &[&str]) -> String {
     };
     let queued = Vec::from_iter(bulk.queue.iter().map(|action| action.origin.offset));
     let rejected = Vec::from_iter(bulk.rejected.drain(..).map(|(origin, _)| origin.offset));
-    format!("{next} queued={queued:?} rejected={rejected:?}")
+    let dropped = std::mem::take(&mut bulk.dropped);
+    let warning = bulk.warning().map_or("", |_| " warns");
+    format!("{next} queued={queued:?} rejected={rejected:?} dropped={dropped}{warning}")
 }
 
 #[test]
@@ -79,9 +84,8 @@ fn a_topic_never_names_an_endpoint() {
 fn any_index_remembers_the_ids_of_its_topics() {
     let index = Index {
         name: "alias".into(),
-        schema: None,
         topic_ids: [("a".into(), "1".into()), ("b".into(), "2".into())].into(),
-        is_prepared: false,
+        ..Index::default()
     };
     let meta = |ids| json!({ "_meta": { "owner": "shop", "mainstem_topic_ids": ids } });
     let update = |ids| index.missing_ids(&json!({ "real": { "mappings": meta(ids) } }));

@@ -92,6 +92,7 @@ pub struct Copying<'a, S, B> {
     committed_at: i64,
     /// When the job last proved that nobody has fenced it.
     proved_at: Option<i64>,
+    has_warned: bool,
 }
 
 impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
@@ -107,6 +108,7 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             held: 0,
             committed_at: 0,
             proved_at: None,
+            has_warned: false,
         }
     }
 
@@ -250,6 +252,10 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             let written = added.saturating_sub(rejected + self.sink.take_dropped());
             self.status
                 .note_committed(written, oldest.unwrap_or(now), now);
+            if let Some(warning) = self.sink.warning().filter(|_| !self.has_warned) {
+                self.status.warn(warning);
+                self.has_warned = true;
+            }
         }
         Ok(())
     }

@@ -126,6 +126,16 @@ impl Outlet {
         &self.held
     }
 
+    /// See [`plugin::Sink::take_dropped`].
+    pub fn take_dropped(&mut self) -> usize {
+        self.sink.take_dropped()
+    }
+
+    /// See [`plugin::Sink::warning`].
+    pub fn warning(&self) -> Option<String> {
+        self.sink.warning()
+    }
+
     fn trace(
         &mut self,
         refused: Vec<(Origin, BadRecord)>,

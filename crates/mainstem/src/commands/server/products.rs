@@ -276,7 +276,7 @@ fn write_time_metrics(text: &mut MetricsText, times: &[(&String, &TimeReport)]) 
 
 fn write_task_metrics(text: &mut MetricsText, tasks: &[TaskMetrics]) {
     type Value = fn(&TaskMetrics) -> u64;
-    let families: [(&str, &str, &str, Value); 5] = [
+    let families: [(&str, &str, &str, Value); 6] = [
         (
             "mainstem_connector_up",
             "gauge",
@@ -300,6 +300,12 @@ fn write_task_metrics(text: &mut MetricsText, tasks: &[TaskMetrics]) {
             "counter",
             "Records that couldn't be processed, since the task started.",
             |task| task.bad_records,
+        ),
+        (
+            "mainstem_connector_dropped_records_total",
+            "counter",
+            "Records that a sink left out without a dead letter, since the task started.",
+            |task| task.dropped,
         ),
         (
             "mainstem_connector_lag_records",

@@ -1,9 +1,12 @@
 //! What connectors and tasks do: statuses, restarts, and the topics in use.
 
+use std::ops::Range;
+
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use mainstem_access::{Caller, Operation, Resource, Rights};
-use mainstem_client::OffsetSpec;
+use mainstem_client::{ClientError, OffsetSpec};
+use mainstem_jobs::Place;
 use mainstem_plugin::Direction;
 use mainstem_stdx::lock;
 use mainstem_web::{Json, Path, Query};
@@ -11,6 +14,7 @@ use serde_json::{Value, json};
 
 use super::{Call, Reply, VERSION, existing, find, find_or, kind};
 use crate::error::RequestError;
+use crate::limits::{LAG_COUNT_TIME, LAGS_COUNTED_MAX};
 use crate::ownership::Audience;
 use crate::plan::{Plan, check};
 use crate::service::Service;
@@ -180,6 +184,7 @@ fn add_counters(summary: &mut Value, service: &Service, name: &str, tasks: usize
         summary["read"] = own().map(|task| task.read).sum::<u64>().into();
         summary["written"] = own().map(|task| task.written).sum::<u64>().into();
         summary["bad_records"] = own().map(|task| task.bad_records).sum::<u64>().into();
+        summary["dropped"] = own().map(|task| task.dropped).sum::<u64>().into();
         summary["committed_at"] = own().filter_map(|task| task.committed_at).max().into();
     }
 }
@@ -189,7 +194,7 @@ async fn progress<'a>(
     topics: &Topics,
     plan: &'a Plan,
     rights: &Rights,
-) -> Reply<(i64, Vec<&'a str>)> {
+) -> Reply<(u64, Vec<&'a str>)> {
     let cluster = &topics.cluster;
     let mut read = cluster.topics().await?;
     read.retain(|topic| {
@@ -208,10 +213,30 @@ async fn progress<'a>(
     let committed = cluster.committed(&plan.group()).await?;
     let starts = cluster.offsets(&places, OffsetSpec::Earliest).await?;
     let ends = cluster.offsets(&places, OffsetSpec::Latest).await?;
-    let lags = ends.iter().map(|(place, end)| {
-        (end - starts.get(place).max(committed.get(place)).unwrap_or(end)).max(0)
+    let unread = ends.iter().filter_map(|(place, end)| {
+        let next = *starts.get(place).max(committed.get(place))?;
+        (next < *end).then(|| (place.clone(), next..*end))
     });
-    Ok((lags.sum(), missing))
+    Ok((records_in(topics, unread.collect()).await, missing))
+}
+
+/// Leaves out the markers and aborted records that it finds in time. Each other offset is taken for a record.
+async fn records_in(topics: &Topics, unread: Vec<(Place, Range<i64>)>) -> u64 {
+    let offsets = unread
+        .iter()
+        .map(|(_, range)| range.end.abs_diff(range.start));
+    let mut records: u64 = offsets.sum();
+    let count = async {
+        for ((topic, partition), range) in unread.into_iter().take(LAGS_COUNTED_MAX) {
+            let found = topics.observer().await?.unread(&topic, partition, range);
+            records -= found.await?.gaps;
+        }
+        Ok::<_, ClientError>(())
+    };
+    if let Ok(Err(error)) = tokio::time::timeout(LAG_COUNT_TIME, count).await {
+        tracing::debug!(%error, "can't count the unread records of a sink");
+    }
+    records
 }
 
 pub(super) fn describe(call: &Call, topics: &Topics, name: &str, definition: &Definition) -> Value {

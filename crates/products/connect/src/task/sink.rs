@@ -117,8 +117,15 @@ impl Sink<Rejection> for Converting<'_> {
     }
 
     async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused<Rejection>>, Error> {
-        let refused = self.outlet.commit(positions).await?.into_iter();
-        let refused = refused.map(|(record, cause)| (record, self.refusal(cause)));
+        let refused = self.outlet.commit(positions).await?;
+        if refused.is_empty() {
+            let dropped = self.outlet.take_dropped();
+            self.task.note_sink(dropped, self.outlet.warning());
+            self.dropped += dropped;
+        }
+        let refused = refused
+            .into_iter()
+            .map(|(record, cause)| (record, self.refusal(cause)));
         Ok(refused.collect())
     }
 

@@ -157,7 +157,10 @@ impl Slot {
     pub(super) fn report(&self, address: &str) -> Report {
         let (state, problem) = self.state();
         let works = state == State::Running && problem.is_none();
-        let warning = lock(&self.notes).warning.clone().filter(|_| works);
+        let notes = lock(&self.notes);
+        let warnings = notes.warning.iter().chain(&notes.sink_warning).cloned();
+        let warning = warnings.reduce(|all, next| format!("{all}; {next}"));
+        let warning = warning.filter(|_| works);
         Report {
             state,
             is_warning: warning.is_some(),
@@ -175,13 +178,15 @@ impl Slot {
         let status = self.status();
         let is_up =
             self.state().0 == State::Running && status.and_then(Status::open_problem).is_none();
+        let notes = lock(&self.notes);
         TaskMetrics {
             connector: self.task.connector.clone(),
             task: self.task.index,
             is_up,
             read: status.map_or(0, Status::read),
             written: status.map_or(0, Status::written),
-            bad_records: lock(&self.notes).bad_records,
+            bad_records: notes.bad_records,
+            dropped: notes.dropped,
             lag: status.map_or(0, Status::lag),
             committed_at: status.and_then(Status::committed_at),
             audience,

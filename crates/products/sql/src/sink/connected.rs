@@ -139,6 +139,14 @@ impl mainstem_jobs::Sink for Connected<'_> {
         self.outlet.as_ref().map_or(&[], Outlet::held)
     }
 
+    fn take_dropped(&mut self) -> usize {
+        self.outlet.as_mut().map_or(0, Outlet::take_dropped)
+    }
+
+    fn warning(&self) -> Option<String> {
+        Some(self.hide(&self.outlet.as_ref()?.warning()?))
+    }
+
     fn is_retriable(error: &Error) -> bool {
         matches!(error, Error::Retry(_))
     }
