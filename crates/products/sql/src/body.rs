@@ -20,6 +20,7 @@ use crate::codec;
 use crate::decode::Decoder;
 use crate::error::SqlError;
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
+use crate::meaning::{Edition, guarded};
 use crate::now::run_now;
 use crate::plan::{ColumnLineage, Explained, Pipeline, Plan};
 use crate::registry::{AvroIds, job_error};
@@ -67,6 +68,8 @@ pub struct ViewBody {
     relays: Vec<Relay>,
     explained: Vec<Explained>,
     pub(crate) lineage: Vec<ColumnLineage>,
+    /// True if ordinary values can give another result than with [`Edition::DataFusion`].
+    pub(crate) is_corrected: bool,
     /// For each source, the index of the record that each row comes from.
     origins: Vec<Vec<usize>>,
     /// `None` if the view runs without a cluster.
@@ -90,6 +93,15 @@ impl ViewBody {
         topics: &BTreeMap<String, TopicSchema>,
         topic: &str,
     ) -> Result<(Self, TopicSchema), SqlError> {
+        Self::of_edition(query, topics, topic, Edition::PostgreSql)
+    }
+
+    pub(crate) fn of_edition(
+        query: &ast::Query,
+        topics: &BTreeMap<String, TopicSchema>,
+        topic: &str,
+        edition: Edition,
+    ) -> Result<(Self, TopicSchema), SqlError> {
         let Plan {
             pipeline,
             columns,
@@ -100,7 +112,8 @@ impl ViewBody {
             closed,
             follows,
             lineage,
-        } = run_now(crate::plan::plan(query, topics))?;
+            is_corrected,
+        } = run_now(guarded(crate::plan::plan(query, topics, edition)))??;
         let schema = TopicSchema {
             topic: topic.to_owned(),
             format: Format::Json,
@@ -131,6 +144,7 @@ impl ViewBody {
             follows,
             explained,
             lineage,
+            is_corrected,
             registry: None,
             format: Format::Json,
             avro: None,

@@ -16,6 +16,7 @@ use mainstem_stdx::Backoff;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{SqlError, Unavailable};
+use crate::meaning::Edition;
 use crate::schema::TopicSchema;
 use crate::statement::Kind;
 
@@ -64,6 +65,9 @@ pub(crate) struct Definition {
     /// The id of the only topic that a sink with `refill` may empty its table for: the one that it had when it was created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) refills_from: Option<String>,
+    /// The rules by which a view or an `INSERT` computes.
+    #[serde(default)]
+    pub(crate) edition: Edition,
     /// Set if this only stands in for a stored definition that this release can't read.
     #[serde(skip)]
     pub(crate) unreadable: Option<Unreadable>,
@@ -88,6 +92,7 @@ impl Definition {
             owner: None,
             has_late_topic: false,
             refills_from: None,
+            edition: Edition::PostgreSql,
             unreadable: None,
         }
     }

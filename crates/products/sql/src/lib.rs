@@ -22,6 +22,7 @@ mod lake;
 mod lake_rows;
 mod latest;
 pub mod limits;
+mod meaning;
 mod memory;
 mod now;
 mod owners;

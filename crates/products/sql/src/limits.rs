@@ -101,6 +101,8 @@ pub const JOIN_ROWS: usize = 1024;
 pub const QUERY_PARTS_MAX: usize = 100_000;
 /// Parts that the optimizer may turn a query into.
 pub const PLAN_PARTS_MAX: usize = 500_000;
+/// Nodes in the plan of a subquery of `IN` that is planned three times, to find its NULLs.
+pub const COPIED_NODES_MAX: usize = 200;
 /// Parts of the arguments of a table function. Nested, they can double with every second part.
 pub const ARGUMENT_PARTS_MAX: usize = 32;
 /// A long name or constant counts as a part for each so many bytes.

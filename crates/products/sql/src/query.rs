@@ -8,16 +8,15 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::Schema;
 use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{DataFusionError, Result, exec_err};
-use datafusion::execution::SendableRecordBatchStream;
+use datafusion::common::{Result, exec_err};
 use datafusion::execution::runtime_env::RuntimeEnv;
+use datafusion::execution::{SendableRecordBatchStream, SessionStateBuilder};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::coop::CooperativeExec;
 use datafusion::physical_plan::execute_stream;
 use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
 use datafusion::physical_plan::streaming::PartitionStream as _;
 use datafusion::prelude::{DataFrame, SessionConfig, SessionContext};
-use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 use futures::StreamExt;
 use mainstem_access::Rights;
@@ -35,6 +34,7 @@ use crate::history::History;
 use crate::json;
 use crate::lake_rows::LakeRows;
 use crate::limits::{BATCH_ROWS, BATCHES_AHEAD};
+use crate::meaning::{self, Edition, refusal};
 use crate::memory::{self, Budget};
 use crate::scanned::Scanned;
 use crate::schema::{SYSTEM_COLUMNS, TopicSchema};
@@ -68,9 +68,9 @@ pub(crate) async fn start(
             "{} needs a view, because a SELECT ends with the last record",
             emit.clause()
         ));
-        return Err(DataFusionError::External(Box::new(
+        return Err(refusal(
             error.hint("CREATE MATERIALIZED VIEW name AS SELECT ..."),
-        )));
+        ));
     }
     let broken = Arc::new(Broken::default());
     let scanned = Arc::new(Scanned::default());
@@ -102,9 +102,7 @@ pub(crate) async fn start(
     if with_system_columns {
         hide_system_columns(&mut query);
     }
-    let statement = Statement::Statement(Box::new(ast::Statement::Query(query)));
-    let plan = context.state().statement_to_plan(statement).await?;
-    let frame = frame_of(&context, plan)?;
+    let frame = frame(&context, &query).await?;
     let schema = Arc::new(frame.schema().as_arrow().clone());
     let batches = RecordBatchReceiverStreamBuilder::new(schema, BATCHES_AHEAD);
     let sender = batches.tx();
@@ -124,12 +122,19 @@ pub(crate) async fn start(
     })
 }
 
+/// Plans a query over the tables of a context.
+pub(crate) async fn frame(context: &SessionContext, query: &ast::Query) -> Result<DataFrame> {
+    let state = context.state();
+    let meant = meaning::guarded(meaning::plan(&state, query, Edition::PostgreSql));
+    frame_of(context, meant.await.map_err(refusal)??.plan)
+}
+
 /// `SELECT ... INTO` plans a table in memory, which no pool would limit.
 fn frame_of(context: &SessionContext, plan: LogicalPlan) -> Result<DataFrame> {
     if let LogicalPlan::Ddl(_) = plan {
         let error = SqlError::new("SELECT INTO isn't supported")
             .hint("CREATE MATERIALIZED VIEW name AS SELECT ...");
-        return Err(DataFusionError::External(Box::new(error)));
+        return Err(refusal(error));
     }
     Ok(DataFrame::new(context.state(), plan))
 }
@@ -203,7 +208,13 @@ pub(crate) fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
     parser.parse_float_as_decimal = true;
     parser.collect_spans = true;
     parser.map_string_types_to_utf8view = false;
-    let mut context = SessionContext::new_with_config_rt(config, memory);
+    let state = SessionStateBuilder::new()
+        .with_config(config)
+        .with_runtime_env(memory)
+        .with_default_features()
+        .with_physical_optimizer_rules(meaning::physical_rules());
+    let mut context = SessionContext::new_with_state(state.build());
+    meaning::install(&context);
     exact::install(&context);
     time_pattern::install(&context);
     memory::install(&context);

@@ -13,6 +13,7 @@ use mainstem_registry::Registry;
 use crate::body::{Input, ViewBody};
 use crate::error::SqlError;
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
+use crate::meaning::Edition;
 use crate::memory;
 use crate::owners::view_grants;
 use crate::schema::{Column, Format, TopicSchema};
@@ -38,6 +39,7 @@ pub(crate) struct View {
     pub(crate) topics: Arc<BTreeMap<String, TopicSchema>>,
     /// The source or table that gets the result, if it isn't a topic of the view's own.
     pub(crate) into: Option<(Name, TopicSchema)>,
+    pub(crate) edition: Edition,
 }
 
 impl View {
@@ -83,6 +85,7 @@ impl View {
             query,
             topics,
             into: None,
+            edition: Edition::PostgreSql,
         })
     }
 
@@ -119,7 +122,8 @@ impl View {
 
     /// Plans the query. Also returns the schema of its result. Fails if a view can't run it.
     pub(crate) fn plan(&self) -> Result<(ViewBody, TopicSchema), SqlError> {
-        let (mut body, mut result) = ViewBody::new(&self.query, &self.topics, &self.topic)?;
+        let (mut body, mut result) =
+            ViewBody::of_edition(&self.query, &self.topics, &self.topic, self.edition)?;
         if let Some((name, target)) = &self.into {
             let key = fit(&result, target).map_err(|error| error.at(name.place))?;
             body.set_key(key);
@@ -129,6 +133,22 @@ impl View {
         self.check_late_topic(&body)?;
         result.format = self.format;
         Ok((body, result))
+    }
+
+    /// Why the view's results may be wrong, if its edition is the cause.
+    pub(crate) fn doubt(&self) -> Option<String> {
+        if self.edition == Edition::PostgreSql {
+            return None;
+        }
+        let cause = match ViewBody::new(&self.query, &self.topics, &self.topic) {
+            Ok((body, _)) if !body.is_corrected => return None,
+            Ok(_) => "its results can differ from those of the same SELECT".to_owned(),
+            Err(error) => error.message,
+        };
+        Some(format!(
+            "{} keeps the rules of the older version that created it, and {cause}; to correct that, drop it, delete its topic and create it again",
+            self.name
+        ))
     }
 
     /// Fails if late records would flow back into the view, or mix with what it writes.
@@ -185,6 +205,9 @@ impl View {
         memory::cancel_when(move || watched.is_stopped());
         let planned = self.plan();
         let (first, _) = planned.map_err(|error| JobError::Body(Box::new(error)))?;
+        if let Some(doubt) = self.doubt() {
+            status.warn(doubt);
+        }
         let job = self.job(&first);
         let registry = registry.with_rights(&owner);
         let body = || {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::datasource::MemTable;
+use datafusion::sql::sqlparser::ast::Query;
 use mainstem_client::Record;
 use mainstem_jobs::{Faults, Job, MemoryLog, Status, run};
 use proptest::prelude::*;
@@ -15,7 +16,7 @@ use super::ViewBody;
 use crate::decode::Decoder;
 use crate::encode::Cells;
 use crate::error::SqlError;
-use crate::query::planner;
+use crate::query::{frame, planner};
 use crate::schema::TopicSchema;
 use crate::statement::{Statement, parse};
 use changes::{Change, change};
@@ -27,6 +28,7 @@ mod duplicates;
 mod groups;
 mod hostile;
 mod layouts;
+mod meaning;
 mod replay;
 mod running;
 
@@ -35,6 +37,7 @@ const TOPICS: &str = "
     CREATE TABLE b (id BIGINT PRIMARY KEY, k BIGINT, x TEXT);
     CREATE TABLE c (id BIGINT, k BIGINT, x TEXT, PRIMARY KEY (id, k));
     CREATE TABLE d (id BIGINT PRIMARY KEY, k BIGINT, x TEXT, v DOUBLE, m DECIMAL(10,2));
+    CREATE TABLE t (id BIGINT PRIMARY KEY, n BIGINT, m DECIMAL(10,2), f DOUBLE, x TEXT, at TIMESTAMPTZ);
     CREATE SOURCE s (id BIGINT, k BIGINT, x TEXT);
     CREATE SOURCE e (id BIGINT NOT NULL, at TIMESTAMP, m DECIMAL(10,2));
 ";
@@ -52,12 +55,15 @@ fn topics_of(script: &str) -> BTreeMap<String, TopicSchema> {
     topics.collect()
 }
 
+fn select(query: &str) -> Box<Query> {
+    match parse(query).expect(query).remove(0).statement {
+        Statement::Query(query) => query,
+        other => panic!("{other:?}"),
+    }
+}
+
 fn view(query: &str) -> Result<(ViewBody, TopicSchema), SqlError> {
-    let statement = parse(query).expect("valid").remove(0).statement;
-    let Statement::Query(query) = statement else {
-        panic!("{statement:?}");
-    };
-    ViewBody::new(&query, &topics(), "v")
+    ViewBody::new(&select(query), &topics(), "v")
 }
 
 fn record(topic: &str, key: &str, value: Option<String>) -> Record {
@@ -84,6 +90,13 @@ fn lines(batches: &[RecordBatch]) -> Vec<String> {
 
 /// The result of one query over the latest records.
 fn batch_answer(query: &str, latest: &BTreeMap<(&str, String), Record>) -> Vec<String> {
+    try_batch(query, latest).unwrap_or_else(|error| panic!("{query}: {error}"))
+}
+
+fn try_batch(
+    query: &str,
+    latest: &BTreeMap<(&str, String), Record>,
+) -> datafusion::common::Result<Vec<String>> {
     let context = planner();
     for (name, schema) in topics() {
         let mut decoder = Decoder::new(schema.clone());
@@ -104,8 +117,9 @@ fn batch_answer(query: &str, latest: &BTreeMap<(&str, String), Record>) -> Vec<S
     let runtime = tokio::runtime::Builder::new_current_thread()
         .build()
         .expect("a runtime");
-    let answer = runtime.block_on(async { context.sql(query).await?.collect().await });
-    lines(&answer.unwrap_or_else(|error| panic!("{query}: {error}")))
+    let parsed = select(query);
+    let answer = runtime.block_on(async { frame(&context, &parsed).await?.collect().await });
+    Ok(lines(&answer?))
 }
 
 /// The queries that `cargo xtask interop duckdb` also checks.

@@ -2,6 +2,7 @@
 
 mod arithmetic;
 mod distinct;
+mod extremes;
 mod frames;
 mod sum;
 mod times;
@@ -12,7 +13,7 @@ use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use datafusion::prelude::SessionContext;
 
-/// Makes `+`, `-`, `*`, `sum`, `date_bin`, `date_trunc` and sliding frames exact in every query of a context.
+/// Makes `+`, `-`, `*`, `sum`, `min`, `max`, `date_bin`, `date_trunc` and sliding frames exact in every query of a context.
 pub(crate) fn install(context: &SessionContext) {
     context.register_udaf(AggregateUDF::new_from_impl(sum::ExactSum::default()));
     for name in ["date_bin", "date_trunc"] {
@@ -21,5 +22,6 @@ pub(crate) fn install(context: &SessionContext) {
         }
     }
     context.add_analyzer_rule(Arc::new(arithmetic::ExactArithmetic));
+    context.add_analyzer_rule(Arc::new(extremes::ExactExtremes));
     context.add_analyzer_rule(Arc::new(frames::ExactFrames));
 }

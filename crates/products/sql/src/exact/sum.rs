@@ -170,6 +170,11 @@ pub(super) fn each(
     Ok(())
 }
 
+/// True unless the `FILTER` of an aggregate leaves a row out.
+pub(super) fn passes(filter: Option<&BooleanArray>, row: usize) -> bool {
+    filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row))
+}
+
 /// One sum. It also supports sliding windows.
 #[derive(Debug)]
 struct Sum {
@@ -243,7 +248,7 @@ impl GroupsAccumulator for Sums {
     ) -> Result<()> {
         self.sums.resize(total, None);
         each(&values[0], |row, value| {
-            if filter.is_some_and(|filter| filter.is_null(row) || !filter.value(row)) {
+            if !passes(filter, row) {
                 return Ok(());
             }
             let sum = &mut self.sums[groups[row]];

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::datasource::MemTable;
-use datafusion::sql::parser::Statement as Planned;
 use datafusion::sql::sqlparser::ast;
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
@@ -119,11 +118,9 @@ impl Corpus {
             let table = MemTable::try_new(schema.arrow(), vec![vec![]])?;
             context.register_table(quoted(name), Arc::new(table))?;
         }
-        let statement = Planned::Statement(Box::new(ast::Statement::Query(query.clone().into())));
         let runtime = tokio::runtime::Builder::new_current_thread().build()?;
         runtime.block_on(async {
-            let plan = context.state().statement_to_plan(statement).await?;
-            let frame = datafusion::prelude::DataFrame::new(context.state(), plan);
+            let frame = crate::query::frame(&context, query).await?;
             execute(frame, &Budget::of_queries()).await.map(drop)
         })
     }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::execution::memory_pool::GreedyMemoryPool;
-use datafusion::sql::parser::Statement as Planned;
 use datafusion::sql::sqlparser::ast;
 use futures::StreamExt;
 
@@ -44,11 +43,10 @@ async fn run(sql: &str) -> Result<usize, SqlError> {
         pool,
         join_rows: JOIN_ROWS,
     };
-    let statement = Planned::Statement(Box::new(ast::Statement::Query(query(sql)?)));
+    let query = query(sql)?;
     let count = async {
         let context = planner();
-        let plan = context.state().statement_to_plan(statement).await?;
-        let frame = context.execute_logical_plan(plan).await?;
+        let frame = crate::query::frame(&context, &query).await?;
         let (mut batches, mut rows) = (execute(frame, &budget).await?, 0);
         while let Some(batch) = batches.next().await.transpose()? {
             assert!(batch.num_rows() == 1 || batch_bytes(&batch) <= SLICE_BYTES);

@@ -7,6 +7,7 @@ use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Volatility};
 
 use super::unsupported;
 use crate::error::SqlError;
+use crate::meaning::NORMAL;
 use crate::memory;
 use crate::schema::TopicSchema;
 use crate::window::Bound;
@@ -107,7 +108,8 @@ fn only_runs_out(expr: &Expr) -> bool {
 
 /// True if an ordinary value can make it fail. This decides where stages begin, so another answer changes what existing views store.
 pub(super) fn is_fallible(expr: &Expr) -> bool {
-    const SAFE: [&str; 8] = [
+    const SAFE: [&str; 9] = [
+        NORMAL,
         "coalesce",
         "nullif",
         "upper",

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column as Name, JoinType, Result as PlanResult};
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder};
 
@@ -10,6 +11,7 @@ use super::missing_key::KeyPart;
 use super::unsupported;
 use super::walk::{Walker, failed, index_of};
 use crate::error::SqlError;
+use crate::meaning::Edition;
 
 /// Columns of the left and right side that a join compares.
 type Pairs = Vec<(usize, usize)>;
@@ -19,7 +21,8 @@ const JOINED_BY: &str = "joined by";
 
 impl Walker {
     pub(super) fn join(&mut self, plan: &LogicalPlan, join: &Join) -> Result<Fragment, SqlError> {
-        if join.null_aware {
+        // A NOT IN inside another condition asks whether its subquery has NULLs, with a join that compares nothing.
+        if join.null_aware || (join.join_type == JoinType::LeftMark && is_uncompared(join)) {
             let hint = "use NOT EXISTS, or LEFT ANTI JOIN";
             return Err(unsupported("NOT IN with a subquery").hint(hint));
         }
@@ -31,6 +34,13 @@ impl Walker {
             return self.interval_join(join, left, right);
         }
         check_streams(join.join_type, &left, &right)?;
+        if self.edition == Edition::PostgreSql && left.growth.is_bounded != right.growth.is_bounded
+        {
+            self.check_lookup(match left.growth.is_bounded {
+                true => &join.left,
+                false => &join.right,
+            })?;
+        }
         let sides = [&mut left, &mut right].into_iter();
         sides
             .filter(|side| side.growth.is_bounded)
@@ -75,6 +85,27 @@ impl Walker {
         joined(plan, join.join_type, (left, right), &pairs, &used)
     }
 
+    /// Refuses to look up rows that are computed from a SOURCE. Nothing makes its records come before those that look them up.
+    fn check_lookup(&self, side: &LogicalPlan) -> Result<(), SqlError> {
+        let mut source = None;
+        let found = side.apply(|node| {
+            if let LogicalPlan::TableScan(scan) = node {
+                let mut sources = self.relations.iter().filter(|it| !it.growth.is_bounded);
+                source = source.or(sources.find(|it| it.name == scan.table_name.table()));
+            }
+            Ok(TreeNodeRecursion::Continue)
+        });
+        found.map_err(failed)?;
+        source.map_or(Ok(()), |source| {
+            let message = format!(
+                "this join of a SOURCE would miss the records of SOURCE {} that come later",
+                source.name
+            );
+            let hint = "declare the joining source as a TABLE with a PRIMARY KEY; or, to look up the totals so far, make them a view of their own";
+            Err(SqlError::new(message).hint(hint))
+        })
+    }
+
     /// True if a fragment has a key already, or if it reads a TABLE that can be stored by these columns.
     pub(super) fn is_stored_by(&self, side: &Fragment, columns: &[usize]) -> bool {
         let [input] = &side.inputs[..] else {
@@ -92,6 +123,10 @@ impl Walker {
             || !relation.growth.is_bounded
             || (!relation.topic_columns.is_empty() && columns.iter().all(is_in_primary_key))
     }
+}
+
+fn is_uncompared(join: &Join) -> bool {
+    join.on.is_empty() && join.filter.iter().all(|filter| !filter.any_column_refs())
 }
 
 /// Joins expressions by adding them as columns to both sides.

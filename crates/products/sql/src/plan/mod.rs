@@ -34,6 +34,7 @@ use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 
 use crate::error::SqlError;
+use crate::meaning::{self, Edition, Meant};
 use crate::memory;
 use crate::planner_error::explain;
 use crate::query::{hide_system_columns, names_system_column, planner_with, quoted};
@@ -68,6 +69,8 @@ pub(crate) struct Plan {
     pub(crate) closed: Option<ClosedWindows>,
     pub(crate) explained: Vec<Explained>,
     pub(crate) lineage: Vec<ColumnLineage>,
+    /// See [`Meant::is_corrected`].
+    pub(crate) is_corrected: bool,
 }
 
 fn unsupported(what: &str) -> SqlError {
@@ -78,12 +81,13 @@ fn unsupported(what: &str) -> SqlError {
 pub(crate) async fn plan(
     query: &ast::Query,
     topics: &BTreeMap<String, TopicSchema>,
+    edition: Edition,
 ) -> Result<Plan, SqlError> {
     let context = planner_with(memory::for_view().map_err(failed)?);
-    let plan = optimized(&context, query, topics).await;
+    let plan = optimized(&context, query, topics, edition).await;
     let plan =
         plan.map_err(|error| explain(&error, &Vec::from_iter(topics.keys().map(String::as_str))))?;
-    let (before, plan) = plan;
+    let (before, plan, is_corrected) = (plan.written, plan.plan, plan.is_corrected);
     check::check(&before)?;
     check::check_distinct(&before, topics)?;
     check::check_optimized(&plan)?;
@@ -94,6 +98,7 @@ pub(crate) async fn plan(
         stages: Vec::new(),
         emit: Emit::of(query),
         distinct_on,
+        edition,
     };
     let ticketed = walker.walk(&plan)?;
     let (follows, inherited) = time::inherited(&ticketed, &walker.relations, topics).unzip();
@@ -127,22 +132,24 @@ pub(crate) async fn plan(
         watermark: watermark.or(inherited),
         follows,
         closed,
+        is_corrected,
     })
 }
 
-/// Returns the plan before and after optimization.
+/// Plans a query and optimizes it.
 async fn optimized(
     context: &SessionContext,
     query: &ast::Query,
     topics: &BTreeMap<String, TopicSchema>,
-) -> datafusion::common::Result<(LogicalPlan, LogicalPlan)> {
+    edition: Edition,
+) -> datafusion::common::Result<Meant> {
     let with_system_columns = names_system_column(query);
     let state = context.state();
     let mut query = Box::new(query.clone());
     if with_system_columns {
         hide_system_columns(&mut query);
     }
-    let statement = Statement::Statement(Box::new(ast::Statement::Query(query)));
+    let statement = Statement::Statement(Box::new(ast::Statement::Query(query.clone())));
     let named = state.resolve_table_references(&statement)?;
     let named: BTreeSet<&str> = named.iter().map(TableReference::table).collect();
     for (name, schema) in named.iter().filter_map(|name| topics.get_key_value(*name)) {
@@ -152,9 +159,9 @@ async fn optimized(
         let table = MemTable::try_new(schema, vec![vec![]])?;
         context.register_table(quoted(name), Arc::new(table))?;
     }
-    let plan = state.statement_to_plan(statement).await?;
-    let optimized = memory::optimize(&state, &storable(plan.clone())?)?;
-    Ok((plan, optimized))
+    let meant = meaning::plan(&state, &query, edition).await?;
+    let plan = memory::optimize(&state, &storable(meant.plan)?)?;
+    Ok(Meant { plan, ..meant })
 }
 
 /// The columns that a query can use. All can be null, because some joins leave rows out.

@@ -15,6 +15,7 @@ use super::time::with_ticket;
 use super::walk::{Spec, Walker, failed, index_of};
 use crate::codec::Kind;
 use crate::error::SqlError;
+use crate::meaning::is_rounded;
 use crate::stage::{Call, DedupeTime, Function};
 
 /// An average has four more digits after the point than its argument, and a decimal has at most 38.
@@ -55,7 +56,9 @@ pub(super) fn calls(aggregate: &Aggregate, schema: &DFSchema) -> Option<Vec<Plan
         let function = match call.func.name() {
             "count" => Function::Count,
             "sum" if is_number => Function::Sum,
-            "avg" if is_number => Function::Average,
+            "avg" if is_number => Function::Average {
+                is_rounded: is_rounded(&call.func),
+            },
             "min" if Kind::of(&data_type).is_some() => Function::Min,
             "max" if Kind::of(&data_type).is_some() => Function::Max,
             _ => return None,

@@ -21,6 +21,7 @@ use super::unsupported;
 use super::windows::{PerWindow, shared_windows};
 use crate::codec::Kind;
 use crate::error::SqlError;
+use crate::meaning::Edition;
 use crate::planner_error::explain;
 use crate::stage::{Call, DedupeTime, Leaf};
 use crate::statement::Emit;
@@ -57,6 +58,7 @@ pub(super) struct Walker {
     pub(super) emit: Option<Emit>,
     /// The keys of the query's `DISTINCT ON` clauses.
     pub(super) distinct_on: Vec<BTreeSet<String>>,
+    pub(super) edition: Edition,
 }
 
 /// What a stage does.

@@ -31,7 +31,7 @@ impl Call {
         let function = match self.function {
             Function::Count => "count",
             Function::Sum => "sum",
-            Function::Average => "avg",
+            Function::Average { .. } => "avg",
             Function::Min => "min",
             Function::Max => "max",
         };

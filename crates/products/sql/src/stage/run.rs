@@ -129,7 +129,8 @@ impl Runner {
         let batch = match &batches[..] {
             [only] => only.clone(),
             [] => return Ok(RecordBatch::new_empty(self.schema.clone())),
-            [first, ..] => concat_batches(&first.schema(), &batches)?,
+            // The parts of a union disagree on which columns can be null.
+            _ => concat_batches(&self.schema, &batches)?,
         };
         // For count(*), the rows may have no columns.
         let count = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));

@@ -6,13 +6,29 @@ use super::sums::{Real, Whole, read_i64};
 use crate::codec::{self, Corrupt, Kind};
 
 /// An aggregate whose partial result is small.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Function {
     Count,
     Sum,
-    Average,
+    /// That of decimals is cut or rounded, by the view's edition.
+    Average {
+        is_rounded: bool,
+    },
     Min,
     Max,
+}
+
+/// The layout of a state has this text.
+impl std::fmt::Debug for Function {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str(match self {
+            Self::Count => "Count",
+            Self::Sum => "Sum",
+            Self::Average { .. } => "Average",
+            Self::Min => "Min",
+            Self::Max => "Max",
+        })
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -104,8 +120,11 @@ impl Total {
                 let sum = sum.value().ok_or(RANGE)?;
                 let value = match (function, data_type) {
                     // The result has four more digits after the point.
-                    (Function::Average, _) => {
-                        sum.checked_mul(10_000).ok_or(RANGE)? / i128::from(*count)
+                    (Function::Average { is_rounded }, _) => {
+                        let (sum, count) =
+                            (sum.checked_mul(10_000).ok_or(RANGE)?, i128::from(*count));
+                        let goes_up = is_rounded && 2 * (sum % count).abs() >= count;
+                        sum / count + sum.signum() * i128::from(goes_up)
                     }
                     _ => sum,
                 };
@@ -124,7 +143,7 @@ impl Total {
                 let sum = sum.value();
                 codec::write_double(
                     match function {
-                        Function::Average => sum / *count as f64,
+                        Function::Average { .. } => sum / *count as f64,
                         _ => sum,
                     },
                     out,

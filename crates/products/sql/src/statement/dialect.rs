@@ -2,8 +2,11 @@
 
 use std::any::TypeId;
 
+use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr};
 use datafusion::sql::sqlparser::dialect::{Dialect, GenericDialect, Precedence};
 use datafusion::sql::sqlparser::keywords::Keyword;
+use datafusion::sql::sqlparser::parser::{Parser, ParserError};
+use datafusion::sql::sqlparser::tokenizer::Token;
 
 #[derive(Debug)]
 pub(super) enum Mainstem {
@@ -47,6 +50,22 @@ impl Dialect for Mainstem {
         GenericDialect.prec_value(match precedence {
             Precedence::PgOther => Precedence::MulDivModOp,
             other => other,
+        })
+    }
+
+    /// `#` is the exclusive or, because `^` is the power.
+    fn parse_infix(
+        &self,
+        parser: &mut Parser,
+        left: &Expr,
+        precedence: u8,
+    ) -> Option<Result<Expr, ParserError>> {
+        parser.consume_token(&Token::Sharp).then(|| {
+            Ok(Expr::BinaryOp {
+                left: Box::new(left.clone()),
+                op: BinaryOperator::PGBitwiseXor,
+                right: Box::new(parser.parse_subexpr(precedence)?),
+            })
         })
     }
 

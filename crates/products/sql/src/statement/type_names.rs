@@ -83,7 +83,8 @@ pub(super) fn rename_in_casts(query: &mut Query) {
 fn rename(written: &mut DataType) {
     use DataType as Sql;
     *written = match &*written {
-        Sql::Character(_) | Sql::CharVarying(_) | Sql::CharacterVarying(_) => Sql::Text,
+        Sql::Character(length) => Sql::Char(*length),
+        Sql::CharVarying(length) | Sql::CharacterVarying(length) => Sql::Varchar(*length),
         Sql::Uuid | Sql::JSON | Sql::JSONB => Sql::Text,
         Sql::Dec(digits) => Sql::Decimal(*digits),
         Sql::Datetime(_) | Sql::Timestamp(Some(1 | 2 | 4 | 5), _) => {

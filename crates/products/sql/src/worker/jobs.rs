@@ -309,7 +309,8 @@ fn start(
             query,
             options,
         }) => {
-            let view = View::new(&view, query, options, catalog.topics()).map_err(explain)?;
+            let mut view = View::new(&view, query, options, catalog.topics()).map_err(explain)?;
+            view.edition = definition.edition;
             host.start(name, move |status| async move {
                 status.limit_steps(share);
                 noted(view.run(shared, owner, status).await)
@@ -321,7 +322,8 @@ fn start(
             options,
         }) => {
             let view = View::insert(name, &into, query, options, catalog.topics());
-            let view = view.map_err(explain)?;
+            let mut view = view.map_err(explain)?;
+            view.edition = definition.edition;
             host.start(name, move |status| async move {
                 status.limit_steps(share);
                 noted(view.run(shared, owner, status).await)

@@ -1,8 +1,9 @@
 //! Runs the statements of one request. They get a thread, because planning blocks and needs a large stack.
 
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, LazyLock};
 
-use futures::{Stream, StreamExt, stream};
+use futures::{FutureExt, Stream, StreamExt, stream};
 use mainstem_sql::arrow::array::RecordBatch;
 use mainstem_sql::arrow::datatypes::SchemaRef;
 use mainstem_sql::arrow::error::ArrowError;
@@ -104,7 +105,10 @@ impl<Part> Run<Part> {
     async fn until_cancelled(mut self, request: &SqlRequest) {
         let client = self.parts.clone();
         let done = tokio::select! {
-            done = self.statements(request) => done,
+            // Without this error, the response would look complete.
+            done = AssertUnwindSafe(self.statements(request)).catch_unwind() => {
+                done.unwrap_or_else(|_| Err(SqlError::new("the statement panicked")))
+            }
             () = client.closed() => Ok(()),
         };
         if let Err(error) = done {

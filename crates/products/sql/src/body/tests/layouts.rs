@@ -1,6 +1,7 @@
 //! Pins the layouts of states. A view whose layout changes refuses its state after an upgrade.
 
 use super::*;
+use crate::meaning::Edition;
 
 const HINT: &str = "existing views with this query would stop after an upgrade";
 
@@ -14,21 +15,25 @@ fn every_view_reads_the_state_of_earlier_versions() {
     let is_update = std::env::var_os("UPDATE").is_some();
     for case in cases.split("\n\n") {
         let (sql, stored) = case.split_once('\n').unwrap_or((case, ""));
-        let Statement::Query(query) = parse(sql).expect("valid").remove(0).statement else {
-            panic!("{sql} isn't a query");
-        };
-        let planned = ViewBody::new(&query, &topics, "v");
-        let (body, _) = planned.unwrap_or_else(|error| panic!("{sql}: {error:?}"));
-        let layout = &body.pipeline.layout;
+        let pipelines = [Edition::DataFusion, Edition::PostgreSql].map(|edition| {
+            let planned = ViewBody::of_edition(&select(sql), &topics, "v", edition);
+            planned
+                .unwrap_or_else(|error| panic!("{sql}: {error:?}"))
+                .0
+                .pipeline
+        });
         // The file has no spaces at the ends of lines.
         let stored = match stored.is_empty() && is_update {
-            true => layout.clone(),
+            true => pipelines[1].layout.clone(),
             false => format!("{stored}\n").replace("->\n", "-> \n"),
         };
-        assert!(
-            body.pipeline.can_read(&stored),
-            "{HINT}: {sql}\nstored:\n{stored}now:\n{layout}"
-        );
+        for pipeline in pipelines {
+            assert!(
+                pipeline.can_read(&stored),
+                "{HINT}: {sql}\nstored:\n{stored}now:\n{}",
+                pipeline.layout
+            );
+        }
         filled += &format!("\n{sql}\n{}", stored.replace(" \n", "\n"));
     }
     if is_update {

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use datafusion::sql::parser::Statement as Planned;
 use datafusion::sql::sqlparser::ast;
 use mainstem_client::Record;
 use mainstem_jobs::{Body, Clock, Output, State};
@@ -115,17 +114,12 @@ pub(super) fn batch_answer(sql: &str, events: &[Record]) -> Vec<String> {
             .register_batch(name, decoder.finish().unwrap().rows)
             .unwrap();
     }
-    let query = ast::Statement::Query(query(sql, "AND window_end > seen").unwrap());
+    let query = query(sql, "AND window_end > seen").unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .build()
         .unwrap();
-    let answer = runtime.block_on(async {
-        let plan = context
-            .state()
-            .statement_to_plan(Planned::Statement(query.into()))
-            .await?;
-        context.execute_logical_plan(plan).await?.collect().await
-    });
+    let answer =
+        runtime.block_on(async { crate::query::frame(&context, &query).await?.collect().await });
     let mut rows = Vec::new();
     for batch in answer.expect(sql) {
         let cells = Cells::new(&batch).unwrap();

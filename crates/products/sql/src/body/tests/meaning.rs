@@ -1,0 +1,137 @@
+//! The results that PostgreSQL gives, from `testdata/meaning.txt`, and what views of the older edition do instead.
+
+use mainstem_jobs::{Body, Clock, Output, State};
+
+use super::*;
+use crate::meaning::{Edition, guarded};
+use crate::now::run_now;
+use crate::statement::{Name, Options};
+use crate::view::View;
+
+/// The rows of the tables, and the cases.
+fn data() -> (BTreeMap<(&'static str, String), Record>, &'static str) {
+    let text = include_str!("../../../testdata/meaning.txt");
+    let (rows, cases) = text.split_once("\n\n").expect("has cases");
+    let rows = rows.lines().filter(|line| !line.starts_with("--"));
+    let rows = rows.map(|line| {
+        let (table, value) = line.split_once(' ').expect("a table and a row");
+        let key = format!("{}}}", value.split([',', '}']).next().expect("has an id"));
+        let record = record(table, &key, Some(value.to_owned()));
+        ((table, key), record)
+    });
+    (rows.collect(), cases)
+}
+
+/// The values of each row, without names, in the order of their text.
+fn shown(rows: impl IntoIterator<Item = String>) -> String {
+    let values = |row: String| {
+        let cells = row.trim_matches(['{', '}']).split(",\"");
+        let cells = cells.map(|cell| cell.split_once("\":").expect("a name").1.trim_matches('"'));
+        cells.collect::<Vec<_>>().join(" ")
+    };
+    let mut rows: Vec<String> = rows.into_iter().map(values).collect();
+    rows.sort();
+    rows.join(" | ")
+}
+
+fn as_view(query: &str, records: &[Record], edition: Edition) -> Result<String, SqlError> {
+    let (mut body, _) = ViewBody::of_edition(&select(query), &topics(), "v", edition)?;
+    let (mut state, mut output) = (State::default(), Output::default());
+    let stepped = body.step(records, &mut Clock::at(0), &mut state, &mut output);
+    stepped.expect("computes");
+    assert!(output.rejected().is_empty(), "{query}");
+    let values = output.records().iter().filter_map(|it| it.value.clone());
+    Ok(shown(
+        values.map(|it| String::from_utf8_lossy(&it).into_owned()),
+    ))
+}
+
+#[test]
+fn queries_and_views_mean_what_postgresql_means() {
+    let (latest, cases) = data();
+    let records: Vec<Record> = latest.values().cloned().collect();
+    let mut wrong = Vec::new();
+    for case in cases.split("\n\n") {
+        let mut lines = case.lines().filter(|line| !line.starts_with("--"));
+        let (query, wanted) = lines.next().zip(lines.next()).expect(case);
+        let in_view = lines.next().and_then(|line| line.strip_prefix("view "));
+        let batch = try_batch(query, &latest).map(shown);
+        let view = as_view(query, &records, Edition::PostgreSql);
+        for (found, wanted) in [
+            (batch.map_err(|error| error.to_string()), wanted),
+            (
+                view.map_err(|error| error.message),
+                in_view.unwrap_or(wanted),
+            ),
+        ] {
+            let is_right = match (&found, wanted.strip_prefix("error: ")) {
+                (Ok(rows), None) => rows == wanted.trim_start_matches("no rows"),
+                (Err(error), Some(cause)) => error.contains(cause),
+                _ => false,
+            };
+            if !is_right {
+                wrong.push(format!("{query}\n  {found:?}, not {wanted}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn a_view_of_the_older_edition_keeps_its_results_and_warns() {
+    let records: Vec<Record> = data().0.into_values().collect();
+    let name = Name {
+        text: "v".to_owned(),
+        place: None,
+    };
+    for (query, rows, doubt) in [
+        (
+            "SELECT id, CAST(m AS INT) AS n FROM t WHERE id = 4",
+            "4 19",
+            Some("can differ"),
+        ),
+        (
+            "SELECT x, avg(m) AS m FROM t WHERE x = 'abc' GROUP BY x",
+            "abc 1.666666",
+            Some("can differ"),
+        ),
+        (
+            "SELECT id, n ^ 3 AS n FROM t WHERE id = 2",
+            "2 1",
+            Some("can differ"),
+        ),
+        (
+            "SELECT s.id FROM s WHERE k IN (SELECT count(*) FROM e GROUP BY id)",
+            "",
+            Some("would miss"),
+        ),
+        (
+            "SELECT id, round(m, 1) AS m, f * 2 AS f FROM t WHERE id = 3",
+            "3 2.0 2.0",
+            None,
+        ),
+    ] {
+        let found = as_view(query, &records, Edition::DataFusion);
+        assert_eq!(found.as_deref(), Ok(rows), "{query}");
+        let view = View::new(&name, select(query), Options::default(), Arc::new(topics()));
+        let mut view = view.expect("has valid options");
+        assert_eq!(view.doubt(), None);
+        view.edition = Edition::DataFusion;
+        let found = view.doubt();
+        assert_eq!(found.is_some(), doubt.is_some(), "{query}");
+        assert!(
+            found
+                .unwrap_or_default()
+                .contains(doubt.unwrap_or_default()),
+            "{query}"
+        );
+    }
+}
+
+#[test]
+fn a_panic_of_the_planner_is_an_error() {
+    let query = select("SELECT id, n * 1e6 AS n FROM t");
+    let planned = ViewBody::of_edition(&query, &topics(), "v", Edition::DataFusion);
+    assert!(planned.is_err_and(|error| error.message.contains("panicked")));
+    assert_eq!(run_now(guarded(async { 7 })), Ok(7));
+}

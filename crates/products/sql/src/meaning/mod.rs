@@ -1,0 +1,93 @@
+//! Gives a query the meaning that it has in PostgreSQL, where DataFusion's differs. See `docs/adr/0030-postgresql-is-the-judge.md`.
+//!
+//! One pass corrects the syntax tree, and one the plan. Both run before the optimizer, and refuse what they can't correct.
+
+mod average;
+mod conditions;
+mod doubles;
+mod filters;
+mod formula;
+mod kernel;
+mod precedence;
+mod relations;
+mod rewrite;
+mod subqueries;
+mod syntax;
+mod text;
+mod times;
+mod using;
+mod zones;
+
+use std::panic::AssertUnwindSafe;
+
+use datafusion::common::{DataFusionError, Result};
+use datafusion::execution::SessionState;
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::sql::parser::Statement;
+use datafusion::sql::sqlparser::ast;
+use futures::FutureExt;
+use serde::{Deserialize, Serialize};
+
+use crate::error::SqlError;
+pub(crate) use average::is_rounded;
+pub(crate) use doubles::NORMAL;
+pub(crate) use filters::physical_rules;
+pub(crate) use zones::install;
+
+/// The rules by which a query computes. A stored view keeps its edition, because it takes rows back by computing them again.
+///
+/// Example: a sum got 19 for `CAST(19.99 AS INT)`. If it lost 20 when the row is deleted, it would be wrong forever.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Edition {
+    /// DataFusion's rules. A definition that names no edition has these.
+    #[default]
+    DataFusion,
+    /// The rules of this module, for all queries and new views.
+    PostgreSql,
+}
+
+/// A query that is ready for the optimizer.
+pub(crate) struct Meant {
+    /// The plan with the expressions as the user wrote them.
+    pub(crate) written: LogicalPlan,
+    pub(crate) plan: LogicalPlan,
+    /// True if ordinary values can give another result than with [`Edition::DataFusion`].
+    pub(crate) is_corrected: bool,
+}
+
+pub(crate) async fn plan(
+    state: &SessionState,
+    query: &ast::Query,
+    edition: Edition,
+) -> Result<Meant> {
+    let mut corrected = Box::new(query.clone());
+    if edition == Edition::PostgreSql {
+        syntax::correct(&mut corrected).map_err(refusal)?;
+    }
+    let is_respelled = *corrected != *query;
+    let statement = Statement::Statement(Box::new(ast::Statement::Query(corrected)));
+    let written = state.statement_to_plan(statement).await?;
+    let (plan, is_rewritten) = match edition {
+        Edition::DataFusion => (written.clone(), false),
+        Edition::PostgreSql => rewrite::correct(written.clone())?,
+    };
+    Ok(Meant {
+        written,
+        plan,
+        is_corrected: is_respelled || is_rewritten,
+    })
+}
+
+/// Turns a panic of the planner into an error. Planning changes nothing outside itself, so the caller can go on.
+pub(crate) async fn guarded<T>(planning: impl Future<Output = T>) -> Result<T, SqlError> {
+    let planned = AssertUnwindSafe(planning).catch_unwind().await;
+    planned.map_err(|_| {
+        SqlError::new("the planner panicked, so the statement didn't run")
+            .hint("this is a bug; the log names its place")
+    })
+}
+
+pub(crate) fn refusal(error: SqlError) -> DataFusionError {
+    DataFusionError::External(Box::new(error))
+}

@@ -1,0 +1,110 @@
+//! Applies the corrections to a plan, from its tables to its result.
+//!
+//! It runs before DataFusion coerces types, so each cast in the plan is one that the user wrote.
+
+use std::collections::BTreeSet;
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRewriter};
+use datafusion::common::{Column, DFSchema, Result};
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
+use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
+
+use super::{average, conditions, doubles, formula, relations, subqueries, text, times};
+
+/// Returns what replaces an expression whose arguments are correct already.
+type Rule = fn(&Expr, &DFSchema) -> Result<Option<Expr>>;
+
+/// Each rule gets the result of the one before.
+const RULES: [Rule; 7] = [
+    doubles::prefer,
+    formula::correct,
+    doubles::correct,
+    average::correct,
+    times::correct,
+    text::correct,
+    conditions::correct,
+];
+
+#[derive(Default)]
+struct Rewriter {
+    /// See [`super::Meant::is_corrected`].
+    is_corrected: bool,
+    /// The DOUBLE columns that aggregates have computed so far.
+    aggregated: BTreeSet<Column>,
+}
+
+/// Also returns [`super::Meant::is_corrected`].
+pub(super) fn correct(plan: LogicalPlan) -> Result<(LogicalPlan, bool)> {
+    let mut rewriter = Rewriter::default();
+    let plan = plan.transform_up_with_subqueries(|node| rewriter.node(node))?;
+    Ok((doubles::plain_result(plan.data)?, rewriter.is_corrected))
+}
+
+/// `Null` for an invalid expression, which DataFusion reports later.
+pub(super) fn type_of(expr: &Expr, schema: &DFSchema) -> DataType {
+    expr.get_type(schema).unwrap_or(DataType::Null)
+}
+
+impl Rewriter {
+    fn node(&mut self, mut node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+        let (names, schema) = (NamePreserver::new(&node), merge_schema(&node.inputs()));
+        let has_fixed_types = matches!(node, LogicalPlan::Values(_));
+        let mut rewrite = |expr: Expr| {
+            let name = names.save(&expr);
+            let fixed = has_fixed_types.then(|| type_of(&expr, &schema));
+            let expr = expr.transform_up(|expr| self.expression(expr, &schema))?;
+            match (expr.transformed, fixed) {
+                (false, _) => Ok(expr),
+                (true, Some(fixed)) => expr.map_data(|expr| expr.cast_to(&fixed, &schema)),
+                (true, None) => Ok(expr.update_data(|expr| name.restore(expr))),
+            }
+        };
+        let mapped = node.map_expressions(|expr| match expr {
+            // Each expression of a CUBE or ROLLUP is a column with its own name.
+            Expr::GroupingSet(_) => expr.map_children(&mut rewrite),
+            _ => rewrite(expr),
+        });
+        node = mapped?.data;
+        for rule in [subqueries::correct, relations::correct] {
+            if let Some(corrected) = rule(&node)? {
+                (node, self.is_corrected) = (corrected, true);
+            }
+        }
+        // A correction can change the type of a column.
+        node = relations::coerced(node)?.recompute_schema()?;
+        self.aggregated.extend(doubles::aggregated(&node));
+        Ok(Transformed::yes(node))
+    }
+
+    fn expression(&mut self, mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+        let mut is_changed = false;
+        for rule in RULES {
+            if let Some(corrected) = rule(&expr, schema)? {
+                (expr, is_changed, self.is_corrected) = (corrected, true, true);
+            }
+        }
+        if has_mixed_results(&expr, schema) {
+            (expr, is_changed) = (TypeCoercionRewriter::new(schema).f_up(expr)?.data, true);
+        }
+        let is_aggregated = matches!(&expr, Expr::Column(name) if self.aggregated.contains(name));
+        if is_aggregated || doubles::is_computed(&expr, schema) {
+            let data_type = type_of(&expr, schema);
+            (expr, is_changed) = (doubles::normal(expr, data_type), true);
+        }
+        Ok(Transformed::new_transformed(expr, is_changed))
+    }
+}
+
+/// Until it is coerced, a CASE claims the type of its first result. That would mislead the rules for the expression around it.
+fn has_mixed_results(expr: &Expr, schema: &DFSchema) -> bool {
+    let Expr::Case(case) = expr else {
+        return false;
+    };
+    let results = case.when_then_expr.iter().map(|(_, result)| result);
+    let types = results.chain(&case.else_expr).map(|it| type_of(it, schema));
+    let types: BTreeSet<DataType> = types.filter(DataType::is_numeric).collect();
+    types.len() > 1
+}

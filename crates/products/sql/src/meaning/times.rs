@@ -1,0 +1,90 @@
+//! Fractions of a second in `extract` and in casts, and the fields of the time between two timestamps.
+
+use std::sync::Arc;
+
+use datafusion::arrow::array::{ArrayRef, AsArray};
+use datafusion::arrow::datatypes::{DataType, TimeUnit, TimestampMicrosecondType};
+use datafusion::common::{DFSchema, Result, ScalarValue};
+use datafusion::logical_expr::expr::ScalarFunction;
+use datafusion::logical_expr::{Expr, cast, lit};
+
+use super::kernel::Kernel;
+use super::rewrite::type_of;
+
+pub(super) const TIMESTAMP: DataType = DataType::Timestamp(TimeUnit::Microsecond, None);
+const SECOND: i64 = 1_000_000;
+const MINUTE: i64 = 60 * SECOND;
+/// PostgreSQL counts time from 2000, and rounds halves away from there.
+const YEAR_2000: i64 = 946_684_800 * SECOND;
+
+/// Rounds a time to a multiple of so many microseconds.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Rounded(i64);
+
+#[allow(clippy::unnecessary_wraps, reason = "all rules have the same type")]
+pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
+    Ok(match expr {
+        Expr::Cast(written) => coarser(&written.expr, written.field.data_type(), schema),
+        Expr::ScalarFunction(call) if call.name() == "date_part" => field(call, schema),
+        _ => None,
+    })
+}
+
+fn coarser(time: &Expr, result: &DataType, schema: &DFSchema) -> Option<Expr> {
+    let step = match result {
+        DataType::Timestamp(TimeUnit::Second, None) => SECOND,
+        DataType::Timestamp(TimeUnit::Millisecond, None) => 1000,
+        _ => return None,
+    };
+    let is_time = matches!(type_of(time, schema), DataType::Timestamp(..));
+    let rounded = || Rounded(step).call(vec![cast(time.clone(), TIMESTAMP)], TIMESTAMP);
+    is_time.then(|| cast(rounded(), result.clone()))
+}
+
+fn field(call: &ScalarFunction, schema: &DFSchema) -> Option<Expr> {
+    let [name, value] = &call.args[..] else {
+        return None;
+    };
+    let name = name.as_literal()?.try_as_str()??.to_lowercase();
+    let name = name.trim_matches('\'').trim_end_matches('s');
+    let elapsed = || {
+        let duration = cast(value.clone(), DataType::Duration(TimeUnit::Microsecond));
+        cast(duration, DataType::Int64)
+    };
+    let whole = |count: Expr| Some(cast(count, DataType::Int32));
+    let micros = match (type_of(value, schema), name) {
+        (DataType::Duration(_), "epoch") => {
+            return Some(cast(elapsed(), DataType::Float64) / lit(1e6));
+        }
+        (DataType::Duration(_), "hour") => {
+            return whole(elapsed() / lit(60 * MINUTE) % lit(24_i64));
+        }
+        (DataType::Duration(_), "minute") => return whole(elapsed() / lit(MINUTE) % lit(60_i64)),
+        (DataType::Duration(_), "microsecond") => return whole(elapsed() % lit(MINUTE)),
+        (DataType::Duration(_), _) => elapsed() % lit(MINUTE),
+        (DataType::Timestamp(..), _) => call.func.call(vec![lit("microsecond"), value.clone()]),
+        _ => return None,
+    };
+    let unit = match name {
+        "second" => ScalarValue::Decimal128(Some(1), 6, 6),
+        "millisecond" => ScalarValue::Decimal128(Some(1), 3, 3),
+        _ => return None,
+    };
+    Some(cast(micros, DataType::Decimal128(8, 0)) * lit(unit))
+}
+
+impl Kernel for Rounded {
+    fn name(&self) -> &'static str {
+        "rounded_time"
+    }
+
+    fn apply(&self, columns: &[ArrayRef], _: &DataType) -> Result<ArrayRef> {
+        let round = |time: i64| {
+            let half = self.0 / 2 - i64::from(time < YEAR_2000);
+            let later = time.saturating_add(half);
+            later.saturating_sub(later.rem_euclid(self.0))
+        };
+        let times = columns[0].as_primitive::<TimestampMicrosecondType>();
+        Ok(Arc::new(times.unary::<_, TimestampMicrosecondType>(round)))
+    }
+}
