@@ -10,13 +10,14 @@ use crate::interop::{Against, Profile, Which, binary, lost_markers, python_with}
 
 const FOLDER: &str = "interop/connect";
 /// These check something that Apache Kafka doesn't have, or that doesn't depend on the log.
-const MAINSTEM_ONLY: [&str; 10] = [
+const MAINSTEM_ONLY: &[&str] = &[
     "avro",
     "contracts",
     "full_disk",
     "identities",
     "openapi",
     "pooler",
+    "queries",
     "schedules",
     "shared_lake",
     "transforms",
