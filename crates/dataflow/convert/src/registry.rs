@@ -16,8 +16,9 @@ use mainstem_plugin::{
     BadRecord, Config, ConvertError, Converter, Datum, Error, Kind, Part, Pending, Problem, Schema,
     Value,
 };
+use mainstem_schema::SchemaType;
 use mainstem_schema::client::{Client, ClientError};
-use mainstem_schema::{SchemaType, wire};
+use mainstem_schema::wire::{self, SchemaId};
 
 use crate::SchemaCache;
 use crate::limits::{CACHE_ENTRIES_MAX, READERS_MAX, REFUSAL_LIFETIME};
@@ -62,10 +63,12 @@ pub struct RegistryConverter<F: Format> {
     client: Client,
     strategy: SubjectStrategy,
     registers: bool,
+    /// The name of the header that can have the schema id.
+    id_header: &'static str,
     /// Schemas for primitive values that have none.
     primitives: [Arc<Schema>; 5],
     writers: SchemaCache<Writing<F::Writer>>,
-    readers: BTreeMap<i32, Result<F::Reader, BadRecord>>,
+    readers: BTreeMap<SchemaId, Result<F::Reader, BadRecord>>,
     exchange: Exchange,
 }
 
@@ -76,7 +79,7 @@ struct Writing<W> {
 
 #[derive(PartialEq)]
 enum Request {
-    Schema(i32),
+    Schema(SchemaId),
     Id { subject: String, text: String },
 }
 
@@ -119,6 +122,10 @@ impl<F: Format> RegistryConverter<F> {
             client: options::client(config)?,
             strategy: SubjectStrategy::new(config, part),
             registers: config.boolean("auto.register.schemas"),
+            id_header: match part {
+                Part::Key => wire::KEY_ID_HEADER,
+                Part::Value => wire::VALUE_ID_HEADER,
+            },
             primitives: primitives.map(|kind| Arc::new(Schema::new(kind))),
             writers: SchemaCache::default(),
             readers: BTreeMap::new(),
@@ -126,14 +133,17 @@ impl<F: Format> RegistryConverter<F> {
         }))
     }
 
-    async fn send(&mut self, request: &Request) -> Result<i32, ClientError> {
+    /// Returns the id, if the request asks for one.
+    async fn send(&mut self, request: &Request) -> Result<Option<i32>, ClientError> {
         match request {
-            Request::Id { subject, text } if self.registers => {
-                self.client.register(subject, F::TYPE, text, &[]).await
-            }
-            Request::Id { subject, text } => {
-                Ok(self.client.lookup(subject, F::TYPE, text, &[]).await?.id)
-            }
+            Request::Id { subject, text } if self.registers => self
+                .client
+                .register(subject, F::TYPE, text, &[])
+                .await
+                .map(Some),
+            Request::Id { subject, text } => Ok(Some(
+                self.client.lookup(subject, F::TYPE, text, &[]).await?.id,
+            )),
             &Request::Schema(id) => {
                 let schema = self.client.schema(id).await?;
                 let reader = match schema.schema_type() {
@@ -147,20 +157,29 @@ impl<F: Format> RegistryConverter<F> {
                     self.readers.clear();
                 }
                 self.readers.insert(id, reader);
-                Ok(id)
+                Ok(None)
             }
         }
     }
 }
 
 impl<F: Format> Converter for RegistryConverter<F> {
-    fn decode(&mut self, _: &str, bytes: Option<&[u8]>) -> Result<Datum, ConvertError> {
+    fn decode(&mut self, topic: &str, bytes: Option<&[u8]>) -> Result<Datum, ConvertError> {
+        self.decode_with_headers(topic, bytes, &|_| None)
+    }
+
+    fn decode_with_headers<'a>(
+        &mut self,
+        _: &str,
+        bytes: Option<&[u8]>,
+        header: &dyn Fn(&str) -> Option<&'a [u8]>,
+    ) -> Result<Datum, ConvertError> {
         let Some(bytes) = bytes else {
             return Ok(Datum::default());
         };
-        let (id, payload) = wire::split(bytes).map_err(BadRecord::new)?;
+        let (id, payload) = wire::locate(header(self.id_header), bytes).map_err(BadRecord::new)?;
         match self.readers.get_mut(&id) {
-            Some(Ok(reader)) => Ok(self.format.read(reader, payload)?),
+            Some(Ok(reader)) => Ok(self.format.read(reader, &payload)?),
             Some(Err(cause)) => Err(cause.clone().into()),
             None => Err(self.exchange.miss(Request::Schema(id))),
         }
@@ -233,7 +252,8 @@ impl<F: Format> Converter for RegistryConverter<F> {
                 }
             };
             self.exchange = match self.send(&request).await {
-                Ok(id) => Exchange::Found(request, id),
+                Ok(Some(id)) => Exchange::Found(request, id),
+                Ok(None) => Exchange::Idle,
                 Err(error) => {
                     let cause = refusal(&request, error)?;
                     Exchange::Refused(request, cause, Instant::now())

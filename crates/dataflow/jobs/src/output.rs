@@ -35,6 +35,8 @@ pub struct Output {
     rejected: Vec<Rejected>,
     late: Vec<Record>,
     warnings: Vec<String>,
+    /// Why the job's results may be wrong. Unlike a warning, it ends with the first step that doesn't set it.
+    pub doubt: Option<String>,
     /// Bytes that may still be written.
     room: usize,
     is_full: bool,
@@ -64,6 +66,7 @@ impl Output {
             rejected: Vec::new(),
             late: Vec::new(),
             warnings: Vec::new(),
+            doubt: None,
             room: bytes,
             is_full: false,
             asks_for_step: false,

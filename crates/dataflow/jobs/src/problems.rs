@@ -20,6 +20,8 @@ pub(crate) struct Problems {
     open: Vec<(String, Lasts)>,
     /// Why the offsets of the job's group can't be committed. The job works meanwhile, so a recovery doesn't end this.
     pub(crate) unpublished: Option<String>,
+    /// Why the results may be wrong. Later records can end it.
+    pub(crate) doubt: Option<String>,
 }
 
 impl Problems {
@@ -28,12 +30,11 @@ impl Problems {
         self.last.as_deref()
     }
 
-    /// The newest problem, and why offsets are missing. Neither may hide the other: the first can be that records are lost.
+    /// The newest problem, why offsets are missing, and the doubt. None may hide another: the first can be that records are lost.
     pub(crate) fn summary(&self) -> Option<String> {
-        match (self.newest(), &self.unpublished) {
-            (Some(newest), Some(unpublished)) => Some(format!("{newest}; {unpublished}")),
-            (newest, unpublished) => newest.or_else(|| unpublished.clone()),
-        }
+        let all = [self.newest(), self.unpublished.clone(), self.doubt.clone()];
+        let all = all.into_iter().flatten();
+        all.reduce(|first, next| format!("{first}; {next}"))
     }
 
     /// The newest interruption, or else the newest warning. It counts the other warnings, so that none goes unnoticed.

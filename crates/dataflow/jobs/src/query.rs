@@ -273,4 +273,6 @@ fn report(session: &Session<'_>, records: &[Record], output: &Output) {
     for problem in output.warnings() {
         status.warn(format!("{}: {problem}", session.job.name));
     }
+    let doubt = output.doubt.as_ref();
+    status.set_doubt(doubt.map(|doubt| format!("{}: {doubt}", session.job.name)));
 }

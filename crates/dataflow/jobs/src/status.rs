@@ -352,6 +352,19 @@ impl Status {
         self.note(problem, Lasts::UntilRestart);
     }
 
+    /// Why the job's results may be wrong, although it can process the records. It is part of [`Self::open_problem`].
+    pub fn doubt(&self) -> Option<String> {
+        lock(&self.problems).doubt.clone()
+    }
+
+    /// Replaces or ends the doubt.
+    pub fn set_doubt(&self, doubt: Option<String>) {
+        let old = std::mem::replace(&mut lock(&self.problems).doubt, doubt.clone());
+        if let Some(doubt) = doubt.filter(|doubt| old.as_ref() != Some(doubt)) {
+            tracing::warn!("{doubt}");
+        }
+    }
+
     /// Reports a problem that ends as soon as the job works again.
     pub fn interrupt(&self, problem: String) {
         self.note(problem, Lasts::UntilRecovery);

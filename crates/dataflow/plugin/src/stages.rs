@@ -44,6 +44,16 @@ impl From<BadRecord> for ConvertError {
 pub trait Converter {
     fn decode(&mut self, topic: &str, bytes: Option<&[u8]>) -> Result<Datum, ConvertError>;
 
+    /// Decodes the key or value of a record. `header` finds the record's headers by name, because one of them can have the schema id.
+    fn decode_with_headers<'a>(
+        &mut self,
+        topic: &str,
+        bytes: Option<&[u8]>,
+        _header: &dyn Fn(&str) -> Option<&'a [u8]>,
+    ) -> Result<Datum, ConvertError> {
+        self.decode(topic, bytes)
+    }
+
     /// Appends the bytes to `out`. Returns false for null. After an error, the caller removes what was appended.
     fn encode(
         &mut self,

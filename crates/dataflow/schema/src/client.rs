@@ -19,6 +19,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::wire::SchemaId;
 use crate::{Reference, Schema, SchemaType};
 pub use cache::SchemaCache;
 pub use error::ClientError;
@@ -105,12 +106,13 @@ impl Client {
     }
 
     /// The schema with an id, if it is in the cache.
-    pub fn cached(&self, id: i32) -> Option<Arc<Schema>> {
+    pub fn cached(&self, id: impl Into<SchemaId>) -> Option<Arc<Schema>> {
         self.cache().get(id)
     }
 
     /// The schema with an id, with its references resolved.
-    pub async fn schema(&self, id: i32) -> Result<Arc<Schema>, ClientError> {
+    pub async fn schema(&self, id: impl Into<SchemaId>) -> Result<Arc<Schema>, ClientError> {
+        let id = id.into();
         if let Some(schema) = self.cached(id) {
             return Ok(schema);
         }
@@ -123,8 +125,12 @@ impl Client {
     }
 
     /// The text of the schema with an id.
-    pub async fn source(&self, id: i32) -> Result<Source, ClientError> {
-        self.get(&format!("/schemas/ids/{id}")).await
+    pub async fn source(&self, id: impl Into<SchemaId>) -> Result<Source, ClientError> {
+        let path = match id.into() {
+            SchemaId::Number(id) => format!("/schemas/ids/{id}"),
+            SchemaId::Guid(guid) => format!("/schemas/guids/{guid}"),
+        };
+        self.get(&path).await
     }
 
     /// Names and texts of all schemas that the references lead to, dependencies first.

@@ -134,3 +134,24 @@ fn the_wire_header_has_a_magic_byte_and_an_id() {
         Err(wire::WireError::UnknownMagic { magic: b'{' })
     );
 }
+
+#[test]
+fn a_schema_id_in_a_header_wins() {
+    let guid = wire::SchemaId::Guid(uuid::Uuid::from_bytes([7; 16]));
+    let named = [&[1][..], &[7; 16]].concat();
+    let indexed = [&named[..], &[2, 4]].concat();
+    let value = [0, 0, 0, 0, 1, 9];
+    for (header, wanted) in [
+        (None, Ok((1.into(), vec![9]))),
+        (Some(&named[..]), Ok((guid, value.to_vec()))),
+        (Some(&indexed), Ok((guid, vec![2, 4, 0, 0, 0, 0, 1, 9]))),
+        (Some(&[0, 0, 0, 0, 5]), Ok((5.into(), value.to_vec()))),
+        (Some(&named[..16]), Err(wire::WireError::BadHeader)),
+        (Some(&[]), Err(wire::WireError::BadHeader)),
+    ] {
+        let found = wire::locate(header, &value).map(|(id, payload)| (id, payload.into_owned()));
+        assert_eq!(found, wanted, "{header:?}");
+    }
+    let headers = [("a", Some("1")), ("a", Some("2")), ("b", Some("3"))];
+    assert_eq!(wire::header(&headers, "a"), Some(&b"2"[..]));
+}

@@ -50,10 +50,10 @@ pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Fai
     if scripts.is_empty() {
         return converse(global, &mut session).await;
     }
-    for script in scripts {
-        execute(global, &mut session, &script).await?;
-    }
     let mut problems = Problems::default();
+    for script in scripts {
+        execute(global, &mut session, &script, &mut problems).await?;
+    }
     if options.wait {
         let settled = patiently(global, session.catch_up()).await;
         settled.map_err(|error| failure(&error, ""))?;
@@ -101,7 +101,7 @@ async fn is_kept_out(global: &Global, session: &mut Session) -> bool {
 async fn converse(global: &Global, session: &mut Session) -> Result<(), Failure> {
     let mut problems = Problems::default();
     let run = async |text: &str| {
-        execute(global, session, text).await?;
+        execute(global, session, text, &mut problems).await?;
         if session.waits {
             let settled = patiently(global, session.catch_up_views()).await;
             settled.map_err(|error| failure(&error, ""))?;
@@ -117,6 +117,8 @@ struct Problems {
     /// Dead letters and late records, by job and topic.
     counts: BTreeMap<(String, String), u64>,
     texts: BTreeMap<String, String>,
+    /// The warnings of the last query. They include the doubts of the views that it read.
+    of_query: Vec<String>,
 }
 
 impl Problems {
@@ -152,7 +154,9 @@ impl Problems {
             if let Some(problem) = report.problem
                 && self.texts.get(&name) != Some(&problem)
             {
-                warn(&problem);
+                if !self.of_query.contains(&problem) {
+                    warn(&problem);
+                }
                 self.texts.insert(name, problem);
             }
         }
@@ -175,13 +179,24 @@ async fn patiently<T>(global: &Global, work: impl Future<Output = T>) -> T {
 }
 
 /// Runs statements. If one of them can't be parsed, none runs.
-async fn execute(global: &Global, session: &mut Session, text: &str) -> Result<(), Failure> {
+async fn execute(
+    global: &Global,
+    session: &mut Session,
+    text: &str,
+    problems: &mut Problems,
+) -> Result<(), Failure> {
     let statements = mainstem_sql::parse(text).map_err(|error| failure(&error, text))?;
     for statement in statements {
         let outcome = patiently(global, session.run(statement)).await;
         let outcome = outcome.map_err(|error| failure(&error, text))?;
         match outcome {
-            Outcome::Done(line) => say(global, &line),
+            Outcome::Done(line) => {
+                say(global, &line);
+                session
+                    .take_warnings()
+                    .iter()
+                    .for_each(|warning| warn(warning));
+            }
             Outcome::Listing(names, cells) => {
                 let has_numbers = |at: usize| cells.iter().any(|row| row[at].is_number());
                 let columns = names.iter().enumerate();
@@ -190,18 +205,21 @@ async fn execute(global: &Global, session: &mut Session, text: &str) -> Result<(
                     .collect();
                 output::rows(global, &columns, &cells)?;
             }
-            Outcome::Rows(rows) => print_rows(global, session, rows, text).await?,
+            Outcome::Rows(rows) => {
+                problems.of_query = print_rows(global, session, rows, text).await?
+            }
         }
     }
     Ok(())
 }
 
+/// Returns the warnings that it has printed.
 async fn print_rows(
     global: &Global,
     session: &Session,
     mut rows: Rows,
     text: &str,
-) -> Result<(), Failure> {
+) -> Result<Vec<String>, Failure> {
     let mut printer = Printer::new(global, &rows.batches.schema());
     while let Some(batch) = rows.batches.next().await {
         printer.batch(&batch.map_err(|error| failure(&session.explain(&error), text))?)?;
@@ -210,21 +228,21 @@ async fn print_rows(
     for records in rows.broken.report() {
         report(&records);
     }
-    rows.warnings.iter().for_each(|warning| warn(warning));
-    Ok(())
+    let warnings = rows.all_warnings();
+    warnings.iter().for_each(|warning| warn(warning));
+    Ok(warnings)
 }
 
 /// Reports the records that a query left out, and how to see them.
 fn report(records: &BrokenRecords) {
     let BrokenRecords {
         topic,
-        cause,
         count,
         first,
+        ..
     } = records;
     let count = counted(i64::try_from(*count).unwrap_or(i64::MAX), "record");
-    let cause = cause.as_ref().map(ToString::to_string);
-    let cause = cause.as_deref().unwrap_or("other reasons");
+    let cause = records.reason();
     let example = first.first().map_or_else(String::new, |place| {
         let (partition, offset) = (place.partition, place.offset);
         format!("\n  see one: mainstem consume {topic} --partition {partition} --offset {offset} --max 1")

@@ -73,6 +73,8 @@ mod sql_dialect;
 mod sql_jobs;
 mod sql_time;
 #[cfg(feature = "products")]
+mod sql_warnings;
+#[cfg(feature = "products")]
 mod status;
 mod storage;
 #[cfg(feature = "products")]

@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use mainstem_access::{Operation, Resource};
+use mainstem_schema::wire::SchemaId;
 use mainstem_schema::{Reference, Schema, SchemaType};
 
 use crate::decide::{self, Proposal};
-use crate::model::Definition;
 use crate::model::subject::{self, DEFAULT_CONTEXT};
+use crate::model::{Definition, Version};
 use crate::state::State;
 use crate::{Registry, RegistryError, visible};
 
@@ -24,19 +25,21 @@ impl Registry {
     /// The schemas with these ids. An id is left out if it isn't registered now, if the caller may not read it, or if its schema can't be parsed.
     pub async fn schemas(
         &self,
-        ids: impl IntoIterator<Item = i32>,
-    ) -> Result<Vec<(i32, Arc<Schema>)>, RegistryError> {
+        ids: impl IntoIterator<Item = SchemaId>,
+    ) -> Result<Vec<(SchemaId, Arc<Schema>)>, RegistryError> {
         let snapshot = self.store.refresh(Instant::now()).await?;
-        let find = |id| Some((id, snapshot.schema(id).ok()?));
-        let is_readable = |id: &i32| {
-            let mut versions = snapshot.state.with_id(*id);
-            versions.any(|version| {
-                version.context() == DEFAULT_CONTEXT
-                    && visible::may_read(&self.rights, &snapshot.state, version)
-            })
+        let state = &snapshot.state;
+        let is_readable = |version: &&Version| {
+            version.context() == DEFAULT_CONTEXT && visible::may_read(&self.rights, state, version)
         };
-        let readable = ids.into_iter().filter(is_readable);
-        Ok(readable.filter_map(find).collect())
+        let find = |id| {
+            let version = match id {
+                SchemaId::Number(number) => state.with_id(number).find(is_readable),
+                SchemaId::Guid(guid) => state.with_guid(guid).find(is_readable),
+            };
+            Some((id, snapshot.schema(version?.id).ok()?))
+        };
+        Ok(ids.into_iter().filter_map(find).collect())
     }
 
     /// The latest version of a subject.

@@ -72,6 +72,8 @@ pub struct ViewBody {
     pub(crate) is_corrected: bool,
     /// For each source, the index of the record that each row comes from.
     origins: Vec<Vec<usize>>,
+    /// True if this run began without a state, so its decoders have seen every record.
+    is_from_start: bool,
     /// `None` if the view runs without a cluster.
     registry: Option<Registry>,
     /// The format of the result: JSON or Avro.
@@ -117,6 +119,7 @@ impl ViewBody {
         let schema = TopicSchema {
             topic: topic.to_owned(),
             format: Format::Json,
+            null: None,
             fallbacks: BTreeMap::new(),
             watermark,
             closed,
@@ -145,6 +148,7 @@ impl ViewBody {
             explained,
             lineage,
             is_corrected,
+            is_from_start: false,
             registry: None,
             format: Format::Json,
             avro: None,
@@ -332,8 +336,10 @@ impl Body for ViewBody {
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), BodyError> {
+        self.is_from_start |= state.get(&LAYOUT).is_none();
         self.check_layout(state)?;
         let inputs = self.decode(records, clock, output)?;
+        output.doubt = self.doubt();
         let clocks = self.advance(records, clock);
         // Readers reject an event time that is long after the timestamp of its record.
         let time = clocks.newest.max(clocks.watermark / 1000);

@@ -1,4 +1,5 @@
 //! Records that a statement couldn't use, by cause. Each is counted, and the first ones of each cause can be found again.
+//! Doubts about the records that it could use are collected here too.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -23,6 +24,20 @@ pub struct BrokenRecords {
     pub count: u64,
     /// Where the first ones are.
     pub first: Vec<RecordPlace>,
+    /// The field that didn't fit in the first one.
+    example: Option<String>,
+}
+
+impl BrokenRecords {
+    /// Why they were left out, with the field of the first one.
+    pub fn reason(&self) -> String {
+        match (&self.cause, &self.example) {
+            (None, _) => "other reasons".to_owned(),
+            (Some(cause), None) => cause.to_string(),
+            (Some(cause), Some(example)) if self.count == 1 => format!("{cause}: {example}"),
+            (Some(cause), Some(example)) => format!("{cause}, such as {example}"),
+        }
+    }
 }
 
 /// Counts the broken records of a running statement.
@@ -33,13 +48,15 @@ pub struct Broken {
 
 #[derive(Debug, Default)]
 struct Found {
-    causes: BTreeMap<(String, Option<Cause>), (u64, Vec<RecordPlace>)>,
+    causes: BTreeMap<(String, Option<Cause>), BrokenRecords>,
     /// The offset after the last broken record. A query may read a topic several times, always in order.
     next: BTreeMap<(String, i32), i64>,
+    /// By name of a source or table: the doubts of its longest read, and the records of that read.
+    doubts: BTreeMap<String, (u64, Vec<String>)>,
 }
 
 impl Broken {
-    pub(crate) fn note(&self, topic: &str, cause: Cause, place: RecordPlace) {
+    pub(crate) fn note(&self, topic: &str, mut cause: Cause, place: RecordPlace) {
         let mut found = lock(&self.found);
         let next = found
             .next
@@ -49,30 +66,49 @@ impl Broken {
             return;
         }
         *next = place.offset + 1;
+        let example = cause.take_example();
         let mut key = (topic.to_owned(), Some(cause));
         if found.causes.len() >= CAUSES_MAX && !found.causes.contains_key(&key) {
             key.1 = None;
         }
-        let (count, first) = found.causes.entry(key).or_default();
-        *count += 1;
-        if first.len() < PLACES_MAX {
-            first.push(place);
+        let records = found
+            .causes
+            .entry(key)
+            .or_insert_with_key(|(topic, cause)| BrokenRecords {
+                topic: topic.clone(),
+                cause: cause.clone(),
+                count: 0,
+                first: Vec::new(),
+                example,
+            });
+        records.count += 1;
+        if records.first.len() < PLACES_MAX {
+            records.first.push(place);
         }
+    }
+
+    /// Replaces the doubts about a source or table, unless another read of it has seen more records.
+    pub(crate) fn set_doubts(&self, name: &str, records: u64, doubts: Vec<String>) {
+        let mut found = lock(&self.found);
+        let old = found.doubts.entry(name.to_owned()).or_default();
+        if records >= old.0 {
+            *old = (records, doubts);
+        }
+    }
+
+    /// Why the rows so far may be wrong.
+    pub(crate) fn doubts(&self) -> Vec<String> {
+        let found = lock(&self.found);
+        found
+            .doubts
+            .values()
+            .flat_map(|(_, doubts)| doubts.clone())
+            .collect()
     }
 
     /// What was found so far, the most frequent cause first.
     pub fn report(&self) -> Vec<BrokenRecords> {
-        let found = lock(&self.found);
-        let records = found
-            .causes
-            .iter()
-            .map(|((topic, cause), (count, first))| BrokenRecords {
-                topic: topic.clone(),
-                cause: cause.clone(),
-                count: *count,
-                first: first.clone(),
-            });
-        let mut report: Vec<BrokenRecords> = records.collect();
+        let mut report: Vec<BrokenRecords> = lock(&self.found).causes.values().cloned().collect();
         report.sort_by_key(|records| std::cmp::Reverse(records.count));
         report
     }

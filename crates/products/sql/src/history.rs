@@ -29,6 +29,8 @@ pub(crate) struct History {
     pub(crate) cluster: ClusterOptions,
     /// Has the rights of the caller, because whoever writes a record chooses its schema id.
     pub(crate) registry: Registry,
+    /// The name of the source, table or view.
+    pub(crate) name: String,
     pub(crate) schema: TopicSchema,
     /// The columns that the query can use: all, or only the declared ones.
     pub(crate) visible: SchemaRef,
@@ -46,6 +48,7 @@ impl PartitionStream for History {
     fn execute(&self, task: Arc<TaskContext>) -> SendableRecordBatchStream {
         let mut stream = RecordBatchReceiverStreamBuilder::new(self.visible.clone(), BATCHES_AHEAD);
         let rows = Rows {
+            name: self.name.clone(),
             schema: self.schema.clone(),
             visible: self.visible.clone(),
             broken: self.broken.clone(),
@@ -62,6 +65,7 @@ impl PartitionStream for History {
 
 /// Turns records into batches for the query.
 struct Rows {
+    name: String,
     schema: TopicSchema,
     visible: SchemaRef,
     broken: Arc<Broken>,
@@ -89,7 +93,7 @@ impl Rows {
     }
 
     async fn read_source(self, mut reader: Reader) -> Result<()> {
-        let (mut decoder, mut bytes) = (Decoder::new(self.schema.clone()), 0);
+        let (mut decoder, mut bytes, mut read) = (Decoder::new(self.schema.clone()), 0, 0);
         while !reader.has_caught_up() {
             let records = reader.poll().await.map_err(failed)?;
             self.scanned.add(&records);
@@ -102,14 +106,18 @@ impl Rows {
                     self.note(record, cause);
                 }
                 bytes += record_bytes(record);
+                read += 1;
                 if decoder.rows() >= BATCH_ROWS || bytes >= SLICE_BYTES {
                     bytes = 0;
+                    // The query may end with this batch.
+                    self.note_doubts(&decoder, read);
                     if !self.send(&decoder.finish()?.rows).await? {
                         return Ok(());
                     }
                 }
             }
         }
+        self.note_doubts(&decoder, read);
         self.send(&decoder.finish()?.rows).await.map(|_| ())
     }
 
@@ -130,12 +138,18 @@ impl Rows {
                 resources_datafusion_err!("the table in topic {topic} doesn't fit into the memory that is free for queries")
             })?;
         }
+        self.note_doubts(latest.decoder(), u64::MAX);
         for batch in latest.finish()? {
             if !self.send(&batch).await? {
                 break;
             }
         }
         Ok(())
+    }
+
+    fn note_doubts(&self, decoder: &Decoder, records: u64) {
+        self.broken
+            .set_doubts(&self.name, records, decoder.all_doubts(true));
     }
 
     fn note(&self, record: &Record, cause: Cause) {

@@ -48,7 +48,7 @@ pub const PARENTHESES_MAX: usize = 100;
 pub const TABLES_MAX: usize = 100;
 /// Schemas that the decoder of a topic keeps between batches.
 pub const WRITER_SCHEMAS_MAX: usize = 256;
-/// Schemas inside Debezium's events that a decoder keeps: those of keys and values, before and after a change.
+/// Schemas inside envelopes that a decoder keeps: those of keys and values, before and after a change.
 pub const INLINE_SCHEMAS_MAX: usize = 4;
 /// The longest delay of a watermark, and the longest time in an option.
 pub const SPAN_DAYS_MAX: u32 = 3650;
@@ -116,3 +116,7 @@ pub const SAMPLE_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(
 /// Columns of a proposed `CREATE SOURCE`, and the bytes of each name.
 pub const PROPOSED_COLUMNS_MAX: usize = 200;
 pub const PROPOSED_NAME_BYTES_MAX: usize = 128;
+/// Columns or fields that a warning names. It counts the others.
+pub const DOUBTED_COLUMNS_MAX: usize = 8;
+/// Characters of a field that a warning shows.
+pub const EXAMPLE_CHARS_MAX: usize = 60;

@@ -2,7 +2,7 @@
 
 use mainstem_schema::SchemaType;
 
-use crate::decode::{guess_changes, guess_fields, key_fields};
+use crate::decode::{guess_changes, guess_rows, key_fields};
 use crate::limits::PROPOSED_NAME_BYTES_MAX;
 use crate::query::identifier;
 use crate::schema::{ColumnType, SYSTEM_COLUMNS};
@@ -28,7 +28,7 @@ pub(crate) fn with_schema(name: &str, topic: &str, kind: SchemaType, is_debezium
 
 /// For these values. If they aren't JSON objects, the source shows each as a text.
 pub(crate) fn for_values(name: &str, topic: &str, values: &[impl AsRef<[u8]>]) -> String {
-    let mut fields = guess_fields(values);
+    let mut fields = guess_rows(values);
     fields.retain(|(field, _)| can_be_column(field));
     match columns(&fields).as_str() {
         "" => statement(Kind::Source, name, " (line TEXT)", topic, Some("text")),
@@ -170,6 +170,14 @@ mod tests {
                 r#"("primary" BIGINT, "1st" BIGINT, "a""b" BIGINT, watermark BIGINT)"#,
             ),
             (r#"{"_offset":1,"":1,"\u001b[2J":1,"a":1}"#, "(a BIGINT)"),
+            (
+                r#"{"schema":{"fields":[{"field":"m","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}},{"field":"id","type":"int32"}]},"payload":{"id":1,"m":"BOI="}}"#,
+                "(id INT, m DECIMAL(38,2))",
+            ),
+            (
+                r#"{"schema":{},"payload":"a"}"#,
+                "(schema TEXT, payload TEXT)",
+            ),
             ("1,2 [3]", "(line TEXT) WITH (format = 'text')"),
         ] {
             let values: Vec<&str> = values.split(' ').collect();

@@ -52,6 +52,13 @@ pub struct Rows {
     pub warnings: Vec<String>,
 }
 
+impl Rows {
+    /// Why the rows may be wrong or old. Complete after the last batch.
+    pub fn all_warnings(&self) -> Vec<String> {
+        [self.broken.doubts(), self.warnings.clone()].concat()
+    }
+}
+
 /// What a query keeps until its thread has ended. A cancelled query ends only when its current function returns.
 pub type Lease = Arc<dyn Send + Sync>;
 
@@ -86,6 +93,7 @@ pub(crate) async fn start(
         let history = History {
             cluster: cluster.with_rights(rights),
             registry: Registry::new(cluster.clone()).with_rights(rights),
+            name: name.clone(),
             schema: schema.clone(),
             visible: visible.clone(),
             broken: broken.clone(),

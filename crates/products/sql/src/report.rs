@@ -79,6 +79,9 @@ pub struct Report {
     pub event_time: Option<TimeReport>,
     /// Why it failed, or the last problem that needs attention.
     pub problem: Option<String>,
+    /// The part of the problem that says why its rows may be wrong.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<String>,
 }
 
 /// Where a job is in event time.
@@ -167,6 +170,7 @@ impl Report {
             dead_letters: status.dead_letters(),
             event_time: status.event_time().map(TimeReport::new),
             problem: failure.or_else(|| status.open_problem()),
+            doubt: status.doubt(),
         }
     }
 }

@@ -204,6 +204,9 @@ pub struct TopicSchema {
     pub columns: Vec<Column>,
     /// Indexes of the primary key's columns. Empty for a SOURCE.
     pub primary_key: Vec<usize>,
+    /// The text that means NULL, such as `NA`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub null: Option<String>,
     /// By column name. Only columns that come from an Avro schema have one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub fallbacks: BTreeMap<String, Fallback>,

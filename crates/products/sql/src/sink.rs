@@ -360,6 +360,8 @@ impl SinkJob {
         let mut log = host.log(|all| all.working_for(&owner, job_grants(&job)));
         if let Target::Other(plan) = &self.target {
             let to = Connection {
+                name: &self.name,
+                status: &status,
                 id: job.id(),
                 plan,
                 records: Records::new(&plan.table, &self.from, plan.form, self.is_history),
@@ -377,6 +379,7 @@ impl SinkJob {
             records: Vec::new(),
             changes: None,
             job: &self,
+            status: &status,
             target: None,
         };
         mainstem_jobs::run_sink(&mut log, &job, copy, &status).await
@@ -403,9 +406,16 @@ impl SinkJob {
     }
 }
 
+/// Shows in a sink's status why its declaration may not fit the records.
+fn note_doubts(name: &str, decoder: &Decoder, status: &Status) {
+    let doubts = decoder.all_doubts(false).join("; ");
+    status.set_doubt((!doubts.is_empty()).then(|| format!("{name}: {doubts}")));
+}
+
 /// One start of the job.
 struct Copy<'a> {
     job: &'a SinkJob,
+    status: &'a Status,
     registry: &'a Registry,
     files: &'a Files,
     decoder: Decoder,
@@ -474,10 +484,11 @@ impl mainstem_jobs::Sink for Copy<'_> {
         let mut rejected = Vec::new();
         for (at, record) in records.iter().enumerate() {
             match self.decoder.push(record) {
-                Ok(()) => self.records.push(record.clone()),
+                Ok(()) => self.records.resize(self.decoder.rows(), record.clone()),
                 Err(cause) => rejected.push((at, cause.to_string())),
             }
         }
+        note_doubts(&self.job.name, &self.decoder, self.status);
         Ok(rejected)
     }
 

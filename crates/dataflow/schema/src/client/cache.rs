@@ -5,24 +5,31 @@ use std::sync::Arc;
 
 use super::limits::{CACHED_BYTES_MAX, CACHED_MAX};
 use crate::Schema;
+use crate::wire::SchemaId;
 
 /// A bounded cache of parsed schemas.
 #[derive(Debug, Default)]
 pub struct SchemaCache {
-    schemas: BTreeMap<i32, Arc<Schema>>,
+    schemas: BTreeMap<SchemaId, Arc<Schema>>,
     /// Ids with their sizes, oldest first.
-    order: VecDeque<(i32, usize)>,
+    order: VecDeque<(SchemaId, usize)>,
     bytes: usize,
 }
 
 impl SchemaCache {
     /// The schema with an id.
-    pub fn get(&self, id: i32) -> Option<Arc<Schema>> {
-        self.schemas.get(&id).cloned()
+    pub fn get(&self, id: impl Into<SchemaId>) -> Option<Arc<Schema>> {
+        self.schemas.get(&id.into()).cloned()
     }
 
     /// Adds a schema. Its imports count towards its size.
-    pub fn insert(&mut self, id: i32, schema: Arc<Schema>, imports: &[(String, String)]) {
+    pub fn insert(
+        &mut self,
+        id: impl Into<SchemaId>,
+        schema: Arc<Schema>,
+        imports: &[(String, String)],
+    ) {
+        let id = id.into();
         let imported: usize = imports.iter().map(|(_, text)| text.len()).sum();
         let bytes = schema.canonical().len() + imported;
         if self.schemas.insert(id, schema).is_some() {

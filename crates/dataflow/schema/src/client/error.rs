@@ -2,6 +2,7 @@
 
 use super::limits::{IMPORTS_BYTES_MAX, IMPORTS_MAX, RESPONSE_BYTES_MAX};
 use crate::SchemaError;
+use crate::wire::SchemaId;
 
 /// Why a request to a registry failed. URLs are shown without user and password.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -51,7 +52,7 @@ pub enum ClientError {
     #[error("schema {id} can't be used: {cause}")]
     Schema {
         /// The schema id.
-        id: i32,
+        id: SchemaId,
         /// Why.
         cause: SchemaError,
     },

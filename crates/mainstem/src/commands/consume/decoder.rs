@@ -1,4 +1,4 @@
-//! Decodes keys and values that start with a schema id into JSON.
+//! Decodes keys and values that have a schema id into JSON.
 //!
 //! Other binary data can look the same, such as a 64-bit number. So data that can't be decoded is printed unchanged, with one warning.
 
@@ -9,8 +9,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mainstem_client::Record;
+use mainstem_schema::Schema;
 use mainstem_schema::client::{Client, ClientError};
-use mainstem_schema::{Schema, wire};
+use mainstem_schema::wire::{self, SchemaId};
 
 use crate::cli::{ConsumeOptions, Global, RegistryOptions};
 use crate::commands::schema::{client, client_for_cluster};
@@ -28,7 +29,7 @@ pub(super) struct Decoder {
     is_enabled: bool,
     should_warn: bool,
     /// Ids that aren't requested again.
-    unusable: BTreeSet<i32>,
+    unusable: BTreeSet<SchemaId>,
 }
 
 impl Decoder {
@@ -47,8 +48,12 @@ impl Decoder {
         &mut self,
         record: &'a Record,
     ) -> Result<Cow<'a, Record>, Failure> {
-        let key = self.json(record, record.key.as_deref()).await?;
-        let value = self.json(record, record.value.as_deref()).await?;
+        let key = self
+            .json(record, wire::KEY_ID_HEADER, record.key.as_deref())
+            .await?;
+        let value = self
+            .json(record, wire::VALUE_ID_HEADER, record.value.as_deref())
+            .await?;
         if key.is_none() && value.is_none() {
             return Ok(Cow::Borrowed(record));
         }
@@ -63,15 +68,18 @@ impl Decoder {
     async fn json(
         &mut self,
         record: &Record,
+        id_header: &str,
         bytes: Option<&[u8]>,
     ) -> Result<Option<Bytes>, Failure> {
         if self.is_enabled
-            && let Some(Ok((id @ 1.., payload))) = bytes.map(wire::split)
+            && let Some(bytes) = bytes
+            && let Ok((id, payload)) = wire::locate(wire::header(&record.headers, id_header), bytes)
+            && id.is_possible()
             && !self.unusable.contains(&id)
             && let Some(schema) = self.schema(record, id).await?
         {
             let mut json = Vec::new();
-            match schema.to_json(payload, &mut json) {
+            match schema.to_json(&payload, &mut json) {
                 Ok(()) => return Ok(Some(json.into())),
                 Err(violation) => self.warn(record, id, violation),
             }
@@ -79,7 +87,11 @@ impl Decoder {
         Ok(None)
     }
 
-    async fn schema(&mut self, record: &Record, id: i32) -> Result<Option<Arc<Schema>>, Failure> {
+    async fn schema(
+        &mut self,
+        record: &Record,
+        id: SchemaId,
+    ) -> Result<Option<Arc<Schema>>, Failure> {
         if let Some((global, options)) = self.unchecked.take()
             && client_for_cluster(&global, &options).await.is_err()
         {
@@ -107,7 +119,7 @@ impl Decoder {
         Ok(None)
     }
 
-    fn warn(&mut self, record: &Record, id: i32, cause: impl Display) {
+    fn warn(&mut self, record: &Record, id: SchemaId, cause: impl Display) {
         if std::mem::take(&mut self.should_warn) {
             let (partition, offset) = (record.partition, record.offset);
             let hint = "such data is printed as it is   ·   decode nothing: --raw";

@@ -70,6 +70,21 @@ impl Stage<dyn Converter> {
             .await
     }
 
+    /// Decodes the key or the value of `record`.
+    async fn decode_part(
+        &mut self,
+        topic: &str,
+        bytes: Option<&[u8]>,
+        record: &mainstem_client::Record,
+    ) -> Result<Datum, Failure> {
+        let header = |wanted: &str| {
+            let mut headers = record.headers.iter();
+            headers.rfind(|(name, _)| name == wanted)?.1.as_deref()
+        };
+        self.convert(|converter| converter.decode_with_headers(topic, bytes, &header))
+            .await
+    }
+
     async fn encode(
         &mut self,
         topic: &str,
@@ -160,8 +175,14 @@ impl Stages {
             partition: Some(stored.partition),
             offset: Some(stored.offset),
             timestamp: (stored.timestamp >= 0).then_some(stored.timestamp),
-            key: self.key.decode(topic, stored.key.as_deref()).await?,
-            value: self.value.decode(topic, stored.value.as_deref()).await?,
+            key: self
+                .key
+                .decode_part(topic, stored.key.as_deref(), stored)
+                .await?,
+            value: self
+                .value
+                .decode_part(topic, stored.value.as_deref(), stored)
+                .await?,
             headers: Vec::new(),
         };
         for (name, value) in &stored.headers {

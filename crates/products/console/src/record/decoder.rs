@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mainstem_client::Record;
+use mainstem_schema::Schema;
 use mainstem_schema::client::Client;
-use mainstem_schema::{Schema, wire};
+use mainstem_schema::wire::{self, SchemaId};
 use tokio::time::{Instant, timeout};
 
 use super::{Decoded, DecodedRecord};
@@ -16,7 +17,7 @@ use crate::limits::{CLUSTER_TIMEOUT, FAILED_SCHEMAS_MAX, SCHEMA_RETRY};
 pub(crate) struct Decoder {
     registry: Option<Client>,
     /// When and why the lookup of an id failed.
-    failed: BTreeMap<i32, (Instant, String)>,
+    failed: BTreeMap<SchemaId, (Instant, String)>,
     /// When a lookup last timed out. A search holds a shared reader, so it must not wait again for each id.
     silent_at: Option<Instant>,
 }
@@ -32,21 +33,28 @@ impl Decoder {
     }
 
     pub(crate) async fn decode<'a>(&mut self, record: &'a Record) -> DecodedRecord<'a> {
+        let header = |name| wire::header(&record.headers, name);
+        let (key_id, value_id) = (header(wire::KEY_ID_HEADER), header(wire::VALUE_ID_HEADER));
         DecodedRecord {
             record,
-            key: self.payload(record.key.as_deref()).await,
-            value: self.payload(record.value.as_deref()).await,
+            key: self.payload(key_id, record.key.as_deref()).await,
+            value: self.payload(value_id, record.value.as_deref()).await,
         }
     }
 
-    async fn payload<'a>(&mut self, bytes: Option<&'a [u8]>) -> Option<Decoded<'a>> {
+    async fn payload<'a>(
+        &mut self,
+        header: Option<&[u8]>,
+        bytes: Option<&'a [u8]>,
+    ) -> Option<Decoded<'a>> {
         let mut decoded = Decoded::plain(bytes?);
-        if let Ok((id @ 1.., body)) = wire::split(bytes?)
+        if let Ok((id, body)) = wire::locate(header, bytes?)
+            && id.is_possible()
             && let Some(schema) = self.schema(id).await
         {
             let mut json = Vec::new();
-            decoded.schema_id = Some(id);
-            match schema.map(|schema| schema.to_json(body, &mut json)) {
+            decoded.schema_id = id.number();
+            match schema.map(|schema| schema.to_json(&body, &mut json)) {
                 Ok(Ok(())) => decoded.content = json.into(),
                 Ok(Err(violation)) => decoded.error = Some(violation.to_string()),
                 Err(reason) => decoded.error = Some(reason),
@@ -55,7 +63,7 @@ impl Decoder {
         Some(decoded)
     }
 
-    async fn schema(&mut self, id: i32) -> Option<Result<Arc<Schema>, String>> {
+    async fn schema(&mut self, id: SchemaId) -> Option<Result<Arc<Schema>, String>> {
         let registry = self.registry.as_ref()?;
         if let Some(schema) = registry.cached(id) {
             return Some(Ok(schema));
@@ -99,7 +107,7 @@ mod tests {
         let url = format!("http://{}", silent.local_addr().unwrap());
         let (mut decoder, began) = (Decoder::new(Client::new(&url).ok()), Instant::now());
         for id in 1..10 {
-            assert!(decoder.schema(id).await.unwrap().is_err());
+            assert!(decoder.schema(id.into()).await.unwrap().is_err());
         }
         assert!(began.elapsed() < 2 * CLUSTER_TIMEOUT);
     }

@@ -165,11 +165,12 @@ impl Target {
             applied.directory = observed.directory.display().to_string();
             let mut plan = Plan::new(goal, manifest, &observed);
             lease.during(self.review(&mut plan)).await?;
-            let plan = accepted(plan, consent)?;
+            let mut plan = accepted(plan, consent)?;
             check_deletions(&plan, &observed)?;
             if goal != Goal::Apply || !plan.is_empty() {
-                self.run((goal, consent), &plan, applied, &mut lease, report)
-                    .await?;
+                let run = self.run((goal, consent), &plan, applied, &mut lease, report);
+                let warnings = run.await?;
+                plan.notes.extend(warnings);
             }
             Ok(plan)
         });
@@ -178,6 +179,7 @@ impl Target {
         changed
     }
 
+    /// Returns the warnings of SQL's statements.
     async fn run(
         &self,
         (goal, consent): (Goal, Consent),
@@ -185,7 +187,7 @@ impl Target {
         applied: Applied,
         lease: &mut Lease,
         mut report: impl FnMut(Progress<'_>),
-    ) -> Result<(), DeployError> {
+    ) -> Result<Vec<String>, DeployError> {
         let total = plan.steps.len();
         let stopped = |done, step, cause| DeployError::Stopped {
             done,
@@ -201,16 +203,19 @@ impl Target {
         let mut session = self.session(PathBuf::from(&intent.directory));
         // A plan can't see that somebody has replaced a topic by hand.
         session.may_refill = consent.data_loss;
+        let mut warnings = Vec::new();
         for (done, step) in plan.steps.iter().enumerate() {
             let executed = lease.during(self.execute(step, &mut session)).await;
             executed.map_err(|cause| stopped(done, step.to_string(), cause))?;
+            warnings.extend(session.take_warnings());
             report(Progress::Done(step));
         }
         let result = (goal == Goal::Apply).then(|| intent.finish());
         lease
             .record(result.as_ref())
             .await
-            .map_err(|cause| stopped(total, "record the result".to_owned(), cause))
+            .map_err(|cause| stopped(total, "record the result".to_owned(), cause))?;
+        Ok(warnings)
     }
 
     fn session(&self, directory: PathBuf) -> Session {

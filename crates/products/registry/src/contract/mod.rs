@@ -1,11 +1,13 @@
 //! Checks records against a data contract. A check reads one snapshot of the registry, and does no I/O.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use mainstem_metadata::config::{Contract, Demand};
 use mainstem_protocol::batch::RecordRef;
 use mainstem_schema::event::{self, Attribute};
-use mainstem_schema::{Schema, SchemaType, Violation, wire};
+use mainstem_schema::wire::{self, SchemaId, WireError};
+use mainstem_schema::{Schema, SchemaType, Violation};
 
 use crate::limits::STATE_AGE_MAX;
 use crate::store::Snapshot;
@@ -67,7 +69,9 @@ pub enum Flaw {
     #[error("subject {subject} has no schema; register one")]
     NoSchema { subject: String },
     #[error("schema id {id} isn't a version of subject {subject}")]
-    ForeignId { id: i32, subject: String },
+    ForeignId { id: SchemaId, subject: String },
+    #[error(transparent)]
+    Header(WireError),
     #[error("schema id {id} can't be used: {cause}")]
     Unusable { id: i32, cause: Box<RegistryError> },
     #[error("{violation} (schema id {id})")]
@@ -85,7 +89,7 @@ impl Breach {
     pub fn may_lack_schema(&self) -> bool {
         match self {
             Self::Key(flaw) | Self::Value(flaw) => {
-                !matches!(flaw, Flaw::Missing | Flaw::Payload { .. })
+                !matches!(flaw, Flaw::Missing | Flaw::Header(_) | Flaw::Payload { .. })
             }
             Self::NoAttribute(_) | Self::BadAttribute { .. } => false,
         }
@@ -128,6 +132,7 @@ impl Check {
             name: snapshot.state.follow_alias(&format!("{topic}-{part}")),
             snapshot: snapshot.clone(),
             member: None,
+            named: None,
             parsed: None,
         };
         Self {
@@ -138,31 +143,37 @@ impl Check {
     }
 
     pub fn record(&mut self, record: &RecordRef<'_>) -> Result<(), Breach> {
+        let header = |name: &str| {
+            let headers = record.headers.iter();
+            let named = headers.filter(|header| header.key == name.as_bytes());
+            named.last().and_then(|header| header.value)
+        };
         if let Some(depth) = self.terms.key {
             let key = record.key.ok_or(Breach::Key(Flaw::Missing))?;
-            self.key.check(key, depth).map_err(Breach::Key)?;
+            self.key
+                .check(header(wire::KEY_ID_HEADER), key, depth)
+                .map_err(Breach::Key)?;
         }
         // A tombstone deletes its key. It has no payload, and it isn't an event.
         let Some(value) = record.value else {
             return Ok(());
         };
+        let id_header = header(wire::VALUE_ID_HEADER);
         if let Some(depth) = self.terms.value {
-            self.value.check(value, depth).map_err(Breach::Value)?;
+            self.value
+                .check(id_header, value, depth)
+                .map_err(Breach::Value)?;
         }
         if self.terms.event.is_empty() {
             return Ok(());
         }
-        let fields = self.value.event_fields(value);
+        let fields = self.value.event_fields(id_header, value);
         for &attribute in &self.terms.event {
             let field = fields
                 .as_ref()
                 .ok()
                 .and_then(|fields| fields.get(attribute));
-            let headers = record.headers.iter();
-            let header = headers
-                .filter(|header| header.key == attribute.header().as_bytes())
-                .last();
-            let (name, checked) = match (field, header.and_then(|header| header.value)) {
+            let (name, checked) = match (field, header(attribute.header())) {
                 (Some(field), _) => (attribute.field(), attribute.check_json(field)),
                 (None, Some(text)) => (attribute.header(), attribute.check_text(text)),
                 (None, None) => {
@@ -177,29 +188,61 @@ impl Check {
     }
 }
 
+type Located<'a> = (i32, Cow<'a, [u8]>);
+
 /// The schemas of a topic's keys or values. The records of a batch usually share one, so the last lookups are kept.
 #[derive(Debug)]
 struct Subject {
     name: String,
     snapshot: Arc<Snapshot>,
     member: Option<i32>,
+    /// A GUID and its number.
+    named: Option<(SchemaId, i32)>,
     parsed: Option<(i32, Arc<Schema>)>,
 }
 
 impl Subject {
-    fn check(&mut self, bytes: &[u8], depth: Depth) -> Result<(), Flaw> {
-        match (wire::split(bytes), depth) {
-            (Ok((id, _)), Depth::Id) => self.check_id(id),
-            (Ok((id, payload)), Depth::Payload) => {
+    /// The number of the schema, and the payload. `None` if there is no schema id.
+    fn locate<'a>(
+        &mut self,
+        header: Option<&[u8]>,
+        bytes: &'a [u8],
+    ) -> Result<Option<Located<'a>>, Flaw> {
+        let (id, payload) = match wire::locate(header, bytes) {
+            Ok(found) => found,
+            Err(error @ WireError::BadHeader) => return Err(Flaw::Header(error)),
+            Err(_) => return Ok(None),
+        };
+        let number = match (id, self.named) {
+            (SchemaId::Number(number), _) => number,
+            (_, Some((last, number))) if last == id => number,
+            (SchemaId::Guid(guid), _) => {
+                let mut versions = self.snapshot.state.of_subject_with_guid(&self.name, guid);
+                let live = versions.find(|version| version.is_live());
+                let version = live.ok_or_else(|| Flaw::ForeignId {
+                    id,
+                    subject: self.name.clone(),
+                })?;
+                self.named = Some((id, version.id));
+                version.id
+            }
+        };
+        Ok(Some((number, payload)))
+    }
+
+    fn check(&mut self, header: Option<&[u8]>, bytes: &[u8], depth: Depth) -> Result<(), Flaw> {
+        match (self.locate(header, bytes)?, depth) {
+            (Some((id, _)), Depth::Id) => self.check_id(id),
+            (Some((id, payload)), Depth::Payload) => {
                 self.check_id(id)?;
                 self.schema(id)?
-                    .validate(payload)
+                    .validate(&payload)
                     .map_err(|violation| Flaw::Payload { id, violation })
             }
-            (Err(_), Depth::Id) => Err(Flaw::NoId {
+            (None, Depth::Id) => Err(Flaw::NoId {
                 subject: self.name.clone(),
             }),
-            (Err(_), Depth::Payload) => self.check_plain_json(bytes),
+            (None, Depth::Payload) => self.check_plain_json(bytes),
         }
     }
 
@@ -208,7 +251,7 @@ impl Subject {
             let mut versions = self.snapshot.state.with_id(id);
             if !versions.any(|version| version.subject == self.name && version.is_live()) {
                 return Err(Flaw::ForeignId {
-                    id,
+                    id: id.into(),
                     subject: self.name.clone(),
                 });
             }
@@ -236,13 +279,13 @@ impl Subject {
         })
     }
 
-    fn event_fields(&mut self, bytes: &[u8]) -> Result<event::Fields, Flaw> {
-        let Ok((id, payload)) = wire::split(bytes) else {
+    fn event_fields(&mut self, header: Option<&[u8]>, bytes: &[u8]) -> Result<event::Fields, Flaw> {
+        let Some((id, payload)) = self.locate(header, bytes)? else {
             return Ok(event::Fields::of_json(bytes));
         };
         let mut json = Vec::new();
         let read = self.schema(id).and_then(|schema| {
-            let read = schema.to_json(payload, &mut json);
+            let read = schema.to_json(&payload, &mut json);
             read.map_err(|violation| Flaw::Payload { id, violation })
         });
         if let Err(flaw) = read {

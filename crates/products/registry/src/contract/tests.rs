@@ -142,3 +142,30 @@ fn a_refused_event_names_no_field_of_a_foreign_schema() {
         check(topic, terms, [None, Some("\0\0\0\0\x01\x04a")], "", wanted);
     }
 }
+
+#[test]
+fn a_header_can_name_the_schema() {
+    let snapshot = snapshot();
+    let guid = |id| {
+        let version = snapshot.state.with_id(id).next().unwrap();
+        [&[1][..], version.definition.guid().as_bytes()].concat()
+    };
+    let mut subject = Check::new(&snapshot, "avro", Terms::default()).value;
+    for (header, value, wanted) in [
+        (guid(1), "\x02a", ""),
+        (guid(1), "\x04a", "field event_id"),
+        (guid(2), "\0", "isn't a version"),
+        (guid(3), "\0\0\0\0\x01\x02a", "isn't a version"),
+        (vec![1], "\0\0\0\0\x01\x02a", "neither an id nor a GUID"),
+    ] {
+        let verdict = subject.check(Some(&header), value.as_bytes(), Depth::Payload);
+        let found = verdict
+            .err()
+            .map(|flaw| flaw.to_string())
+            .unwrap_or_default();
+        assert!(
+            found.contains(wanted) && found.is_empty() == wanted.is_empty(),
+            "{found}"
+        );
+    }
+}

@@ -46,7 +46,7 @@ impl ViewBody {
             }
             match decoder.push(record) {
                 Ok(()) => {
-                    origins.push(at);
+                    origins.resize(decoder.rows(), at);
                     watermark = watermark.into_iter().chain(decoder.watermark()).min();
                 }
                 Err(broken) => cause = Some(broken),
@@ -56,6 +56,14 @@ impl ViewBody {
             output.reject(record, cause);
         }
         watermark
+    }
+
+    /// Why the result may be wrong. Columns that the view doesn't use don't count.
+    pub(super) fn doubt(&self) -> Option<String> {
+        let sources = self.decoders.iter().zip(&self.pipeline.sources);
+        let doubts = sources
+            .flat_map(|((_, decoder), source)| decoder.doubts(&source.columns, self.is_from_start));
+        doubts.reduce(|first, next| format!("{first}; {next}"))
     }
 
     /// Moves the watermark after the records are decoded.

@@ -1,5 +1,7 @@
 //! What can be wrong with a record, in the words that users see.
 
+use mainstem_schema::wire::SchemaId;
+
 /// Why a record isn't a row.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum Cause {
@@ -11,14 +13,14 @@ pub enum Cause {
     NotObject,
     #[error("the value isn't Debezium's event of a changed row")]
     NotChange,
-    #[error("the value doesn't start with a schema id")]
+    #[error("the value doesn't start with a schema id, and no header has one")]
     NoSchemaId,
-    #[error("the value starts with a schema id; use a format with a schema, such as 'avro'")]
+    #[error("the value has a schema id; use a format with a schema, such as 'avro'")]
     HasSchemaId,
     #[error("the registry has no usable schema with id {id}")]
-    UnknownSchema { id: i32 },
+    UnknownSchema { id: SchemaId },
     #[error("the value doesn't fit schema id {id}: {violation}")]
-    Payload { id: i32, violation: String },
+    Payload { id: SchemaId, violation: String },
     /// Debezium leaves out large values that an update didn't change.
     #[error("Debezium didn't send \"{column}\"; set REPLICA IDENTITY FULL on its table")]
     Unsent { column: String },
@@ -27,6 +29,18 @@ pub enum Cause {
     FieldCount { found: usize, wanted: usize },
     #[error("the value has more than one line")]
     SeveralLines,
+    #[error("the line has another delimiter; declare the topic WITH (delimiter = '{delimiter}')")]
+    Delimiter { delimiter: &'static str },
+    #[error("a quote isn't closed; a field with a line break must be in one record")]
+    OpenQuote,
+    #[error("a field goes on after its closing quote")]
+    AfterQuote,
+    #[error("the line is a header")]
+    Header,
+    #[error(
+        "the line is a header with another order than the columns, so rows have their fields in the wrong columns"
+    )]
+    HeaderOrder,
     /// Several fields match a column if case is ignored.
     #[error("several fields match column \"{column}\"")]
     Ambiguous { column: String },
@@ -35,6 +49,8 @@ pub enum Cause {
         column: String,
         /// With an article: "an INT".
         column_type: String,
+        /// The field, perhaps with advice. It isn't in the message, because records are counted by their messages.
+        example: Option<String>,
     },
     /// The column is `NOT NULL` or part of the primary key.
     #[error("\"{column}\" is missing")]
@@ -42,6 +58,11 @@ pub enum Cause {
     /// The key of a deletion isn't the primary key.
     #[error("the record deletes a row, but its key isn't the primary key ({columns})")]
     OtherKey { columns: String },
+    /// The database has another key than the TABLE, and sent only that.
+    #[error(
+        "the event deletes a row, but lacks its primary key ({columns}); declare the record key, or set REPLICA IDENTITY FULL on its table"
+    )]
+    NoOldKey { columns: String },
     /// Records without a value are only allowed in a TABLE, where they delete a row.
     #[error("the record has no value")]
     NoValue,
@@ -50,4 +71,14 @@ pub enum Cause {
         "event time out of range: before 1970, after 9998, or more than a day after the record's timestamp"
     )]
     EventTime,
+}
+
+impl Cause {
+    /// Removes what only one record has, so that equal causes remain.
+    pub(crate) fn take_example(&mut self) -> Option<String> {
+        match self {
+            Self::Type { example, .. } => example.take(),
+            _ => None,
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! Debezium's change events: a row before and after a change.
 //!
-//! With schemas, the event is the `payload` of a larger object. The same holds for record keys.
+//! With schemas, the event is the `payload` of an envelope.
 
 use std::borrow::Cow;
 
@@ -8,10 +8,8 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::Cause;
-use super::mapping::{self, Mapping};
+use super::json::Fields;
 use super::value::Scalar;
-use crate::limits::INLINE_SCHEMAS_MAX;
-use crate::schema::TopicSchema;
 
 /// The forms of the placeholder for a value that the database didn't send: as text, bytes, map, and arrays of texts, UUIDs and numbers.
 const UNSENT: [&str; 6] = [
@@ -28,8 +26,16 @@ const UNSENT: [&str; 6] = [
 pub(super) enum Change<'a> {
     /// The row as it is now.
     Row(&'a [u8]),
-    /// An object or a text with the primary key of the deleted row.
+    Update {
+        before: Option<&'a [u8]>,
+        after: &'a [u8],
+    },
+    /// A new or updated row without its event.
+    Flattened(&'a [u8]),
+    /// The row as it was.
     Deleted(&'a [u8]),
+    /// The key of a record without a value.
+    Tombstone(&'a [u8]),
 }
 
 #[derive(Debug, Deserialize)]
@@ -46,23 +52,6 @@ struct Event<'a> {
     op: Option<Cow<'a, str>>,
 }
 
-/// The mappings for the last few schemas in events. Comparing their texts is much faster than parsing them.
-#[derive(Debug, Default)]
-pub(super) struct InlineSchemas(Vec<(String, Mapping)>);
-
-impl InlineSchemas {
-    pub(super) fn mapping(&mut self, topic: &TopicSchema, schema: &str) -> Result<Mapping, Cause> {
-        if let Some((_, mapping)) = self.0.iter().find(|(text, _)| text == schema) {
-            return Ok(mapping.clone());
-        }
-        let parsed = serde_json::from_str(schema).map_err(|_| Cause::NotChange)?;
-        let mapping = mapping::of_connect(topic, &parsed);
-        self.0.insert(0, (schema.to_owned(), mapping.clone()));
-        self.0.truncate(INLINE_SCHEMAS_MAX);
-        Ok(mapping)
-    }
-}
-
 pub(super) fn is_unsent(scalar: &Scalar<'_>) -> bool {
     match scalar {
         Scalar::Text(text) => UNSENT.contains(&&**text),
@@ -73,32 +62,52 @@ pub(super) fn is_unsent(scalar: &Scalar<'_>) -> bool {
 
 /// Finds the row in an event. Also returns the event's schema, if it has one.
 pub(super) fn change(value: &[u8]) -> Result<(Change<'_>, Option<&str>), Cause> {
-    let mut event: Event<'_> = serde_json::from_slice(value).map_err(|_| Cause::NotJson)?;
-    let schema = event.schema.map(RawValue::get);
-    if let (None, Some(payload)) = (&event.op, event.payload) {
-        event = serde_json::from_str(payload.get()).map_err(|_| Cause::NotChange)?;
-    }
-    match (event.op.as_deref(), event.before, event.after) {
-        // Created, read from a snapshot, updated.
-        (Some("c" | "r" | "u"), _, Some(after)) => {
-            Ok((Change::Row(after.get().as_bytes()), schema))
+    let event: Event<'_> = serde_json::from_slice(value).map_err(|_| Cause::NotJson)?;
+    let change = match (&event.op, event.payload) {
+        (None, Some(payload)) => {
+            let inner = serde_json::from_str::<Event<'_>>(payload.get()).ok();
+            let change = inner.and_then(|inner| inner.change());
+            change.or_else(|| {
+                event
+                    .schema
+                    .and_then(|_| flattened(payload.get().as_bytes()))
+            })
         }
-        (Some("d"), Some(before), _) => Ok((Change::Deleted(before.get().as_bytes()), schema)),
-        _ => Err(Cause::NotChange),
+        _ => event.change(),
+    };
+    Ok((
+        change.ok_or(Cause::NotChange)?,
+        event.schema.map(RawValue::get),
+    ))
+}
+
+impl<'a> Event<'a> {
+    fn change(&self) -> Option<Change<'a>> {
+        let row = |raw: Option<&'a RawValue>| {
+            let json = raw?.get();
+            json.starts_with('{').then_some(json.as_bytes())
+        };
+        let (before, after) = (row(self.before), row(self.after));
+        Some(match self.op.as_deref()? {
+            // Created, or read from a snapshot.
+            "c" | "r" => Change::Row(after?),
+            "u" => Change::Update {
+                before,
+                after: after?,
+            },
+            "d" => Change::Deleted(before?),
+            _ => return None,
+        })
     }
 }
 
-/// The same for the key of a record without a value.
-pub(super) fn deletion(key: &[u8]) -> (Change<'_>, Option<&str>) {
-    match serde_json::from_slice(key) {
-        Ok(Event {
-            payload: Some(payload),
-            schema,
-            ..
-        }) => (
-            Change::Deleted(payload.get().as_bytes()),
-            schema.map(RawValue::get),
-        ),
-        _ => (Change::Deleted(key), None),
+/// The row that `ExtractNewRecordState` leaves of an event. `None` for an event without a row, such as a truncation.
+fn flattened(payload: &[u8]) -> Option<Change<'_>> {
+    let fields = Fields::parse(payload).ok()?;
+    let has_source = fields.get("source").is_some_and(|it| it.starts_with('{'));
+    match fields.get("__deleted") {
+        _ if has_source && fields.get("op").is_some() => None,
+        Some("\"true\"" | "true") => Some(Change::Deleted(payload)),
+        _ => Some(Change::Flattened(payload)),
     }
 }

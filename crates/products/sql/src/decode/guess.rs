@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::debezium::{self, Change};
+use super::envelope;
 use super::json::{Fields, scalar};
 use super::mapping::connect_fields;
 use super::meaning::Meaning;
@@ -11,7 +12,7 @@ use crate::limits::PROPOSED_COLUMNS_MAX;
 use crate::schema::{ColumnType, TimestampUnit};
 
 /// The fields in the order of their appearance, each with a type that holds all its values. Ignores values that aren't objects.
-pub(crate) fn guess_fields(values: &[impl AsRef<[u8]>]) -> Vec<(String, ColumnType)> {
+fn guess_fields(values: &[impl AsRef<[u8]>]) -> Vec<(String, ColumnType)> {
     let mut found: Vec<(String, Option<ColumnType>)> = Vec::new();
     let objects = values
         .iter()
@@ -30,20 +31,54 @@ pub(crate) fn guess_fields(values: &[impl AsRef<[u8]>]) -> Vec<(String, ColumnTy
         .collect()
 }
 
-/// The same for the rows in Debezium's events. If they have schemas, the last one decides the types.
+/// The same for values that may be in envelopes.
+pub(crate) fn guess_rows(values: &[impl AsRef<[u8]>]) -> Vec<(String, ColumnType)> {
+    let rows = values
+        .iter()
+        .map(|value| match envelope::open(value.as_ref()) {
+            opened @ ([b'{', ..], _) => opened,
+            _ => (value.as_ref(), None),
+        });
+    with_schemas(rows, false)
+}
+
+/// The same for the rows in Debezium's events.
 pub(crate) fn guess_changes(events: &[impl AsRef<[u8]>]) -> Vec<(String, ColumnType)> {
     let changes = events.iter().map(|event| debezium::change(event.as_ref()));
-    let (rows, schemas): (Vec<_>, Vec<_>) = changes
-        .flatten()
-        .map(|(Change::Row(row) | Change::Deleted(row), schema)| (row, schema))
-        .unzip();
+    let rows = changes.flatten().map(|(change, schema)| match change {
+        Change::Row(row)
+        | Change::Update { after: row, .. }
+        | Change::Flattened(row)
+        | Change::Deleted(row)
+        | Change::Tombstone(row) => (row, schema),
+    });
+    with_schemas(rows, true)
+}
+
+/// True for a whole event of Debezium that writes or deletes a row.
+pub(crate) fn is_change_event(value: &[u8]) -> bool {
+    let fields = Fields::parse(envelope::open(value).0);
+    let is_whole = fields.is_ok_and(|fields| {
+        ["op", "source", "before", "after"]
+            .iter()
+            .all(|name| fields.get(name).is_some())
+    });
+    is_whole && debezium::change(value).is_ok()
+}
+
+/// If rows have schemas, the last one decides the types.
+fn with_schemas<'a>(
+    rows: impl Iterator<Item = (&'a [u8], Option<&'a str>)>,
+    is_debezium: bool,
+) -> Vec<(String, ColumnType)> {
+    let (rows, schemas): (Vec<_>, Vec<_>) = rows.unzip();
     let schema = schemas.into_iter().flatten().next_back();
     let schema: Value = schema
         .and_then(|text| serde_json::from_str(text).ok())
         .unwrap_or_default();
     let mut fields = guess_fields(&rows);
     for (name, column_type) in &mut fields {
-        let mut declared = connect_fields(&schema).iter();
+        let mut declared = connect_fields(&schema, is_debezium).iter();
         if let Some(field) = declared.find(|field| field["field"] == **name) {
             *column_type = connect_type(field).unwrap_or(ColumnType::Text);
         }
@@ -53,8 +88,7 @@ pub(crate) fn guess_changes(events: &[impl AsRef<[u8]>]) -> Vec<(String, ColumnT
 
 /// The names of the fields in the record key of one of Debezium's events.
 pub(crate) fn key_fields(key: &[u8]) -> Vec<String> {
-    let (Change::Row(object) | Change::Deleted(object), _) = debezium::deletion(key);
-    let fields = guess_fields(&[object]).into_iter();
+    let fields = guess_fields(&[envelope::open(key).0]).into_iter();
     fields.map(|(name, _)| name).collect()
 }
 
@@ -62,7 +96,8 @@ pub(crate) fn key_fields(key: &[u8]) -> Vec<String> {
 fn connect_type(field: &Value) -> Option<ColumnType> {
     Some(match (Meaning::of_connect(field), field["type"].as_str()) {
         (Some(Meaning::Decimal(scale)), _) => {
-            let precision = field["parameters"]["connect.decimal.precision"].as_str()?;
+            let precision = field["parameters"]["connect.decimal.precision"].as_str();
+            let precision = precision.unwrap_or("38");
             ColumnType::decimal(precision.parse().ok()?, scale.into())?
         }
         (Some(Meaning::Date), _) => ColumnType::Date,

@@ -85,6 +85,10 @@ impl Names {
         Self { sorted }
     }
 
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.like(name).next().is_some()
+    }
+
     /// The names that equal this one if case is ignored.
     fn like(&self, name: &str) -> impl Iterator<Item = &(String, usize)> {
         let first = self
@@ -104,36 +108,52 @@ fn compare(one: &str, other: &str) -> Ordering {
     one.len().cmp(&other.len()).then_with(by_bytes)
 }
 
-/// Finds the columns `names` in an object. A missing field is null. If two fields have the same name, the last one counts.
-pub(super) fn fields<'a>(value: &'a [u8], names: &Names) -> Result<Vec<Scalar<'a>>, Cause> {
-    let text = std::str::from_utf8(value).map_err(|_| Cause::NotText)?;
-    let Fields(fields) = serde_json::from_str(text).map_err(|error| match error.is_data() {
-        true => Cause::NotObject,
-        false => Cause::NotJson,
-    })?;
-    let mut found = vec![(Match::None, None); names.sorted.len()];
-    for (name, raw) in &fields {
-        for (column, at) in names.like(name) {
-            let (best, place) = &mut found[*at];
-            if **name == **column {
-                (*best, *place) = (Match::Exact, Some((column, *raw)));
-            } else if *best != Match::Exact {
-                *best = match best {
-                    Match::None => Match::IgnoringCase,
-                    _ => Match::Ambiguous,
-                };
-                *place = Some((column, *raw));
+impl<'a> Fields<'a> {
+    pub(super) fn parse(value: &'a [u8]) -> Result<Self, Cause> {
+        serde_json::from_str(text_of(value)?).map_err(|error| match error.is_data() {
+            true => Cause::NotObject,
+            false => Cause::NotJson,
+        })
+    }
+
+    /// The JSON of the field with exactly this name.
+    pub(super) fn get(&self, wanted: &str) -> Option<&'a str> {
+        let found = self.0.iter().rfind(|(name, _)| name == wanted);
+        found.map(|(_, raw)| raw.get())
+    }
+
+    /// The field of each column, if there is one. If two fields have the same name, the last one counts.
+    pub(super) fn find(&self, names: &Names) -> Result<Vec<Option<Scalar<'a>>>, Cause> {
+        let mut found = vec![(Match::None, None); names.sorted.len()];
+        for (name, raw) in &self.0 {
+            for (column, at) in names.like(name) {
+                let (best, place) = &mut found[*at];
+                if **name == **column {
+                    (*best, *place) = (Match::Exact, Some((column, *raw)));
+                } else if *best != Match::Exact {
+                    *best = match best {
+                        Match::None => Match::IgnoringCase,
+                        _ => Match::Ambiguous,
+                    };
+                    *place = Some((column, *raw));
+                }
             }
         }
+        let scalars = found.into_iter().map(|found| match found {
+            (_, None) => Ok(None),
+            (Match::Ambiguous, Some((column, _))) => Err(Cause::Ambiguous {
+                column: column.clone(),
+            }),
+            (_, Some((_, raw))) => scalar(raw.get()).map(Some),
+        });
+        scalars.collect()
     }
-    let scalars = found.into_iter().map(|found| match found {
-        (_, None) => Ok(Scalar::Null),
-        (Match::Ambiguous, Some((column, _))) => Err(Cause::Ambiguous {
-            column: column.clone(),
-        }),
-        (_, Some((_, raw))) => scalar(raw.get()),
-    });
-    scalars.collect()
+}
+
+/// The first line of a file can start with a byte-order mark, which isn't data.
+pub(super) fn text_of(value: &[u8]) -> Result<&str, Cause> {
+    let text = std::str::from_utf8(value).map_err(|_| Cause::NotText)?;
+    Ok(text.strip_prefix('\u{feff}').unwrap_or(text))
 }
 
 /// A record key for a primary key of one column: a JSON string, or plain text.

@@ -40,6 +40,8 @@ pub(super) struct Origin {
     pub(super) header: Option<String>,
     /// JSON. Set only if the writer's schema doesn't have the field.
     pub(super) default: Option<String>,
+    /// The field comes from an envelope, so perhaps from a change event.
+    pub(super) is_from_connect: bool,
 }
 
 impl Origin {
@@ -49,6 +51,7 @@ impl Origin {
             meaning: None,
             header: event::header_for(&column.name).map(str::to_owned),
             default: None,
+            is_from_connect: false,
         }
     }
 }
@@ -57,24 +60,32 @@ pub(super) fn by_name(topic: &TopicSchema) -> Mapping {
     topic.columns.iter().map(Origin::by_name).collect()
 }
 
-/// For the `schema` that Connect's JSON converter writes into a change event or its key.
+/// For the `schema` that Connect's JSON converter writes into an envelope.
 pub(super) fn of_connect(topic: &TopicSchema, schema: &Value) -> Mapping {
-    let fields = connect_fields(schema);
-    let meaning = |column: &Column| Meaning::of_connect(named(fields, &column.name, connect_name)?);
+    let fields = connect_fields(schema, topic.format.is_debezium());
+    let meaning = |column: &Column| match fields {
+        // A key can be a single value.
+        [] => Meaning::of_connect(schema),
+        _ => Meaning::of_connect(named(fields, &column.name, connect_name)?),
+    };
     let origin = |column| Origin {
         meaning: meaning(column),
+        is_from_connect: true,
         ..Origin::by_name(column)
     };
     topic.columns.iter().map(origin).collect()
 }
 
 /// The fields of the row or key in such a schema.
-pub(super) fn connect_fields(schema: &Value) -> &[Value] {
+pub(super) fn connect_fields(schema: &Value, is_debezium: bool) -> &[Value] {
     fn fields(of: &Value) -> &[Value] {
         of["fields"].as_array().map_or(&[], Vec::as_slice)
     }
     let row = named(fields(schema), "after", connect_name);
-    fields(row.filter(|row| row["type"] == "struct").unwrap_or(schema))
+    fields(
+        row.filter(|row| is_debezium && row["type"] == "struct")
+            .unwrap_or(schema),
+    )
 }
 
 fn connect_name(field: &Value) -> &str {

@@ -2,12 +2,18 @@
 
 mod cause;
 mod column;
+mod csv;
 mod debezium;
+mod doubts;
+mod envelope;
+mod field;
 mod guess;
 mod json;
+mod keys;
 mod mapping;
 mod meaning;
 mod number;
+mod time;
 mod value;
 mod writers;
 
@@ -23,18 +29,23 @@ use mainstem_schema::{SchemaType, wire};
 use mainstem_sinks::Changes;
 
 use crate::limits::{EVENT_AHEAD_MAX, EVENT_TIME_END};
-use crate::schema::{Column, ColumnType, Format, SYSTEM_COLUMNS, TopicSchema};
+use crate::schema::{ColumnType, Format, SYSTEM_COLUMNS, TopicSchema};
 pub use cause::Cause;
 use column::ColumnBuilder;
-use debezium::{Change, InlineSchemas};
-pub(crate) use guess::{guess_changes, guess_fields, key_fields};
+use debezium::Change;
+use doubts::Doubts;
+use envelope::InlineSchemas;
+pub(crate) use guess::{guess_changes, guess_rows, is_change_event, key_fields};
+use keys::Follower;
 pub use mapping::named;
 use mapping::{Mapping, Origin};
 pub(crate) use mapping::{avro_row, without_null};
 pub(crate) use meaning::Meaning;
-use number::Number;
-use value::{Scalar, Value, convert};
+use value::{Scalar, Value};
+pub(crate) use writers::Part;
 use writers::Writers;
+
+type Row<'a> = Vec<Value<'a>>;
 
 /// Gathers rows into batches.
 #[derive(Debug)]
@@ -48,6 +59,10 @@ pub struct Decoder {
     by_name: Mapping,
     writers: Writers,
     inline: InlineSchemas,
+    /// Whether the row is the payload of a value that is an envelope.
+    opens_envelopes: bool,
+    doubts: Doubts,
+    follower: Follower,
     /// Room for a key and a value as JSON.
     buffers: [Vec<u8>; 2],
     watermark: Option<i64>,
@@ -71,6 +86,9 @@ impl Decoder {
             by_name: mapping::by_name(&schema),
             writers: Writers::default(),
             inline: InlineSchemas::default(),
+            opens_envelopes: schema.format == Format::Json && !envelope::is_declared(&schema),
+            doubts: Doubts::new(schema.columns.len()),
+            follower: Follower::default(),
             buffers: Default::default(),
             schema,
             builders,
@@ -114,19 +132,33 @@ impl Decoder {
         self.writers.load(&self.schema, registry, records).await
     }
 
+    /// Why the rows so far may be wrong, for the declared columns in `used`. `is_from_start` if the decoder began with the topic's first record.
+    pub(crate) fn doubts(&self, used: &[usize], is_from_start: bool) -> Vec<String> {
+        let mut doubts = self.doubts.report(&self.schema, used, is_from_start);
+        doubts.extend(self.follower.doubt(&self.schema));
+        doubts
+    }
+
+    /// The same for all columns.
+    pub(crate) fn all_doubts(&self, is_from_start: bool) -> Vec<String> {
+        self.doubts(&Vec::from_iter(0..self.schema.columns.len()), is_from_start)
+    }
+
     /// Adds a record. A broken one adds nothing. A record of a TABLE without a value deletes the row of its key.
+    ///
+    /// Most records add one row. An event that changes the primary key adds two, and a tombstone that repeats its event may add none.
     pub fn push(&mut self, record: &Record) -> Result<(), Cause> {
         let mut buffers = std::mem::take(&mut self.buffers);
         let pushed = self.push_with(record, &mut buffers);
         self.buffers = buffers;
         pushed.map_err(|cause| {
-            let header = record.value.as_deref().map(wire::split);
-            match (&cause, header, self.schema.format.schema_type()) {
+            let id = Part::value(record).and_then(Part::schema_id);
+            match (&cause, id, self.schema.format.schema_type()) {
                 (
                     Cause::NotText | Cause::NotJson | Cause::NotObject | Cause::NotChange,
-                    Some(Ok((1.., _))),
+                    Some(id),
                     None,
-                ) => Cause::HasSchemaId,
+                ) if id.is_possible() => Cause::HasSchemaId,
                 _ => cause,
             }
         })
@@ -138,13 +170,58 @@ impl Decoder {
         [key_json, json]: &mut [Vec<u8>; 2],
     ) -> Result<(), Cause> {
         let (change, mapping) = self.change(record, json)?;
-        let mut values = match change {
-            Change::Row(row) => self.row(row, record, &mapping)?,
-            Change::Deleted(key) => self.key(key, mapping.origins())?,
+        if self.schema.format.is_debezium()
+            && !self.follower.is_known()
+            && let Some(key) = Part::key(record)
+        {
+            let read = self.writers.read(key, key_json);
+            let key = read.map_or_else(|_| envelope::open(key.bytes).0, |(json, _)| json);
+            self.follower.learn(&self.schema, key, &mapping);
+        }
+        let (deleted, added) = match change {
+            Change::Row(row) => (None, Some(self.row(row, record, &mapping)?)),
+            Change::Update { before, after } => self.update((before, after), record, &mapping)?,
+            Change::Flattened(after) => self.update((None, after), record, &mapping)?,
+            Change::Deleted(before) => {
+                let old = self
+                    .follower
+                    .deleted(&self.schema, (before, record), &mapping);
+                (Some(old?), None)
+            }
+            Change::Tombstone(_) if self.follower.is_done(record) => (None, None),
+            Change::Tombstone(key) => (Some(keys::row(&self.schema, key, &mapping)?), None),
         };
-        self.watermark = self.watermark_of(&values, record)?;
+        if let Some(values) = deleted {
+            self.append(values, record, key_json);
+            self.deleted.push(true);
+        }
+        if let Some(values) = added {
+            self.watermark = self.watermark_of(&values, record)?;
+            self.follower.note_row(record);
+            self.append(values, record, key_json);
+            self.deleted.push(false);
+        }
+        self.bytes += record.size();
+        Ok(())
+    }
+
+    /// The row that an update deletes, if any, and the one that it writes.
+    fn update<'a>(
+        &mut self,
+        (before, after): (Option<&'a [u8]>, &'a [u8]),
+        record: &'a Record,
+        mapping: &'a Mapping,
+    ) -> Result<(Option<Row<'a>>, Option<Row<'a>>), Cause> {
+        let new = self.row(after, record, mapping)?;
+        let old = self
+            .follower
+            .replaced(&self.schema, (before, &new), mapping);
+        Ok((old, Some(new)))
+    }
+
+    fn append<'a>(&mut self, mut values: Row<'a>, record: &'a Record, key_json: &'a mut Vec<u8>) {
         if values.len() < self.builders.len() {
-            let key = record.key.as_deref();
+            let key = Part::key(record);
             values.push(key.map_or(Value::Null, |key| Value::Text(self.key_text(key, key_json))));
             values.push(Value::Int(record.partition));
             values.push(Value::BigInt(record.offset));
@@ -153,9 +230,6 @@ impl Decoder {
         for (builder, value) in self.builders.iter_mut().zip(values) {
             builder.push(value);
         }
-        self.deleted.push(matches!(change, Change::Deleted(_)));
-        self.bytes += record.size();
-        Ok(())
     }
 
     fn watermark_of(&self, row: &[Value<'_>], record: &Record) -> Result<Option<i64>, Cause> {
@@ -182,21 +256,23 @@ impl Decoder {
         record: &'a Record,
         json: &'a mut Vec<u8>,
     ) -> Result<(Change<'a>, Mapping), Cause> {
-        let format = self.schema.format;
-        let key = record.key.as_deref().filter(|_| self.schema.is_table());
-        let bytes = record.value.as_deref().or(key).ok_or(Cause::NoValue)?;
-        let is_deletion = record.value.is_none();
-        // Keys are often plain text, and a contract accepts plain JSON for a JSON Schema.
-        let may_be_plain = is_deletion || format == Format::Registry(SchemaType::Json);
-        let (bytes, mapping) = match format.schema_type().map(|_| self.writers.read(bytes, json)) {
-            Some(Err(Cause::NoSchemaId)) if may_be_plain => (bytes, self.by_name.clone()),
-            Some(read) => read?,
-            None => (bytes, self.by_name.clone()),
+        let Some(value) = Part::value(record) else {
+            return self.tombstone(record, json);
         };
-        let (change, inline) = match is_deletion {
-            true if format == Format::Debezium => debezium::deletion(bytes),
-            true => (Change::Deleted(bytes), None),
-            false if format.is_debezium() => debezium::change(bytes)?,
+        let format = self.schema.format;
+        // A contract accepts plain JSON for a JSON Schema.
+        let may_be_plain = format == Format::Registry(SchemaType::Json);
+        let (bytes, mapping) = match format.schema_type().map(|_| self.writers.read(value, json)) {
+            Some(Err(Cause::NoSchemaId)) if may_be_plain => (value.bytes, self.by_name.clone()),
+            Some(read) => read?,
+            None => (value.bytes, self.by_name.clone()),
+        };
+        let (change, inline) = match format.is_debezium() {
+            true => debezium::change(bytes)?,
+            false if self.opens_envelopes => {
+                let (row, inline) = envelope::open(bytes);
+                (Change::Row(row), inline)
+            }
             false => (Change::Row(bytes), None),
         };
         match inline {
@@ -205,90 +281,96 @@ impl Decoder {
         }
     }
 
+    fn tombstone<'a>(
+        &mut self,
+        record: &'a Record,
+        json: &'a mut Vec<u8>,
+    ) -> Result<(Change<'a>, Mapping), Cause> {
+        let key = Part::key(record).filter(|_| self.schema.is_table());
+        let key = key.ok_or(Cause::NoValue)?;
+        let read = self
+            .schema
+            .format
+            .schema_type()
+            .map(|_| self.writers.read(key, json));
+        let (key, mapping) = match read {
+            // A key can have another format than its value.
+            None | Some(Err(Cause::NoSchemaId)) => match envelope::open(key.bytes) {
+                _ if envelope::is_declared(&self.schema) => (key.bytes, self.by_name.clone()),
+                (key, Some(schema)) => (key, self.inline.mapping(&self.schema, schema)?),
+                (key, None) => (key, self.by_name.clone()),
+            },
+            Some(read) => read?,
+        };
+        Ok((Change::Tombstone(key), mapping))
+    }
+
     /// The column `_key`. A key with a schema id is decoded.
-    fn key_text<'a>(&self, key: &'a [u8], json: &'a mut Vec<u8>) -> Cow<'a, str> {
+    fn key_text<'a>(&self, key: Part<'a>, json: &'a mut Vec<u8>) -> Cow<'a, str> {
         match self
             .writers
             .read(key, json)
             .and_then(|(json, _)| json::text(json))
         {
             Ok(Scalar::Text(text)) => text,
-            _ => readable(key),
+            _ => readable(key.bytes),
         }
     }
 
     fn row<'a>(
-        &self,
+        &mut self,
         value: &'a [u8],
         record: &'a Record,
         mapping: &'a Mapping,
-    ) -> Result<Vec<Value<'a>>, Cause> {
-        let scalars = scalars(&self.schema, value, mapping)?;
-        let columns = self
-            .schema
-            .columns
-            .iter()
-            .zip(mapping.origins())
-            .zip(scalars);
-        columns
-            .map(|((column, origin), scalar)| match scalar {
-                Scalar::Null => self.value(column, origin, stand_in(origin, record)?),
-                scalar => self.value(column, origin, scalar),
-            })
-            .collect()
-    }
-
-    fn value<'a>(
-        &self,
-        column: &Column,
-        origin: &Origin,
-        scalar: Scalar<'a>,
-    ) -> Result<Value<'a>, Cause> {
-        let (is_debezium, time_unit) = (self.schema.format.is_debezium(), self.schema.time_unit);
-        if is_debezium && debezium::is_unsent(&scalar) {
-            let column = column.name.clone();
-            return Err(Cause::Unsent { column });
-        }
-        let value = match (origin.meaning, column.column_type, scalar) {
-            (Some(meaning), column_type, scalar) => meaning.convert(scalar, column_type, time_unit),
-            (None, ColumnType::Date, Scalar::Number(days)) if is_debezium => value::day(&days),
-            (None, column_type, scalar) => convert(scalar, column_type, time_unit),
-        };
-        match value {
-            Some(Value::Null) if !column.nullable => Err(Cause::Missing {
-                column: column.name.clone(),
-            }),
-            Some(value) => Ok(value),
-            None => Err(Cause::Type {
-                column: column.name.clone(),
-                column_type: with_article(column.column_type),
-            }),
-        }
-    }
-
-    /// A row with only its primary key, which the record key holds: as a JSON object, or as text if it is one column.
-    fn key<'a>(&self, key: &'a [u8], mapping: &[Origin]) -> Result<Vec<Value<'a>>, Cause> {
-        let at = self.schema.primary_key.iter();
-        let columns = at.filter_map(|at| Some((*at, self.schema.columns.get(*at)?)));
-        let columns: Vec<(usize, &Column)> = columns.collect();
-        let names = columns.iter().map(|(_, column)| column.name.as_str());
-        let fields = columns.iter().map(|(at, _)| mapping[*at].field.as_str());
-        let scalars = match (json::fields(key, &json::Names::new(fields)), &columns[..]) {
-            (Err(_), [_]) => json::text(key).map(|text| vec![text]),
-            (fields, _) => fields,
-        };
-        let mut values = vec![Value::Null; self.schema.columns.len()];
-        let other = || Cause::OtherKey {
-            columns: names.clone().collect::<Vec<_>>().join(", "),
-        };
-        for ((at, column), scalar) in columns.iter().zip(scalars.map_err(|_| other())?) {
-            if let Some(value) = values.get_mut(*at) {
-                *value = self
-                    .value(column, &mapping[*at], scalar)
-                    .map_err(|_| other())?;
+    ) -> Result<Row<'a>, Cause> {
+        let mut scalars = self.scalars(value, mapping)?;
+        // Before any conversion fails, so that no later column counts as missing.
+        for (at, (scalar, origin)) in scalars.iter_mut().zip(mapping.origins()).enumerate() {
+            if matches!(scalar, None | Some(Scalar::Null))
+                && let Some(other) = stand_in(origin, record)?
+            {
+                *scalar = Some(other);
+            }
+            if scalar.is_some() {
+                self.doubts.note_seen(at);
             }
         }
-        Ok(values)
+        let columns = self.schema.columns.iter().zip(mapping.origins());
+        let mut row = Vec::with_capacity(self.builders.len());
+        for ((column, origin), scalar) in columns.zip(scalars) {
+            let scalar = scalar.unwrap_or(Scalar::Null);
+            let is_count = column.column_type == ColumnType::Timestamp
+                && origin.meaning.is_none()
+                && value::count(&scalar).is_some();
+            let value = field::value(&self.schema, column, origin, scalar)?;
+            if let (true, Value::Timestamp(micros)) = (is_count, &value) {
+                self.doubts.note_count(row.len(), *micros);
+            }
+            row.push(value);
+        }
+        Ok(row)
+    }
+
+    /// The field of each column, if the value has one.
+    fn scalars<'a>(
+        &mut self,
+        value: &'a [u8],
+        mapping: &Mapping,
+    ) -> Result<Vec<Option<Scalar<'a>>>, Cause> {
+        match self.schema.format {
+            Format::Json | Format::Debezium | Format::Registry(_) | Format::DebeziumAvro => {
+                let fields = json::Fields::parse(value)?;
+                let scalars = fields.find(mapping.names())?;
+                self.doubts.sample(&fields, mapping);
+                Ok(scalars)
+            }
+            Format::Text => Ok(vec![Some(Scalar::Text(json::text_of(value)?.into()))]),
+            Format::Csv { delimiter } => csv::line(
+                json::text_of(value)?,
+                delimiter.into(),
+                &self.schema.columns,
+            ),
+        }
     }
 
     /// The rows since the last batch.
@@ -303,25 +385,13 @@ impl Decoder {
 }
 
 /// The value of a column whose field is null or missing.
-fn stand_in<'a>(origin: &'a Origin, record: &'a Record) -> Result<Scalar<'a>, Cause> {
-    let header = origin.header.as_ref().and_then(|wanted| {
-        let mut headers = record.headers.iter();
-        headers.rfind(|(name, _)| name == wanted)?.1.as_deref()
-    });
+fn stand_in<'a>(origin: &'a Origin, record: &'a Record) -> Result<Option<Scalar<'a>>, Cause> {
+    let header = origin.header.as_ref();
+    let header = header.and_then(|name| wire::header(&record.headers, name));
     match (header, &origin.default) {
-        (Some(text), _) => Ok(Scalar::Text(readable(text))),
-        (None, Some(default)) => json::scalar(default),
-        (None, None) => Ok(Scalar::Null),
+        (Some(text), _) => Ok(Some(Scalar::Text(readable(text)))),
+        (None, default) => default.as_deref().map(json::scalar).transpose(),
     }
-}
-
-fn with_article(column_type: ColumnType) -> String {
-    let article = if column_type == ColumnType::Int {
-        "an"
-    } else {
-        "a"
-    };
-    format!("{article} {column_type}")
 }
 
 /// A key or header as text. Bytes that aren't UTF-8 are shown in hexadecimal, as in PostgreSQL.
@@ -335,53 +405,6 @@ fn readable(key: &[u8]) -> Cow<'_, str> {
             out
         })),
     }
-}
-
-fn scalars<'a>(
-    schema: &TopicSchema,
-    value: &'a [u8],
-    mapping: &Mapping,
-) -> Result<Vec<Scalar<'a>>, Cause> {
-    match schema.format {
-        Format::Json | Format::Debezium | Format::Registry(_) | Format::DebeziumAvro => {
-            json::fields(value, mapping.names())
-        }
-        Format::Text => {
-            let text = std::str::from_utf8(value).map_err(|_| Cause::NotText)?;
-            Ok(vec![Scalar::Text(text.into())])
-        }
-        Format::Csv { delimiter } => line(value, delimiter, schema.columns.len()),
-    }
-}
-
-/// The fields of a CSV line. An empty field is null.
-fn line(value: &[u8], delimiter: u8, wanted: usize) -> Result<Vec<Scalar<'static>>, Cause> {
-    let mut lines = csv::ReaderBuilder::new()
-        .has_headers(false)
-        .flexible(true)
-        .delimiter(delimiter)
-        .from_reader(value)
-        .into_records();
-    let record = lines.next().unwrap_or_else(|| Ok(csv::StringRecord::new()));
-    let record = record.map_err(|_| Cause::NotText)?;
-    if lines.next().is_some() {
-        return Err(Cause::SeveralLines);
-    }
-    if record.len() != wanted {
-        return Err(Cause::FieldCount {
-            found: record.len(),
-            wanted,
-        });
-    }
-    let fields = record.iter().map(|field| {
-        let text = field.to_owned().into();
-        match Number::parse(field) {
-            _ if field.is_empty() => Scalar::Null,
-            Some(_) => Scalar::Number(text),
-            None => Scalar::Text(text),
-        }
-    });
-    Ok(fields.collect())
 }
 
 #[cfg(test)]

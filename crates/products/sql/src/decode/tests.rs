@@ -21,6 +21,7 @@ fn schema(format: Format, columns: &[(&str, ColumnType, bool)]) -> TopicSchema {
     TopicSchema {
         topic: "t".to_owned(),
         format,
+        null: None,
         fallbacks: Default::default(),
         watermark: None,
         closed: None,
@@ -325,7 +326,7 @@ fn each_avro_record_is_read_with_its_own_schema() {
     ]) {
         let text = format!(r#"{{"type":"record","name":"R","fields":[{{{field}}}]}}"#);
         let writer = Schema::parse(SchemaType::Avro, &text, &[]).expect("a schema");
-        decoder.writers.insert(&topic, id, writer.into());
+        decoder.writers.insert(&topic, i32::into(id), writer.into());
     }
     for (value, wanted) in [
         ("\0\0\0\0\x01\x02\x02", "1"),
@@ -338,7 +339,10 @@ fn each_avro_record_is_read_with_its_own_schema() {
             "\0\0\0\0\x05",
             "the registry has no usable schema with id 5",
         ),
-        ("{}", "the value doesn't start with a schema id"),
+        (
+            "{}",
+            "the value doesn't start with a schema id, and no header has one",
+        ),
     ] {
         assert_eq!(
             shown(&mut decoder, &record(0, value)).split(':').next(),
@@ -371,7 +375,7 @@ fn a_value_with_a_schema_id_asks_for_another_format() {
 
 #[test]
 fn a_field_of_a_wide_object_is_compared_with_few_columns() {
-    use super::json::{COMPARISONS, Names, fields};
+    use super::json::{COMPARISONS, Fields, Names};
     let columns: Vec<String> = (0..1000).map(|at| format!("c{at}")).collect();
     let names = Names::new(columns.iter().map(String::as_str));
     let object: Vec<String> = (0..1000)
@@ -380,13 +384,18 @@ fn a_field_of_a_wide_object_is_compared_with_few_columns() {
         .collect();
     let object = format!("{{{}}}", object.join(","));
     COMPARISONS.set(0);
-    let found = fields(object.as_bytes(), &names).unwrap();
+    let found = Fields::parse(object.as_bytes())
+        .unwrap()
+        .find(&names)
+        .unwrap();
     assert!((1000..=12_000).contains(&COMPARISONS.get()));
     assert_eq!(found.len(), columns.len());
     for (scalar, column) in found.iter().zip(&columns) {
         assert!(
-            matches!(scalar, super::Scalar::Text(text) if text == column),
+            matches!(scalar, Some(super::Scalar::Text(text)) if text == column),
             "{column}"
         );
     }
 }
+
+mod declared;

@@ -2,9 +2,8 @@
 
 use std::borrow::Cow;
 
-use jiff::civil::{Date, DateTime};
-
 use super::number::Number;
+use super::time;
 use crate::limits::DAY;
 use crate::schema::{ColumnType, TimestampUnit};
 
@@ -58,7 +57,7 @@ pub(crate) fn convert<'a>(
         })),
         ColumnType::Boolean => match scalar {
             Scalar::Boolean(value) => Some(Value::Boolean(value)),
-            Scalar::Text(text) => text.parse().ok().map(Value::Boolean),
+            Scalar::Text(text) | Scalar::Number(text) => boolean(&text).map(Value::Boolean),
             _ => None,
         },
         ColumnType::Int => integer(&scalar)
@@ -73,16 +72,17 @@ pub(crate) fn convert<'a>(
             (value.unsigned_abs() < limit).then_some(Value::Decimal(value))
         }
         ColumnType::Double => double(&scalar).map(Value::Double),
-        ColumnType::Timestamp => match &scalar {
-            Scalar::Number(text) => {
+        ColumnType::Timestamp => match (count(&scalar), &scalar) {
+            (Some(text), _) => {
                 let micros = Number::parse(text)?.at_scale(time_unit.scale())?;
                 instant(i64::try_from(micros).ok()?)
             }
-            Scalar::Text(text) => timestamp(text).map(Value::Timestamp),
+            (None, Scalar::Text(text)) => time::timestamp(text).map(Value::Timestamp),
             _ => None,
         },
         ColumnType::Date => match &scalar {
-            Scalar::Text(text) => date(text).map(Value::Date),
+            // A number is only a date as 20260131.
+            Scalar::Text(text) | Scalar::Number(text) => time::date(text).map(Value::Date),
             _ => None,
         },
     }
@@ -120,12 +120,14 @@ fn integer(scalar: &Scalar<'_>) -> Option<i128> {
 
 /// Replaces -0.0 by 0.0 and every NaN by the same NaN, so that GROUP BY treats equal values as one group.
 fn double(scalar: &Scalar<'_>) -> Option<f64> {
-    let value: f64 = match scalar {
-        // Too large for a DOUBLE, such as 1e400.
-        Scalar::Number(text) => text.parse().ok().filter(|value: &f64| value.is_finite())?,
-        Scalar::Text(text) => text.trim().parse().ok()?,
-        _ => return None,
+    let (Scalar::Number(text) | Scalar::Text(text)) = scalar else {
+        return None;
     };
+    let value: f64 = text.trim().parse().ok()?;
+    // Too large for a DOUBLE, such as 1e400.
+    if value.is_infinite() && text.contains(|it: char| it.is_ascii_digit()) {
+        return None;
+    }
     Some(if value.is_nan() {
         f64::NAN
     } else {
@@ -133,29 +135,26 @@ fn double(scalar: &Scalar<'_>) -> Option<f64> {
     })
 }
 
-/// Converts text with a UTC offset to UTC. Text without one is already UTC.
-fn timestamp(text: &str) -> Option<i64> {
-    let text = text.trim();
-    if let Ok(instant) = text.parse::<jiff::Timestamp>() {
-        return Some(instant.as_microsecond());
+/// The spellings of `CAST`, and of PostgreSQL.
+fn boolean(text: &str) -> Option<bool> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        "true" | "tru" | "tr" | "t" | "yes" | "ye" | "y" | "on" | "1" => Some(true),
+        "false" | "fals" | "fal" | "fa" | "f" | "no" | "n" | "off" | "of" | "0" => Some(false),
+        _ => None,
     }
-    // jiff's timestamps end a day before 9999-12-31, which often means "forever".
-    let text = text.strip_suffix('Z').unwrap_or(text);
-    let local: DateTime = text.parse().ok()?;
-    let time = local.time();
-    let seconds = (i64::from(time.hour()) * 60 + i64::from(time.minute())) * 60;
-    let micros = (seconds + i64::from(time.second())) * 1_000_000;
-    let micros = micros + i64::from(time.subsec_nanosecond()) / 1000;
-    Some(i64::from(days(local.date())?) * DAY + micros)
 }
 
-fn date(text: &str) -> Option<i32> {
-    days(text.trim().parse().ok()?)
-}
-
-/// Days since 1970.
-fn days(date: Date) -> Option<i32> {
-    Some(date.since(Date::constant(1970, 1, 1)).ok()?.get_days())
+/// The digits of a time that is a number, even in quotes. Text with fewer than nine digits could be a date, such as `20260131`.
+pub(super) fn count<'a>(scalar: &'a Scalar<'_>) -> Option<&'a str> {
+    match scalar {
+        Scalar::Number(text) => Some(text),
+        Scalar::Text(text) => {
+            let text = text.trim();
+            let mut first = text.trim_start_matches('-').get(..9)?.bytes();
+            first.all(|byte| byte.is_ascii_digit()).then_some(text)
+        }
+        _ => None,
+    }
 }
 
 #[cfg(test)]
@@ -189,7 +188,8 @@ mod tests {
         check(number("-0.0"), Double, Some(Value::Double(0.0)));
         check(number("1e400"), Double, None);
         check(Scalar::Boolean(true), Boolean, Some(Value::Boolean(true)));
-        check(number("1"), Boolean, None);
+        check(number("2"), Boolean, None);
+        check(text("1e400"), Double, None);
         check(number("1.50"), Text, Some(Value::Text("1.50".into())));
         check(
             Scalar::Nested("[1, 2]"),

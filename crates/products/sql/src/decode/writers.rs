@@ -1,19 +1,59 @@
 //! The schemas that records were written with. They are loaded before a batch is decoded, so that decoding needs no I/O.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use mainstem_client::Record;
 use mainstem_registry::{Registry, RegistryError};
-use mainstem_schema::{Schema, wire};
+use mainstem_schema::Schema;
+use mainstem_schema::wire::{self, KEY_ID_HEADER, SchemaId, VALUE_ID_HEADER};
 
 use super::Cause;
 use super::mapping::{self, Mapping};
 use crate::limits::WRITER_SCHEMAS_MAX;
 use crate::schema::TopicSchema;
 
+/// The key or the value of a record.
+#[derive(Clone, Copy)]
+pub(crate) struct Part<'a> {
+    pub(super) bytes: &'a [u8],
+    record: &'a Record,
+    /// The header that can have its schema id.
+    id_header: &'static str,
+}
+
+impl<'a> Part<'a> {
+    pub(super) fn key(record: &'a Record) -> Option<Self> {
+        Some(Self {
+            bytes: record.key.as_deref()?,
+            record,
+            id_header: KEY_ID_HEADER,
+        })
+    }
+
+    pub(crate) fn value(record: &'a Record) -> Option<Self> {
+        Some(Self {
+            bytes: record.value.as_deref()?,
+            record,
+            id_header: VALUE_ID_HEADER,
+        })
+    }
+
+    pub(crate) fn schema_id(self) -> Option<SchemaId> {
+        Some(self.locate().ok()?.0)
+    }
+
+    fn locate(self) -> Result<(SchemaId, Cow<'a, [u8]>), wire::WireError> {
+        wire::locate(
+            wire::header(&self.record.headers, self.id_header),
+            self.bytes,
+        )
+    }
+}
+
 #[derive(Debug, Default)]
-pub(super) struct Writers(BTreeMap<i32, (Arc<Schema>, Mapping)>);
+pub(super) struct Writers(BTreeMap<SchemaId, (Arc<Schema>, Mapping)>);
 
 impl Writers {
     /// Loads the schemas of the topic's records. An id that is still unknown afterwards doesn't exist.
@@ -38,14 +78,14 @@ impl Writers {
         Ok(())
     }
 
-    fn missing(&self, topic: &str, records: &[Record]) -> BTreeSet<i32> {
+    fn missing(&self, topic: &str, records: &[Record]) -> BTreeSet<SchemaId> {
         let records = records.iter().filter(|record| record.topic == *topic);
-        let parts = records.flat_map(|record| record.key.iter().chain(&record.value));
-        let ids = parts.filter_map(|bytes| Some(wire::split(bytes).ok()?.0));
+        let parts = records.flat_map(|record| [Part::key(record), Part::value(record)]);
+        let ids = parts.filter_map(|part| part?.schema_id());
         ids.filter(|id| !self.0.contains_key(id)).collect()
     }
 
-    pub(super) fn insert(&mut self, topic: &TopicSchema, id: i32, schema: Arc<Schema>) {
+    pub(super) fn insert(&mut self, topic: &TopicSchema, id: SchemaId, schema: Arc<Schema>) {
         let mapping = match &*schema {
             Schema::Avro(avro) => mapping::of_avro(topic, avro),
             Schema::Json(_) | Schema::Protobuf(_) => mapping::by_name(topic),
@@ -56,13 +96,13 @@ impl Writers {
     /// Converts a key or value with a schema id to JSON.
     pub(super) fn read<'a>(
         &self,
-        bytes: &[u8],
+        part: Part<'_>,
         json: &'a mut Vec<u8>,
     ) -> Result<(&'a [u8], Mapping), Cause> {
-        let (id, payload) = wire::split(bytes).map_err(|_| Cause::NoSchemaId)?;
+        let (id, payload) = part.locate().map_err(|_| Cause::NoSchemaId)?;
         let (schema, mapping) = self.0.get(&id).ok_or(Cause::UnknownSchema { id })?;
         json.clear();
-        let read = schema.to_json(payload, json);
+        let read = schema.to_json(&payload, json);
         read.map_err(|violation| Cause::Payload {
             id,
             violation: violation.to_string(),

@@ -30,6 +30,7 @@ fn memory_grows_with_the_table_and_not_with_its_history() {
     let schema = TopicSchema {
         topic: "t".to_owned(),
         format: Format::Json,
+        null: None,
         fallbacks: Default::default(),
         watermark: None,
         closed: None,

@@ -27,7 +27,7 @@ pub(crate) struct Source {
     pub(crate) name: String,
     pub(crate) schema: TopicSchema,
     /// The decoded columns that the query uses.
-    columns: Vec<usize>,
+    pub(crate) columns: Vec<usize>,
     /// The rows, if it's a TABLE.
     store: Option<Store>,
     /// True if a stage reads the changed rows.

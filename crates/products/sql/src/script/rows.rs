@@ -76,6 +76,7 @@ fn cell(column_type: ColumnType, time_unit: TimestampUnit, json: &str) -> Option
             nullable: true,
         }],
         primary_key: Vec::new(),
+        null: None,
         fallbacks: BTreeMap::new(),
         watermark: None,
         closed: None,

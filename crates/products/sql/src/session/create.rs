@@ -12,7 +12,7 @@ use mainstem_plugin::Guarantee;
 use mainstem_protocol::ErrorCode;
 use mainstem_registry::Registry;
 
-use super::{GLANCE, Outcome, Session, check_inputs, places};
+use super::{GLANCE, Outcome, Session, check_inputs, places, retention};
 use crate::abilities::{check_name, is_lacking};
 use crate::define::{Draft, Query, check_dead_letters, free_insert_name};
 use crate::definitions::{Catalog, Change, Definition, Definitions};
@@ -48,10 +48,14 @@ impl Session {
         let new = |draft: Draft<'_>| Ok((draft.topic(schema.clone()), None));
         let created = self.create(name, &statement, same, new).await?;
         let topic = &schema.topic;
-        let note = match cluster.find_topic(topic).await? {
-            Some(_) => "",
-            None => ", which doesn't exist yet",
+        let exists = cluster.find_topic(topic).await?.is_some();
+        let note = if exists {
+            ""
+        } else {
+            ", which doesn't exist yet"
         };
+        let loss = retention::will_lose(&cluster, &name.text, &schema, exists);
+        self.warnings.extend(loss.await?);
         let done = Outcome::Done(match created {
             true => format!("created {} over topic {topic}{note}", name.text),
             false => format!("{} is unchanged", name.text),
@@ -272,6 +276,16 @@ impl Session {
         self.jobs.insert(name.text.clone());
         if !self.awaits_start {
             return Ok(Outcome::Done(format!("{} is defined", name.text)));
+        }
+        if is_new {
+            let catalog = self.catalog().await?;
+            let reads = catalog
+                .get(&name.text)
+                .into_iter()
+                .flat_map(|job| &job.reads)
+                .map(String::as_str)
+                .collect::<Vec<_>>();
+            self.warnings = self.lost_rows(&catalog, &reads).await?;
         }
         let report = self.first_report(&name.text).await?;
         if let Some(cause) = report.failure() {

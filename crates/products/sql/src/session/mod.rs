@@ -7,6 +7,7 @@ mod declared;
 mod jobs;
 mod lakes;
 mod propose;
+mod retention;
 mod show;
 
 use std::collections::BTreeSet;
@@ -81,6 +82,8 @@ pub struct Session {
     /// The views and sinks that this session has created or found unchanged.
     jobs: BTreeSet<String>,
     worker: Option<Worker>,
+    /// See [`Self::take_warnings`].
+    warnings: Vec<String>,
     /// Whether the session may run views and sinks itself if the cluster has no worker.
     pub may_work: bool,
     /// Whether a new sink with `refill` may empty its table.
@@ -104,6 +107,7 @@ impl Session {
             connected: None,
             jobs: BTreeSet::new(),
             worker: None,
+            warnings: Vec::new(),
             may_work: true,
             may_refill: true,
             waits: false,
@@ -129,6 +133,7 @@ impl Session {
 
     /// Runs a statement.
     pub async fn run(&mut self, parsed: Parsed) -> Result<Outcome, SqlError> {
+        self.warnings.clear();
         let (place, text) = (parsed.place, parsed.text);
         match parsed.statement {
             Statement::CreateTopic { name, schema } => {
@@ -185,6 +190,25 @@ impl Session {
         }
     }
 
+    /// The warnings of the last statement, if its outcome is a confirmation.
+    pub fn take_warnings(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.warnings)
+    }
+
+    /// Warnings about those of these names that are tables, and whose topics have deleted records.
+    async fn lost_rows(
+        &mut self,
+        catalog: &Catalog,
+        names: &[&str],
+    ) -> Result<Vec<String>, SqlError> {
+        let (topics, mut warnings) = (catalog.topics(), Vec::new());
+        for (name, rows) in names.iter().filter_map(|name| topics.get_key_value(*name)) {
+            let cluster = &self.connected().await?.cluster;
+            warnings.extend(retention::has_lost(cluster, name, rows).await?);
+        }
+        Ok(warnings)
+    }
+
     async fn connected(&mut self) -> Result<&mut Connected, SqlError> {
         match &mut self.connected {
             Some(connected) => Ok(connected),
@@ -231,13 +255,14 @@ impl Session {
             let topic = topic.to_owned();
             self.rights.audit(AuditAction::Viewed { topic });
         }
+        let mut warnings = self.lost_rows(&catalog, &read).await?;
         let jobs = catalog.origins(read.into_iter().map(str::to_owned));
         if self.waits {
             self.wait_for(&jobs).await?;
         }
         // However the query spells a name, the planner finds only what the user may read.
         topics.retain(|_, rows| allows_topic(&self.rights, Operation::Read, &rows.topic));
-        let warnings = self.stale(&catalog, &jobs).await?;
+        warnings.extend(self.stale(&catalog, &jobs).await?);
         let lakes = lakes::open(&catalog, &query, &self.rights, &self.readable).await?;
         let undefined = undefined_table(&query, &catalog);
         let user = (&self.options, &self.rights);
@@ -252,7 +277,7 @@ impl Session {
         }
     }
 
-    /// Warnings about jobs that don't work, so their results are old.
+    /// Warnings about jobs that don't work, so their results are old, and about those that doubt their input.
     async fn stale(
         &mut self,
         catalog: &Catalog,
@@ -273,7 +298,10 @@ impl Session {
                 (JobState::Retrying, _) => {
                     Some(format!("{name} is retrying, so its rows may be old"))
                 }
-                _ => None,
+                _ => report
+                    .doubt
+                    .clone()
+                    .filter(|_| catalog.get(name).map(Definition::run) == Some(report.run)),
             }
         };
         Ok(names.iter().filter(is_job).filter_map(warning).collect())

@@ -5,9 +5,9 @@ use std::time::Instant;
 use bytes::Bytes;
 use mainstem_access::{AuditAction, Operation};
 use mainstem_client::{ClientError, Cluster};
-use mainstem_schema::wire;
 
 use super::Session;
+use crate::decode::{Part, is_change_event};
 use crate::error::SqlError;
 use crate::limits::{SAMPLE_BYTES_MAX, SAMPLE_RECORDS, SAMPLE_TIME_MAX};
 use crate::permission::{allows_topic, check_rows, require_topic};
@@ -58,16 +58,20 @@ impl Session {
     ) -> Result<Option<String>, SqlError> {
         check_rows(&self.rights, topic)?;
         let user = Cluster::connect(self.options.with_rights(&self.rights)).await?;
-        let Sample { values, key } = newest_records(user, topic).await?;
+        let Sample {
+            values,
+            key,
+            has_schema_id,
+        } = newest_records(user, topic).await?;
         let Some(last) = values.last() else {
             return Ok(None);
         };
         self.rights.audit(AuditAction::Viewed {
             topic: topic.to_owned(),
         });
-        let subject = match wire::split(last) {
-            Ok(_) => self.registry().latest(&format!("{topic}-value")).await.ok(),
-            Err(_) => None,
+        let subject = match has_schema_id {
+            true => self.registry().latest(&format!("{topic}-value")).await.ok(),
+            false => None,
         };
         let statement = match subject {
             Some(latest) => proposal::with_schema(
@@ -76,7 +80,7 @@ impl Session {
                 latest.schema.schema_type(),
                 format.is_debezium(),
             ),
-            None if format.is_debezium() => {
+            None if format.is_debezium() || is_change_event(last) => {
                 match proposal::for_changes(name, topic, &values, key.as_deref()) {
                     Some(table) if table.is_key_known => table.statement,
                     Some(table) => {
@@ -97,6 +101,8 @@ struct Sample {
     values: Vec<Bytes>,
     /// The record key of the last value.
     key: Option<Bytes>,
+    /// Whether the last value has a schema id.
+    has_schema_id: bool,
 }
 
 async fn newest_records(cluster: Cluster, topic: &str) -> Result<Sample, ClientError> {
@@ -108,12 +114,15 @@ async fn newest_records(cluster: Cluster, topic: &str) -> Result<Sample, ClientE
     reader.skip_to_last(SAMPLE_RECORDS);
     let (began, mut bytes) = (Instant::now(), 0);
     while !reader.has_caught_up() && began.elapsed() < SAMPLE_TIME_MAX {
-        let records = reader.poll().await?.into_iter();
-        for (key, value) in records.filter_map(|record| Some((record.key, record.value?))) {
+        for record in reader.poll().await? {
+            let Some(value) = &record.value else {
+                continue;
+            };
+            sample.has_schema_id = Part::value(&record).and_then(Part::schema_id).is_some();
             bytes += value.len();
             // A slice would keep its whole batch in memory.
-            sample.values.push(Bytes::copy_from_slice(&value));
-            sample.key = key;
+            sample.values.push(Bytes::copy_from_slice(value));
+            sample.key = record.key;
             if sample.values.len() >= SAMPLE_RECORDS || bytes >= SAMPLE_BYTES_MAX {
                 return Ok(sample);
             }

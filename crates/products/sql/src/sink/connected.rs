@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mainstem_client::Record;
-use mainstem_jobs::{JobError, Keeps, Outlet, Position, Refused, Topic};
+use mainstem_jobs::{JobError, Keeps, Outlet, Position, Refused, Status, Topic};
 use mainstem_plugin::{self as plugin, Context, Direction, Error};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
@@ -19,6 +19,8 @@ use crate::registry::job_error;
 
 /// What stays the same between the starts.
 pub(super) struct Connection<'a> {
+    pub(super) name: &'a str,
+    pub(super) status: &'a Status,
     /// The name under which the target stores positions.
     pub(super) id: Str,
     pub(super) plan: &'a Plan,
@@ -109,10 +111,11 @@ impl mainstem_jobs::Sink for Connected<'_> {
         let (mut rows, mut rejected) = (Vec::new(), Vec::new());
         for (at, record) in records.iter().enumerate() {
             match self.decoder.push(record) {
-                Ok(()) => rows.push((at, record)),
+                Ok(()) => rows.resize(self.decoder.rows(), (at, record)),
                 Err(cause) => rejected.push((at, cause.to_string())),
             }
         }
+        super::note_doubts(self.to.name, &self.decoder, self.to.status);
         let changes = self.decoder.finish().map_err(Error::fatal)?;
         for (row, (at, record)) in rows.into_iter().enumerate() {
             let row = self.to.records.record(&changes, row);
@@ -121,6 +124,8 @@ impl mainstem_jobs::Sink for Connected<'_> {
             }
         }
         rejected.sort_by_key(|(at, _)| *at);
+        // A change of the key gives two rows.
+        rejected.dedup_by_key(|(at, _)| *at);
         Ok(rejected)
     }
 

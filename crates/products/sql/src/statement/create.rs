@@ -118,6 +118,7 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
         return Err(SqlError::new(message).hint(hint).at(name.place));
     }
     let time_unit = time_unit(&mut options)?;
+    let null = options.take("null").map(|(text, _)| text);
     options.finish()?;
     let mut schema = TopicSchema {
         topic,
@@ -125,6 +126,7 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
         time_unit,
         columns,
         primary_key: Vec::new(),
+        null,
         fallbacks: BTreeMap::new(),
         watermark: None,
         closed: None,

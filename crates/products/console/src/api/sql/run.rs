@@ -144,6 +144,9 @@ impl<Part> Run<Part> {
                 Outcome::Listing(names, rows) => self.send(Step::Listing(names, rows)).await?,
                 Outcome::Rows(rows) => self.rows(rows).await?,
             }
+            for warning in self.session.take_warnings() {
+                self.send(Step::Warning(warning)).await?;
+            }
             self.send(Step::Done(confirmation)).await?;
         }
         Ok(())
@@ -167,16 +170,14 @@ impl<Part> Run<Part> {
             } else {
                 "records"
             };
-            let cause = broken
-                .cause
-                .map_or_else(|| "other reasons".to_owned(), |cause| cause.to_string());
+            let cause = broken.reason();
             self.send(Step::Warning(format!(
                 "{} {noun} of {} left out: {cause}",
                 broken.count, broken.topic
             )))
             .await?;
         }
-        for warning in rows.warnings {
+        for warning in rows.all_warnings() {
             self.send(Step::Warning(warning)).await?;
         }
         Ok(())

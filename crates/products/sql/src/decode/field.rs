@@ -1,0 +1,86 @@
+//! Fills a column from its field, or explains why the field doesn't fit.
+
+use super::doubts::unit_and_remedy;
+use super::mapping::Origin;
+use super::value::{self, Scalar, Value, convert};
+use super::{Cause, debezium};
+use crate::limits::EXAMPLE_CHARS_MAX;
+use crate::schema::{Column, ColumnType, TopicSchema};
+
+/// What programs write for "no value".
+const NULL_MARKERS: [&str; 9] = ["", "NA", "N/A", "#N/A", "NULL", "None", "nil", "\\N", "-"];
+
+pub(super) fn value<'a>(
+    topic: &TopicSchema,
+    column: &Column,
+    origin: &Origin,
+    scalar: Scalar<'a>,
+) -> Result<Value<'a>, Cause> {
+    let (is_debezium, time_unit) = (topic.format.is_debezium(), topic.time_unit);
+    if (is_debezium || origin.is_from_connect) && debezium::is_unsent(&scalar) {
+        let column = column.name.clone();
+        return Err(Cause::Unsent { column });
+    }
+    let scalar = match (&scalar, &topic.null) {
+        (Scalar::Text(text) | Scalar::Number(text), Some(null)) if text == null => Scalar::Null,
+        _ => scalar,
+    };
+    // Text fits TEXT, and only text is costly to copy.
+    let kept = (column.column_type != ColumnType::Text).then(|| scalar.clone());
+    let value = match (origin.meaning, column.column_type, scalar) {
+        (Some(meaning), column_type, scalar) => meaning.convert(scalar, column_type, time_unit),
+        (None, ColumnType::Date, Scalar::Number(days)) if is_debezium => value::day(&days),
+        (None, column_type, scalar) => convert(scalar, column_type, time_unit),
+    };
+    match value {
+        Some(Value::Null) if !column.nullable => Err(Cause::Missing {
+            column: column.name.clone(),
+        }),
+        Some(value) => Ok(value),
+        None => Err(Cause::Type {
+            column: column.name.clone(),
+            column_type: with_article(column.column_type),
+            example: kept.map(|scalar| example(topic, column, origin, scalar)),
+        }),
+    }
+}
+
+fn with_article(column_type: ColumnType) -> String {
+    match column_type {
+        ColumnType::Int => format!("an {column_type}"),
+        _ => format!("a {column_type}"),
+    }
+}
+
+/// The field as a warning shows it, with the option that would make it fit.
+fn example(topic: &TopicSchema, column: &Column, origin: &Origin, scalar: Scalar<'_>) -> String {
+    let is_count = column.column_type == ColumnType::Timestamp
+        && origin.meaning.is_none()
+        && value::count(&scalar).is_some();
+    let is_text = matches!(scalar, Scalar::Text(_) | Scalar::Nested(_));
+    let text = match origin.meaning {
+        Some(meaning) => meaning.convert(scalar, ColumnType::Text, topic.time_unit),
+        None => convert(scalar, ColumnType::Text, topic.time_unit),
+    };
+    let Some(Value::Text(text)) = text else {
+        return "a value that its schema doesn't allow".to_owned();
+    };
+    let mut shown: String = text.chars().take(EXAMPLE_CHARS_MAX).collect();
+    if shown.len() < text.len() {
+        shown.push_str("...");
+    }
+    if is_text {
+        shown = format!("{shown:?}");
+    }
+    if is_count {
+        let (unit, remedy) = unit_and_remedy(topic);
+        format!("{shown} as {unit} since 1970; {remedy}")
+    } else if NULL_MARKERS
+        .iter()
+        .any(|marker| marker.eq_ignore_ascii_case(&text))
+    {
+        format!("{shown}; if that means no value, declare the topic WITH (null = '{text}')")
+    } else {
+        shown
+    }
+}

@@ -1,0 +1,74 @@
+//! Dates and times as text, in every spelling that has only one meaning. The year comes first.
+
+use datafusion::arrow::array::timezone::Tz;
+use datafusion::arrow::compute::kernels::cast_utils::string_to_datetime;
+use jiff::civil::{Date, Time};
+use jiff::fmt::temporal::Pieces;
+
+use crate::limits::DAY;
+
+/// Microseconds since 1970. Text without an offset or a zone is in UTC.
+pub(super) fn timestamp(text: &str) -> Option<i64> {
+    let text = text.trim();
+    iso(text).or_else(|| {
+        let text = with_iso_date(text)?;
+        iso(&text).or_else(|| zoned(&text))
+    })
+}
+
+/// Days since 1970 of the date as it is written. An instant in UTC or in a named zone must be at midnight, or its day would be a guess.
+pub(super) fn date(text: &str) -> Option<i32> {
+    let text = text.trim();
+    if let Ok(date) = text.parse() {
+        return days(date);
+    }
+    let text = with_iso_date(text)?;
+    let day = days(text.get(..10)?.parse().ok()?)?;
+    let is_midnight = || timestamp(&text) == Some(i64::from(day) * DAY);
+    (text.parse::<Date>().is_ok() || is_midnight()).then_some(day)
+}
+
+fn iso(text: &str) -> Option<i64> {
+    if let Ok(instant) = text.parse::<jiff::Timestamp>() {
+        return Some(instant.as_microsecond());
+    }
+    // jiff's timestamps need an offset, and end a day before 9999-12-31, which often means "forever".
+    let pieces = Pieces::parse(text).ok()?;
+    let offset = match (pieces.to_numeric_offset(), pieces.time_zone_annotation()) {
+        (Some(offset), _) => offset.seconds(),
+        (None, None) => 0,
+        (None, Some(_)) => return None,
+    };
+    let time = pieces.time().unwrap_or(Time::MIN);
+    let minutes = i64::from(time.hour()) * 60 + i64::from(time.minute());
+    let seconds = minutes * 60 + i64::from(time.second()) - i64::from(offset);
+    let micros = seconds * 1_000_000 + i64::from(time.subsec_nanosecond()) / 1000;
+    Some(i64::from(days(pieces.date())?) * DAY + micros)
+}
+
+/// A time with a zone as `CAST` reads it: ` UTC`, ` +01:00` or ` Europe/Rome`. `CET` in July has two meanings, so abbreviations are refused.
+fn zoned(text: &str) -> Option<i64> {
+    let is_clear = text.ends_with(|last: char| last.is_ascii_digit())
+        || text.ends_with("UTC")
+        || text.ends_with("GMT")
+        || text.contains('/');
+    let utc: Tz = "+00:00".parse().ok().filter(|_| is_clear)?;
+    Some(string_to_datetime(&utc, text).ok()?.timestamp_micros())
+}
+
+/// Turns `2026/1/31 ...` and `2026.01.31 ...` into `2026-01-31 ...`.
+fn with_iso_date(text: &str) -> Option<String> {
+    fn digits(text: &str) -> (&str, &str) {
+        text.split_at(text.bytes().take_while(u8::is_ascii_digit).count())
+    }
+    let (year, rest) = digits(text);
+    let separator = rest.get(..1).filter(|it| matches!(*it, "-" | "/" | "."))?;
+    let (month, rest) = digits(rest.strip_prefix(separator)?);
+    let (day, rest) = digits(rest.strip_prefix(separator)?);
+    let fits = year.len() == 4 && month.len() <= 2 && day.len() <= 2;
+    fits.then(|| format!("{year}-{month:0>2}-{day:0>2}{rest}"))
+}
+
+fn days(date: Date) -> Option<i32> {
+    Some(date.since(Date::constant(1970, 1, 1)).ok()?.get_days())
+}
