@@ -154,7 +154,7 @@ def check_declared_key(postgres, name, identity):
         for source in [name, f"{name}_view"]:
             check(f"{source} follows its key", select(f"SELECT * FROM {source} ORDER BY id;"), [{"id": 1, "mail": "new"}, {"id": 2, "mail": "m1"}])
     check(f"identity {identity}: the job's warning", "REPLICA IDENTITY FULL" in str(select("SHOW JOBS;")), identity != "FULL")
-    check(f"identity {identity}: dead letters", len(cluster.read(f"dlq.{name}_view")), 0 if identity == "FULL" else 2)
+    check(f"identity {identity}: the deletion is a dead letter", bool(cluster.read(f"dlq.{name}_view")), identity != "FULL")
 
 
 def check_changes(postgres, name, converters, columns, format, is_flattened=False):
@@ -169,7 +169,7 @@ def check_changes(postgres, name, converters, columns, format, is_flattened=Fals
     topic = capture(postgres, name, options)
     wait("the snapshot", lambda: len(cluster.read(topic)) == 2)
     postgres.sql(f"DELETE FROM {name} WHERE id = 2.5")
-    wait("the deletion and its tombstone", lambda: cluster.read(topic)[-1].value() is None)
+    wait("the deletion and its tombstone", lambda: len(cluster.read(topic)) == (3 if is_flattened else 4))
     sql(f"CREATE TABLE {name} {columns} WITH (topic = '{topic}', format = '{format}'); CREATE MATERIALIZED VIEW {name}_view AS SELECT * FROM {name};")
     expected = ["1.5", "-0.001", "2026-01-31", "12:00:00.5", "2026-01-31T12:00:00.000001Z", "1960-01-01T00:00:00Z", "2026-01-31T12:00:00Z"]
     check(f"format {format} reads the connector's default types", [list(row.values()) for row in select(f"SELECT * FROM {name}_view;")], [expected])

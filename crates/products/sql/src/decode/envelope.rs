@@ -30,6 +30,13 @@ fn parts(bytes: &[u8]) -> Option<(&[u8], Option<&str>)> {
     }
 }
 
+/// True for an envelope that ends with a null payload. `ExtractNewRecordState` turns a deletion into that.
+pub(super) fn is_null(bytes: &[u8]) -> bool {
+    let inside = bytes.trim_ascii_end().strip_suffix(b"}");
+    inside.is_some_and(|inside| inside.trim_ascii_end().ends_with(b"null"))
+        && parts(bytes).is_some_and(|(payload, _)| payload == b"null")
+}
+
 /// True if a topic declares the parts of the envelope as its columns, and no others.
 pub(super) fn is_declared(topic: &TopicSchema) -> bool {
     let mut names = topic.columns.iter().map(|column| &column.name);

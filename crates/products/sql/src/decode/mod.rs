@@ -256,10 +256,13 @@ impl Decoder {
         record: &'a Record,
         json: &'a mut Vec<u8>,
     ) -> Result<(Change<'a>, Mapping), Cause> {
-        let Some(value) = Part::value(record) else {
+        let format = self.schema.format;
+        let has_envelopes = self.opens_envelopes || format == Format::Debezium;
+        let value =
+            Part::value(record).filter(|value| !(has_envelopes && envelope::is_null(value.bytes)));
+        let Some(value) = value else {
             return self.tombstone(record, json);
         };
-        let format = self.schema.format;
         // A contract accepts plain JSON for a JSON Schema.
         let may_be_plain = format == Format::Registry(SchemaType::Json);
         let (bytes, mapping) = match format.schema_type().map(|_| self.writers.read(value, json)) {

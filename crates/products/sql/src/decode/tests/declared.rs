@@ -71,6 +71,8 @@ fn the_row_is_the_payload_of_an_envelope() {
         let table = format!("TABLE t ({columns}) WITH (format = '{format}')");
         let wanted = ["+ 1|12.50|1970-01-01T00:00:01.000001Z|p.", "- 1|||."];
         check(&table, &[&row, &tombstone], &wanted);
+        let null = format!("{tombstone} {}", enveloped("null"));
+        check(&table, &[&row, &null], &wanted);
         let unsent =
             enveloped(r#"{"id":1,"m":null,"at":null,"payload":"__debezium_unavailable_value"}"#);
         check(&table, &[&unsent], &["! Debezium didn't send"]);
