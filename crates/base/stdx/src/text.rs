@@ -1,10 +1,27 @@
 //! Text as editors save it: with a byte-order mark, in UTF-16, or with any kind of line end.
 //!
-//! Invariant: an encoding is read correctly or refused by its name. A setting that is misread would be ignored without a word.
+//! Invariant: an encoding or a binary format is read correctly or refused by its name. A setting that is misread would be ignored without a word.
 
-use std::{fmt, io};
+mod binary;
+mod utf16;
 
-pub(crate) const MARK: char = '\u{feff}';
+use std::fmt;
+use std::io::{self, Read};
+
+pub use binary::Binary;
+pub use utf16::Utf16;
+
+/// The byte-order mark.
+pub const MARK: char = '\u{feff}';
+/// The first bytes of a file that decide on its format.
+pub const START_BYTES: usize = 4_096;
+
+/// An encoding that can be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Encoding {
+    Utf8,
+    Utf16 { is_big_endian: bool },
+}
 
 /// Why bytes can't be read as text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,6 +30,7 @@ pub enum EncodingError {
     DamagedUtf16,
     UnmarkedUtf16,
     Utf32,
+    Binary(Binary),
 }
 
 impl fmt::Display for EncodingError {
@@ -22,6 +40,10 @@ impl fmt::Display for EncodingError {
             Self::DamagedUtf16 => out.write_str("the text is damaged UTF-16"),
             Self::UnmarkedUtf16 => out.write_str("the text is UTF-16 without a byte-order mark"),
             Self::Utf32 => out.write_str("the text is UTF-32"),
+            Self::Binary(format @ (Binary::Table(_) | Binary::Document(_))) => {
+                return write!(out, "the file is {format}, not text");
+            }
+            Self::Binary(format) => return write!(out, "the file is {format}; unpack it first"),
         }?;
         out.write_str("; save the file as UTF-8")
     }
@@ -35,18 +57,35 @@ impl From<EncodingError> for io::Error {
     }
 }
 
-/// Reads UTF-8, or UTF-16 with a byte-order mark. The text comes without the mark.
-pub fn decode(bytes: &[u8]) -> Result<String, EncodingError> {
-    let text = match bytes {
+/// The encoding of a file that starts with these bytes, and the bytes after its byte-order mark.
+pub fn encoding(start: &[u8]) -> Result<(Encoding, &[u8]), EncodingError> {
+    if let Some(format) = Binary::of(&start[..start.len().min(START_BYTES)]) {
+        return Err(EncodingError::Binary(format));
+    }
+    let utf16 = |is_big_endian| Encoding::Utf16 { is_big_endian };
+    match start {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => Err(EncodingError::Utf32),
         [1..=0xff, 0, 0, 0, ..] | [0, 0, 0, 1..=0xff, ..] => Err(EncodingError::Utf32),
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        [0xff, 0xfe, rest @ ..] => Ok((utf16(false), rest)),
+        [0xfe, 0xff, rest @ ..] => Ok((utf16(true), rest)),
+        [0xef, 0xbb, 0xbf, rest @ ..] => Ok((Encoding::Utf8, rest)),
         // With only ASCII characters, this is valid UTF-8, too.
         [1..=0xff, 0, _, 0, ..] | [0, 1..=0xff, 0, _, ..] => Err(EncodingError::UnmarkedUtf16),
-        _ => String::from_utf8(bytes.to_vec()).map_err(|error| {
-            let valid = bytes.iter().take(error.utf8_error().valid_up_to());
-            let line = valid.filter(|byte| **byte == b'\n').count() + 1;
+        _ => Ok((Encoding::Utf8, start)),
+    }
+}
+
+/// Reads UTF-8, or UTF-16 with a byte-order mark. The text comes without the mark.
+pub fn decode(bytes: &[u8]) -> Result<String, EncodingError> {
+    let text = match encoding(bytes)? {
+        (Encoding::Utf16 { is_big_endian }, rest) => {
+            io::read_to_string(Utf16::new(rest, is_big_endian))
+                .map_err(|_| EncodingError::DamagedUtf16)
+        }
+        (Encoding::Utf8, rest) => String::from_utf8(rest.to_vec()).map_err(|error| {
+            // The added letter stands for the invalid byte, which may be the first of its line.
+            let valid = String::from_utf8_lossy(&rest[..error.utf8_error().valid_up_to()]) + "x";
+            let line = lines(&valid).count();
             EncodingError::NotUtf8 { line }
         }),
     }?;
@@ -57,7 +96,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, EncodingError> {
 }
 
 /// Reads to the end, and decodes.
-pub fn read(mut input: impl io::Read) -> io::Result<String> {
+pub fn read(mut input: impl Read) -> io::Result<String> {
     let mut bytes = Vec::new();
     input.read_to_end(&mut bytes)?;
     Ok(decode(&bytes)?)
@@ -76,45 +115,5 @@ pub fn lines(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, EncodingError> {
-    let (pairs, []) = bytes.as_chunks() else {
-        return Err(EncodingError::DamagedUtf16);
-    };
-    let characters = char::decode_utf16(pairs.iter().copied().map(unit));
-    let text: Result<String, _> = characters.collect();
-    text.map_err(|_| EncodingError::DamagedUtf16)
-}
-
 #[cfg(test)]
-mod tests {
-    use super::EncodingError::{DamagedUtf16, NotUtf8, UnmarkedUtf16, Utf32};
-    use super::{decode, lines};
-
-    #[test]
-    fn an_encoding_is_read_or_named() {
-        let cases: [(&[u8], _); 13] = [
-            (b"", Ok("")),
-            (b"a\xc3\xa4", Ok("aä")),
-            (b"\xef\xbb\xbfa", Ok("a")),
-            (b"\xef\xbb\xbf\xef\xbb\xbfa", Ok("a")),
-            (b"\xff\xfea\0\x3d\xd8\x00\xde", Ok("a😀")),
-            (b"\xfe\xff\0a\0\xe4", Ok("aä")),
-            (b"\xff\xfea\0b", Err(DamagedUtf16)),
-            (b"\xff\xfea\0\x3d\xd8", Err(DamagedUtf16)),
-            (b"a\0b\0", Err(UnmarkedUtf16)),
-            (b"\0a\0b", Err(UnmarkedUtf16)),
-            (b"\xff\xfe\0\0a\0\0\0", Err(Utf32)),
-            (b"a\0\0\0", Err(Utf32)),
-            (b"a\n\xe4", Err(NotUtf8 { line: 2 })),
-        ];
-        for (bytes, expected) in cases {
-            assert_eq!(decode(bytes), expected.map(str::to_owned), "{bytes:?}");
-        }
-    }
-
-    #[test]
-    fn every_line_end_counts_once() {
-        let found: Vec<_> = lines("a\nb\r\nc\r\r\n\u{feff}d\r").collect();
-        assert_eq!(found, ["a", "b", "c", "", "d"]);
-    }
-}
+mod tests;

@@ -68,7 +68,7 @@ fn read_file(place: &str, scope: &Shared<'_>) -> Result<String, ReadError> {
         // Some password managers serve a secret through a named pipe.
         Err(ReadError::NoFile) if is_pipe(place) => {
             let path = scope.permit_file(place).map_err(ReadError::Refused)?;
-            let text = std::fs::read_to_string(path)?;
+            let text = mainstem_stdx::text::read(std::fs::File::open(path)?)?;
             Ok(text.trim_end_matches(['\r', '\n']).to_owned())
         }
         Err(ReadError::NoFile) => {
