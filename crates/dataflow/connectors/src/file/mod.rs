@@ -27,6 +27,8 @@ enum FileError {
         limits::READ_BYTES_MAX
     )]
     LongLine { path: PathBuf, position: u64 },
+    #[error("can't read {path}: {cause}")]
+    NotUtf8 { path: PathBuf, cause: String },
     #[error(
         "the stored offset has no valid \"position\"; set it to a number of bytes, or reset it"
     )]

@@ -2,6 +2,7 @@
 //!
 //! Invariant: the position is the start of a line, so a restart never splits one.
 
+use std::borrow::Cow;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::PathBuf;
@@ -11,6 +12,7 @@ use mainstem_plugin::{
     Batch, Connector, Context, Datum, Direction, Error, Files, Guarantee, Kind, OptionDef,
     OptionType, Pending, Problem, Record, Schema, Source, SourceOffset, Value,
 };
+use mainstem_stdx::text::{self, Encoding};
 use serde_json::{Map, Value as Json};
 
 use super::limits::{POLL_INTERVAL, READ_BYTES_MAX};
@@ -49,6 +51,8 @@ struct FileSource {
     /// The bytes of the file from `position` on.
     buffer: Vec<u8>,
     is_missing: bool,
+    /// The position of the first line that wasn't UTF-8.
+    replaced_at: Option<u64>,
 }
 
 fn start(context: &Context, offsets: &[SourceOffset]) -> Result<Box<dyn Source>, Error> {
@@ -66,6 +70,7 @@ fn start(context: &Context, offsets: &[SourceOffset]) -> Result<Box<dyn Source>,
         position: position.ok_or_else(|| Error::fatal(FileError::Offset))?,
         buffer: Vec::new(),
         is_missing: false,
+        replaced_at: None,
     }))
 }
 
@@ -92,12 +97,14 @@ impl Source for FileSource {
     }
 
     fn warning(&self) -> Option<String> {
-        self.is_missing.then(|| {
-            format!(
-                "{} doesn't exist; the task waits for it",
-                self.path.display()
-            )
-        })
+        let path = self.path.display();
+        if self.is_missing {
+            return Some(format!("{path} doesn't exist; the task waits for it"));
+        }
+        let at = self.replaced_at?;
+        Some(format!(
+            "the line at byte {at} of {path} isn't UTF-8; its invalid bytes became U+FFFD"
+        ))
     }
 }
 
@@ -115,6 +122,17 @@ impl FileSource {
         let (path, position) = (self.path.clone(), self.position);
         if length.map_err(|cause| io_error(&path, cause))? < position {
             return Err(Error::fatal(FileError::Truncated { path, position }));
+        }
+        if position == 0 {
+            let cause = match text::encoding(&self.buffer) {
+                Ok((Encoding::Utf8, _)) => None,
+                Ok(_) => Some("the text is UTF-16; save the file as UTF-8".to_owned()),
+                Err(cause) => Some(cause.to_string()),
+            };
+            if let Some(cause) = cause {
+                self.buffer.clear();
+                return Err(Error::fatal(FileError::NotUtf8 { path, cause }));
+            }
         }
         if self.buffer.len() == READ_BYTES_MAX && split_line(&self.buffer).is_none() {
             return Err(Error::fatal(FileError::LongLine { path, position }));
@@ -140,7 +158,12 @@ impl FileSource {
         while records.len() < self.batch_size
             && let Some((line, after)) = split_line(rest)
         {
-            let text = String::from_utf8_lossy(line).into_owned();
+            let text = String::from_utf8_lossy(line);
+            if matches!(text, Cow::Owned(_)) {
+                let at = self.position + (self.buffer.len() - rest.len()) as u64;
+                self.replaced_at.get_or_insert(at);
+            }
+            let text = text.trim_start_matches(text::MARK).to_owned();
             records.push(Record {
                 topic: self.topic.clone(),
                 value: Datum::new(self.schema.clone(), Value::String(text)),

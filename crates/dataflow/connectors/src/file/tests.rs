@@ -42,6 +42,27 @@ async fn a_restart_after_every_byte_yields_each_line_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_source_names_what_is_not_utf8() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let options = format!("topic=t file={}", file.path().display());
+    for (bytes, name) in [
+        (&b"\x1f\x8b\x08\n"[..], "gzip"),
+        (b"\xff\xfea\0\n\0", "UTF-16"),
+    ] {
+        fs::write(&file, bytes).unwrap();
+        let mut task = source(&SOURCE, &options, Vec::new()).await;
+        let refused = task.poll().await.unwrap_err().to_string();
+        assert!(refused.contains(name), "{refused}");
+    }
+    fs::write(&file, b"\xef\xbb\xbfa\n\xe4\n").unwrap();
+    let mut task = source(&SOURCE, &options, Vec::new()).await;
+    let records = task.poll().await.unwrap().records;
+    assert_eq!(records[0].value.value, "a".into());
+    let warning = task.warning().unwrap();
+    assert!(warning.starts_with("the line at byte 5 "), "{warning}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_source_refuses_a_file_that_becomes_a_link_to_the_outside() {
     let (dir, outside) = (
         tempfile::tempdir().unwrap(),
