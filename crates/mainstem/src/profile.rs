@@ -10,7 +10,7 @@ use std::path::Path;
 
 use mainstem_client::Security;
 use mainstem_security::providers::{Providers, Unresolved};
-use mainstem_stdx::{Secret, properties, text};
+use mainstem_stdx::{Secret, nearest, properties, text};
 
 const PROTOCOL: &str = "security.protocol";
 /// Only librdkafka has these properties, and a backslash means nothing in its files.
@@ -57,6 +57,13 @@ impl Profile {
             profile.set(name.trim(), value.trim());
         }
         profile
+    }
+
+    /// A name that is almost `security.protocol`, if the file lacks that one. Unknown names are ignored, so the client would use no TLS.
+    pub(crate) fn misspelled_protocol(&self) -> Option<&str> {
+        let is_near = |name: &&str| nearest(&name.to_lowercase(), [PROTOCOL]).is_some();
+        let found = self.properties.keys().map(String::as_str).find(is_near);
+        found.filter(|_| self.get(PROTOCOL).is_none())
     }
 
     pub(crate) fn resolve(&mut self) -> Result<(), Unresolved> {

@@ -8,6 +8,7 @@ use crate::defaults::CONFIG_VARIABLE;
 use crate::failure::Failure;
 use crate::password;
 use crate::profile::Profile;
+use crate::streams::note;
 
 impl Global {
     /// Reads the file of `--command-config`. Its `bootstrap.servers` replaces only the default address.
@@ -22,6 +23,12 @@ impl Global {
             )
         })?;
         self.profile = Profile::read(&text);
+        if let Some(name) = self.profile.misspelled_protocol() {
+            let (file, name) = (file.display(), name.escape_default());
+            note(&format!(
+                "warning: {file}: \"{name}\" has no effect; write security.protocol"
+            ));
+        }
         self.profile.resolve().map_err(|error| {
             Failure::usage(
                 format!("{}: {error}", file.display()),

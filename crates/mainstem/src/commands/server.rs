@@ -142,7 +142,7 @@ fn given_properties(file: Option<&Path>, options: &[String]) -> Result<Propertie
         let text = crate::settings_file::properties(file).map_err(|error| {
             Failure::usage(
                 format!("{}: {error}", file.display()),
-                "check the path: --config FILE",
+                "check the file: --config FILE",
             )
         })?;
         properties

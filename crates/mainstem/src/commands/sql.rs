@@ -81,6 +81,9 @@ fn scripts(options: &SqlOptions) -> Result<Vec<String>, Failure> {
             message: format!("{}: {cause}", file.display()),
             hint: Some("to run a statement: mainstem sql -e \"SELECT ...\"".to_owned()),
         })?;
+        if text.trim().is_empty() {
+            warn(&format!("{} is empty", file.display()));
+        }
         scripts.push(with_line_feeds(&text));
     }
     scripts.extend(options.execute.iter().cloned());

@@ -112,8 +112,10 @@ impl Folder {
         }
         let text = std::fs::File::open(file).and_then(mainstem_stdx::text::read);
         let mut text = text.map_err(failed)?;
-        if path.ends_with(".sql") {
+        if has_ending(&path, &[".sql"]) {
             text = mainstem_sql::with_line_feeds(&text);
+        } else if has_ending(&path, &[".proto"]) {
+            text = schema_with_line_feeds(&text);
         }
         self.files.insert(path.clone(), text);
         Ok(path)
@@ -134,7 +136,7 @@ impl Folder {
                 let found = match is_directory {
                     _ if name.starts_with('.') => continue,
                     true if !directory.is_empty() => &mut left,
-                    false if endings.iter().any(|end| name.ends_with(end)) => &mut files,
+                    false if has_ending(&name, endings) => &mut files,
                     _ => continue,
                 };
                 found.push(normal(&format!("./{current}/{name}"))?);
@@ -196,4 +198,16 @@ fn normal(path: &str) -> Result<String, FolderError> {
         true => Err(FolderError::Outside(path.into())),
         false => Ok(parts.join("/")),
     }
+}
+
+/// Letter case doesn't matter, as on Windows and macOS.
+pub(crate) fn has_ending(path: &str, endings: &[&str]) -> bool {
+    let path = path.to_lowercase();
+    endings.iter().any(|end| path.ends_with(end))
+}
+
+/// Replaces each CR without an LF by an LF. In Protobuf, only LF ends a comment. No schema may have a CR in quotes.
+pub fn schema_with_line_feeds(text: &str) -> String {
+    let parts = text.split("\r\n").map(|part| part.replace('\r', "\n"));
+    Vec::from_iter(parts).join("\r\n")
 }

@@ -14,6 +14,6 @@ pub mod testing;
 mod yaml;
 
 pub use diagnostic::{Diagnostic, Diagnostics, Level, Place};
-pub use folder::{Folder, FolderError, MANIFEST};
+pub use folder::{Folder, FolderError, MANIFEST, schema_with_line_feeds};
 pub use model::{Pipeline, Vars};
 pub use template::Template;

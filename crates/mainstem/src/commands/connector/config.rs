@@ -23,7 +23,10 @@ pub(super) fn read(given: &ConnectorConfig) -> Result<Value, Failure> {
     for (at, word) in given.words.iter().enumerate() {
         match word.split_once('=') {
             Some((option, value)) => drop(config.insert(option.to_owned(), value.into())),
-            None if word.ends_with(".json") || word.ends_with(".properties") => {
+            None if word.ends_with(".json")
+                || word.ends_with(".properties")
+                || is_file_in_capitals(word) =>
+            {
                 config = read_file(Path::new(word))?
                     .into_iter()
                     .chain(config)
@@ -48,6 +51,12 @@ pub(super) fn read(given: &ConnectorConfig) -> Result<Value, Failure> {
         )),
         None => Ok(config.into()),
     }
+}
+
+/// A connector may have a name such as `ORDERS.JSON`, so this needs the file to exist.
+fn is_file_in_capitals(word: &str) -> bool {
+    let lower = word.to_lowercase();
+    (lower.ends_with(".json") || lower.ends_with(".properties")) && Path::new(word).is_file()
 }
 
 fn read_file(path: &Path) -> Result<Map<String, Value>, Failure> {

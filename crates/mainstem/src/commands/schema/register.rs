@@ -118,5 +118,8 @@ fn read(path: &Path) -> Result<String, Failure> {
     if input.limit() == 0 {
         return Err(unreadable(io::ErrorKind::FileTooLarge.into()));
     }
-    text.map_err(unreadable)
+    match text.map_err(unreadable)? {
+        text if text.trim().is_empty() => Err(Failure::no(format!("{} is empty", path.display()))),
+        text => Ok(mainstem_pipeline::schema_with_line_feeds(&text)),
+    }
 }

@@ -232,7 +232,7 @@ fn only_plain_files_inside_the_folder_are_read() {
 fn subdirectories_of_sql_and_tests_are_read() {
     let files = [
         (MANIFEST, "name: shop\ntopics: {o: }"),
-        ("sql/raw/o.sql", "CREATE SOURCE o (id INT)"),
+        ("sql/raw/O.SQL", "CREATE SOURCE o (id INT)"),
         ("sql/.old/o.sql", "not read"),
         ("postgres/tables.sql", "not read"),
         ("tests/a/b/c.yaml", ""),
@@ -250,7 +250,7 @@ fn subdirectories_of_sql_and_tests_are_read() {
         Folder::from_files(files),
     ] {
         let pipeline = Pipeline::load(&folder, &Vars::new()).unwrap();
-        assert_eq!(pipeline.places["o"].file, "sql/raw/o.sql");
+        assert_eq!(pipeline.places["o"].file, "sql/raw/O.SQL");
         assert_eq!(pipeline.tests, ["tests/a/b/c.yaml", "tests/a/d.yaml"]);
     }
 }

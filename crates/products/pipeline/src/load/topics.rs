@@ -215,7 +215,7 @@ fn schema(reader: &mut Reader, topic: &Node) -> Option<SchemaFile> {
     let node = topic.get("schema")?;
     let (path, kind) =
         reader.parsed(node, "the path of a .json, .avsc or .proto file", |path| {
-            let kind = match path.rsplit_once('.')?.1 {
+            let kind = match path.to_lowercase().rsplit_once('.')?.1 {
                 "json" => SchemaType::Json,
                 "avsc" => SchemaType::Avro,
                 "proto" => SchemaType::Protobuf,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::tree::{Node, Value};
 use crate::diagnostic::{Diagnostic, Place, one_of};
-use crate::folder::{Folder, FolderError, MANIFEST};
+use crate::folder::{Folder, FolderError, MANIFEST, has_ending};
 use crate::limits::NAME_BYTES;
 use crate::secrets;
 
@@ -202,7 +202,7 @@ impl Reader {
         };
         let (mut files, mut seen) = (BTreeMap::new(), BTreeSet::from([MANIFEST.to_owned()]));
         for (node, path) in named {
-            let listed = match endings.iter().any(|end| path.ends_with(end)) {
+            let listed = match has_ending(&path, endings) {
                 true => Ok(vec![path.clone()]),
                 false => self.folder.list(&path, endings),
             };
