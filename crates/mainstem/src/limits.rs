@@ -8,10 +8,14 @@ pub(crate) const WAITING_PIECES: usize = 4_096;
 pub(crate) const WAITING_BYTES: usize = 32 * 1024 * 1024;
 /// The largest line of the input. Nodes accept no larger requests (`socket.request.max.bytes`).
 pub(crate) const LINE_BYTES_MAX: usize = 100 * 1024 * 1024;
+/// The input is read in steps of this size.
+pub(crate) const READ_BYTES: usize = 256 * 1024;
+/// A row that doesn't fit the header may be the real header, if it comes at most this many lines later.
+pub(crate) const TITLE_LINES_MAX: u64 = 20;
 /// The types of CSV columns are decided after this many rows or bytes.
 pub(crate) const SAMPLE_ROWS: usize = 10_000;
 pub(crate) const SAMPLE_BYTES: usize = 8 * 1024 * 1024;
-/// How long rows wait for more rows to decide the types.
+/// How long rows wait for more rows to decide the types, and a JSON array for the end of the input.
 pub(crate) const SAMPLE_WAIT: Duration = Duration::from_secs(1);
 /// Producers are fetched for this many partitions at a time.
 pub(crate) const PARTITIONS_ASKED: usize = 1_000;

@@ -20,6 +20,17 @@ pub(crate) fn separator(text: &str) -> Result<Separator, String> {
     }
 }
 
+/// Parses the character between the cells of a CSV row, such as `;` or `\t`.
+pub(crate) fn delimiter(text: &str) -> Result<u8, String> {
+    match unescaped(text)?[..] {
+        [byte] if byte.is_ascii() && !b"\"\r\n".contains(&byte) => Ok(byte),
+        _ => Err(
+            "write one ASCII character that is no quote or line end, such as ';' or '\\t'"
+                .to_owned(),
+        ),
+    }
+}
+
 /// Replaces `\t`, `\n`, `\r`, `\0`, `\\` and `\xNN` by the bytes that they stand for.
 fn unescaped(text: &str) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::with_capacity(text.len());

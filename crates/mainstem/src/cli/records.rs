@@ -11,7 +11,7 @@ use crate::spelling::{self, Layout, Place, Separator};
 pub(crate) enum InputFormat {
     /// Each line is a record.
     Lines,
-    /// Each line is a JSON value.
+    /// Each JSON value is a record. A file that is an array gives a record for each element.
     Json,
     /// Each row after the header becomes a JSON object.
     Csv,
@@ -36,7 +36,11 @@ pub(crate) enum CodecName {
   A column holds numbers if all its values in the first 10,000 rows are numbers (or in
   the rows of the first second, if they come slowly). Else it holds text. Numbers keep
   every digit. Whole numbers beyond 2^53 count as text, because many JSON readers round
-  them. --number and --text decide for a column."
+  them. --number and --text decide for a column.
+
+Files:
+  The input may be UTF-8, or UTF-16 with a byte-order mark, and compressed with gzip or
+  zstd. Other archives and binary formats are refused. See docs/input-files.md."
 )]
 pub(crate) struct ProduceOptions {
     /// The topic. The cluster creates it if it doesn't exist and `auto.create.topics.enable` allows that.
@@ -66,9 +70,24 @@ pub(crate) struct ProduceOptions {
     /// Write this column as numbers (csv). Can be repeated.
     #[arg(long, value_name = "FIELD")]
     pub(crate) number: Vec<String>,
-    /// Cells with this text are null. Empty cells always are (csv).
+    /// Cells with this text are null. Empty cells always are (csv). Can be repeated.
     #[arg(long, value_name = "TEXT")]
-    pub(crate) null: Option<String>,
+    pub(crate) null: Vec<String>,
+    /// The character between cells. Without it, the header decides: a comma, semicolon, tab or bar (csv).
+    #[arg(long, value_name = "CHARACTER", value_parser = spelling::delimiter)]
+    pub(crate) delimiter: Option<u8>,
+    /// The names of the columns, for a file without a header (csv).
+    #[arg(long, value_name = "A,B,C", value_delimiter = ',')]
+    pub(crate) columns: Vec<String>,
+    /// Leave out this many lines at the start, such as a title (csv).
+    #[arg(long, value_name = "COUNT")]
+    pub(crate) skip_lines: Option<u64>,
+    /// Read 12,5 as 12.5, and 1.234 as 1234 (csv).
+    #[arg(long)]
+    pub(crate) decimal_comma: bool,
+    /// Send the bytes of the input as they are, even if it is compressed, binary or UTF-16 (lines).
+    #[arg(long)]
+    pub(crate) raw: bool,
     /// Send to this partition. Without it, the key decides.
     #[arg(long, short = 'p', value_name = "NUMBER")]
     pub(crate) partition: Option<i32>,
@@ -80,7 +99,7 @@ pub(crate) struct ProduceOptions {
     pub(crate) acks: String,
     /// Encode values, given as JSON or CSV, by the latest schema of a subject or by a schema id. Alone, it means TOPIC-value.
     #[cfg(feature = "products")]
-    #[arg(long, value_name = "SUBJECT|ID", conflicts_with_all = ["text", "number"])]
+    #[arg(long, value_name = "SUBJECT|ID", conflicts_with_all = ["text", "number", "decimal_comma"])]
     pub(crate) schema: Option<Option<String>>,
     /// Encode keys in the same way. Alone, it means TOPIC-key.
     #[cfg(feature = "products")]

@@ -18,11 +18,11 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::{chosen_partitions, connect, existing_topic};
 use crate::advice::Asked;
-use crate::cli::{CodecName, Global, InputFormat, ProduceOptions};
+use crate::cli::{CodecName, Global, ProduceOptions};
 use crate::failure::Failure;
-use crate::input::{Converter, InputRecord, Piece, SplitError, split};
+use crate::input::{Converter, InputRecord, Output, Piece, SplitError, split};
 use crate::limits::{LINE_BYTES_MAX, SAMPLE_WAIT, WAITING_BYTES, WAITING_PIECES};
-use crate::output::{counted, say, thousands};
+use crate::output::{counted, say, thousands, warn};
 use crate::streams::stderr_is_terminal;
 
 /// After this time without input, errors are reported, so that users who type see them at once.
@@ -38,7 +38,7 @@ pub(crate) async fn run(global: &Global, options: &ProduceOptions) -> Result<(),
     let limit = SizeLimit::of_topic(&cluster, options).await;
     let mut producer_options = producer_options(global, options);
     producer_options.batch_bytes = producer_options.batch_bytes.min(limit.batch_bytes);
-    let pieces = read_input(options.format, limit.input_bytes());
+    let pieces = read_input(options.clone(), limit.input_bytes());
     let sender = Sender {
         topic: Str::from(&options.topic),
         partition: options.partition,
@@ -237,47 +237,45 @@ impl Sender {
         mut converter: Converter,
         mut pieces: mpsc::Receiver<Waiting>,
     ) -> Result<(), Failure> {
-        let mut records = Vec::new();
+        let mut out = Output::default();
         let mut waiting_since = None;
         loop {
             let next = tokio::time::timeout(PAUSE, pieces.recv()).await;
+            // After an error, the pieces that wait aren't sent: the user can correct a small CSV file and send all of it again.
             match next {
-                Ok(Some(Ok((piece, _room)))) => converter.take(piece, &mut records)?,
+                Ok(Some(Ok((piece, _room)))) => converter.take(piece, &mut out)?,
                 Ok(Some(Err(SplitError::TooLong { line }))) => {
-                    converter.settle(&mut records)?;
-                    self.send(&mut records).await?;
                     return Err(self.limit.too_large(line, None));
                 }
-                Ok(Some(Err(SplitError::Failed(failure)))) => {
-                    converter.settle(&mut records)?;
-                    self.send(&mut records).await?;
-                    return Err(failure);
-                }
+                Ok(Some(Err(SplitError::Failed(failure)))) => return Err(failure),
                 Ok(None) => {
-                    converter.settle(&mut records)?;
-                    return self.send(&mut records).await;
+                    converter.settle(true, &mut out)?;
+                    return self.send(&mut out).await;
                 }
                 Err(_) => {}
             }
             if converter.is_waiting() {
                 let since = *waiting_since.get_or_insert_with(Instant::now);
                 if since.elapsed() >= SAMPLE_WAIT {
-                    converter.settle(&mut records)?;
+                    converter.settle(false, &mut out)?;
                 }
             }
-            self.send(&mut records).await?;
+            self.send(&mut out).await?;
             let stored = self.deliveries.check();
             stored.map_err(|error| self.failure(error.into()))?;
         }
     }
 
-    async fn send(&mut self, records: &mut Vec<InputRecord>) -> Result<(), Failure> {
+    async fn send(&mut self, out: &mut Output) -> Result<(), Failure> {
+        while !out.warnings.is_empty() {
+            self.progress.suspend(|| warn(&out.warnings.remove(0)));
+        }
         let headers: Vec<(&[u8], Option<&[u8]>)> = self
             .headers
             .iter()
             .map(|(name, value)| (name.as_slice(), value.as_deref()))
             .collect();
-        for record in records.drain(..) {
+        for record in out.records.drain(..) {
             #[cfg(feature = "products")]
             let record = self.encoder.encode(record)?;
             self.limit.check(&record, &headers)?;
@@ -311,13 +309,12 @@ impl Sender {
 type Waiting = Result<(Piece, OwnedSemaphorePermit), SplitError>;
 
 /// Reads standard input on its own thread, because reading blocks.
-fn read_input(format: InputFormat, limit: usize) -> mpsc::Receiver<Waiting> {
+fn read_input(options: ProduceOptions, limit: usize) -> mpsc::Receiver<Waiting> {
     let (sender, receiver) = mpsc::channel(WAITING_PIECES);
     let room = Arc::new(Semaphore::new(WAITING_BYTES));
     let runtime = tokio::runtime::Handle::current();
     tokio::task::spawn_blocking(move || {
-        let input = std::io::BufReader::with_capacity(256 * 1024, std::io::stdin());
-        let read = split(format, limit, input, |piece| {
+        let read = split(&options, limit, std::io::stdin(), |piece| {
             let bytes = u32::try_from(piece.len().min(WAITING_BYTES)).unwrap_or(u32::MAX);
             let permit = match room.clone().try_acquire_many_owned(bytes) {
                 Ok(permit) => Ok(permit),

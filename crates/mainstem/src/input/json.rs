@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::InputRecord;
+use super::{InputRecord, Output};
 use crate::failure::Failure;
 
 /// The fields of an object, with the text of their values.
@@ -40,51 +40,76 @@ impl<'de: 'a, 'a> Deserialize<'de> for Fields<'a> {
 #[derive(Deserialize)]
 struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
 
-/// Converts a line. `None` if it's blank.
-pub(super) fn record(
-    key: Option<&str>,
-    line: u64,
-    bytes: Vec<u8>,
-) -> Result<Option<InputRecord>, Failure> {
-    let Ok(text) = str::from_utf8(&bytes) else {
-        return Err(Failure::with_hint(
-            format!("line {line} is not UTF-8, so it is not JSON"),
-            "send other text with --format lines",
-        ));
-    };
-    if text.trim().is_empty() {
-        return Ok(None);
-    }
-    let value: &RawValue = serde_json::from_str(text).map_err(|error| {
-        Failure::with_hint(
-            format!("line {line} is not JSON: {}", reason(&error)),
-            match line == 1 && text.trim_start().starts_with('[') {
-                true => "each line must be a whole JSON value; jq -c '.[]' writes a line for each element of an array",
-                false => "each line must be a whole JSON value; jq -c . writes such lines",
-            },
-        )
-    })?;
-    let key = match key {
-        Some(field) => key_of(value, field, line)?,
-        None => None,
-    };
-    Ok(Some(InputRecord {
-        line,
-        key,
-        value: Some(bytes),
-    }))
+pub(super) struct Json {
+    key: Option<String>,
+    is_first: bool,
+    /// An array that is the first value, with its line. If no other value follows, its elements are the records.
+    array: Option<(u64, String)>,
 }
 
-/// The cause and its column. The line number of `error` is always 1, so it's left out.
-fn reason(error: &serde_json::Error) -> String {
-    let text = error.to_string();
-    let words = text.split(" at line ").next().unwrap_or_default();
-    format!("{words} in column {}", error.column())
+impl Json {
+    pub(super) fn new(key: Option<String>) -> Self {
+        Self {
+            key,
+            is_first: true,
+            array: None,
+        }
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        self.array.is_some()
+    }
+
+    pub(super) fn take(
+        &mut self,
+        line: u64,
+        text: String,
+        is_element: bool,
+        out: &mut Output,
+    ) -> Result<(), Failure> {
+        if std::mem::take(&mut self.is_first) && !is_element && text.starts_with('[') {
+            self.array = Some((line, text));
+            return Ok(());
+        }
+        if let Some((line, array)) = self.array.take() {
+            if array[1..].trim_start().starts_with('{') {
+                out.warnings.push(format!("line {line} is an array among other values, so each array is one record; jq -c '.[]' gives their elements"));
+            }
+            self.convert(line, array, out)?;
+        }
+        self.convert(line, text, out)
+    }
+
+    /// Converts the array that waits.
+    pub(super) fn settle(&mut self, has_ended: bool, out: &mut Output) -> Result<(), Failure> {
+        let Some((line, array)) = self.array.take() else {
+            return Ok(());
+        };
+        if !has_ended {
+            out.warnings.push(format!(
+                "line {line} is an array, and more lines may follow, so it is one record"
+            ));
+            return self.convert(line, array, out);
+        }
+        let elements: Vec<&RawValue> = serde_json::from_str(&array).expect("the array was checked");
+        let mut elements = elements.into_iter();
+        elements.try_for_each(|element| self.convert(line, element.get().to_owned(), out))
+    }
+
+    fn convert(&self, line: u64, text: String, out: &mut Output) -> Result<(), Failure> {
+        let key = match &self.key {
+            Some(field) => key_of(&text, field, line)?,
+            None => None,
+        };
+        let value = Some(text.into_bytes());
+        out.records.push(InputRecord { line, key, value });
+        Ok(())
+    }
 }
 
 /// The key in a field: the content of a string, or the text of any other value. Null means no key.
-fn key_of(value: &RawValue, field: &str, line: u64) -> Result<Option<Vec<u8>>, Failure> {
-    let Ok(Fields(fields)) = serde_json::from_str(value.get()) else {
+fn key_of(value: &str, field: &str, line: u64) -> Result<Option<Vec<u8>>, Failure> {
+    let Ok(Fields(fields)) = serde_json::from_str(value) else {
         return Err(Failure::with_hint(
             format!("line {line} is not an object, so it has no field {field:?}"),
             "leave --key out for values without keys",

@@ -1,6 +1,9 @@
-//! Converts lines to records. A line may have a key before a separator, and an empty value may be a tombstone.
+//! Splits the input at LF and CR LF, and converts the lines to records. A line may have a key before a separator, and an empty value may be a tombstone.
+
+use std::io::{BufRead, Read};
 
 use super::InputRecord;
+use super::pieces::{Piece, SplitError, Take};
 use crate::cli::ProduceOptions;
 use crate::failure::Failure;
 use crate::spelling::Separator;
@@ -42,6 +45,37 @@ impl Lines {
             value: Some(value).filter(|value| !is_null(value)),
         })
     }
+}
+
+/// Stops at a line that is too long, without reading the rest of it. A CR alone is part of its line, which may hold any bytes.
+pub(super) fn split(
+    mut input: impl BufRead,
+    limit: usize,
+    is_raw: bool,
+    take: Take<'_>,
+) -> Result<(), SplitError> {
+    let with_newline = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(2);
+    for line in 1u64.. {
+        let mut bytes = Vec::new();
+        let mut bounded = input.by_ref().take(with_newline);
+        if bounded.read_until(b'\n', &mut bytes)? == 0 {
+            break;
+        }
+        if bytes.pop_if(|last| *last == b'\n').is_some() {
+            bytes.pop_if(|last| *last == b'\r');
+        } else if line == 1 && !is_raw && bytes.contains(&b'\r') {
+            take(Piece::Warning(
+                "the input has CR but no LF, so it is one record: convert it with tr '\\r' '\\n', or add --raw".to_owned(),
+            ));
+        }
+        if bytes.len() > limit {
+            return Err(SplitError::TooLong { line });
+        }
+        if !take(Piece::Line { line, bytes }) {
+            break;
+        }
+    }
+    Ok(())
 }
 
 fn find(line: &[u8], wanted: &[u8]) -> Option<usize> {

@@ -1,43 +1,43 @@
 //! Converts CSV rows to JSON objects.
 //!
-//! Invariant: a column has the same type in all rows, and numbers keep all their digits. The first rows wait until the types are decided.
+//! Invariant: a column has the same type in all rows, and numbers keep all their digits. The first rows wait until the types are decided,
+//! so a warning or an error about them comes before the first record.
 
-use csv::StringRecord;
-
-use super::InputRecord;
+use super::header::Header;
+use super::numbers::{is_marker, number};
+use super::pieces::Cells;
+use super::survey::{Kind, Obstacle, missed_delimiter, option, shown, survey};
+use super::{InputRecord, Output};
 use crate::cli::ProduceOptions;
 use crate::failure::Failure;
 use crate::limits::{SAMPLE_BYTES, SAMPLE_ROWS};
 
-/// The largest integer that every JSON reader can represent exactly: 2^53.
-const EXACT_MAX: u64 = 1 << 53;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    Number,
-    Text,
-}
-
 struct Column {
-    name: String,
-    /// The name as a JSON string, with quotes.
-    json_name: String,
+    /// The name as a JSON string, with quotes and a colon.
+    label: String,
+    has_name: bool,
+    is_key: bool,
     /// `None` until the type is decided.
     kind: Option<Kind>,
 }
 
+/// What a row may cause a warning for. Each is reported once.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Oddity {
+    NoValues,
+    RepeatedHeader,
+    Unnamed,
+}
+
 pub(super) struct Table {
-    key: Option<String>,
-    text: Vec<String>,
-    number: Vec<String>,
-    null: Option<String>,
-    /// Then all columns are text here, and the schema gives them their types later.
-    has_schema: bool,
-    /// Empty until the header is read.
+    options: ProduceOptions,
+    /// `None` until it's read.
+    header: Option<Header>,
     columns: Vec<Column>,
     /// Rows that wait until the types are decided.
-    waiting: Vec<(u64, StringRecord)>,
+    waiting: Vec<(u64, Cells)>,
     waiting_bytes: usize,
+    reported: Vec<Oddity>,
 }
 
 impl Table {
@@ -53,16 +53,21 @@ impl Table {
                 "leave out --text or --number for it",
             ));
         }
-        Ok(Self {
-            key: options.key.clone(),
-            text: options.text.clone(),
-            number: options.number.clone(),
-            null: options.null.clone(),
-            has_schema: options.has_value_schema(),
+        let mut table = Self {
+            options: options.clone(),
+            header: None,
             columns: Vec::new(),
             waiting: Vec::new(),
             waiting_bytes: 0,
-        })
+            reported: Vec::new(),
+        };
+        if !options.columns.is_empty() {
+            table.set_header(Header::new(
+                None,
+                options.columns.iter().map(String::as_str),
+            )?)?;
+        }
+        Ok(table)
     }
 
     pub(super) fn is_waiting(&self) -> bool {
@@ -72,147 +77,218 @@ impl Table {
     pub(super) fn take(
         &mut self,
         line: u64,
-        cells: StringRecord,
-        records: &mut Vec<InputRecord>,
+        cells: Cells,
+        out: &mut Output,
     ) -> Result<(), Failure> {
-        if self.columns.is_empty() {
-            self.columns = self.header(&cells)?;
+        let mut report = |oddity, warning: &dyn Fn() -> String| {
+            if !self.reported.contains(&oddity) {
+                self.reported.push(oddity);
+                out.warnings.push(warning());
+            }
+        };
+        if cells.iter().all(|cell| cell.trim().is_empty()) {
+            // A database writes a row of nulls in the same way.
+            if self
+                .header
+                .as_ref()
+                .is_some_and(|header| header.names.len() == cells.count())
+            {
+                report(Oddity::NoValues, &|| {
+                    format!("line {line} has no value; such rows are left out")
+                });
+            }
             return Ok(());
+        }
+        let Some(header) = &self.header else {
+            let header = Header::new(Some(line), cells.iter())?;
+            out.warnings.extend(header.doubt());
+            return self.set_header(header);
+        };
+        if header.is_repeated_in(&cells) {
+            // A list of words may contain its own heading.
+            let is_kept = cells.count() == 1;
+            let result = if is_kept {
+                "it is sent as a value"
+            } else {
+                "such rows are left out"
+            };
+            report(Oddity::RepeatedHeader, &|| {
+                format!("line {line} repeats the header; {result}")
+            });
+            if !is_kept {
+                return Ok(());
+            }
+        }
+        if let Some(column) = header.check(line, &cells)? {
+            report(Oddity::Unnamed, &|| {
+                format!("column {column} has no name, so its field is called \"\"")
+            });
         }
         if self.columns.iter().all(|column| column.kind.is_some()) {
-            records.push(self.record(line, &cells)?);
-            return Ok(());
+            return self.convert(line, &cells, out);
         }
-        self.waiting_bytes += cells.as_slice().len();
+        self.waiting_bytes += cells.text.len();
         self.waiting.push((line, cells));
         if self.waiting.len() >= SAMPLE_ROWS || self.waiting_bytes >= SAMPLE_BYTES {
-            self.settle(records)?;
+            self.settle(out)?;
         }
         Ok(())
     }
 
     /// Decides the types from the waiting rows, and converts these rows.
-    pub(super) fn settle(&mut self, records: &mut Vec<InputRecord>) -> Result<(), Failure> {
-        if self.waiting.is_empty() {
-            return Ok(());
-        }
+    pub(super) fn settle(&mut self, out: &mut Output) -> Result<(), Failure> {
         let rows = std::mem::take(&mut self.waiting);
-        let null = self.null.as_deref();
-        for (at, column) in self.columns.iter_mut().enumerate() {
-            let cells = rows.iter().filter_map(|(_, cells)| cells.get(at));
-            let mut cells = cells.filter(|cell| !is_null(cell, null)).peekable();
-            let is_number = cells.peek().is_some() && cells.all(is_exact_number);
-            let decided = if is_number { Kind::Number } else { Kind::Text };
-            column.kind.get_or_insert(decided);
+        let Some(header) = self.header.as_ref().filter(|_| !rows.is_empty()) else {
+            return Ok(());
+        };
+        let mut obstacles: Vec<(Obstacle<'_>, Vec<&str>)> = Vec::new();
+        let columns = self.columns.iter_mut().zip(&header.names).enumerate();
+        for (at, (column, name)) in columns.filter(|(_, (column, _))| column.kind.is_none()) {
+            let cells = rows
+                .iter()
+                .filter_map(|(line, cells)| Some((*line, cells.get(at)?.trim())));
+            let cells = cells.filter(|(_, cell)| !is_null(cell, &self.options.null));
+            let (kind, obstacle) = survey(cells, self.options.decimal_comma);
+            column.kind = Some(kind);
+            let Some(obstacle) = obstacle else { continue };
+            match obstacles.iter_mut().find(|(other, _)| *other == obstacle) {
+                Some((_, names)) => names.push(name),
+                None => obstacles.push((obstacle, vec![name])),
+            }
         }
-        for (line, cells) in rows {
-            records.push(self.record(line, &cells)?);
+        out.warnings.extend(
+            obstacles
+                .iter()
+                .map(|(obstacle, names)| obstacle.warning(names)),
+        );
+        if let ([name], None) = (header.names.as_slice(), self.options.delimiter) {
+            let texts = Vec::from_iter(rows.iter().map(|(_, cells)| cells.text.as_str()));
+            out.warnings.extend(missed_delimiter(name, &texts));
         }
+        rows.iter()
+            .try_for_each(|(line, cells)| self.convert(*line, cells, out))
+    }
+
+    fn set_header(&mut self, header: Header) -> Result<(), Failure> {
+        let ProduceOptions {
+            key, text, number, ..
+        } = &self.options;
+        for field in key.iter().chain(text).chain(number) {
+            if !header.names.iter().any(|name| name == field.trim()) {
+                return Err(Failure::usage(
+                    format!("the header has no column {field:?}"),
+                    format!("its columns are {}", header.names.join(", ")),
+                ));
+            }
+        }
+        let column = |name: &String| {
+            let is_in = |fields: &[String]| fields.iter().any(|field| field.trim() == name);
+            Column {
+                label: format!("{}:", serde_json::Value::from(name.as_str())),
+                has_name: !name.is_empty(),
+                is_key: is_in(key.as_slice()),
+                kind: match () {
+                    // The schema gives the columns their types later.
+                    () if self.options.has_value_schema() || is_in(text) => Some(Kind::Text),
+                    () if is_in(number) => Some(Kind::Number),
+                    () => None,
+                },
+            }
+        };
+        self.columns = header.names.iter().map(column).collect();
+        self.header = Some(header);
         Ok(())
     }
 
-    fn header(&self, cells: &StringRecord) -> Result<Vec<Column>, Failure> {
-        let named = self.key.iter().chain(&self.text).chain(&self.number);
-        for field in named {
-            if !cells.iter().any(|name| name == field) {
-                let names: Vec<&str> = cells.iter().collect();
-                return Err(Failure::usage(
-                    format!("the header has no column {field:?}"),
-                    format!("its columns are {}", names.join(", ")),
-                ));
-            }
-        }
-        let mut columns: Vec<Column> = Vec::new();
-        for (at, name) in cells.iter().enumerate() {
-            if let Some(first) = columns.iter().position(|column| column.name == name) {
-                let (first, second) = (first + 1, at + 1);
-                return Err(Failure::with_hint(
-                    format!("columns {first} and {second} are both called {name:?}"),
-                    "rename one of them: a JSON object has each name only once",
-                ));
-            }
-            let is_in = |names: &[String]| names.iter().any(|field| field == name);
-            columns.push(Column {
-                name: name.to_owned(),
-                json_name: serde_json::Value::from(name).to_string(),
-                kind: match () {
-                    () if self.has_schema || is_in(&self.text) => Some(Kind::Text),
-                    () if is_in(&self.number) => Some(Kind::Number),
-                    () => None,
-                },
-            });
-        }
-        Ok(columns)
-    }
-
-    fn record(&self, line: u64, cells: &StringRecord) -> Result<InputRecord, Failure> {
+    fn convert(&mut self, line: u64, cells: &Cells, out: &mut Output) -> Result<(), Failure> {
+        let (nulls, has_comma) = (&self.options.null, self.options.decimal_comma);
+        let names = self.header.as_ref().map_or(&[][..], |header| &header.names);
+        let labels: usize = self
+            .columns
+            .iter()
+            .map(|column| column.label.len() + 4)
+            .sum();
+        let mut object = Vec::with_capacity(labels + cells.text.len() + 2);
         let mut key = None;
-        let mut object = String::with_capacity(cells.as_slice().len() * 2);
-        for (column, cell) in self.columns.iter().zip(cells) {
-            object.push(if object.is_empty() { '{' } else { ',' });
-            object.push_str(&column.json_name);
-            object.push(':');
-            if is_null(cell, self.null.as_deref()) {
-                object.push_str("null");
+        object.push(b'{');
+        for ((column, cell), name) in self.columns.iter_mut().zip(cells.iter()).zip(names) {
+            let is_number = column.kind == Some(Kind::Number);
+            let cell = if is_number { cell.trim() } else { cell };
+            if !column.has_name && cell.trim().is_empty() {
                 continue;
             }
-            if self.key.as_ref() == Some(&column.name) {
-                key = Some(cell.as_bytes().to_vec());
+            if object.len() > 1 {
+                object.push(b',');
             }
-            match column.kind {
-                Some(Kind::Number) if is_number(cell) => object.push_str(cell),
-                Some(Kind::Number) => return Err(not_a_number(line, &column.name, cell)),
-                _ => object.push_str(&serde_json::Value::from(cell).to_string()),
+            object.extend_from_slice(column.label.as_bytes());
+            if is_null(cell, nulls) {
+                object.extend_from_slice(b"null");
+                continue;
+            }
+            let start = object.len();
+            if is_number {
+                let number =
+                    number(cell, has_comma).ok_or_else(|| not_a_number(line, name, cell))?;
+                object.extend_from_slice(number.as_bytes());
+            } else {
+                serde_json::to_writer(&mut object, cell).expect("a vector takes any text");
+            }
+            if column.is_key {
+                key = Some(
+                    if is_number {
+                        &object[start..]
+                    } else {
+                        cell.as_bytes()
+                    }
+                    .to_vec(),
+                );
+            }
+            if column.kind == Some(Kind::Unseen)
+                && !cell.trim().is_empty()
+                && !is_marker(cell.trim())
+            {
+                column.kind = Some(Kind::Text);
+                if survey([(line, cell.trim())].into_iter(), has_comma).0 == Kind::Number {
+                    out.warnings.push(late_number(line, name));
+                }
             }
         }
-        object.push('}');
-        Ok(InputRecord {
+        object.push(b'}');
+        out.records.push(InputRecord {
             line,
             key,
-            value: Some(object.into_bytes()),
-        })
+            value: Some(object),
+        });
+        Ok(())
     }
 }
 
 fn not_a_number(line: u64, column: &str, cell: &str) -> Failure {
-    let shown: String = cell.chars().take(40).collect();
+    let as_text = format!("make the whole column text: {}", option("--text", column));
+    let hint = match () {
+        () if is_marker(cell) => format!(
+            "if that means no value, add {}   ·   or {as_text}",
+            option("--null", cell)
+        ),
+        () if cell.contains(',') && number(cell, true).is_some() => {
+            format!("if that is a decimal comma, add --decimal-comma   ·   or {as_text}")
+        }
+        () => as_text,
+    };
+    let cell = shown(cell);
     Failure::with_hint(
-        format!("line {line}: column {column:?} holds numbers, but here it is {shown:?}"),
-        format!("make the whole column text: --text {column}"),
+        format!("line {line}: column {column:?} holds numbers, but here it is {cell}"),
+        hint,
     )
 }
 
-fn is_null(cell: &str, null: Option<&str>) -> bool {
-    cell.is_empty() || null == Some(cell)
+fn late_number(line: u64, column: &str) -> String {
+    let option = option("--number", column);
+    format!(
+        "column {column:?} has no value in the first rows, so it is text, but line {line} has a number: add {option}"
+    )
 }
 
-/// Whether a cell is a valid JSON number that can be copied unchanged: no plus, no leading zeros, and digits on both sides of the point.
-fn is_number(text: &str) -> bool {
-    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|at| at.is_ascii_digit());
-    let unsigned = text.strip_prefix('-').unwrap_or(text);
-    let (number, exponent) = match unsigned.split_once(['e', 'E']) {
-        Some((number, exponent)) => (number, Some(exponent)),
-        None => (unsigned, None),
-    };
-    let (whole, fraction) = match number.split_once('.') {
-        Some((whole, fraction)) => (whole, Some(fraction)),
-        None => (number, None),
-    };
-    let exponent = exponent.map(|text| text.strip_prefix(['+', '-']).unwrap_or(text));
-    is_digits(whole)
-        && (whole == "0" || !whole.starts_with('0'))
-        && fraction.is_none_or(is_digits)
-        && exponent.is_none_or(is_digits)
-}
-
-/// Whether every JSON reader keeps this number exactly. Longer integers are usually identifiers.
-fn is_exact_number(text: &str) -> bool {
-    let digits = text.strip_prefix('-').unwrap_or(text);
-    let is_whole = digits.bytes().all(|at| at.is_ascii_digit());
-    let is_exact = || {
-        digits
-            .parse::<u64>()
-            .is_ok_and(|number| number <= EXACT_MAX)
-    };
-    is_number(text) && (!is_whole || is_exact())
+fn is_null(cell: &str, nulls: &[String]) -> bool {
+    cell.is_empty() || nulls.iter().any(|null| null.trim() == cell.trim())
 }

@@ -1,5 +1,7 @@
 //! Converts text to records.
 
+mod saved;
+
 use clap::Parser;
 
 use super::*;
@@ -10,35 +12,54 @@ const LIMIT: usize = 2_000;
 
 type Found = Vec<(Option<String>, Option<String>)>;
 
-/// The records of `input`, and the error if there was one.
-fn records(arguments: &str, input: &[u8]) -> (Found, Option<String>) {
+/// What `produce` makes of an input.
+#[derive(Debug, PartialEq, Eq)]
+struct Outcome {
+    found: Found,
+    warnings: Vec<String>,
+    /// The message and the hint.
+    error: Option<(String, String)>,
+}
+
+fn outcome(arguments: &str, input: impl Read) -> Outcome {
     let words = format!("mainstem produce t {arguments}");
     let cli = Cli::try_parse_from(words.split_whitespace()).unwrap();
     let Command::Produce(options) = cli.command else {
         panic!("a produce command")
     };
-    let mut found = Vec::new();
+    let mut out = Output::default();
     let converted = Converter::new(&options).and_then(|mut converter| {
         let mut failure = None;
-        let read = split(options.format, LIMIT, input, |piece| {
-            failure = converter.take(piece, &mut found).err();
+        let read = split(&options, LIMIT, input, |piece| {
+            failure = converter.take(piece, &mut out).err();
             failure.is_none()
         });
         match (failure, read) {
             (Some(failure), _) | (None, Err(SplitError::Failed(failure))) => Err(failure),
             (None, Err(SplitError::TooLong { line })) => Err(Failure::no(format!("{line}: long"))),
-            (None, Ok(())) => converter.settle(&mut found),
+            (None, Ok(())) => converter.settle(true, &mut out),
         }
     });
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    let found = found.into_iter();
-    let found = found.map(|record| (record.key.map(text), record.value.map(text)));
-    let ended = match converted {
-        Ok(()) => None,
-        Err(Failure::No { message, .. } | Failure::Use { message, .. }) => Some(message),
-        Err(other) => panic!("{other:?}"),
+    let text = |bytes: Vec<u8>| {
+        String::from_utf8(bytes).unwrap_or_else(|error| error.as_bytes().escape_ascii().to_string())
     };
-    (found.collect(), ended)
+    let found = out.records.into_iter();
+    let found = found.map(|record| (record.key.map(text), record.value.map(text)));
+    let error = converted.err().map(|failure| {
+        let (message, hint, _) = failure.parts();
+        (message.unwrap(), hint.unwrap_or_default())
+    });
+    Outcome {
+        found: found.collect(),
+        warnings: out.warnings,
+        error,
+    }
+}
+
+/// The records of `input`, and the error if there was one.
+fn records(arguments: &str, input: &[u8]) -> (Found, Option<String>) {
+    let Outcome { found, error, .. } = outcome(arguments, input);
+    (found, error.map(|(message, _)| message))
 }
 
 fn check(arguments: &str, input: &str, expected: &[(Option<&str>, &str)]) {
@@ -107,7 +128,16 @@ fn a_piece_above_the_limit_is_not_read_to_its_end() {
     check("--format csv --text a", &table, &all);
     // A missing quote turns the rest into one cell.
     let open = format!("a,b\n1,2\n1,\"2\n{}", "3,4\n".repeat(LIMIT));
-    check_wrong("--format csv --text a --text b", open, 1, "3: long");
+    let wrong = "line 3 opens a quote that isn't closed within 2,000 bytes, the limit of a record";
+    check_wrong("--format csv --text a --text b", open, 1, wrong);
+    for cell in [format!("{fits}x"), format!("\"{fits}xxx\"")] {
+        check_wrong("--format csv", format!("a,b\n1,{cell}\n"), 0, "2: long");
+    }
+    let numbers = format!("{{\"a\":[{}1]}}", "-1.5,".repeat(LIMIT));
+    for spaces in 0..5 {
+        let shifted = numbers.replace('[', &format!("[{}", " ".repeat(spaces)));
+        check_wrong("--format json", shifted, 0, "1: long");
+    }
 }
 
 #[test]
@@ -133,7 +163,7 @@ fn json_objects_have_a_key_field() {
     );
     let wrong = "line 1 is not an object, so it has no field \"id\"";
     check_wrong("--format json --key id", "[1]\n", 0, wrong);
-    let wrong = "line 1 is not UTF-8, so it is not JSON";
+    let wrong = "line 1 is not UTF-8";
     check_wrong("--format json", b"\"\xff\"\n", 0, wrong);
 }
 
@@ -227,7 +257,6 @@ fn a_column_has_one_type_and_numbers_keep_their_digits() {
         &["+1"],
         &["1."],
         &[".5"],
-        &[" 1"],
         &["1e"],
         &["-"],
         &["NaN"],
@@ -262,6 +291,11 @@ fn options_without_effect_in_a_format_are_rejected() {
         ("--text a", "--text", "lines"),
         ("--format json --number a", "--number", "json"),
         ("--format json -Z", "--tombstones", "json"),
+        ("--delimiter ;", "--delimiter", "lines"),
+        ("--columns a", "--columns", "lines"),
+        ("--format json --skip-lines 1", "--skip-lines", "json"),
+        ("--decimal-comma", "--decimal-comma", "lines"),
+        ("--format csv --raw", "--raw", "csv"),
         ("--format csv -K :", "--key-separator", "csv"),
     ] {
         let wrong = format!("{name} has no effect with --format {format}");

@@ -1,0 +1,101 @@
+//! Turns the input into text: unpacks gzip and zstd, converts UTF-16, and skips the byte-order mark. Other formats are refused by name.
+//!
+//! Invariant: it waits for no byte after the first line end, so a record that is typed is sent at once.
+
+use std::io::{self, Cursor, Read};
+
+use mainstem_stdx::text::{self, Binary, Encoding, EncodingError, START_BYTES, Utf16};
+
+use super::pieces::{Piece, SplitError, Take};
+use crate::cli::InputFormat;
+use crate::failure::Failure;
+
+pub(super) type Input<'a> = Box<dyn Read + 'a>;
+
+pub(super) fn text<'a>(
+    format: InputFormat,
+    mut input: Input<'a>,
+    take: Take<'_>,
+) -> Result<Input<'a>, SplitError> {
+    let mut start = read_start(&mut input)?;
+    if let Some(format @ (Binary::Gzip | Binary::Zstd)) = Binary::of(&start) {
+        let packed = Cursor::new(start).chain(input);
+        let unpacked: Input<'a> = match format {
+            Binary::Gzip => Box::new(flate2::read::MultiGzDecoder::new(packed)),
+            _ => Box::new(zstd::Decoder::new(packed)?),
+        };
+        input = Box::new(Unpacked { unpacked, format });
+        start = read_start(&mut input)?;
+    }
+    let (encoding, rest) = match text::encoding(&start) {
+        Ok(found) => found,
+        // These are guesses from a few zeros, and a line may hold any bytes.
+        Err(EncodingError::UnmarkedUtf16 | EncodingError::Utf32)
+            if format == InputFormat::Lines && !has_mark(&start) =>
+        {
+            take(Piece::Warning(
+                "the input looks like UTF-16 or UTF-32 without a byte-order mark, and its bytes are sent as they are: \
+                 convert it to UTF-8, or add --raw"
+                    .to_owned(),
+            ));
+            (Encoding::Utf8, start.as_slice())
+        }
+        Err(error) => return Err(refusal(error, format).into()),
+    };
+    let input = Cursor::new(rest.to_vec()).chain(input);
+    Ok(match encoding {
+        Encoding::Utf8 => Box::new(input),
+        Encoding::Utf16 { is_big_endian } => Box::new(Utf16::new(input, is_big_endian)),
+    })
+}
+
+fn has_mark(start: &[u8]) -> bool {
+    matches!(start, [0xff, 0xfe, ..] | [0, 0, 0xfe, 0xff, ..])
+}
+
+fn read_start(input: &mut Input<'_>) -> io::Result<Vec<u8>> {
+    let (mut start, mut length) = (vec![0; START_BYTES], 0);
+    while length < START_BYTES && !start[..length].contains(&b'\n') {
+        let count = input.read(&mut start[length..])?;
+        if count == 0 {
+            // On a terminal, another read would wait for a second Ctrl-D.
+            *input = Box::new(io::empty());
+            break;
+        }
+        length += count;
+    }
+    start.truncate(length);
+    Ok(start)
+}
+
+fn refusal(error: EncodingError, format: InputFormat) -> Failure {
+    let raw = match format {
+        InputFormat::Lines => "   ·   or send its bytes, cut at each line feed: --raw",
+        InputFormat::Json | InputFormat::Csv => "",
+    };
+    let EncodingError::Binary(binary) = error else {
+        return Failure::with_hint(error.to_string(), format!("iconv converts it{raw}"));
+    };
+    let advice = match binary {
+        Binary::Gzip | Binary::Zstd | Binary::Archive(_) => "unpack it first",
+        Binary::Table(_) => "export it as CSV or JSON",
+        Binary::Document(_) => "send text, JSON or CSV",
+    };
+    Failure::with_hint(format!("the input is {binary}"), format!("{advice}{raw}"))
+}
+
+/// Names the format in the errors of a decoder, which say only "unexpected end of file" or the like.
+struct Unpacked<'a> {
+    unpacked: Input<'a>,
+    format: Binary,
+}
+
+impl Read for Unpacked<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.unpacked.read(buffer).map_err(|error| {
+            let format = self.format;
+            let message = format!("the input is {format}, but can't be unpacked: {error}");
+            io::Error::new(error.kind(), message)
+        })
+    }
+}
