@@ -2,7 +2,7 @@
 
 Each line in `queries/` runs once with plain columns, and then some run with nested expressions. The environment can set:
 
-    SECONDS     go on with new rows and nested expressions for so long
+    RUN_SECONDS  go on with new rows and nested expressions for so long
     ONLY        use the lines that contain this text
 
 `docs/sql/postgresql.md` lists the differences that are allowed here.
@@ -23,7 +23,7 @@ import psycopg
 import requests
 from harness import RANDOM, SEED, Cluster, Console, Postgres, Worker, check
 
-SECONDS = int(os.environ.get("SECONDS", "0"))
+SECONDS = int(os.environ.get("RUN_SECONDS", "0"))
 ONLY = os.environ.get("ONLY", "")
 ROWS, NESTED, COLUMNS_PER_VIEW = 32, 60, 20
 
