@@ -3,7 +3,7 @@
 Each line in `queries/` runs once with plain columns, and then some run with nested expressions. The environment can set:
 
     RUN_SECONDS  go on with new rows and nested expressions for so long
-    ONLY        use the lines that contain this text
+    ONLY         use the lines that contain this text
 
 `docs/sql/postgresql.md` lists the differences that are allowed here.
 """

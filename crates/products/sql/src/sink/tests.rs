@@ -15,6 +15,7 @@ const FILE: &str = "connector = 'file', path = 'changes.jsonl'";
 
 fn rows(column: &str, primary_key: &[usize]) -> TopicSchema {
     TopicSchema {
+        null: None,
         topic: "t".to_owned(),
         format: Format::Json,
         time_unit: TimestampUnit::Milliseconds,

@@ -80,13 +80,18 @@ fn a_transaction_ends_when_its_marker_is_committed() {
 }
 
 #[test]
-fn a_marker_is_not_unread_data() {
+fn a_marker_and_an_aborted_record_are_not_unread_data() {
     let partition = partition(Durability::Disk, LogConfig::default());
+    let unread = |from, end| {
+        let unread = partition.unread(from, end).expect("online");
+        (unread.records, unread.oldest.map(|it| it.base_offset))
+    };
     produce(&partition, verify(&partition)).expect("verified");
+    sync(&partition);
+    assert_eq!(unread(0, 1), (1, Some(0)));
     abort(&partition);
     sync(&partition);
-    let next = |from| Some(partition.data_header(from).expect("online")?.base_offset);
-    assert_eq!((next(0), next(1)), (Some(0), None));
+    assert_eq!([unread(0, 2), unread(1, 2)], [(0, None); 2]);
 }
 
 #[test]
