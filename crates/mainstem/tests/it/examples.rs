@@ -381,7 +381,7 @@ fn the_introduction_to_sql_works() {
 
 #[test]
 fn the_reference_of_sql_works() {
-    check("docs/sql/reference.md", 3);
+    check("docs/sql/reference.md", 4);
 }
 
 #[test]

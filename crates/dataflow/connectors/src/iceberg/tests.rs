@@ -18,7 +18,7 @@ const CASES: &[(&str, &str, &str, &str)] = &[
     ("~s=n.a ~s.evolve-schema-enabled=true", "{'x':1} | {'y':true}", "{x: , y: true} {x: 1, y: }", ""),
     ("~s=n.a,n.b ~s.route-field=x.y ~.n.a.route-regex=1 ~.n.b.route-regex=.*", "{'x':{'y':1}} {'x':{'y':11}} {}", "{x: {y: 1}}", ""),
     ("~s.dynamic-enabled=true ~s.route-field=x", "{'x':'N.A'} {'x':'n.b'} {'x':'n./etc'}", "{x: N.A}", "2: \"n./etc\" isn't a table"),
-    ("~s=n.a ~.n.a.partition-by=day(x),bucket(y,4)", "{'x':0,'y':1} {'x':9000000000000000}", "{x: 1970-01-01T00:00:00Z, y: 1}", "1: table n.a: the value"),
+    ("~s=n.a ~.n.a.partition-by=day(x),bucket(y,4)", "{'x':0,'y':1} {'x':9000000000000000}", "{x: 1970-01-01T00:00:00Z, y: 1}", "1: table n.a: field \"x\": the value"),
 ];
 
 #[tokio::test]
