@@ -154,7 +154,8 @@ def check_declared_key(postgres, name, identity):
         for source in [name, f"{name}_view"]:
             check(f"{source} follows its key", select(f"SELECT * FROM {source} ORDER BY id;"), [{"id": 1, "mail": "new"}, {"id": 2, "mail": "m1"}])
     check(f"identity {identity}: the job's warning", "REPLICA IDENTITY FULL" in str(select("SHOW JOBS;")), identity != "FULL")
-    check(f"identity {identity}: the deletion is a dead letter", bool(cluster.read(f"dlq.{name}_view")), identity != "FULL")
+    # The event has a blank mail, which could be a real key. So only its tombstone is known to be broken.
+    check(f"identity {identity}: the deletion is a dead letter", len(cluster.read(f"dlq.{name}_view")), 0 if identity == "FULL" else 1)
 
 
 def check_changes(postgres, name, converters, columns, format, is_flattened=False):
