@@ -209,7 +209,7 @@ async fn execute(
                 output::rows(global, &columns, &cells)?;
             }
             Outcome::Rows(rows) => {
-                problems.of_query = print_rows(global, session, rows, text).await?
+                problems.of_query = print_rows(global, session, rows, text).await?;
             }
         }
     }

@@ -23,7 +23,7 @@ pub(super) struct Expected {
 
 #[derive(Debug)]
 pub(super) enum Claim {
-    Rows(TopicSchema, Vec<Pattern>),
+    Rows(Box<TopicSchema>, Vec<Pattern>),
     Aside(Aside, Vec<Pattern>),
     /// Whether an alert fires. With `silence`, a pause of that length raises it. Otherwise any record of the topic does.
     Fires {
@@ -103,7 +103,7 @@ fn view_rows(reader: &mut Reader, view: &Planned, node: &Node) -> Option<Claim> 
             likeness,
         })
     });
-    Some(Claim::Rows(view.schema.clone()?, patterns))
+    Some(Claim::Rows(Box::new(view.schema.clone()?), patterns))
 }
 
 fn aside(reader: &mut Reader, pipeline: &Pipeline, node: &Node, why: Aside) -> Option<Claim> {
