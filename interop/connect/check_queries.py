@@ -159,7 +159,7 @@ class Comparison:
         self.counts, self.wrong, self.refusals, self.rows = Counter(), [], [], {}
         columns = ", ".join(f"{name} {kind}" for name, (kind, _) in COLUMNS.items())
         for table in "ab":
-            cluster.run("topic", "create", table)
+            cluster.run("topic", "create", table, "--set", "cleanup.policy=compact")
             self.postgres.execute(f"CREATE TABLE {table} (id INT PRIMARY KEY, {columns})")
             self.sql(f"CREATE TABLE {table} (id INT PRIMARY KEY, {columns})")
 

@@ -65,9 +65,6 @@ KNOWN = {
     ("JSON Schema", "number", "SQL"),
     (SCHEMALESS, "short, then long decimal", "SQL"),
     (SCHEMALESS, "number, then digits in a string", "SQL"),
-    # So do the columns of Iceberg and Parquet.
-    *((SCHEMALESS, row, column) for row in ["short, then long decimal", "number, then digits in a string"] for column in ["Iceberg, new", "Iceberg, existing", "S3 Parquet"]),
-    *((SCHEMALESS, row, "Iceberg, existing") for row in ["number into real", "time into date"]),
 }
 CONVERTERS = {
     "json": {"": "org.apache.kafka.connect.json.JsonConverter", ".replace.null.with.default": False},
