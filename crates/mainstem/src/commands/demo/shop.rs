@@ -114,7 +114,7 @@ impl<'a> Shop<'a> {
         events
     }
 
-    /// Without reports in time, the screen stays as it is. With chaos, it shows that the jobs fall behind.
+    /// The screen stays as it is if the reports come late. With chaos, it then shows that the lag grows.
     async fn glance(&mut self) {
         if let Some(traffic) = &mut self.traffic {
             let _ = timeout(SHOW_MAX, traffic.look(self.run)).await;

@@ -417,7 +417,7 @@ fn what_other_writers_write_comes_back() {
                 .map(|text| serde_json::from_str(text).unwrap())
                 .collect();
             assert_eq!((&values, &done.error), (&rows, &None), "seed {seed}");
-            // Damage gives an error or other records, but the same for every size of reads.
+            // A damaged input may fail, or give other records. The size of the reads must not change the result.
             let mut damaged = input;
             let at = dice.below(u32::try_from(damaged.len()).unwrap()) as usize;
             damaged[at] = b"\"\r\n,]\xef"[dice.below(6) as usize];
