@@ -2,6 +2,7 @@
 import json
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import ConfigResource, ConfigResourceType, NewTopic
@@ -154,15 +155,18 @@ def main():
     report("order", records=len(ordered), in_order=in_order(ordered))
     alone.close()
 
-    # Two members share the topic. Poll them in turn, because a member needs polls to take part in the group.
+    # Two members share the topic. Each polls on its own thread. kafka-python drops an assignment that arrives between two polls and joins
+    # again, so members that poll in turn can keep their group rebalancing, on Apache Kafka too.
     one, two = consumer(max_poll_records=50), consumer(max_poll_records=50)
     seen = []
     end = time.time() + 60
-    while time.time() < end:
-        take(one, seen)
-        take(two, seen)
-        if len(one.assignment()) == 2 and len(two.assignment()) == 2:
-            break
+
+    def join(member):
+        while time.time() < end and not len(one.assignment()) == len(two.assignment()) == 2:
+            take(member, seen)
+
+    with ThreadPoolExecutor(2) as threads:
+        list(threads.map(join, [one, two]))
     report("share", partitions=sorted([len(one.assignment()), len(two.assignment())]))
     one.commit()
     two.commit()
