@@ -91,6 +91,12 @@ ACTIONS = {
     ),
     "unlogged": Action(PLAIN.replace("TABLE", "UNLOGGED TABLE"), "DELETE FROM @ WHERE id = 1", "is unlogged"),
     "set logged": Action(PLAIN.replace("TABLE", "UNLOGGED TABLE"), "ALTER TABLE @ SET LOGGED", "rows before its capture", LISTED),
+    "briefly unlogged": Action(
+        PLAIN,
+        "ALTER TABLE @ SET UNLOGGED; DELETE FROM @ WHERE id = 1; ALTER TABLE @ SET LOGGED",
+        "truncated or rewritten",
+        needs=("all_tables", "schema"),
+    ),
     "deferrable key": Action(PLAIN.replace("(id)", "(id) DEFERRABLE") + FULL, "UPDATE @ SET id = id + 1 WHERE id < 4", "is deferrable"),
     "briefly deferrable": Action(
         PLAIN + FULL,

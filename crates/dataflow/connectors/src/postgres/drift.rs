@@ -32,7 +32,9 @@ pub enum Drift {
     Attached,
     #[error("a partition was detached or dropped, and PostgreSQL sends no deletes for its rows")]
     Detached,
-    #[error("the table or a partition was truncated or rewritten, and PostgreSQL sent no event")]
+    #[error(
+        "the table or a partition was truncated or rewritten, and PostgreSQL sent no event. SET LOGGED is such a rewrite"
+    )]
     Rewritten,
     #[error(
         "a partition is unlogged or foreign, and PostgreSQL doesn't send its changes. Use ordinary partitions"

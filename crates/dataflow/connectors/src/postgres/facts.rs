@@ -2,13 +2,14 @@
 //!
 //! A catalog row gets a new `xmin` with each change. So a stamp made of it also shows a change that was undone since.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::catalog::{self, INDEXED};
+use super::catalog::{self, INDEXED, TableEntry};
 use super::error::Result;
 use super::identity::Survey;
+use super::limits::AGED_ROWS_MAX;
 use super::session::{Session, commas, literal};
 use super::settings::Settings;
 
@@ -51,13 +52,15 @@ pub struct Part {
     pub link: String,
     /// `pg_class.relfilenode`. A truncate or a rewrite changes it.
     pub storage: u32,
-    /// The last transaction that altered it.
+    /// The last transaction that altered it together with its indexes and its TOAST table, as each rewrite does.
     pub altered_by: u32,
     /// True if it was a table of its own before it became a partition.
     pub is_attached: bool,
     pub is_logged: bool,
     /// False if it has rows, or if nobody looked.
     pub is_empty: bool,
+    /// True if it has new storage since the last look, and no row that is older. `VACUUM FULL` and `CLUSTER` keep the age of rows.
+    pub is_rebuilt: bool,
 }
 
 /// The default stands for a column that is gone.
@@ -75,12 +78,12 @@ pub struct ColumnFacts {
 const IS_ATTACHED: &str = "EXISTS (SELECT FROM pg_attribute a WHERE attrelid = i.inhrelid
     AND CASE WHEN attnum < 0 THEN NOT a.xmin = i.xmin ELSE a.xmin = i.xmin AND a.cmin = i.cmin END)";
 
-/// The facts of the captured tables, by topic. Measuring a table locks it, so the parts in `known` aren't measured.
+/// The facts of the captured tables, by topic. Measuring a table locks it, so the parts in `known` are measured only if their storage differs.
 pub async fn read(
     session: &mut Session,
     settings: &Settings,
     survey: &Survey<'_>,
-    known: &BTreeSet<u32>,
+    known: &BTreeMap<u32, u32>,
 ) -> Result<BTreeMap<String, Facts>> {
     let mut captured = BTreeMap::from_iter(survey.tables.iter().map(|table| (table.oid, table)));
     captured.retain(|_, table| table.is_captured(settings));
@@ -88,7 +91,7 @@ pub async fn read(
     let sql = query(
         &literal(&settings.publication),
         &commas(captured.keys().map(u32::to_string)),
-        &commas(known.iter().map(u32::to_string)),
+        &commas(known.keys().map(u32::to_string)),
         catalog::version(session).await?,
     );
     let mut all = BTreeMap::new();
@@ -105,9 +108,34 @@ pub async fn read(
         if settings.has_custom_key(&facts.name) {
             (facts.constraint, facts.is_deferrable) = (None, false);
         }
+        if let Some(part) = facts.parts.get_mut(&facts.oid)
+            && !facts.is_listed
+            && known
+                .get(&facts.oid)
+                .is_some_and(|was| *was != part.storage)
+        {
+            part.is_rebuilt = !has_older_rows(session, table).await?;
+        }
         all.insert(settings.topic(&table.schema, &table.name), facts);
     }
     Ok(all)
+}
+
+/// True if some of the first rows are older than the table's storage. False also if the user may not read them.
+async fn has_older_rows(session: &mut Session, table: &TableEntry) -> Result<bool> {
+    let oid = table.oid;
+    let may_read =
+        format!("SELECT has_table_privilege({oid}, 'SELECT') AND NOT row_security_active({oid})");
+    if session.row(&may_read).await? != ["t"] {
+        return Ok(false);
+    }
+    let name = table.sql();
+    // A frozen row can be so old that its age has wrapped around.
+    let sql = format!(
+        "SELECT EXISTS (SELECT FROM (SELECT xmin AS written_by FROM {name} LIMIT {AGED_ROWS_MAX}) r JOIN pg_class k ON k.oid = {oid}
+         WHERE NOT written_by = k.xmin AND age(written_by) NOT BETWEEN 0 AND age(relfrozenxid))"
+    );
+    Ok(session.row(&sql).await? == ["t"])
 }
 
 fn query(publication: &str, tables: &str, known: &str, version: u32) -> String {
@@ -145,7 +173,10 @@ fn query(publication: &str, tables: &str, known: &str, version: u32) -> String {
          ),
          held AS (
              SELECT root, array_agg(member) AS members, json_object_agg(member, json_build_object(
-                 'link', link, 'storage', relfilenode::int8, 'altered_by', k.xmin::text::int8, 'is_attached', is_attached,
+                 'link', link, 'storage', relfilenode::int8, 'is_attached', is_attached,
+                 'altered_by', (SELECT xmin::text::int8 FROM pg_class WHERE oid = ANY (
+                     ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = member) || ARRAY[member, k.reltoastrelid]
+                 ) ORDER BY age(xmin) DESC LIMIT 1),
                  'is_logged', relkind = 'r' AND relpersistence = 'p',
                  'is_empty', (CASE WHEN member <> ALL ('{{{known}}}'::oid[]) THEN pg_relation_size(member) END = 0) IS TRUE
              )) AS parts

@@ -180,12 +180,10 @@ impl Ledger {
         self.entries.contains_key(topic)
     }
 
-    /// The oids of the tables that held the captured rows at the last look.
-    pub fn parts(&self) -> BTreeSet<u32> {
-        let entries = self.entries.values();
-        entries
-            .flat_map(|entry| entry.facts.parts.keys().copied())
-            .collect()
+    /// The storage of the tables that held the captured rows at the last look, by oid.
+    pub fn parts(&self) -> BTreeMap<u32, u32> {
+        let parts = self.entries.values().flat_map(|entry| &entry.facts.parts);
+        parts.map(|(oid, part)| (*oid, part.storage)).collect()
     }
 
     pub fn warnings(&self, settings: &Settings) -> Vec<String> {
@@ -365,6 +363,8 @@ impl Entry {
             .find(|transaction| Some(*transaction) != self.truncated_by);
         // If the stream would show a truncate, then the rewrite is a VACUUM FULL or an ALTER TABLE.
         let hides_truncates = new.omitted.contains('t') || !new.parts.contains_key(&new.oid);
+        // A publication of all tables or of a schema lets a table be unlogged for a while.
+        let may_have_been_unlogged = new.parts.values().any(|part| part.is_rebuilt);
         let has_other_values = new.columns.iter().any(|(name, column)| {
             let is_rewritten = rewritten_by.is_some();
             match old.columns.get(name) {
@@ -388,7 +388,10 @@ impl Entry {
             (Drift::Interrupted, old.route != new.route),
             (Drift::Attached, is_attached),
             (Drift::Detached, is_detached),
-            (Drift::Rewritten, hides_truncates && rewritten_by.is_some()),
+            (
+                Drift::Rewritten,
+                (hides_truncates || may_have_been_unlogged) && rewritten_by.is_some(),
+            ),
             (Drift::Columns, has_other_values),
             (Drift::Labels, is_relabelled),
             (Drift::KeyChanged, was_keyless),

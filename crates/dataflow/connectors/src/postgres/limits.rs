@@ -17,6 +17,8 @@ pub const GONE_MAX: usize = 1000;
 pub const SIGHTINGS_MAX: usize = 10_000;
 /// The ledger is stored in pieces of this size, because an offset must fit a record.
 pub const LEDGER_PIECE_BYTES: usize = 128 << 10;
+/// So many rows of a rewritten table are asked for their age.
+pub const AGED_ROWS_MAX: usize = 1000;
 /// How deeply domains and arrays may be nested.
 pub const TYPE_DEPTH_MAX: usize = 16;
 /// How many tables or warnings a message lists.
