@@ -56,7 +56,6 @@ psycopg, Python's SQLite, PyIceberg, PyArrow, fastavro, redis-py and OpenSearch 
 time zone is New York. JSON has no times or bytes, so S3's JSON, Redis and the search sink get a time as a number in the unit of its schema,
 and bytes as Base64. A geometric value is Debezium's struct. A `timetz` moves to UTC, and a day of an `interval` becomes 24 hours.
 
-A `numeric` with a negative scale isn't in the table: Avro forbids such a scale, and fastavro refuses the S3 file that has it.
 """
 SCHEMALESS = "JSON without a schema"
 # The cells that change a value without a warning: family, row and column.

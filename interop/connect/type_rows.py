@@ -48,6 +48,8 @@ POSTGRES = [
     pg("double precision", "number", "0.30000000000000004", "1.7976931348623157e308", "5e-324", "NaN", "-Infinity"),
     pg("numeric(10,2)", "number", "12.50", "-99999999.99", "0"),
     pg("numeric(38,10)", "number", "9" * 28 + "." + "9" * 10, "-0.0000000001"),
+    pg("numeric(3,-2)", "number", "99900", "-100", "0"),
+    pg("numeric(2,5)", "number", "0.00099", "-0.00001"),
     pg("numeric(60,5)", "number", "9" * 55 + ".00001"),
     pg("numeric", "number", "12.5", "-1e-60", "1" + "0" * 50 + ".1"),
     Row("numeric: NaN, infinity", "number", ["NaN", "Infinity"], "numeric"),

@@ -71,6 +71,7 @@ impl Encoder {
             scrubs_names: true,
             replaces_null: false,
             allows_optional_keys: false,
+            has_strict_decimals: true,
         };
         format
             .derive(&Schema {
@@ -96,6 +97,8 @@ struct Avro {
     scrubs_names: bool,
     replaces_null: bool,
     allows_optional_keys: bool,
+    /// Avro wants a scale between 0 and the precision. Confluent's converter ignores that, but readers of files don't.
+    has_strict_decimals: bool,
 }
 
 impl Avro {
@@ -106,6 +109,7 @@ impl Avro {
             scrubs_names: config.boolean("scrub.invalid.names"),
             replaces_null: !config.boolean("ignore.default.for.nullables"),
             allows_optional_keys: config.boolean("allow.optional.map.keys"),
+            has_strict_decimals: false,
         }
     }
 

@@ -2,6 +2,8 @@
 //!
 //! Numbers of up to 38 digits take a fast path through `i128`.
 
+use std::borrow::Cow;
+
 use mainstem_plugin::{Schema, logical};
 use num_bigint::BigInt;
 
@@ -92,6 +94,14 @@ pub fn parse(text: &str, scale: i32) -> Option<Vec<u8>> {
     }
     let number = BigInt::parse_bytes(&digits.collect::<Vec<u8>>(), 10)?;
     Some((number * sign).to_signed_bytes_be())
+}
+
+/// The unscaled number for a scale of at least 0. `None` if it has too many digits.
+pub(crate) fn without_negative_scale(bytes: &[u8], scale: i32) -> Option<Cow<'_, [u8]>> {
+    match scale {
+        0.. => Some(bytes.into()),
+        _ => parse(&to_text(bytes, scale), 0).map(Cow::Owned),
+    }
 }
 
 #[cfg(test)]

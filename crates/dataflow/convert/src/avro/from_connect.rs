@@ -13,7 +13,7 @@ use super::{
     Avro, DEFAULT_PRECISION, ENUM, ENUM_DEFAULT, ENUM_DOC, FIELD_DEFAULT, FIELD_DOC, FIXED_SIZE,
     LOGICAL_TYPE, MAP_ENTRY, PRECISION, RECORD_DOC, UNION, UNNAMED,
 };
-use crate::decimal::scale_of;
+use crate::decimal::{scale_of, without_negative_scale};
 use crate::number::is_unsigned;
 
 type Translated = Result<(Json, Plan), Violation>;
@@ -59,6 +59,11 @@ impl<'a> Translator<'a> {
     }
 
     fn required(&mut self, schema: &'a Schema) -> Translated {
+        if let Some((scale, strict)) = self.strict_decimal(schema) {
+            let mut json = json!({ "type": "bytes" });
+            self.annotate(&mut json, &strict);
+            return Ok((json, Plan::Decimal { scale }));
+        }
         let primitive = |name: &str, plan| (json!({ "type": name }), plan);
         let (mut json, plan) = match &schema.kind {
             Kind::Boolean => primitive("boolean", Plan::Boolean),
@@ -218,13 +223,23 @@ impl<'a> Translator<'a> {
         Ok(json)
     }
 
+    /// The scale of a decimal that Avro doesn't allow, and a decimal that holds the same numbers.
+    fn strict_decimal(&self, schema: &Schema) -> Option<(i32, Schema)> {
+        let scale = scale_of(schema).filter(|_| self.format.has_strict_decimals)?;
+        let precision = precision_of(schema);
+        let wider = match i64::from(scale) {
+            scale if scale < 0 => precision.saturating_sub(scale),
+            scale if scale > precision => scale,
+            _ => return None,
+        };
+        let strict = Schema::decimal(scale.max(0)).with_parameter(PRECISION, wider.to_string());
+        Some((scale, strict))
+    }
+
     fn annotate(&self, json: &mut Json, schema: &Schema) {
         if let Some(scale) = scale_of(schema) {
-            let precision = schema
-                .parameter(PRECISION)
-                .and_then(|text| text.parse().ok());
             set(json, "scale", Some(scale));
-            set(json, "precision", precision.or(Some(DEFAULT_PRECISION)));
+            set(json, "precision", Some(precision_of(schema)));
         }
         if self.format.keeps_metadata {
             set(json, "connect.doc", schema.doc.as_deref());
@@ -277,9 +292,13 @@ impl<'a> Translator<'a> {
             (Kind::Float32, &Value::Float(number)) => format!("{:?}", number as f32).parse().ok(),
             (_, Value::Float(number)) => number.is_finite().then(|| json!(number)),
             (_, Value::String(text)) => Some(json!(text)),
-            (_, Value::Bytes(bytes)) => Some(Json::String(
-                bytes.iter().map(|&byte| char::from(byte)).collect(),
-            )),
+            (_, Value::Bytes(bytes)) => {
+                let scale = self.strict_decimal(schema).map_or(0, |(scale, _)| scale);
+                let bytes = without_negative_scale(bytes, scale)?;
+                Some(Json::String(
+                    bytes.iter().copied().map(char::from).collect(),
+                ))
+            }
             (Kind::Array(schema), Value::Array(items)) => items
                 .iter()
                 .map(|item| self.literal(schema, item))
@@ -376,4 +395,11 @@ fn scrub(name: &str) -> String {
         }
     }
     scrubbed
+}
+
+fn precision_of(schema: &Schema) -> i64 {
+    let precision = schema
+        .parameter(PRECISION)
+        .and_then(|text| text.parse().ok());
+    precision.unwrap_or(DEFAULT_PRECISION)
 }

@@ -6,6 +6,8 @@ use mainstem_schema::avro::binary::{
     BinaryError, Reader, write_block_end, write_bytes, write_fixed, write_length, write_long,
 };
 
+use crate::decimal::without_negative_scale;
+
 pub enum Plan {
     Null,
     Boolean,
@@ -18,6 +20,10 @@ pub enum Plan {
     Double,
     String,
     Bytes,
+    /// A decimal in a file. A negative scale becomes 0.
+    Decimal {
+        scale: i32,
+    },
     Fixed {
         size: usize,
         is_decimal: bool,
@@ -76,7 +82,7 @@ impl Plan {
             Self::Float => Value::Float(reader.float()?.into()),
             Self::Double => Value::Float(reader.double()?),
             Self::String => reader.string()?.into(),
-            Self::Bytes => Value::Bytes(reader.bytes()?.to_vec()),
+            Self::Bytes | Self::Decimal { .. } => Value::Bytes(reader.bytes()?.to_vec()),
             Self::Fixed { size, .. } => Value::Bytes(reader.fixed(*size)?.to_vec()),
             Self::Enum(symbols) => {
                 let symbol = reader.choice(symbols)?;
@@ -128,6 +134,13 @@ impl Plan {
             (Self::Double, Value::Float(number)) => out.extend(number.to_le_bytes()),
             (Self::String, Value::String(text)) => write_bytes(text.as_bytes(), out),
             (Self::Bytes, Value::Bytes(bytes)) => write_bytes(bytes, out),
+            (&Self::Decimal { scale }, Value::Bytes(bytes)) => {
+                let too_long = || Violation::new("the decimal has too many digits");
+                write_bytes(
+                    &without_negative_scale(bytes, scale).ok_or_else(too_long)?,
+                    out,
+                );
+            }
             (&Self::Fixed { size, is_decimal }, Value::Bytes(bytes)) => {
                 write_fixed(bytes, size, is_decimal, out)?;
             }
