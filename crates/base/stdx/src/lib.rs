@@ -2,6 +2,7 @@
 
 mod backoff;
 mod dice;
+pub mod float;
 mod lock;
 mod nearest;
 mod offset_waiters;

@@ -12,9 +12,6 @@ pub const SCHEMA_TEXT_BYTES_MAX: usize = 8 << 20;
 /// The most digits of a decimal. This covers PostgreSQL's `numeric`.
 pub const DECIMAL_DIGITS_MAX: usize = 150_000;
 
-/// The exact value of a double has at most this many digits.
-pub const DOUBLE_DIGITS_MAX: usize = 767;
-
 /// How much one record may grow by defaults, missing fields and repeated names. Nested defaults grow exponentially.
 pub const EXPANSION_BYTES_MAX: usize = 32 << 20;
 

@@ -3,8 +3,7 @@
 //! Plugins match on [`Value`], so it can't gain a variant. A long number is a struct without a schema, which nothing else is. Its one item is its text.
 
 use mainstem_plugin::{Schema, Value};
-
-use crate::limits::DOUBLE_DIGITS_MAX;
+use mainstem_stdx::float::significant_digits;
 
 /// The schema parameter that names a type of Protobuf, such as `fixed64`.
 pub(crate) const PROTOBUF_TYPE: &str = "io.confluent.connect.protobuf.Type";
@@ -30,16 +29,6 @@ pub fn long<'a>(schema: Option<&Schema>, value: &'a Value) -> Option<&'a str> {
     }
 }
 
-/// The double that has these digits. `0.1` and `0.10000000000000001` have the same one, and `9007199254740993` has none.
-pub fn to_double(text: &str) -> Option<f64> {
-    let number: f64 = text.parse().ok()?;
-    let is_rounded_print = || {
-        let places = significant(text.as_bytes()).count().saturating_sub(1);
-        number.is_normal() && places < DOUBLE_DIGITS_MAX && prints_as(number, places, text)
-    };
-    (is_shortest(text, number) || is_rounded_print()).then_some(number)
-}
-
 /// True for Protobuf's `uint64` and `fixed64`. Their values from 2^63 on are negative in Connect.
 pub fn is_unsigned(schema: &Schema) -> bool {
     matches!(schema.parameter(PROTOBUF_TYPE), Some("uint64" | "fixed64"))
@@ -62,25 +51,13 @@ fn is_shortest(text: &str, number: f64) -> bool {
     let mut printed = [0; 32];
     number.is_finite()
         && serde_json::to_writer(&mut printed[..], &number).is_ok()
-        && significant(&printed).eq(significant(text.as_bytes()))
-}
-
-fn prints_as(number: f64, places: usize, text: &str) -> bool {
-    significant(format!("{number:.places$e}").as_bytes()).eq(significant(text.as_bytes()))
-}
-
-/// Example: `-0.01250e3` has `125`.
-fn significant(text: &[u8]) -> impl Iterator<Item = &u8> {
-    let mantissa = text.split(|byte| matches!(byte, b'e' | b'E')).next();
-    let mantissa = mantissa.unwrap_or_default();
-    let counts = |byte: &u8| matches!(byte, b'1'..=b'9');
-    let start = mantissa.iter().position(counts).unwrap_or(0);
-    let end = mantissa.iter().rposition(counts).map_or(0, |last| last + 1);
-    mantissa[start..end].iter().filter(|byte| **byte != b'.')
+        && significant_digits(&printed).eq(significant_digits(text.as_bytes()))
 }
 
 #[cfg(test)]
 mod tests {
+    use mainstem_stdx::float::parse_exact;
+
     use super::*;
 
     #[test]
@@ -104,7 +81,7 @@ mod tests {
         for (text, is_long, is_double) in cases {
             let value = read(text).unwrap();
             assert_eq!(long(None, &value), is_long.then_some(text), "{text}");
-            assert_eq!(to_double(text).is_some(), is_double, "{text}");
+            assert_eq!(parse_exact::<f64>(text).is_some(), is_double, "{text}");
         }
     }
 }

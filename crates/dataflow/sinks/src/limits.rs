@@ -22,8 +22,6 @@ pub const POSTGRES_NAME_BYTES: usize = 63;
 pub const SNAPSHOTS_KEPT: usize = 100;
 /// How far from 1970 the date of a partition may be: about 10,000 years.
 pub const PARTITION_DAYS_MAX: i64 = 3_650_000;
-/// The exact value of a double has at most this many digits.
-pub(crate) const FLOAT_DIGITS_MAX: usize = 767;
 /// The text or bytes that identify a partition. Every list of manifests repeats them.
 pub const PARTITION_VALUE_BYTES_MAX: usize = 1024;
 /// The name of a partition's folder. File systems allow no more.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow_schema::{DataType, Field, FieldRef, Fields, SchemaRef, TimeUnit};
 use mainstem_plugin::{Datum, Kind, Schema, Value};
+use mainstem_stdx::float::parse_exact;
 
 use super::limits::{DEPTH_MAX, DIGITS_MAX, FIELDS_MAX};
 use super::{Meaning, Typed, is_instant};
@@ -71,7 +72,7 @@ fn long_number(text: &str) -> DataType {
     let digits = text.trim_start_matches('-');
     match digits.bytes().all(|byte| byte.is_ascii_digit()) {
         true if digits.len() <= DIGITS_MAX.into() => DataType::Decimal128(DIGITS_MAX, 0),
-        false if mainstem_convert::number::to_double(text).is_some() => DataType::Float64,
+        false if parse_exact::<f64>(text).is_some() => DataType::Float64,
         _ => DataType::Utf8,
     }
 }

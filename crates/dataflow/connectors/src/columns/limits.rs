@@ -8,5 +8,3 @@ pub(super) const DEPTH_MAX: usize = 16;
 pub(super) const DIGITS_MAX: u8 = 38;
 /// The longest bit string that is padded with zeros.
 pub(super) const BITS_MAX: usize = 1 << 16;
-/// Significant digits of the longest exact decimal form of a double.
-pub(super) const FLOAT_DIGITS_MAX: usize = 767;

@@ -5,15 +5,13 @@
 //! Invariant: no number is rounded, and no code such as `01067` becomes a number.
 
 use std::borrow::Cow;
-use std::fmt::LowerExp;
 use std::str::FromStr;
 
 use arrow_array::timezone::Tz;
 use arrow_array::types::Date32Type;
 use arrow_cast::parse::{Parser, string_to_datetime, string_to_time_nanoseconds};
 use mainstem_sinks::{Cell, Double};
-
-use super::limits::FLOAT_DIGITS_MAX;
+use mainstem_stdx::float::parse_exact;
 
 const DAY_MICROS: i64 = 86_400_000_000;
 
@@ -40,7 +38,7 @@ pub(super) fn double(cell: Cell<'_>) -> Option<f64> {
         Cell::Double(Double(value)) => Some(value),
         Cell::Int(value) if value as f64 as i128 == i128::from(value) => Some(value as f64),
         Cell::Int(_) => None,
-        other => parse_float(&number_text(other)?),
+        other => parse_exact(&number_text(other)?),
     }
 }
 
@@ -48,29 +46,8 @@ pub(super) fn float(cell: Cell<'_>) -> Option<f32> {
     match cell {
         Cell::Double(Double(value)) if f64::from(value as f32) == value => Some(value as f32),
         Cell::Int(value) => (value as f32 as i128 == i128::from(value)).then_some(value as f32),
-        other => parse_float(&number_text(other)?),
+        other => parse_exact(&number_text(other)?),
     }
-}
-
-/// `None` if a digit would change. `0.1` and `0.10000000000000001` both name a double, but `9007199254740993` names none.
-fn parse_float<T: FromStr + LowerExp>(text: &str) -> Option<T> {
-    let (number, wanted): (T, _) = (text.parse().ok()?, significant_digits(text));
-    let shortest = format!("{number:e}");
-    // A number beyond the range becomes infinite, which has no digits.
-    let has_digits = |text: &str| text.contains(|symbol: char| symbol.is_ascii_digit());
-    let is_same = has_digits(text) == has_digits(&shortest)
-        && (significant_digits(&shortest) == wanted || {
-            let decimals = wanted.len().saturating_sub(1).min(FLOAT_DIGITS_MAX);
-            significant_digits(&format!("{number:.decimals$e}")) == wanted
-        });
-    is_same.then_some(number)
-}
-
-/// Example: `-0.01250e3` has `125`.
-fn significant_digits(number: &str) -> String {
-    let digits = number.split(['e', 'E']).next().unwrap_or_default();
-    let digits: String = digits.chars().filter(char::is_ascii_digit).collect();
-    digits.trim_matches('0').to_owned()
 }
 
 /// `None` for a postcode such as `01067` or a phone number such as `+4930`. As numbers, they would lose their start.

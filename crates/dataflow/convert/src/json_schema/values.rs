@@ -1,13 +1,13 @@
 //! Reads and writes values. Unions and maps differ from `JsonConverter`'s format; scalars and nulls don't.
 
 use mainstem_plugin::{Field, Kind, Schema, Value};
+use mainstem_stdx::float::parse_exact;
 
 use super::{ANY, ENUM, JsonSchema, ONE_OF, entry_fields, is_named, is_property_name, symbols};
 use crate::json::error::JsonError;
 use crate::json::read::{Reader, list, object};
 use crate::json::scanner::Scanner;
 use crate::json::write::{join, write_string};
-use crate::number;
 
 type Result<T = Value> = std::result::Result<T, JsonError>;
 
@@ -110,7 +110,7 @@ impl JsonSchema {
             // JSON Schema's `number` has any number of digits, and Connect's float64 doesn't.
             Kind::Float64 if json.peek() != Some(b'"') => json.number(
                 "a number that a float64 holds with all its digits",
-                |text| number::to_double(text).map(Value::Float),
+                |text| parse_exact::<f64>(text).map(Value::Float),
             ),
             _ => reader.value(schema, json),
         }

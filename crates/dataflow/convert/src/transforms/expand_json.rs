@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use mainstem_plugin::{Field, Kind, Schema, Value};
+use mainstem_stdx::float::parse_exact;
 
 use crate::json::read_plain;
 use crate::limits::EXPANSION_BYTES_MAX;
@@ -40,7 +41,7 @@ impl Expansion {
             None => self.keeps_nulls.then_some(Kind::Bytes)?,
             Some(Value::Boolean(_)) => Kind::Boolean,
             // Text keeps the digits that a double would lose.
-            Some(_) if long().any(|text| number::to_double(text).is_none()) => Kind::String,
+            Some(_) if long().any(|text| parse_exact::<f64>(text).is_none()) => Kind::String,
             Some(_) if long().next().is_some() => Kind::Float64,
             Some(_) if values.iter().any(|value| matches!(value, Value::Float(_))) => Kind::Float64,
             Some(Value::Int(_)) if values.iter().any(is_wide) => Kind::Int64,
@@ -98,7 +99,7 @@ fn fit(schema: &Schema, value: Value, budget: &mut usize) -> Option<Value> {
     spend(budget, size_of::<Value>())?;
     if let Some(text) = number::long(None, &value) {
         return match schema.kind {
-            Kind::Float64 => number::to_double(text).map(Value::Float),
+            Kind::Float64 => parse_exact::<f64>(text).map(Value::Float),
             Kind::String => Some(text.into()),
             _ => None,
         };

@@ -2,13 +2,12 @@
 //!
 //! No column keeps digits finer than a microsecond, so the user would have no remedy: these aren't refused.
 
-use std::fmt::LowerExp;
-use std::str::FromStr;
+use mainstem_stdx::float::parse_exact;
 
 use super::cell::Cell;
 use super::dialect::{Affinity, Dialect, PostgresType};
 use crate::SinkError;
-use crate::limits::{FLOAT_DIGITS_MAX, POSTGRES_NAME_BYTES};
+use crate::limits::POSTGRES_NAME_BYTES;
 
 /// What a column keeps of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,17 +136,17 @@ impl Fit {
                 (Digits::of(text)?.places > places?.into()).then_some(ROUNDED)
             }
             Self::IntegerOrDouble if text.parse::<i64>().is_ok() => None,
-            Self::Real => (!is_kept::<f32>(text)).then_some(ROUNDED),
-            Self::Double | Self::IntegerOrDouble => (!is_kept::<f64>(text)).then_some(ROUNDED),
+            Self::Real => parse_exact::<f32>(text.trim()).is_none().then_some(ROUNDED),
+            Self::Double | Self::IntegerOrDouble => {
+                parse_exact::<f64>(text.trim()).is_none().then_some(ROUNDED)
+            }
         }
     }
 }
 
 /// A number in decimal notation.
 struct Digits {
-    /// Example: `125` for `-0.01250e3`.
-    significant: String,
-    /// The place of the last of them after the point. It is -2 for 1200.
+    /// The place of its last significant digit after the point. It is -2 for 1200.
     places: i64,
     /// True for a postcode such as `01067`, or a phone number such as `+4930`.
     is_code: bool,
@@ -166,7 +165,6 @@ impl Digits {
         let all = [whole, fraction].concat();
         let (kept, exponent) = (all.trim_end_matches('0'), exponent.parse::<i32>().ok()?);
         Some(Self {
-            significant: kept.trim_start_matches('0').to_owned(),
             places: match kept {
                 "" => i64::MIN,
                 _ => kept.len() as i64 - whole.len() as i64 - i64::from(exponent),
@@ -174,22 +172,6 @@ impl Digits {
             is_code: text.starts_with('+') || (whole.len() > 1 && whole.starts_with('0')),
         })
     }
-}
-
-/// True if the nearest floating-point number has the digits of the text, in its shortest form or in one as long as the text.
-fn is_kept<T: FromStr + LowerExp>(text: &str) -> bool {
-    let (Some(wanted), Ok(number)) = (Digits::of(text), text.trim().parse::<T>()) else {
-        return true;
-    };
-    let is_same = |printed: String| {
-        Digits::of(&printed).is_some_and(|found| found.significant == wanted.significant)
-    };
-    let places = wanted
-        .significant
-        .len()
-        .saturating_sub(1)
-        .min(FLOAT_DIGITS_MAX);
-    is_same(format!("{number:e}")) || is_same(format!("{number:.places$e}"))
 }
 
 /// True unless the text has no clock, or one at midnight in UTC.
