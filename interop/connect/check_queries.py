@@ -57,6 +57,11 @@ LEAVES = {
     "bool": (["b"], ["true", "false", "CAST(NULL AS BOOLEAN)"]),
     "date": (["d"], ["DATE '2024-02-29'"]),
     "time": (["ts", "us"], ["TIMESTAMPTZ '2024-11-03 01:30:00-06:00'"]),
+    # No column can be an interval. Some of these have the same length.
+    "length": (
+        ["(ts - us)", "(CASE j WHEN 0 THEN INTERVAL '1 month' WHEN 1 THEN INTERVAL '30 days' WHEN 2 THEN INTERVAL '720 hours' WHEN 3 THEN INTERVAL '1 day' WHEN 5 THEN INTERVAL '36 hours' WHEN -1 THEN INTERVAL '-1 year 400 days' END)"],
+        [f"INTERVAL '{text}'" for text in ["1 day", "24 hours", "4 months", "-113 days", "0 seconds"]],
+    ),
 }
 
 
@@ -73,6 +78,11 @@ CONSTANTS = {
     "like": quoted(r"% a% %c a_c a\%c _ %b% abc %%"),
     "similar": quoted(r"a% b a_c a.c %(b|c) [a-c]+ a|abc (a|b)*c? a\%c _{3} [^a]% [%_a]%"),
     "regex": quoted(r"b ^a c$ ^abc$ a.c .* ^$ ^(a|b)$ [A-C]+ a_c \d"),
+    "group": quoted(r"(b) (a)(.) (.)$ ([a-c]+) (x)?c"),
+    "replacement": quoted(r"$ US$x $$ <\&> \1x $\1 \\ \\\1 \0 \q a\ \2"),
+    "flags": quoted("g i gi m"),
+    "number": quoted("2.504 2.5 0.005 -0.5 19.985 3 1e3 1000000000000"),
+    "instant": ["'2024-07-01 02:00'", "'2024-03-10T02:30'", "'2024-11-03 01:30-06'", "'2026-01-31'", "'9999-12-31 23:59:59'"],
     "zone": quoted("UTC America/Denver Asia/Kolkata Europe/London Australia/Lord_Howe"),
     "unit": quoted("second minute hour day week month quarter year"),
     "field": ["year", "quarter", "month", "week", "day", "hour", "minute", "dow", "doy", "microsecond"],
@@ -80,6 +90,7 @@ CONSTANTS = {
 }
 # PostgreSQL fails with these messages where Mainstem has a result, because its types are wider.
 WIDER = ("integer out of range", "value out of range: underflow")
+LOST_DIGITS = "a quotient or an average was rounded"
 HOLE = re.compile(r"\{([a-z]+)\}")
 
 
@@ -113,7 +124,7 @@ def fill(line, depth):
     return spell(ours, 0), spell(theirs or ours, 1)
 
 
-def is_same(kind, ours, theirs):
+def is_same(kind, ours, theirs, is_warned):
     if ours is None or theirs is None:
         return ours is theirs
     if kind in ("double", "rough"):
@@ -124,18 +135,19 @@ def is_same(kind, ours, theirs):
         # PostgreSQL may stop after 16 digits.
         ours, digits = Decimal(ours), Context(prec=99, rounding=ROUND_HALF_UP)
         is_rounded = ours.as_tuple().exponent <= -4 and ours == theirs.quantize(ours, context=digits)
-        return is_rounded or abs(ours - theirs) <= abs(theirs) * Decimal("1e-15")
+        is_near = abs(ours - theirs) <= abs(theirs) * Decimal("0.00503")
+        return (is_rounded and (is_near or is_warned)) or abs(ours - theirs) <= abs(theirs) * Decimal("1e-15")
     if isinstance(theirs, datetime):
         return datetime.fromisoformat(ours).replace(tzinfo=UTC) == theirs.replace(tzinfo=UTC)
     return ours == (theirs.isoformat() if isinstance(theirs, date) else theirs)
 
 
-def difference(kind, ours, theirs):
+def difference(kind, ours, theirs, is_warned):
     """The rows that only one side has, as text. Empty if there are none."""
     extra, missing = list(ours), []
     for row in theirs:
         others = {**row, "x": None}
-        partners = (at for at, found in enumerate(extra) if {**found, "x": None} == others and is_same(kind, found["x"], row["x"]))
+        partners = (at for at, found in enumerate(extra) if {**found, "x": None} == others and is_same(kind, found["x"], row["x"], is_warned))
         at = next(partners, None)
         missing.append(row) if at is None else extra.pop(at)
     extra.sort(key=lambda row: row.get("id") or 0)
@@ -156,6 +168,7 @@ class Comparison:
         self.postgres = postgres.connect("judge")
         self.postgres.row_factory = psycopg.rows.dict_row
         self.http, self.names = requests.Session(), itertools.count()
+        self.is_warned = False
         self.counts, self.wrong, self.refusals, self.rows = Counter(), [], [], {}
         columns = ", ".join(f"{name} {kind}" for name, (kind, _) in COLUMNS.items())
         for table in "ab":
@@ -167,10 +180,12 @@ class Comparison:
         response = self.http.post(f"{self.url}/sql", json={"sql": text, "wait": True}, timeout=600)
         lines = [json.loads(line, parse_float=Decimal) for line in response.content.splitlines() if line]
         for line in lines:
-            if "error" in line or "warning" in line:
+            if LOST_DIGITS in str(line.get("warning")):
+                self.is_warned = True
+            elif "error" in line or "warning" in line:
                 raise Refused(json.dumps(line))
         assert response.ok, f"{text}: {response.status_code} {response.text}"
-        return lines
+        return [line for line in lines if "warning" not in line]
 
     def change_rows(self):
         """Replaces all rows. Each column gets each of its values, and NULL."""
@@ -188,7 +203,7 @@ class Comparison:
         """PostgreSQL's rows, or its message."""
         try:
             return self.postgres.execute(query).fetchall()
-        except psycopg.DataError as error:
+        except (psycopg.DataError, psycopg.NotSupportedError) as error:
             return str(error)
 
     def view(self, query):
@@ -210,7 +225,7 @@ class Comparison:
 
     def compare(self, how, query, kind, ours, theirs):
         self.counts[f"{how} compared"] += 1
-        if found := difference(kind, ours, theirs):
+        if found := difference(kind, ours, theirs, self.is_warned):
             row = self.rows["a"].get(int(id[1]), {}) if (id := re.search(r"'id': (\d+)", found)) else {}
             used = {name: value for name, value in row.items() if re.search(rf"\b{name}\b", query)}
             self.wrong.append(f"{how} {query}\n    {found}\n    in a: {used}")
@@ -222,6 +237,7 @@ class Comparison:
         if isinstance(theirs, str):
             return
         for how, run in ("query", self.sql), ("view", self.view):
+            self.is_warned = False
             try:
                 self.compare(how, query, kind, run(query), theirs)
             except Refused as cause:
@@ -239,7 +255,7 @@ class Comparison:
             rows = self.computed(text, [id], [])
             if any(row["x"] not in ("NaN", "inf", "-inf") for row in rows):
                 self.wrong.append(f"query {text}\n    {rows} for {self.rows['a'][id]}, but PostgreSQL fails: {message}")
-        causes = []
+        causes, self.is_warned = [], False
         ours = self.computed(text, [id for id, rows in judged.items() if isinstance(rows, list)], causes)
         if causes and not ours:
             self.refused("query", text, causes[0])
@@ -265,6 +281,7 @@ class Comparison:
         def column(at, text, theirs):
             return f"CASE WHEN id IN ({', '.join(str(row['id']) for row in theirs)}) THEN {text} END AS x{at}"
 
+        self.is_warned = False
         try:
             rows = self.view(f"SELECT id, {', '.join(column(at, *case[1:]) for at, case in enumerate(cases))} FROM a")
         except Refused as cause:
@@ -278,7 +295,7 @@ class Comparison:
 
     def round(self, expressions, statements, depth):
         self.change_rows()
-        cases = [case for kind, line in expressions if (case := self.expression(kind, line, depth))]
+        cases = [case for kind, line in expressions if kind != "length" and (case := self.expression(kind, line, depth))]
         for at in range(0, len(cases), COLUMNS_PER_VIEW):
             self.expressions_in_view(cases[at : at + COLUMNS_PER_VIEW])
         for kind, line in statements:

@@ -48,7 +48,7 @@ psycopg, Python's SQLite, PyIceberg, PyArrow, fastavro, redis-py and OpenSearch 
 |---|---|
 | = | Every value arrives unchanged. |
 | 2/5 refused | Two of five values are bad records with a cause. The others arrive unchanged. |
-| warns | Debezium's format can't hold the value. The source's status names the column and the remedy. |
+| warns | Debezium's format or SQL's column can't hold the value. The source's status or the query names the column and the remedy. |
 | **µs** | Digits finer than a microsecond are lost, **without a warning**. No such column holds them. |
 | **changed** | The value changes, **without a warning**. |
 
@@ -58,13 +58,6 @@ and bytes as Base64. A geometric value is Debezium's struct. A `timetz` moves to
 
 """
 SCHEMALESS = "JSON without a schema"
-# The cells that change a value without a warning: family, row and column.
-KNOWN = {
-    # DOUBLE rounds, and BIGINT reads "01067".
-    ("JSON Schema", "number", "SQL"),
-    (SCHEMALESS, "short, then long decimal", "SQL"),
-    (SCHEMALESS, "number, then digits in a string", "SQL"),
-}
 CONVERTERS = {
     "json": {"": "org.apache.kafka.connect.json.JsonConverter", ".replace.null.with.default": False},
     "plain": {"": "org.apache.kafka.connect.json.JsonConverter", ".schemas.enable": False},
@@ -110,6 +103,7 @@ class Topic:
     converter: str
     rows: list
     warnings: str = ""
+    sql_warnings: str = ""
     cases: list = field(init=False)
 
     def __post_init__(self):
@@ -350,6 +344,7 @@ def through_sql(topic):
     rows = [parse_json(line) for line in result.stdout.split("\n") if line]
     missing = set(range(len(topic.cases))) - {row["id"] for row in rows}
     is_told = sum(map(int, re.findall(r"(\d+) records? of \S+ left out", result.stderr))) == len(missing)
+    topic.sql_warnings = " ".join(re.findall(r"values in (.*?) of topic", result.stderr))
     return "SQL", rows, dict.fromkeys(missing, result.stderr) if is_told else {}
 
 
@@ -360,7 +355,7 @@ def expected(row, index):
     return read(row.kind, text, row.unit)
 
 
-def verdict(topic, id, stored, refused):
+def verdict(topic, title, id, stored, refused):
     at, row, index = topic.cases[id]
     if id not in stored:
         return "refused" if refused.get(id) else "changed"
@@ -372,7 +367,7 @@ def verdict(topic, id, stored, refused):
     # A double stands for its shortest digits, and for its exact value.
     if found == wanted or (row.kind == "number" and stored[id].get(f"c{at}") == wanted):
         return "="
-    if re.search(rf"\bc{at}\b", topic.warnings):
+    if re.search(rf"\bc{at}\b", f"{topic.warnings} {topic.sql_warnings * (title == 'SQL')}"):
         return "warns"
     return "µs" if "nanoseconds" in row.name and isinstance(found, int) and abs(found - wanted) < 1000 else "changed"
 
@@ -381,7 +376,7 @@ def judge(family, topic, title, rows, refused):
     """Returns the cell of each row."""
     stored, counts = {int(row["id"]): row for row in rows}, [Counter() for _ in topic.rows]
     for id, (at, row, index) in enumerate(topic.cases):
-        counts[at][result := verdict(topic, id, stored, refused)] += 1
+        counts[at][result := verdict(topic, title, id, stored, refused)] += 1
         if result == "changed":
             changed.add((family, row.name, title))
             print(f"changed: {family}, {row.name}, {title}: {row.values[index]!r} became {stored.get(id, {f'c{at}': 'no row'}).get(f'c{at}')!r}")
@@ -458,7 +453,7 @@ if sys.argv[1:]:
     print(page)
 elif os.environ.get("UPDATE"):
     PAGE.write_text(page)
-check("no other value changes without a warning", sorted(changed - KNOWN), [])
+check("no value changes without a warning", sorted(changed), [])
 if "Avro" in chosen:
     check_directories()
 if not sys.argv[1:]:

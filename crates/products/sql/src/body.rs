@@ -20,7 +20,7 @@ use crate::codec;
 use crate::decode::Decoder;
 use crate::error::SqlError;
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
-use crate::meaning::{Edition, guarded};
+use crate::meaning::{Edition, digits, guarded};
 use crate::now::run_now;
 use crate::plan::{ColumnLineage, Explained, Pipeline, Plan};
 use crate::registry::{AvroIds, job_error};
@@ -74,6 +74,8 @@ pub struct ViewBody {
     origins: Vec<Vec<usize>>,
     /// True if this run began without a state, so its decoders have seen every record.
     is_from_start: bool,
+    /// The warning, if this run has rounded nearly all digits of a value away.
+    lost_digits: Option<&'static str>,
     /// `None` if the view runs without a cluster.
     registry: Option<Registry>,
     /// The format of the result: JSON or Avro.
@@ -104,6 +106,8 @@ impl ViewBody {
         topic: &str,
         edition: Edition,
     ) -> Result<(Self, TopicSchema), SqlError> {
+        // What the thread computed before isn't part of this view.
+        digits::take_warning();
         let Plan {
             pipeline,
             columns,
@@ -149,6 +153,8 @@ impl ViewBody {
             lineage,
             is_corrected,
             is_from_start: false,
+            // The optimizer has computed the constants.
+            lost_digits: digits::take_warning(),
             registry: None,
             format: Format::Json,
             avro: None,
@@ -339,11 +345,12 @@ impl Body for ViewBody {
         self.is_from_start |= state.get(&LAYOUT).is_none();
         self.check_layout(state)?;
         let inputs = self.decode(records, clock, output)?;
-        output.doubt = self.doubt();
         let clocks = self.advance(records, clock);
         // Readers reject an event time that is long after the timestamp of its record.
         let time = clocks.newest.max(clocks.watermark / 1000);
         let stepped = self.pipeline.step(inputs, (clocks, output.room()), state)?;
+        self.lost_digits = digits::take_warning().or(self.lost_digits);
+        output.doubt = self.doubt();
         if let Some(changes) = &stepped.changes {
             self.write(changes, records, time, output)?;
         }

@@ -1,7 +1,7 @@
 //! Records that a statement couldn't use, by cause. Each is counted, and the first ones of each cause can be found again.
 //! Doubts about the records that it could use are collected here too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use mainstem_stdx::lock;
@@ -53,6 +53,10 @@ struct Found {
     next: BTreeMap<(String, i32), i64>,
     /// By name of a source or table: the doubts of its longest read, and the records of that read.
     doubts: BTreeMap<String, (u64, Vec<String>)>,
+    /// By the same name: the columns that the statement uses.
+    used: BTreeMap<String, BTreeSet<usize>>,
+    /// A doubt about the statement's own arithmetic.
+    lost_digits: Option<&'static str>,
 }
 
 impl Broken {
@@ -96,6 +100,31 @@ impl Broken {
         }
     }
 
+    pub(crate) fn note_used(&self, name: &str, columns: impl Iterator<Item = usize>) {
+        let mut found = lock(&self.found);
+        found
+            .used
+            .entry(name.to_owned())
+            .or_default()
+            .extend(columns);
+    }
+
+    /// The columns of a source or table that the statement uses.
+    pub(crate) fn used(&self, name: &str) -> Vec<usize> {
+        let found = lock(&self.found);
+        found
+            .used
+            .get(name)
+            .into_iter()
+            .flatten()
+            .copied()
+            .collect()
+    }
+
+    pub(crate) fn note_lost_digits(&self, warning: &'static str) {
+        lock(&self.found).lost_digits = Some(warning);
+    }
+
     /// Why the rows so far may be wrong.
     pub(crate) fn doubts(&self) -> Vec<String> {
         let found = lock(&self.found);
@@ -103,6 +132,7 @@ impl Broken {
             .doubts
             .values()
             .flat_map(|(_, doubts)| doubts.clone())
+            .chain(found.lost_digits.map(str::to_owned))
             .collect()
     }
 

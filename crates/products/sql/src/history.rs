@@ -148,8 +148,8 @@ impl Rows {
     }
 
     fn note_doubts(&self, decoder: &Decoder, records: u64) {
-        self.broken
-            .set_doubts(&self.name, records, decoder.all_doubts(true));
+        let doubts = decoder.doubts(&self.broken.used(&self.name), true);
+        self.broken.set_doubts(&self.name, records, doubts);
     }
 
     fn note(&self, record: &Record, cause: Cause) {

@@ -27,6 +27,7 @@ pub(crate) use cost::Cost;
 pub use extent::batch_bytes;
 pub(crate) use meter::Budget;
 pub(crate) use optimize::optimize;
+pub(crate) use patterns::is_regex;
 pub(crate) use work::{cancel_when, check_cancelled, is_search};
 
 use crate::limits::{

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::Schema;
 use datafusion::catalog::streaming::StreamingTable;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, exec_err};
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::{SendableRecordBatchStream, SessionStateBuilder};
@@ -34,7 +34,7 @@ use crate::history::History;
 use crate::json;
 use crate::lake_rows::LakeRows;
 use crate::limits::{BATCH_ROWS, BATCHES_AHEAD};
-use crate::meaning::{self, Edition, refusal};
+use crate::meaning::{self, Edition, digits, refusal};
 use crate::memory::{self, Budget};
 use crate::scanned::Scanned;
 use crate::schema::{SYSTEM_COLUMNS, TopicSchema};
@@ -113,9 +113,9 @@ pub(crate) async fn start(
     let frame = frame(&context, &query).await?;
     let schema = Arc::new(frame.schema().as_arrow().clone());
     let batches = RecordBatchReceiverStreamBuilder::new(schema, BATCHES_AHEAD);
-    let sender = batches.tx();
+    let (sender, noted) = (batches.tx(), broken.clone());
     background::spawn_low("query", move || {
-        let run = AssertUnwindSafe(|| run(frame, &sender));
+        let run = AssertUnwindSafe(|| run(frame, &sender, &noted));
         // Without this error, a partial result would look complete.
         if std::panic::catch_unwind(run).is_err() {
             let _ = sender.blocking_send(exec_err!("the query panicked"));
@@ -148,21 +148,27 @@ fn frame_of(context: &SessionContext, plan: LogicalPlan) -> Result<DataFrame> {
 }
 
 /// Runs a query on its own thread, so that the caller can stop waiting at any time. The query ends when its result is dropped.
-fn run(frame: DataFrame, sender: &Sender<Result<RecordBatch>>) {
+fn run(frame: DataFrame, sender: &Sender<Result<RecordBatch>>, broken: &Broken) {
     // A strong sender would keep the result open.
     let result = sender.downgrade();
     memory::cancel_when(move || result.upgrade().is_none_or(|sender| sender.is_closed()));
     let send_all = async {
-        let mut batches = match execute(frame, &Budget::of_queries()).await {
+        let mut batches = match execute_noting(frame, &Budget::of_queries(), broken).await {
             Ok(batches) => batches,
             Err(error) => return sender.send(Err(error)).await.is_ok(),
         };
-        while let Some(batch) = batches.next().await {
+        loop {
+            let batch = batches.next().await;
+            if let Some(warning) = digits::take_warning() {
+                broken.note_lost_digits(warning);
+            }
+            let Some(batch) = batch else {
+                return true;
+            };
             if sender.send(batch).await.is_err() {
                 return false;
             }
         }
-        true
     };
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -179,14 +185,31 @@ fn run(frame: DataFrame, sender: &Sender<Result<RecordBatch>>) {
     }
 }
 
-/// DataFusion yields only when it reads input. A join can turn a little input into hours of work, so it must yield too. Otherwise the query
-/// couldn't be cancelled.
+/// Runs a plan whose tables have no doubts to report.
 pub(crate) async fn execute(
     frame: DataFrame,
     budget: &Budget,
 ) -> Result<SendableRecordBatchStream> {
+    execute_noting(frame, budget, &Broken::default()).await
+}
+
+/// DataFusion yields only when it reads input. A join can turn a little input into hours of work, so it must yield too. Otherwise the query
+/// couldn't be cancelled.
+async fn execute_noting(
+    frame: DataFrame,
+    budget: &Budget,
+    broken: &Broken,
+) -> Result<SendableRecordBatchStream> {
     let (state, plan) = frame.into_parts();
     let plan = memory::optimize(&state, &plan)?;
+    plan.apply_with_subqueries(|node| {
+        if let LogicalPlan::TableScan(scan) = node {
+            let all = 0..scan.source.schema().fields().len();
+            let is_used = |at: &usize| scan.projection.as_ref().is_none_or(|it| it.contains(at));
+            broken.note_used(scan.table_name.table(), all.filter(is_used));
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
     let plan = state
         .query_planner()
         .create_physical_plan(&plan, &state)

@@ -134,7 +134,7 @@ fn unfit_pattern(pattern: &str, data_type: &DataType) -> Option<SqlError> {
     let (missing, hint) = match unprintable_field(field, &timestamp(None)) {
         Some(_) => (
             "time zone",
-            "a TIMESTAMP is in UTC, so write Z or +00:00 in the pattern",
+            "write the zone into the pattern: Z for a TIMESTAMP, which is in UTC, but the name of the place after AT TIME ZONE",
         ),
         None => ("date", "a TIME has only fields such as %H:%M:%S"),
     };

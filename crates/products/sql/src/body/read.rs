@@ -63,6 +63,7 @@ impl ViewBody {
         let sources = self.decoders.iter().zip(&self.pipeline.sources);
         let doubts = sources
             .flat_map(|((_, decoder), source)| decoder.doubts(&source.columns, self.is_from_start));
+        let doubts = doubts.chain(self.lost_digits.map(str::to_owned));
         doubts.reduce(|first, next| format!("{first}; {next}"))
     }
 

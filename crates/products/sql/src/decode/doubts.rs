@@ -1,10 +1,11 @@
-//! Signs that a declaration doesn't fit its topic, although the records become rows: a column that no record has, and unlikely times.
+//! Signs that a declaration doesn't fit its topic, although the records become rows: a column that no record has, unlikely times, and lost digits.
 //!
 //! The texts have no counts and no values, so they stay the same while a view runs.
 
 use std::collections::BTreeSet;
 
 use super::json::Fields;
+use super::loss::Loss;
 use super::mapping::Mapping;
 use crate::limits::{
     DAY, DOUBTED_COLUMNS_MAX, PROPOSED_COLUMNS_MAX, PROPOSED_NAME_BYTES_MAX, SAMPLE_RECORDS,
@@ -23,6 +24,8 @@ pub(super) struct Doubts {
     is_seen: Vec<bool>,
     /// For each column, whether a number gave an unlikely time.
     is_unlikely: Vec<bool>,
+    /// For each of [`Loss::ALL`] and each column, whether a value had that loss.
+    has_lost: [Vec<bool>; Loss::ALL.len()],
     /// The objects that were sampled.
     sampled: usize,
     /// Their fields that no column reads.
@@ -34,6 +37,7 @@ impl Doubts {
         Self {
             is_seen: vec![false; columns],
             is_unlikely: vec![false; columns],
+            has_lost: Loss::ALL.map(|_| vec![false; columns]),
             sampled: 0,
             unused: BTreeSet::new(),
         }
@@ -41,6 +45,10 @@ impl Doubts {
 
     pub(super) fn note_seen(&mut self, column: usize) {
         self.is_seen[column] = true;
+    }
+
+    pub(super) fn note_loss(&mut self, column: usize, loss: Loss) {
+        self.has_lost[loss as usize][column] = true;
     }
 
     /// Notes the time that a number gave. A midnight is a date, such as a birthday, or 0 for "none".
@@ -90,6 +98,12 @@ impl Doubts {
                 list(&unlikely),
                 topic.topic
             ));
+        }
+        for loss in Loss::ALL {
+            let columns = names(&self.has_lost[loss as usize], true);
+            if !columns.is_empty() {
+                doubts.push(loss.warning(&list(&columns), &topic.topic));
+            }
         }
         doubts
     }

@@ -1,6 +1,7 @@
 //! Fills a column from its field, or explains why the field doesn't fit.
 
 use super::doubts::unit_and_remedy;
+use super::loss::Loss;
 use super::mapping::Origin;
 use super::value::{self, Scalar, Value, convert};
 use super::{Cause, debezium};
@@ -15,6 +16,7 @@ pub(super) fn value<'a>(
     column: &Column,
     origin: &Origin,
     scalar: Scalar<'a>,
+    note: impl FnOnce(Loss),
 ) -> Result<Value<'a>, Cause> {
     let (is_debezium, time_unit) = (topic.format.is_debezium(), topic.time_unit);
     if (is_debezium || origin.is_from_connect) && debezium::is_unsent(&scalar) {
@@ -26,7 +28,8 @@ pub(super) fn value<'a>(
         _ => scalar,
     };
     // Text fits TEXT, and only text is costly to copy.
-    let kept = (column.column_type != ColumnType::Text).then(|| scalar.clone());
+    let is_converted = column.column_type != ColumnType::Text || origin.meaning.is_some();
+    let kept = is_converted.then(|| scalar.clone());
     let value = match (origin.meaning, column.column_type, scalar) {
         (Some(meaning), column_type, scalar) => meaning.convert(scalar, column_type, time_unit),
         (None, ColumnType::Date, Scalar::Number(days)) if is_debezium => value::day(&days),
@@ -36,7 +39,12 @@ pub(super) fn value<'a>(
         Some(Value::Null) if !column.nullable => Err(Cause::Missing {
             column: column.name.clone(),
         }),
-        Some(value) => Ok(value),
+        Some(value) => {
+            if let Some(loss) = kept.and_then(|field| Loss::of(&field, origin.meaning, &value)) {
+                note(loss);
+            }
+            Ok(value)
+        }
         None => Err(Cause::Type {
             column: column.name.clone(),
             column_type: with_article(column.column_type),

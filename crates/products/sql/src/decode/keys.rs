@@ -58,7 +58,7 @@ pub(super) fn row<'a>(
     for (at, scalar) in topic.primary_key.iter().zip(scalars.map_err(|_| other())?) {
         let (column, origin) = (&topic.columns[*at], &origins[*at]);
         let scalar = scalar.unwrap_or(Scalar::Null);
-        values[*at] = field::value(topic, column, origin, scalar).map_err(|_| other())?;
+        values[*at] = field::value(topic, column, origin, scalar, drop).map_err(|_| other())?;
     }
     Ok(values)
 }

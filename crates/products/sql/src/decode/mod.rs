@@ -1,4 +1,4 @@
-//! Converts records to rows. The conversion is exact. A record that can't be converted exactly is broken, and [`Cause`] says why.
+//! Converts records to rows. A record that doesn't fit is broken, and [`Cause`] says why. A value that only loses a detail raises a doubt.
 
 mod cause;
 mod column;
@@ -10,6 +10,7 @@ mod field;
 mod guess;
 mod json;
 mod keys;
+mod loss;
 mod mapping;
 mod meaning;
 mod number;
@@ -41,6 +42,8 @@ pub use mapping::named;
 use mapping::{Mapping, Origin};
 pub(crate) use mapping::{avro_row, without_null};
 pub(crate) use meaning::Meaning;
+pub(crate) use number::Number;
+pub(crate) use time::timestamp;
 use value::{Scalar, Value};
 pub(crate) use writers::Part;
 use writers::Writers;
@@ -345,7 +348,8 @@ impl Decoder {
             let is_count = column.column_type == ColumnType::Timestamp
                 && origin.meaning.is_none()
                 && value::count(&scalar).is_some();
-            let value = field::value(&self.schema, column, origin, scalar)?;
+            let note = |loss| self.doubts.note_loss(row.len(), loss);
+            let value = field::value(&self.schema, column, origin, scalar, note)?;
             if let (true, Value::Timestamp(micros)) = (is_count, &value) {
                 self.doubts.note_count(row.len(), *micros);
             }

@@ -36,6 +36,30 @@ impl Number {
         })
     }
 
+    pub(crate) fn scale(self) -> i32 {
+        self.scale
+    }
+
+    /// True if a program can print the number for this DOUBLE: as its shortest digits, or rounded to as many digits as the number has.
+    pub(super) fn is_printed_for(self, double: f64) -> bool {
+        let Some(places) = self.unscaled.unsigned_abs().checked_ilog10() else {
+            return true;
+        };
+        // Printing is slow. Powers of ten up to 10^22 are exact, so the error of most numbers can be computed.
+        if let (Ok(digits), 0..=22) = (i64::try_from(self.unscaled), self.scale) {
+            let near = digits as f64;
+            let rest = i128::from(digits) - near as i128;
+            let power = (0..self.scale).fold(1.0, |power, _| power * 10.0);
+            if (double.mul_add(power, -near) - rest as f64).abs() < 0.5 {
+                return true;
+            }
+        }
+        let is_same = |text: String| {
+            Self::parse(&text).and_then(|it| it.at_scale(self.scale)) == Some(self.unscaled)
+        };
+        is_same(format!("{double:e}")) || is_same(format!("{double:.*e}", places as usize))
+    }
+
     /// The number × 10^`scale`, if that is an integer.
     pub(crate) fn at_scale(self, scale: i32) -> Option<i128> {
         if self.unscaled == 0 {

@@ -8,7 +8,7 @@ use jiff::fmt::temporal::Pieces;
 use crate::limits::DAY;
 
 /// Microseconds since 1970. Text without an offset or a zone is in UTC.
-pub(super) fn timestamp(text: &str) -> Option<i64> {
+pub(crate) fn timestamp(text: &str) -> Option<i64> {
     let text = text.trim();
     iso(text).or_else(|| {
         let text = with_iso_date(text)?;

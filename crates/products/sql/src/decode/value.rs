@@ -1,4 +1,4 @@
-//! Converts one field to the value of a column. The conversion is exact or fails. Nothing is rounded, truncated or guessed.
+//! Converts one field to the value of a column. The conversion is exact or fails, except for what [`super::loss`] finds. Nothing is guessed.
 
 use std::borrow::Cow;
 

@@ -1,10 +1,10 @@
-//! `avg` of decimals, rounded. DataFusion's cuts the digits off, so it gets one more digit here, which then decides.
+//! `avg` of decimals, rounded. DataFusion's cuts the digits off, so it gets more digits here, which then decide.
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::{ArrayRef, BooleanArray};
+use datafusion::arrow::array::{ArrayRef, AsArray, BooleanArray};
 use datafusion::arrow::compute::{CastOptions, cast_with_options};
-use datafusion::arrow::datatypes::{DataType, Field, FieldRef};
+use datafusion::arrow::datatypes::{DataType, Decimal128Type, Field, FieldRef};
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{
@@ -12,16 +12,19 @@ use datafusion::logical_expr::{
     Signature, WindowFunctionDefinition,
 };
 
+use super::digits::{UNITS_MIN, note_loss};
 use super::rewrite::type_of;
 
 const PRECISION: u8 = 38;
+/// The digits that a sum can have more than its values.
+const COUNT_DIGITS: u8 = 10;
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Average {
     usual: Arc<AggregateUDF>,
 }
 
-/// An accumulator with one digit more than `result`.
+/// An accumulator with more digits than `result`.
 #[derive(Debug)]
 struct Finer<T> {
     usual: T,
@@ -64,12 +67,30 @@ impl<T> Finer<T> {
         usual: impl FnOnce(AccumulatorArgs<'a>) -> Result<T>,
     ) -> Result<Box<Self>> {
         let result = call.return_type().clone();
-        if let DataType::Decimal128(_, scale) = result {
-            let finer = DataType::Decimal128(PRECISION, scale + 1);
+        if let DataType::Decimal128(precision, scale) = result {
+            let more = (PRECISION - COUNT_DIGITS).saturating_sub(precision).max(1);
+            let finer = DataType::Decimal128(PRECISION, scale + more.cast_signed());
             call.return_field = Arc::new(Field::new(call.name, finer, true));
         }
         let usual = usual(call)?;
         Ok(Box::new(Self { usual, result }))
+    }
+
+    fn rounded(&self, finer: &ArrayRef) -> Result<ArrayRef> {
+        if let (Some(values), DataType::Decimal128(_, scale)) =
+            (finer.as_primitive_opt::<Decimal128Type>(), &self.result)
+        {
+            let unit = 10_i128.pow(values.scale().abs_diff(*scale).into());
+            let is_lost = |value: i128| value.abs() < UNITS_MIN * unit && value % unit != 0;
+            if values.iter().flatten().any(is_lost) {
+                note_loss();
+            }
+        }
+        let options = CastOptions {
+            safe: false,
+            ..CastOptions::default()
+        };
+        Ok(cast_with_options(finer, &self.result, &options)?)
     }
 }
 
@@ -113,7 +134,8 @@ impl AggregateUDFImpl for Average {
 
 impl Accumulator for Finer<Box<dyn Accumulator>> {
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        self.usual.evaluate()?.cast_to(&self.result)
+        let finer = self.usual.evaluate()?.to_array()?;
+        ScalarValue::try_from_array(&self.rounded(&finer)?, 0)
     }
 
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
@@ -143,12 +165,8 @@ impl Accumulator for Finer<Box<dyn Accumulator>> {
 
 impl GroupsAccumulator for Finer<Box<dyn GroupsAccumulator>> {
     fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
-        let options = CastOptions {
-            safe: false,
-            ..CastOptions::default()
-        };
         let finer = self.usual.evaluate(emit_to)?;
-        Ok(cast_with_options(&finer, &self.result, &options)?)
+        self.rounded(&finer)
     }
 
     fn update_batch(

@@ -7,14 +7,15 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, AsArray, Decimal128Array, Float64Array};
 use datafusion::arrow::compute::{binary, cast};
-use datafusion::arrow::datatypes::{DataType, Float32Type, Float64Type};
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::arrow::datatypes::{DataType, Decimal128Type, Float32Type, Float64Type};
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, DFSchema, Result, exec_err};
-use datafusion::logical_expr::{self as logical, Cast, Expr, LogicalPlan, Operator, TryCast};
+use datafusion::logical_expr::{self as logical, Cast, Expr, LogicalPlan, ScalarUDF, TryCast};
 
-use super::formula::to_double;
+use super::formula::{is_open, to_double};
 use super::kernel::Kernel;
-use super::rewrite::type_of;
+use super::meeting::{Meeting, chooses};
+use super::rewrite::{Effect, type_of};
 
 /// The name of the function that [`normal`] calls. It never fails.
 pub(crate) const NORMAL: &str = "normal";
@@ -25,6 +26,9 @@ enum Double {
     Normal,
     RoundToEven,
     Power,
+    Sign,
+    /// The DOUBLE that is nearest to a DECIMAL.
+    Nearest,
     ToDecimal {
         is_try: bool,
     },
@@ -48,14 +52,6 @@ pub(super) fn is_computed(expr: &Expr, schema: &DFSchema) -> bool {
         _ => false,
     };
     computes && type_of(expr, schema).is_floating()
-}
-
-/// True for a function that returns one of its arguments.
-fn chooses(function: &str) -> bool {
-    matches!(
-        function,
-        "coalesce" | "nvl" | "nullif" | "greatest" | "least"
-    )
 }
 
 /// The floating-point columns that a node computes from several rows. Example: the sum of both infinities is a NaN with a sign.
@@ -88,50 +84,21 @@ pub(super) fn plain_result(plan: LogicalPlan) -> Result<LogicalPlan> {
 }
 
 /// Where a DECIMAL meets a DOUBLE, converts the DECIMAL. DataFusion converts the DOUBLE, which loses small values, and fails for large ones.
-pub(super) fn prefer(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
-    let meet = match expr {
-        Expr::BinaryExpr(binary) => {
-            !binary.op.is_logic_operator() && binary.op != Operator::StringConcat
-        }
-        Expr::Between(_) | Expr::InList(_) | Expr::Case(_) => true,
-        Expr::ScalarFunction(call) => chooses(call.name()),
-        _ => false,
-    };
-    if !meet {
-        return Ok(None);
-    }
-    // The values that a CASE tests don't meet its results.
-    let group = |at: usize| match expr {
-        Expr::Case(case) => {
-            let first = usize::from(case.expr.is_some());
-            let is_else = at == first + 2 * case.when_then_expr.len();
-            usize::from(is_else || (at > first && (at - first) % 2 == 1))
-        }
-        _ => 0,
-    };
-    let mut types = Vec::new();
-    expr.apply_children(|child| {
-        types.push(type_of(child, schema));
-        Ok(TreeNodeRecursion::Continue)
-    })?;
-    let mut has_double = [false; 2];
-    for (at, data_type) in types.iter().enumerate() {
-        has_double[group(at)] |= data_type.is_floating();
-    }
-    let converts = types.iter().enumerate();
-    let converts = converts.map(|(at, found)| found.is_decimal() && has_double[group(at)]);
-    let converts: Vec<bool> = converts.collect();
-    if !converts.contains(&true) {
-        return Ok(None);
-    }
-    let mut converts = converts.into_iter();
-    let converted = expr.clone().map_children(|child| {
-        Ok(match converts.next() {
-            Some(true) => Transformed::yes(to_double(&child)),
-            _ => Transformed::no(child),
-        })
-    });
-    Ok(Some(converted?.data))
+pub(super) fn prefer(value: &Expr, own: &DataType, meeting: &Meeting) -> Option<(Expr, Effect)> {
+    let converts = own.is_decimal() && meeting.has(DataType::is_floating);
+    let double = || nearest(value, own).unwrap_or_else(|| to_double(value));
+    converts.then(|| (double(), Effect::Corrects))
+}
+
+/// Arrow rounds a DECIMAL of more than 15 digits twice: when it converts the digits, and when it moves the point.
+fn nearest(value: &Expr, own: &DataType) -> Option<Expr> {
+    let is_needed = matches!(own, DataType::Decimal128(16.., 1..)) && !is_open(value);
+    is_needed.then(|| Double::Nearest.call(vec![value.clone()], DataType::Float64))
+}
+
+/// The function `sign`. Unlike `signum`, it is 0 for NaN.
+pub(super) fn sign() -> ScalarUDF {
+    Double::Sign.function(1, DataType::Float64)
 }
 
 #[allow(clippy::unnecessary_wraps, reason = "all rules have the same type")]
@@ -152,6 +119,9 @@ pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
                 to if is_try => Some(logical::try_cast(even(value), to)),
                 to => Some(logical::cast(even(value), to)),
             }
+        }
+        Expr::Cast(written) if written.field.data_type() == &DataType::Float64 => {
+            nearest(&written.expr, &type_of(&written.expr, schema))
         }
         Expr::ScalarFunction(call) => match (call.name(), &call.args[..]) {
             ("round", [value]) if is_double(value) => Some(even(value)),
@@ -186,6 +156,8 @@ impl Kernel for Double {
             Self::Normal => NORMAL,
             Self::RoundToEven => "round_to_even",
             Self::Power => "double_power",
+            Self::Sign => "sign",
+            Self::Nearest => "nearest_double",
             Self::ToDecimal { .. } => "to_decimal",
         }
     }
@@ -208,6 +180,26 @@ impl Kernel for Double {
             }
             (Self::RoundToEven, _) => {
                 Arc::new(doubles(0)?.unary::<_, Float64Type>(f64::round_ties_even))
+            }
+            (Self::Sign, _) => {
+                let found = columns[0].data_type();
+                if !found.is_numeric() && !found.is_null() {
+                    return exec_err!("sign needs a number, not {found}");
+                }
+                let sign = |it: f64| f64::from(i8::from(it > 0.0) - i8::from(it < 0.0));
+                Arc::new(doubles(0)?.unary::<_, Float64Type>(sign))
+            }
+            (Self::Nearest, _) => {
+                let Some(exact) = columns[0].as_primitive_opt::<Decimal128Type>() else {
+                    return Ok(Arc::new(doubles(0)?));
+                };
+                let (scale, power) = (exact.scale(), 10_f64.powi(exact.scale().into()));
+                // Parsing is slow. If both sides are exact, a division rounds only once.
+                let nearest = |it: i128| match it.unsigned_abs() < 1 << 53 && scale <= 22 {
+                    true => it as f64 / power,
+                    false => format!("{it}e{}", -scale).parse().unwrap_or(f64::NAN),
+                };
+                Arc::new(exact.unary::<_, Float64Type>(nearest))
             }
             (Self::Power, _) => {
                 let powers: Float64Array = binary(&doubles(0)?, &doubles(1)?, f64::powf)?;

@@ -13,6 +13,7 @@ use datafusion::common::{DFSchema, DataFusionError, Result, ScalarValue, exec_da
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator, binary_expr, lit};
 
+use super::digits::{UNITS_MIN, note_loss};
 use super::kernel::Kernel;
 use super::refusal;
 use super::rewrite::type_of;
@@ -76,7 +77,7 @@ impl Draft {
     }
 }
 
-fn is_open(expr: &Expr) -> bool {
+pub(super) fn is_open(expr: &Expr) -> bool {
     Formula::of(expr).is_some_and(|(formula, _)| formula.end == End::Open)
 }
 
@@ -106,7 +107,12 @@ pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
         }
         Expr::Cast(cast) => conversion(&cast.expr, result(), false, schema),
         Expr::TryCast(cast) => conversion(&cast.expr, result(), true, schema),
-        Expr::ScalarFunction(call) => return rounded(call, result, schema),
+        Expr::ScalarFunction(call) => match (call.name(), &call.args[..]) {
+            ("sign", [value]) if matches!(type_of(value, schema), DataType::Decimal128(..)) => {
+                Some(Draft::of(value).end(End::Sign, DataType::Decimal128(1, 0)))
+            }
+            _ => return rounded(call, result, schema),
+        },
         _ => None,
     })
 }
@@ -230,6 +236,16 @@ fn divide(dividend: i256, divisor: i256, rounding: Rounding) -> Result<i256> {
     })
 }
 
+/// A quotient inside a formula. Even its digits can be too few.
+fn quotient(dividend: i256, divisor: i256) -> Result<i256> {
+    let quotient = divide(dividend, divisor, Rounding::Nearest)?;
+    if quotient.wrapping_abs() < i256::from_i128(UNITS_MIN) && times(quotient, divisor)? != dividend
+    {
+        note_loss();
+    }
+    Ok(quotient)
+}
+
 impl Formula {
     /// The value of each row, with `scale` digits after the point.
     fn values(&self, columns: &[ArrayRef], scale: i8) -> Result<Vec<Option<i256>>> {
@@ -249,7 +265,7 @@ impl Formula {
                     Operator::Plus => left.checked_add(right).ok_or_else(out_of_range),
                     Operator::Minus => left.checked_sub(right).ok_or_else(out_of_range),
                     Operator::Multiply => divide(times(left, right)?, one, Rounding::Nearest),
-                    _ => divide(times(left, one)?, right, Rounding::Nearest),
+                    _ => quotient(times(left, one)?, right),
                 };
                 *value = value.zip(right).map(compute).transpose()?;
             }
@@ -296,7 +312,15 @@ impl Kernel for Formula {
         let zeros = power_of_ten(i16::from(kept) - i16::from(digits))?;
         let limit = power_of_ten(precision.into())?;
         let safe = self.end == End::Cast { is_try: true };
+        let small = times(dropped, i256::from_i128(UNITS_MIN))?;
         let finish = |value: i256| {
+            // Other ends have the digits that the user chose.
+            if self.end == End::Open
+                && value.wrapping_abs() < small
+                && value % dropped != i256::ZERO
+            {
+                note_loss();
+            }
             let value = match self.end {
                 End::Sign => value.signum(),
                 _ => times(divide(value, dropped, rounding)?, zeros)?,

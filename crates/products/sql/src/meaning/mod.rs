@@ -4,11 +4,16 @@
 
 mod average;
 mod conditions;
+pub(crate) mod digits;
 mod doubles;
 mod filters;
 mod formula;
+mod intervals;
 mod kernel;
+mod meeting;
 mod precedence;
+mod quoted;
+mod regexes;
 mod relations;
 mod rewrite;
 mod subqueries;
@@ -23,6 +28,7 @@ use std::panic::AssertUnwindSafe;
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
+use datafusion::prelude::SessionContext;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 use futures::FutureExt;
@@ -32,7 +38,7 @@ use crate::error::SqlError;
 pub(crate) use average::is_rounded;
 pub(crate) use doubles::NORMAL;
 pub(crate) use filters::physical_rules;
-pub(crate) use zones::install;
+pub(crate) use intervals::respelled_length;
 
 /// The rules by which a query computes. A stored view keeps its edition, because it takes rows back by computing them again.
 ///
@@ -54,6 +60,12 @@ pub(crate) struct Meant {
     pub(crate) plan: LogicalPlan,
     /// True if ordinary values can give another result than with [`Edition::DataFusion`].
     pub(crate) is_corrected: bool,
+}
+
+/// Adds the functions that DataFusion lacks.
+pub(crate) fn install(context: &SessionContext) {
+    zones::install(context);
+    context.register_udf(doubles::sign());
 }
 
 pub(crate) async fn plan(

@@ -10,6 +10,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 
+use super::intervals::key;
 use super::rewrite::type_of;
 
 pub(super) fn correct(node: &LogicalPlan) -> Result<Option<LogicalPlan>> {
@@ -92,8 +93,12 @@ fn counts_copies(join: &Join) -> bool {
 /// Numbers the copies of each row, so that the second copy of one side meets only the second of the other.
 fn with_copies(join: &Join) -> Result<LogicalPlan> {
     let numbered = |side: &Arc<LogicalPlan>, name: &str| {
-        let columns = side.schema().iter().map(Expr::from).collect();
-        let number = row_number().partition_by(columns).build()?.alias(name);
+        let columns = side.schema().iter().map(Expr::from);
+        let keys = columns.map(|column| key(&column, side.schema()));
+        let number = row_number()
+            .partition_by(keys.collect())
+            .build()?
+            .alias(name);
         let numbered = LogicalPlanBuilder::from(side.clone()).window([number])?;
         numbered.build().map(Arc::new)
     };

@@ -12,21 +12,44 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 
-use super::{average, conditions, doubles, formula, relations, subqueries, text, times};
+use super::{
+    average, conditions, doubles, formula, intervals, meeting, quoted, regexes, relations,
+    subqueries, text, times,
+};
 
 /// Returns what replaces an expression whose arguments are correct already.
 type Rule = fn(&Expr, &DFSchema) -> Result<Option<Expr>>;
 
 /// Each rule gets the result of the one before.
-const RULES: [Rule; 7] = [
-    doubles::prefer,
-    formula::correct,
-    doubles::correct,
-    average::correct,
-    times::correct,
-    text::correct,
-    conditions::correct,
+const RULES: [(Rule, Effect); 9] = [
+    (quoted::correct, Effect::Allows),
+    (formula::correct, Effect::Corrects),
+    (doubles::correct, Effect::Corrects),
+    (average::correct, Effect::Corrects),
+    (intervals::correct, Effect::Corrects),
+    (times::correct, Effect::Corrects),
+    (text::correct, Effect::Corrects),
+    (regexes::correct, Effect::Corrects),
+    (conditions::correct, Effect::Corrects),
 ];
+
+/// What a replacement means for the results.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Effect {
+    /// At most, an error becomes a result. So a view of the older edition needs no warning.
+    Allows,
+    Corrects,
+}
+
+impl Effect {
+    pub(super) fn unless(is_same: bool) -> Self {
+        if is_same {
+            Self::Allows
+        } else {
+            Self::Corrects
+        }
+    }
+}
 
 #[derive(Default)]
 struct Rewriter {
@@ -68,7 +91,11 @@ impl Rewriter {
             _ => rewrite(expr),
         });
         node = mapped?.data;
-        for rule in [subqueries::correct, relations::correct] {
+        for rule in [
+            subqueries::correct,
+            relations::correct,
+            intervals::correct_node,
+        ] {
             if let Some(corrected) = rule(&node)? {
                 (node, self.is_corrected) = (corrected, true);
             }
@@ -81,9 +108,14 @@ impl Rewriter {
 
     fn expression(&mut self, mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         let mut is_changed = false;
-        for rule in RULES {
+        if let Some((converted, effect)) = meeting::convert(&expr, schema)? {
+            (expr, is_changed) = (converted, true);
+            self.is_corrected |= effect == Effect::Corrects;
+        }
+        for (rule, effect) in RULES {
             if let Some(corrected) = rule(&expr, schema)? {
-                (expr, is_changed, self.is_corrected) = (corrected, true, true);
+                (expr, is_changed) = (corrected, true);
+                self.is_corrected |= effect == Effect::Corrects;
             }
         }
         if has_mixed_results(&expr, schema) {

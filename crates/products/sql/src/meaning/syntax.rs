@@ -53,6 +53,16 @@ fn respell(expr: &mut Expr) -> Result<(), SqlError> {
             op: BinaryOperator::BitwiseXor,
             right,
         } => call("power", vec![double(take(left)), double(take(right))]),
+        Expr::Function(function) if function.name.to_string().eq_ignore_ascii_case("mod") => {
+            let [left, right] = arguments_of(function)[..] else {
+                return Err(SqlError::new("mod takes two numbers"));
+            };
+            Expr::Nested(Box::new(Expr::BinaryOp {
+                left: Box::new(left.clone()),
+                op: BinaryOperator::Modulo,
+                right: Box::new(right.clone()),
+            }))
+        }
         Expr::Value(constant) => match &constant.value {
             Value::Number(text, _) if is_double(text) => {
                 double(Expr::value(Value::SingleQuotedString(text.clone())))

@@ -1,4 +1,4 @@
-//! `SIMILAR TO`, whose pattern DataFusion takes for a regular expression, and `replace` of an empty text.
+//! `SIMILAR TO`, whose pattern DataFusion takes for a regular expression, `replace` of an empty text, and values that become text.
 
 use std::sync::Arc;
 
@@ -6,9 +6,11 @@ use datafusion::arrow::array::{ArrayRef, AsArray, StringArray};
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, Result, exec_err};
-use datafusion::logical_expr::{self as logical, Expr};
+use datafusion::logical_expr::{self as logical, Case, Expr, lit};
 
 use super::kernel::Kernel;
+use super::quoted::text_of;
+use super::rewrite::type_of;
 
 /// What `replace` searches for in place of an empty text, which it would find everywhere. Unicode reserves these characters for such uses.
 const NOWHERE: &str = "\u{FDD0}\u{FFFF}\u{FDEF}\u{FFFE}";
@@ -20,11 +22,9 @@ enum Search {
 }
 
 #[allow(clippy::unnecessary_wraps, reason = "all rules have the same type")]
-pub(super) fn correct(expr: &Expr, _: &DFSchema) -> Result<Option<Expr>> {
-    let is_filled = |text: &Expr| {
-        let text = text.as_literal().and_then(|text| text.try_as_str());
-        text.flatten().is_some_and(|text| !text.is_empty())
-    };
+pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
+    let is_filled = |text: &Expr| text_of(text).is_some_and(|text| !text.is_empty());
+    let is_boolean = |value: &Expr| type_of(value, schema) == DataType::Boolean;
     Ok(match expr {
         Expr::SimilarTo(similar) => {
             let mut similar = similar.clone();
@@ -40,10 +40,28 @@ pub(super) fn correct(expr: &Expr, _: &DFSchema) -> Result<Option<Expr>> {
                 let old = Search::Replaced.call(vec![old.clone()], DataType::Utf8);
                 Some(call.func.call(vec![text.clone(), old, new.clone()]))
             }
+            ("to_hex", [number]) if type_of(number, schema) == DataType::Int32 => {
+                let bits = logical::cast(number.clone(), DataType::Int64) & lit(0xFFFF_FFFF_i64);
+                Some(call.func.call(vec![bits]))
+            }
+            ("concat" | "concat_ws", parts) if parts.iter().any(is_boolean) => {
+                let parts = parts.iter().map(|part| match is_boolean(part) {
+                    true => letter(part.clone()),
+                    false => part.clone(),
+                });
+                Some(call.func.call(parts.collect()))
+            }
             _ => None,
         },
         _ => None,
     })
+}
+
+/// `t` or `f`.
+fn letter(boolean: Expr) -> Expr {
+    let letters = [(true, "t"), (false, "f")];
+    let letters = letters.map(|(value, letter)| (Box::new(lit(value)), Box::new(lit(letter))));
+    Expr::Case(Case::new(Some(Box::new(boolean)), letters.into(), None))
 }
 
 /// The regular expression for a pattern of `SIMILAR TO`.

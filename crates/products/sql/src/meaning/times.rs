@@ -1,4 +1,4 @@
-//! Fractions of a second in `extract` and in casts, and the fields of the time between two timestamps.
+//! Fractions of a second in `extract`, in casts and in comparisons, and the fields of the time between two timestamps.
 
 use std::sync::Arc;
 
@@ -8,8 +8,11 @@ use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{Expr, cast, lit};
 
+use super::doubles::normal;
+use super::intervals::microseconds;
 use super::kernel::Kernel;
-use super::rewrite::type_of;
+use super::meeting::Meeting;
+use super::rewrite::{Effect, type_of};
 
 pub(super) const TIMESTAMP: DataType = DataType::Timestamp(TimeUnit::Microsecond, None);
 const SECOND: i64 = 1_000_000;
@@ -30,13 +33,32 @@ pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
     })
 }
 
+pub(super) fn is_timestamp(data_type: &DataType) -> bool {
+    matches!(data_type, DataType::Timestamp(..))
+}
+
+/// Gives microseconds to a value that meets a time. DataFusion takes the coarser unit of two times, and for a date nanoseconds, which end in 2262.
+pub(super) fn finer(value: &Expr, own: &DataType, meeting: &Meeting) -> Option<(Expr, Effect)> {
+    let micros = || cast(value.clone(), TIMESTAMP);
+    match own {
+        DataType::Date32 if meeting.has(is_timestamp) => Some((micros(), Effect::Allows)),
+        DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, _) => {
+            let is_other = |it: &DataType| it != own && (it.is_temporal() || it.is_string());
+            // The optimizer would move a plain cast to the other side.
+            let hidden = || (normal(micros(), TIMESTAMP), Effect::Corrects);
+            meeting.has(is_other).then(hidden)
+        }
+        _ => None,
+    }
+}
+
 fn coarser(time: &Expr, result: &DataType, schema: &DFSchema) -> Option<Expr> {
     let step = match result {
         DataType::Timestamp(TimeUnit::Second, None) => SECOND,
         DataType::Timestamp(TimeUnit::Millisecond, None) => 1000,
         _ => return None,
     };
-    let is_time = matches!(type_of(time, schema), DataType::Timestamp(..));
+    let is_time = is_timestamp(&type_of(time, schema));
     let rounded = || Rounded(step).call(vec![cast(time.clone(), TIMESTAMP)], TIMESTAMP);
     is_time.then(|| cast(rounded(), result.clone()))
 }
@@ -62,7 +84,11 @@ fn field(call: &ScalarFunction, schema: &DFSchema) -> Option<Expr> {
         (DataType::Duration(_), "minute") => return whole(elapsed() / lit(MINUTE) % lit(60_i64)),
         (DataType::Duration(_), "microsecond") => return whole(elapsed() % lit(MINUTE)),
         (DataType::Duration(_), _) => elapsed() % lit(MINUTE),
-        (DataType::Timestamp(..), _) => call.func.call(vec![lit("microsecond"), value.clone()]),
+        (DataType::Interval(_), "microsecond") => return Some(microseconds(value.clone())),
+        (DataType::Interval(_), _) => microseconds(value.clone()),
+        (DataType::Timestamp(..) | DataType::Time64(_), _) => {
+            call.func.call(vec![lit("microsecond"), value.clone()])
+        }
         _ => return None,
     };
     let unit = match name {

@@ -31,7 +31,7 @@ enum Conversion {
     ToInstant,
 }
 
-pub(crate) fn install(context: &SessionContext) {
+pub(super) fn install(context: &SessionContext) {
     for conversion in [Conversion::ToLocal, Conversion::ToInstant] {
         context.register_udf(conversion.function(2, TIMESTAMP));
     }

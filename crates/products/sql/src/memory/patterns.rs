@@ -45,7 +45,7 @@ impl AnalyzerRule for LimitPatterns {
     }
 }
 
-pub(super) fn is_regex(operator: Operator) -> bool {
+pub(crate) fn is_regex(operator: Operator) -> bool {
     matches!(
         operator,
         RegexMatch | RegexIMatch | RegexNotMatch | RegexNotIMatch

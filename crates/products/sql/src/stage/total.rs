@@ -4,6 +4,7 @@ use datafusion::arrow::datatypes::DataType;
 
 use super::sums::{Real, Whole, read_i64};
 use crate::codec::{self, Corrupt, Kind};
+use crate::meaning::digits::{UNITS_MIN, note_loss};
 
 /// An aggregate whose partial result is small.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -124,6 +125,9 @@ impl Total {
                         let (sum, count) =
                             (sum.checked_mul(10_000).ok_or(RANGE)?, i128::from(*count));
                         let goes_up = is_rounded && 2 * (sum % count).abs() >= count;
+                        if (sum / count).abs() < UNITS_MIN && sum % count != 0 {
+                            note_loss();
+                        }
                         sum / count + sum.signum() * i128::from(goes_up)
                     }
                     _ => sum,

@@ -3,7 +3,7 @@
 use mainstem_jobs::{Body, Clock, Output, State};
 
 use super::*;
-use crate::meaning::{Edition, guarded};
+use crate::meaning::{Edition, digits, guarded};
 use crate::now::run_now;
 use crate::statement::{Name, Options};
 use crate::view::View;
@@ -110,6 +110,16 @@ fn a_view_of_the_older_edition_keeps_its_results_and_warns() {
             "3 2.0 2.0",
             None,
         ),
+        (
+            "SELECT id FROM t WHERE at - (at - INTERVAL '2 days') < INTERVAL '1 day' AND id = 1",
+            "1",
+            Some("can differ"),
+        ),
+        (
+            "SELECT id FROM t WHERE at > '2024-11-01' AND m = '2' AND at - at < INTERVAL '1' HOUR",
+            "3",
+            None,
+        ),
     ] {
         let found = as_view(query, &records, Edition::DataFusion);
         assert_eq!(found.as_deref(), Ok(rows), "{query}");
@@ -125,6 +135,40 @@ fn a_view_of_the_older_edition_keeps_its_results_and_warns() {
                 .contains(doubt.unwrap_or_default()),
             "{query}"
         );
+    }
+}
+
+#[test]
+fn queries_and_views_warn_if_rounding_leaves_few_digits() {
+    let row = |id: i64| {
+        let (key, value) = (
+            format!(r#"{{"id":{id}}}"#),
+            format!(r#"{{"id":{id},"m":2}}"#),
+        );
+        (("t", key.clone()), record("t", &key, Some(value)))
+    };
+    let latest: BTreeMap<_, _> = (1..=300).map(row).collect();
+    let records: Vec<Record> = latest.values().cloned().collect();
+    for (columns, warns) in [
+        ("sum(m / 10000000)", true),
+        ("max(12 / 1000000.0)", true),
+        ("max(1 / 300.0)", true),
+        ("avg(CAST(id / 300 AS DECIMAL(9,0)))", true),
+        ("avg(CAST(id / 200 AS DECIMAL(9,0)))", false),
+        ("max(1 / 30.0)", false),
+        ("max(1 / 10000.0)", false),
+        ("max(0 / 7.0)", false),
+        ("max(round(m / 10000000, 2))", false),
+        ("max(m / 10000000 * 1000000)", false),
+    ] {
+        let query = format!("SELECT 'all' AS name, {columns} AS n FROM t");
+        try_batch(&query, &latest).expect("computes");
+        assert_eq!(digits::take_warning().is_some(), warns, "{query}");
+        let (mut body, _) = ViewBody::new(&select(&query), &topics(), "v").expect("plans");
+        let (mut state, mut output) = (State::default(), Output::default());
+        let stepped = body.step(&records, &mut Clock::at(0), &mut state, &mut output);
+        stepped.expect("computes");
+        assert_eq!(output.doubt.is_some(), warns, "{query}");
     }
 }
 

@@ -120,6 +120,52 @@ fn other_objects_and_declared_envelopes_stay_as_they_are() {
 }
 
 #[test]
+fn a_value_that_loses_a_detail_is_doubted() {
+    let (digits, zeros, nanoseconds) = ("digits that a DOUBLE", "the zeros", "digits finer");
+    for (column_type, field, loss) in [
+        ("DOUBLE", "9007199254740993", digits),
+        ("DOUBLE", "90071992547409.93", digits),
+        ("DOUBLE", "0.1234567890123456789012", digits),
+        ("DOUBLE", "1e-999", digits),
+        ("DOUBLE", "9007199254740992", ""),
+        ("DOUBLE", "9223372036854775808", ""),
+        ("DOUBLE", "100000000000000000000000", ""),
+        ("DOUBLE", "0.30000000000000004", ""),
+        ("DOUBLE", "0.10000000000000001", ""),
+        ("DOUBLE", "1.7976931348623157e308", ""),
+        ("DOUBLE", "4.9E-324", ""),
+        ("DOUBLE", "-0.0", ""),
+        ("BIGINT", r#""01067""#, zeros),
+        ("DECIMAL(9,2)", r#""007.5""#, zeros),
+        ("DECIMAL(9,2)", r#""0.5""#, ""),
+        ("INT", r#""0""#, ""),
+        ("TEXT", r#""01067""#, ""),
+        (
+            "TIMESTAMP",
+            r#""2026-01-31T12:00:00.1234567+01:00""#,
+            nanoseconds,
+        ),
+        ("TIMESTAMP", r#""2026-01-31T12:00:00.123456000Z""#, ""),
+    ] {
+        let doubt = format!(r#"? values in "v" of topic t lose {loss}"#);
+        let wanted = ["+", &doubt];
+        check(
+            &format!("SOURCE t (v {column_type})"),
+            &[&format!(r#"{{"v":{field}}}"#)],
+            &wanted[..2 - usize::from(loss.is_empty())],
+        );
+    }
+    let schema = r#"{"type":"struct","fields":[{"field":"v","type":"int64","name":"io.debezium.time.NanoTimestamp"}]}"#;
+    let nanos = |count: &str| format!(r#"{{"schema":{schema},"payload":{{"v":{count}}}}}"#);
+    check("SOURCE t (v TIMESTAMP)", &[&nanos("1000")], &["+"]);
+    check(
+        "SOURCE t (v TIMESTAMP)",
+        &[&nanos("1001")],
+        &["+", "? values"],
+    );
+}
+
+#[test]
 fn a_column_that_no_record_has_is_doubted() {
     let source = "SOURCE t (id INT, order_date DATE)";
     let lacks = r#"? no record read from topic t has "order_date""#;

@@ -4,6 +4,7 @@ use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::DFSchema;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator};
 
+use crate::meaning::respelled_length;
 use crate::span::{LONGEST, micros};
 
 /// `low <= right - left <= high` for a column of each side, in microseconds.
@@ -69,6 +70,7 @@ impl Sum {
             Expr::Cast(cast) if is_exact(cast.field.data_type()) => {
                 self.add(&cast.expr, sign, sides)
             }
+            Expr::ScalarFunction(_) => self.add(respelled_length(expr)?, sign, sides),
             Expr::Literal(value, _) => {
                 self.constant = self
                     .constant
