@@ -22,6 +22,8 @@ pub(super) enum Fit {
     Double,
     /// SQLite's integer or double.
     IntegerOrDouble,
+    /// The same in a column that isn't declared for numbers, such as `string` or `json`. There, the spelling of a text matters.
+    Spelling,
     Date,
     Time {
         places: Option<i32>,
@@ -42,7 +44,8 @@ impl Fit {
         if dialect == Dialect::Sqlite {
             return match Affinity::of(found) {
                 Affinity::Text => Self::All,
-                Affinity::Numeric => Self::IntegerOrDouble,
+                Affinity::Numeric if is_for_numbers(found) => Self::IntegerOrDouble,
+                Affinity::Numeric => Self::Spelling,
                 Affinity::Real => Self::Double,
             };
         }
@@ -69,6 +72,8 @@ impl Fit {
         const EXACT_IN_REAL: u64 = 1 << f32::MANTISSA_DIGITS;
         let why = match (self, cell) {
             (Self::All, _) | (_, Cell::Null | Cell::Boolean(_) | Cell::Bytes(_)) => None,
+            (Self::Spelling, Cell::Text(text)) => self.change(text),
+            (Self::Spelling, _) => return Self::IntegerOrDouble.check(cell, data_type),
             (
                 Self::Number {
                     places: None | Some(0..),
@@ -131,6 +136,14 @@ impl Fit {
                 places.is_some_and(is_finer).then_some(ROUNDED)
             }
             Self::Timestamp { places } => is_finer(places).then_some(ROUNDED),
+            Self::Spelling => is_respelled(text)
+                .then_some("SQLite would turn the text into a number; declare the column as TEXT"),
+            // SQLite stores infinity or 0 for an exponent that is too long for `Digits`.
+            Self::Double | Self::IntegerOrDouble
+                if as_number(text).is_some() && Digits::of(text).is_none() =>
+            {
+                Some(ROUNDED)
+            }
             _ if Digits::of(text)?.is_code => Some("it would lose its leading zero or plus sign"),
             Self::Number { places } => {
                 (Digits::of(text)?.places > places?.into()).then_some(ROUNDED)
@@ -174,6 +187,29 @@ impl Digits {
     }
 }
 
+/// True if the name of a type in SQLite means a number. SQLite itself also treats every name that it doesn't know as one.
+fn is_for_numbers(found: &str) -> bool {
+    let found = found.to_uppercase();
+    let has = |parts: &[&str]| parts.iter().any(|part| found.contains(part));
+    has(&["INT", "NUM", "DEC"]) && !has(&["POINT", "INTERVAL", "ENUM"])
+}
+
+/// The number that SQLite reads in a text. Unlike Rust, it reads none in `inf` and `NaN`.
+fn as_number(text: &str) -> Option<f64> {
+    let number = text.trim().parse().ok()?;
+    text.bytes()
+        .any(|byte| byte.is_ascii_digit())
+        .then_some(number)
+}
+
+/// True if SQLite turns a text into a number that prints differently, such as `1e5` or `1.50`.
+fn is_respelled(text: &str) -> bool {
+    as_number(text).is_some_and(|number| match text.parse::<i64>() {
+        Ok(integer) => integer.to_string() != text,
+        Err(_) => number.fract() == 0.0 || text.contains('e') || format!("{number:?}") != text,
+    })
+}
+
 /// True unless the text has no clock, or one at midnight in UTC.
 fn has_time_of_day(text: &str) -> bool {
     let Some((before, after)) = text.split_once(':') else {
@@ -214,6 +250,9 @@ mod tests {
         (Sqlite, "INTEGER", &["9007199254740993", "0.1", "2026-01-31"], &["18446744073709551615", "007"]),
         (Sqlite, "REAL", &["0.1"], &["9007199254740993"]),
         (Sqlite, "TEXT", &["007"], &[]),
+        (Sqlite, "DECIMAL(9,2)", &["1e5", "1.50"], &["1e12345678901"]),
+        (Sqlite, "string", &["7", "-0.25", "1e", "inf", "0x10", ""], &["1e5", "1.50", "1.0", " 7", "-0", ".5", "5.", "1e-7", "1e12345678901"]),
+        (Sqlite, "POINT", &["(1,2)"], &["1e5"]),
     ];
 
     #[test]
