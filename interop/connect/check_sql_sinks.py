@@ -29,9 +29,9 @@ worker = Worker(cluster)
 table, history = {}, []
 
 
-def sink(name, source, options):
+def sink(name, source, options, run=cluster.run):
     written = ", ".join(f"'{option}' = '{value}'" for option, value in options.items())
-    cluster.run("sql", "-e", f"CREATE SINK {name} FROM {source} WITH ({written})")
+    return run("sql", "-e", f"CREATE SINK {name} FROM {source} WITH ({written})")
 
 
 def change():
@@ -101,13 +101,14 @@ cluster.run("sql", "-e", f"CREATE TABLE orders ({columns}); CREATE MATERIALIZED 
 to_redis = {"connector": "redis", "url": f"redis://:{SECRET}@127.0.0.1:{cache_server.port}"}
 to_s3 = {"connector": "s3", "url": moto.url, "bucket": "lake", "s3.region": "us-east-1", "aws.access.key.id": "id", "aws.secret.access.key": SECRET}
 access = {f"iceberg.catalog.{name}": value for name, value in (rest.s3 | rest.KEYS | {"s3.secret-access-key": SECRET}).items()}
+to_rest = {"connector": "iceberg", "url": rest.url, "table": "shop.orders", "commit.interval.ms": 300} | access
 sink("cached", "orders", to_redis)
 sink("shops", "per_shop", to_redis)
 sink("found", "orders", {"connector": "elasticsearch", "url": search.url})
 sink("counted", "orders", to_s3 | {"flush.size": FLUSH_SIZE})
 sink("lines", "orders", to_s3 | {"format": "json", "commit.interval.ms": 300})
 sink("blocks", "orders", to_s3 | {"format": "avro", "flush.size": FLUSH_SIZE})
-sink("house", "orders", {"connector": "iceberg", "url": rest.url, "table": "shop.orders", "commit.interval.ms": 300} | access)
+sink("house", "orders", to_rest)
 
 for kill in range(KILLS):
     # Each kill finds files that aren't full.
@@ -122,6 +123,18 @@ check_history("JSON", lambda: files("lines", lambda file: [json.loads(line, pars
 check_history("Iceberg", lambda: catalog.load_table("shop.orders").scan().to_arrow().to_pylist() if catalog.table_exists("shop.orders") else [])
 fields = requests.get(f"{search.url}/found/_mapping", timeout=120).json()["found"]["mappings"]["properties"]
 check("the index knows times", [fields["at"]["type"], fields["day"]["type"]], ["date", "date"])
+
+# A sink that was dropped has left its rows. With the same name, the lake has its position.
+for name, new_name, options, place in [
+    ("cached", "cached", to_redis, "cached:*"),
+    ("found", "found", {"connector": "elasticsearch", "url": search.url}, "the index found"),
+    ("lines", "lines", to_s3 | {"format": "json"}, "s3://lake/lines/"),
+    ("house", "home", to_rest, "the table shop.orders"),
+]:
+    cluster.run("sql", "-e", f"DROP SINK {name}")
+    said = sink(new_name, "orders", options, cluster.refusal)
+    check(f"a new sink names the rows in {place}", (place in said and "has rows already" in said) or said)
+    sink(name, "orders", options if name == "house" else options | {"existing.rows": "keep"})
 
 # Keys move to partitions with lower offsets.
 cluster.run("topic", "alter", "orders", "--partitions", 3)

@@ -183,6 +183,12 @@ class Cluster(Server):
         env = {**os.environ, "MAINSTEM_BOOTSTRAP": self.bootstrap}
         return subprocess.run([MAINSTEM, *map(str, arguments)], input=input, env=env, stdout=subprocess.PIPE, text=True, check=True).stdout
 
+    def refusal(self, *arguments: str) -> str:
+        """Runs a `mainstem` command, and returns its error. Empty if it succeeds."""
+        env = {**os.environ, "MAINSTEM_BOOTSTRAP": self.bootstrap}
+        done = subprocess.run([MAINSTEM, *arguments], env=env, capture_output=True, text=True, check=False)
+        return done.stderr if done.returncode else ""
+
     def produce(self, topic, records):
         """Writes pairs of key and value."""
         producer = Producer({"bootstrap.servers": self.bootstrap, "enable.idempotence": True, "queue.buffering.max.messages": 0, "log_level": 0})

@@ -32,9 +32,12 @@ impl Problems {
 
     /// The newest problem, why offsets are missing, and the doubt. None may hide another: the first can be that records are lost.
     pub(crate) fn summary(&self) -> Option<String> {
-        let all = [self.newest(), self.unpublished.clone(), self.doubt.clone()];
-        let all = all.into_iter().flatten();
-        all.reduce(|first, next| format!("{first}; {next}"))
+        joined([self.trouble(), self.doubt.clone()])
+    }
+
+    /// The summary without the doubt.
+    pub(crate) fn trouble(&self) -> Option<String> {
+        joined([self.newest(), self.unpublished.clone()])
     }
 
     /// The newest interruption, or else the newest warning. It counts the other warnings, so that none goes unnoticed.
@@ -77,6 +80,11 @@ impl Problems {
     pub(crate) fn recover(&mut self) {
         self.open.retain(|(_, lasts)| *lasts == Lasts::UntilRestart);
     }
+}
+
+fn joined(problems: [Option<String>; 2]) -> Option<String> {
+    let all = problems.into_iter().flatten();
+    all.reduce(|first, next| format!("{first}; {next}"))
 }
 
 #[cfg(test)]

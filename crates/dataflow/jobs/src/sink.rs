@@ -47,6 +47,13 @@ pub trait Sink<Cause = String> {
         topics: &BTreeMap<Str, Topic>,
     ) -> impl Future<Output = Result<Vec<Position>, Self::Error>>;
 
+    /// Fails if the target has rows that a copy from the start would double or leave stale.
+    ///
+    /// Called after the claim, if the job has never started and the sink has no positions. So none of those rows is the job's own.
+    fn check_empty(&mut self) -> impl Future<Output = Result<(), Self::Error>> {
+        async { Ok(()) }
+    }
+
     /// Fetches what [`Self::add`] needs for these records, such as their schemas. It must find the same every time.
     fn prepare(&mut self, _: &[Record]) -> impl Future<Output = Result<(), JobError>> {
         async { Ok(()) }
@@ -78,7 +85,7 @@ pub trait Sink<Cause = String> {
         0
     }
 
-    /// Something that needs attention although the sink works. The job's status shows the first one of each start.
+    /// Something that needs attention although the sink works. It is the doubt of the job's status, until the sink returns another or none.
     fn warning(&self) -> Option<String> {
         None
     }

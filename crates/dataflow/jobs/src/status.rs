@@ -162,6 +162,11 @@ impl Status {
         lock(&self.problems).summary()
     }
 
+    /// [`Self::open_problem`] without the [`Self::doubt`], which doesn't hinder the job.
+    pub fn trouble(&self) -> Option<String> {
+        lock(&self.problems).trouble()
+    }
+
     /// True from an interruption until the job works again.
     pub fn is_retrying(&self) -> bool {
         lock(&self.problems).is_interrupted()

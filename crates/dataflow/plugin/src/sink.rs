@@ -73,8 +73,15 @@ pub trait Sink {
         0
     }
 
-    /// Something that needs attention although the task works. The runtime asks after each commit, and the status shows it.
+    /// Something that needs attention although the task works. The runtime asks often, also after each commit, and the status shows it.
     fn warning(&self) -> Option<String> {
         None
+    }
+
+    /// Names the place for the records of a topic, such as `the index orders`, if it has rows already.
+    ///
+    /// SQL asks after the first claim of a new sink, unless that has returned positions.
+    fn existing_rows<'a>(&'a mut self, _topic: &'a str) -> Pending<'a, Option<String>> {
+        Box::pin(async { Ok(None) })
     }
 }

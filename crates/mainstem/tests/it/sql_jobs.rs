@@ -69,6 +69,19 @@ fn two_sinks_never_share_a_table() {
         |name| format!("CREATE SOURCE a (id INT); CREATE SINK {name} FROM a WITH ({target})");
     check(&node, &sink("one"), &[]);
     check_error(&node, &sink("two"), "one writes to this table already");
+
+    let create = |name: &str, connector: &str, file: &str| {
+        let path = dir.path().join(file).display().to_string();
+        format!("CREATE SINK {name} FROM a WITH (connector = '{connector}', path = '{path}')")
+    };
+    check(&node, &create("lines", "file", "out"), &[]);
+    for (connector, file, expected) in [
+        ("file", "live.db", "one uses the file"),
+        ("file", "./out", "WITH (path = '...')"),
+        ("sqlite", "./out", "lines uses the file"),
+    ] {
+        check_error(&node, &create("third", connector, file), expected);
+    }
 }
 
 #[test]
@@ -271,6 +284,14 @@ fn a_sink_without_positions_continues_after_a_restart_and_with_new_partitions() 
     let lines = lines();
     let found = lines.lines().filter_map(|it| it.split("\"_time\"").next());
     assert_eq!(found.collect::<Vec<_>>(), wanted);
+
+    // The position ends with the sink, so a new one would write the rows again.
+    let again = format!("DROP SINK copy; {create}");
+    check_error(&node, &again, "changes.jsonl has rows already");
+    assert_eq!(std::fs::read_to_string(&path).unwrap(), lines);
+    let accepted = create.replace("'file',", "'file', existing.rows = 'keep',");
+    assert_eq!(sql(&node, &["--wait"], &accepted).code, Some(0));
+    assert_eq!(std::fs::read_to_string(&path).unwrap().lines().count(), 4);
 
     node.must("topic delete t --yes");
     node.must("topic create t");

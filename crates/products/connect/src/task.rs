@@ -89,8 +89,6 @@ pub(crate) struct Notes {
     /// The topics that were used since the worker last took them, and when.
     pub(crate) topics: BTreeMap<Str, i64>,
     pub(crate) warning: Option<String>,
-    /// What the sink itself warned of at its last commit.
-    pub(crate) sink_warning: Option<String>,
     pub(crate) bad_records: u64,
     pub(crate) dropped: u64,
 }
@@ -132,7 +130,7 @@ impl Task {
                 Err(error) => return Err(error),
             };
             // A task that has worked in between has cleared its problem.
-            if self.status.open_problem().is_none() {
+            if self.status.trouble().is_none() {
                 backoff.reset();
                 failing_since = None;
             }
@@ -208,18 +206,6 @@ impl Task {
         log.assign(&BTreeMap::new(), &BTreeMap::new());
         offsets.check_readable()?;
         Ok(offsets)
-    }
-
-    /// Takes what a sink reports after a commit.
-    fn note_sink(&self, dropped: usize, warning: Option<String>) {
-        let warning = warning.map(|warning| self.describe(&warning));
-        let mut notes = lock(&self.notes);
-        // The status loses it at the next restart, so it must leave a trace.
-        if let (None, Some(warning)) = (&notes.sink_warning, &warning) {
-            tracing::warn!(task = %self.id, "{warning}");
-        }
-        notes.sink_warning = warning;
-        notes.dropped += dropped as u64;
     }
 
     fn context(&self) -> Context {

@@ -1,7 +1,7 @@
 //! Turns a statement into a definition, with every check that needs no cluster. Sessions and scripts share it.
 
 use std::cell::LazyCell;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use datafusion::sql::sqlparser::ast;
 use mainstem_jobs::Body;
@@ -103,6 +103,7 @@ impl Draft<'_> {
         options: Options,
     ) -> Result<(Definition, SinkJob), SqlError> {
         let sink = SinkJob::new(name, self.rows(from)?, options, self.directory)?;
+        check_file(name, &sink, self.catalog)?;
         check_alone(name, &sink, self.catalog)?;
         let definition = Definition {
             file: sink.file(),
@@ -177,11 +178,37 @@ fn check_target(catalog: &Catalog, into: &Name, reads: &[String]) -> Result<(), 
     Ok(())
 }
 
+fn table_of(definition: &Definition, catalog: &Catalog) -> Option<String> {
+    Some(SinkJob::stored(definition, catalog).ok()?.table())
+}
+
+/// Fails if a file sink and another sink have one path. Their lines would mix, or damage the other one's database.
+fn check_file(name: &Name, sink: &SinkJob, catalog: &Catalog) -> Result<(), SqlError> {
+    let Some(file) = sink.file() else {
+        return Ok(());
+    };
+    let path = file.components().collect::<PathBuf>().display().to_string();
+    let others = match sink.is_file() {
+        true => catalog.in_order(),
+        // The table of a file sink is its path.
+        false => catalog.sinks_to(&path, table_of).collect(),
+    };
+    let shares = |(other, definition): &(&str, &Definition)| {
+        *other != name.text && definition.file.as_ref() == Some(&file)
+    };
+    match others.into_iter().find(shares) {
+        Some((other, _)) => {
+            let message = format!("the SINK {other} uses the file {path} already");
+            let hint = "choose another one: WITH (path = '...')";
+            Err(SqlError::new(message).hint(hint).at(name.place))
+        }
+        None => Ok(()),
+    }
+}
+
 /// Fails if another sink writes to the same table. Every row would be there twice, or one would undo what the other does.
 fn check_alone(name: &Name, sink: &SinkJob, catalog: &Catalog) -> Result<(), SqlError> {
-    let sinks = catalog.sinks_to(&sink.table(), |definition, catalog| {
-        Some(SinkJob::stored(definition, catalog).ok()?.table())
-    });
+    let sinks = catalog.sinks_to(&sink.table(), table_of);
     for (other, definition) in sinks {
         if other == name.text {
             continue;

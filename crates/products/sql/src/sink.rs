@@ -239,6 +239,11 @@ impl SinkJob {
         }
     }
 
+    /// True if it appends lines to a file.
+    pub(crate) fn is_file(&self) -> bool {
+        matches!(&self.target, Target::Other(plan) if plan.system == System::File)
+    }
+
     /// The table that it writes to, if that is in a lake on disk.
     pub(crate) fn lake(&self) -> Option<&IcebergOptions> {
         match &self.target {
@@ -360,10 +365,9 @@ impl SinkJob {
         let mut log = host.log(|all| all.working_for(&owner, job_grants(&job)));
         if let Target::Other(plan) = &self.target {
             let to = Connection {
-                name: &self.name,
-                status: &status,
                 id: job.id(),
                 plan,
+                connector: plan.system.connector(),
                 records: Records::new(&plan.table, &self.from, plan.form, self.is_history),
                 interval: self.interval,
                 registry: &registry,
@@ -379,7 +383,6 @@ impl SinkJob {
             records: Vec::new(),
             changes: None,
             job: &self,
-            status: &status,
             target: None,
         };
         mainstem_jobs::run_sink(&mut log, &job, copy, &status).await
@@ -406,16 +409,15 @@ impl SinkJob {
     }
 }
 
-/// Shows in a sink's status why its declaration may not fit the records.
-fn note_doubts(name: &str, decoder: &Decoder, status: &Status) {
-    let doubts = decoder.all_doubts(false).join("; ");
-    status.set_doubt((!doubts.is_empty()).then(|| format!("{name}: {doubts}")));
+/// Why a sink's declaration may not fit the records, and what its target warns of.
+fn warning(decoder: &Decoder, of_target: Option<String>) -> Option<String> {
+    let all = decoder.all_doubts(false).into_iter().chain(of_target);
+    all.reduce(|all, next| format!("{all}; {next}"))
 }
 
 /// One start of the job.
 struct Copy<'a> {
     job: &'a SinkJob,
-    status: &'a Status,
     registry: &'a Registry,
     files: &'a Files,
     decoder: Decoder,
@@ -488,7 +490,6 @@ impl mainstem_jobs::Sink for Copy<'_> {
                 Err(cause) => rejected.push((at, cause.to_string())),
             }
         }
-        note_doubts(&self.job.name, &self.decoder, self.status);
         Ok(rejected)
     }
 
@@ -519,6 +520,10 @@ impl mainstem_jobs::Sink for Copy<'_> {
                 Ok(Vec::new())
             }
         }
+    }
+
+    fn warning(&self) -> Option<String> {
+        warning(&self.decoder, None)
     }
 
     fn is_fenced(error: &SinkError) -> bool {

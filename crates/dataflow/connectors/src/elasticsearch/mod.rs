@@ -107,6 +107,23 @@ impl Sink for SearchSink {
         let of_indexes = || self.indexes.values().find_map(Index::warning);
         self.bulk.warning().or_else(of_indexes)
     }
+
+    fn existing_rows<'a>(&'a mut self, topic: &'a str) -> Pending<'a, Option<String>> {
+        Box::pin(async move {
+            // Without keys, a record has the same id each time, and the index has the id of its topic.
+            if !self.encoder.uses_keys(topic) {
+                return Ok(None);
+            }
+            let name = index::name(topic).map_err(Error::fatal)?;
+            // The count lacks the newest documents until a refresh. A user without the right to that gets the older count.
+            let _ = self.client.get(&format!("{name}/_refresh")).await;
+            let has_documents = match self.client.get(&format!("{name}/_count")).await {
+                Err(SearchError::Status { status: 404, .. }) => false,
+                counted => counted?["count"].as_u64() != Some(0),
+            };
+            Ok(has_documents.then(|| format!("the index {name}")))
+        })
+    }
 }
 
 impl SearchSink {

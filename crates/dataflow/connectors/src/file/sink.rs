@@ -1,10 +1,10 @@
 //! Appends one line per record to a file.
 //!
-//! Invariant: lines are on the disk before their offsets are committed.
+//! Invariant: lines are on the disk before their offsets are committed. They go to the file that has the path at that time.
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, Write};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use mainstem_convert::java;
@@ -13,7 +13,7 @@ use mainstem_plugin::{
     Origin, Pending, Position, Record, Sink, Value,
 };
 
-use super::{io_error, refuse_special};
+use super::{FileError, io_error, refuse_special};
 
 pub static SINK: Connector = Connector {
     class: "org.apache.kafka.connect.file.FileStreamSinkConnector",
@@ -27,24 +27,50 @@ pub static SINK: Connector = Connector {
     check: |_| Ok(()),
     tasks_max: |_| usize::MAX,
     guarantee: |_| Guarantee::AtLeastOnce,
-    direction: Direction::Sink(|context| Box::pin(async move { start(&context) })),
+    direction: Direction::Sink(|context| Box::pin(async move { start(context) })),
 };
 
+/// The start of every SQLite database.
+const SQLITE_HEADER: [u8; 16] = *b"SQLite format 3\0";
+/// What SQLite appends to the name of an open database for the two files beside it.
+const SQLITE_SUFFIXES: [&str; 2] = ["-wal", "-shm"];
+
 struct FileSink {
+    context: Context,
     path: PathBuf,
     file: File,
     lines: Vec<u8>,
+    was_deleted: bool,
 }
 
-fn start(context: &Context) -> Result<Box<dyn Sink>, Error> {
-    let path = context.files.permit("file", context.config.text("file"))?;
-    refuse_special(&path)?;
-    let file = open(&path).map_err(|cause| io_error(&path, cause))?;
+fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
+    let path = permitted(&context)?;
     Ok(Box::new(FileSink {
+        file: open(&path)?,
+        context,
         path,
-        file,
         lines: Vec::new(),
+        was_deleted: false,
     }))
+}
+
+impl FileSink {
+    /// Opens the path again if it leads to another file or to none, as after a rotation.
+    fn follow(&mut self) -> Result<(), Error> {
+        self.path = permitted(&self.context)?;
+        let own = self.metadata()?;
+        let is_own = |found: Metadata| (found.dev(), found.ino()) == (own.dev(), own.ino());
+        if !self.path.metadata().is_ok_and(is_own) {
+            self.file = open(&self.path)?;
+            self.was_deleted |= own.nlink() == 0 && own.len() > 0;
+        }
+        Ok(())
+    }
+
+    fn metadata(&self) -> Result<Metadata, Error> {
+        let found = self.file.metadata();
+        found.map_err(|cause| io_error(&self.path, cause))
+    }
 }
 
 impl Sink for FileSink {
@@ -63,15 +89,63 @@ impl Sink for FileSink {
     fn commit<'a>(&'a mut self, _: &'a [Position]) -> Pending<'a, Commit> {
         Box::pin(async {
             if !self.lines.is_empty() {
+                self.follow()?;
+                // A database may have moved into a file that was empty.
+                refuse_database(&self.file, &self.path)?;
                 append(&self.file, &self.lines).map_err(|cause| io_error(&self.path, cause))?;
                 self.lines.clear();
             }
             Ok(Commit::Stored)
         })
     }
+
+    fn warning(&self) -> Option<String> {
+        let path = self.path.display();
+        self.was_deleted.then(|| {
+            format!("{path} was deleted or replaced; the new file lacks the lines before that")
+        })
+    }
+
+    fn existing_rows<'a>(&'a mut self, _: &'a str) -> Pending<'a, Option<String>> {
+        Box::pin(async {
+            let has_lines = self.metadata()?.len() > 0;
+            Ok(has_lines.then(|| format!("the file {}", self.path.display())))
+        })
+    }
 }
 
-fn open(path: &Path) -> io::Result<File> {
+fn permitted(context: &Context) -> Result<PathBuf, Error> {
+    Ok(context.files.permit("file", context.config.text("file"))?)
+}
+
+fn open(path: &Path) -> Result<File, Error> {
+    refuse_special(path)?;
+    // Closing a database would release the locks that SQLite has on it in this process. So one that is in use isn't even opened.
+    if is_used_by_sqlite(&path.to_string_lossy()) {
+        return Err(Error::fatal(FileError::Database(path.to_owned())));
+    }
+    let file = create(path).map_err(|cause| io_error(path, cause))?;
+    refuse_database(&file, path)?;
+    Ok(file)
+}
+
+/// True for an open database with a write-ahead log, and for the files beside it.
+fn is_used_by_sqlite(path: &str) -> bool {
+    let mut suffixes = SQLITE_SUFFIXES.into_iter();
+    let database = suffixes.clone().find_map(|it| path.strip_suffix(it));
+    let database = database.unwrap_or(path);
+    suffixes.all(|suffix| Path::new(&format!("{database}{suffix}")).is_file())
+}
+
+fn refuse_database(file: &File, path: &Path) -> Result<(), Error> {
+    let mut start = [0; SQLITE_HEADER.len()];
+    match file.read_exact_at(&mut start, 0).is_ok() && start == SQLITE_HEADER {
+        true => Err(Error::fatal(FileError::Database(path.to_owned()))),
+        false => Ok(()),
+    }
+}
+
+fn create(path: &Path) -> io::Result<File> {
     let file = File::options()
         .read(true)
         .append(true)

@@ -5,7 +5,7 @@ use std::fs;
 use mainstem_plugin::{Context, Direction, Files};
 
 use super::*;
-use crate::fixtures::{config, origin, record, sink, source};
+use crate::fixtures::{config, origin, record, sink, source, store};
 
 #[tokio::test(start_paused = true)]
 async fn a_restart_after_every_byte_yields_each_line_once() {
@@ -98,4 +98,52 @@ async fn the_sink_ends_a_torn_line_and_prints_like_java() {
         fs::read_to_string(&file).unwrap(),
         "torn\na\nnull\n{a=[1, 2.0], b=true}\n"
     );
+}
+
+#[tokio::test]
+async fn the_sink_follows_its_path() {
+    type Change = fn(&Path, &Path) -> io::Result<()>;
+    // What happens between the lines 1 and 2, the file afterwards, and whether the sink warns.
+    let cases: [(Change, &str, bool); 5] = [
+        (|_, _| Ok(()), "1\n2\n", false),
+        (|path, other| fs::rename(path, other), "2\n", false),
+        (|path, _| fs::write(path, ""), "2\n", false),
+        (|path, _| fs::remove_file(path), "2\n", true),
+        (|path, other| fs::rename(other, path), "new\n2\n", true),
+    ];
+    for (change, expected, warns) in cases {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, other) = (dir.path().join("out"), dir.path().join("other"));
+        fs::write(&other, "new\n").unwrap();
+        let mut task = sink(&SINK, &format!("file={}", path.display())).await;
+        store(&mut *task, [record("null", "1")]).await.unwrap();
+        change(&path, &other).unwrap();
+        store(&mut *task, [record("null", "2")]).await.unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), expected);
+        assert_eq!(task.warning().is_some(), warns, "{expected}");
+    }
+}
+
+#[tokio::test]
+async fn the_sink_leaves_a_database_alone() {
+    let Direction::Sink(start) = SINK.direction else {
+        panic!("not a sink")
+    };
+    for (mode, names) in [("DELETE", &["db"][..]), ("WAL", &["db", "db-wal"])] {
+        let dir = tempfile::tempdir().unwrap();
+        let options = |name| format!("file={}", dir.path().join(name).display());
+        let mut earlier = sink(&SINK, &options("db")).await;
+        let database = rusqlite::Connection::open(dir.path().join("db")).unwrap();
+        let create = format!("PRAGMA journal_mode = {mode}; CREATE TABLE t (a)");
+        database.execute_batch(&create).unwrap();
+        let mut errors = vec![store(&mut *earlier, [record("null", "1")]).await.err()];
+        for name in names.iter().copied() {
+            let context = Context::single("test", config(&SINK, &options(name)));
+            errors.push(start(context).await.err());
+        }
+        for error in errors {
+            let error = error.expect(mode).to_string();
+            assert!(error.contains("part of a SQLite database"), "{error}");
+        }
+    }
 }

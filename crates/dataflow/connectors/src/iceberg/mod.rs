@@ -177,6 +177,19 @@ impl Sink for IcebergSink {
         ))
     }
 
+    fn existing_rows<'a>(&'a mut self, _: &'a str) -> Pending<'a, Option<String>> {
+        Box::pin(async {
+            for name in self.settings.routes.of_all() {
+                if let Some(target) = self.lake.load(name).await.map_err(failure)?
+                    && target.has_rows().await.map_err(failure)?
+                {
+                    return Ok(Some(format!("the table {name}")));
+                }
+            }
+            Ok(None)
+        })
+    }
+
     fn is_due(&self, since: Duration) -> bool {
         since >= self.settings.interval || self.rows.len() >= ROWS_MAX
     }

@@ -61,6 +61,14 @@ impl Routes {
         }
     }
 
+    /// The tables that get every record.
+    pub(super) fn of_all(&self) -> &[String] {
+        match self {
+            Self::All(tables) => tables,
+            Self::Matching { .. } | Self::Dynamic { .. } => &[],
+        }
+    }
+
     pub(super) fn is_dynamic(&self) -> bool {
         matches!(self, Self::Dynamic { .. })
     }

@@ -39,13 +39,23 @@ impl Encoder {
         }
     }
 
+    /// The pattern for `SCAN` that matches the keys of a topic.
+    pub fn pattern(&self, topic: &str) -> String {
+        let mut pattern = String::new();
+        for character in prefix_of(&self.template, topic).chars() {
+            if "*?[]\\".contains(character) {
+                pattern.push('\\');
+            }
+            pattern.push(character);
+        }
+        pattern + "*"
+    }
+
     pub fn encode(&mut self, record: Record) -> Result<Vec<Cmd>, BadRecord> {
         self.prefix.take_if(|(topic, _)| *topic != record.topic);
         let (_, prefix) = self.prefix.get_or_insert_with(|| {
-            (
-                record.topic.clone(),
-                self.template.replace("${topic}", &record.topic),
-            )
+            let prefix = prefix_of(&self.template, &record.topic);
+            (record.topic.clone(), prefix)
         });
         let key = [prefix.as_bytes(), &text::of_key(record.key)?].concat();
         let Datum { schema, value } = record.value;
@@ -62,6 +72,10 @@ impl Encoder {
         commands.extend(self.ttl_seconds.map(|ttl| command("EXPIRE", (&key, ttl))));
         Ok(commands)
     }
+}
+
+fn prefix_of(template: &str, topic: &str) -> String {
+    template.replace("${topic}", topic)
 }
 
 fn hash(key: &[u8], schema: Option<&Schema>, value: Value) -> Result<Vec<Cmd>, BadRecord> {

@@ -16,7 +16,7 @@ use redis::aio::{ConnectionLike, MultiplexedConnection};
 use redis::{AsyncConnectionConfig, Cmd, ErrorKind, RedisError, Value as Reply};
 
 use commands::Encoder;
-use limits::TRANSACTION_COMMANDS_MAX;
+use limits::{SCAN_KEYS, SCANS_MAX, TRANSACTION_COMMANDS_MAX};
 
 pub static CONNECTOR: Connector = Connector {
     class: "com.redis.kafka.connect.RedisSinkConnector",
@@ -39,6 +39,8 @@ enum CacheError {
     },
     #[error("the response to EXEC doesn't match the transaction; connect to Redis without a proxy")]
     Unreadable,
+    #[error("Redis has more than about {} keys", SCANS_MAX * SCAN_KEYS)]
+    TooManyKeys,
 }
 
 struct RedisSink {
@@ -106,6 +108,25 @@ impl Sink for RedisSink {
             } else {
                 Commit::Refused(refused)
             })
+        })
+    }
+
+    fn existing_rows<'a>(&'a mut self, topic: &'a str) -> Pending<'a, Option<String>> {
+        Box::pin(async move {
+            let (pattern, mut cursor) = (self.encoder.pattern(topic), 0_u64);
+            for _ in 0..SCANS_MAX {
+                let mut scan = redis::cmd("SCAN");
+                scan.arg((cursor, "MATCH", &pattern, "COUNT", SCAN_KEYS));
+                let found = scan.query_async(&mut self.connection).await;
+                let (next, keys): (u64, Vec<Reply>) =
+                    found.map_err(|cause| classify(&self.address, cause))?;
+                match (next, keys.is_empty()) {
+                    (_, false) => return Ok(Some(format!("the keyspace {pattern} of Redis"))),
+                    (0, true) => return Ok(None),
+                    _ => cursor = next,
+                }
+            }
+            Err(Error::fatal(CacheError::TooManyKeys))
         })
     }
 }

@@ -63,3 +63,9 @@ fn problems_name_the_option_but_not_its_value() {
         assert!(!problem.message.contains("secret"));
     }
 }
+
+#[test]
+fn a_pattern_matches_only_its_own_prefix() {
+    let encoder = Encoder::new(&config(&CONNECTOR, "redis.type=HASH"));
+    assert_eq!(encoder.pattern("a[1]*"), r"a\[1\]\*:*");
+}

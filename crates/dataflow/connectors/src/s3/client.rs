@@ -46,6 +46,23 @@ impl Client {
         self.expect_success("", &response)
     }
 
+    /// True if there is an object below a directory, whose name ends with a slash.
+    pub async fn has_objects(&self, directory: &str) -> Result<bool, S3Error> {
+        // A listing is a GET of the bucket itself. It skips the empty object that consoles create for a folder.
+        let mut action = self.bucket.get_object(Some(&self.credentials), "");
+        for (name, value) in [
+            ("list-type", "2"),
+            ("max-keys", "1"),
+            ("prefix", directory),
+            ("start-after", directory),
+        ] {
+            action.query_mut().insert(name, value);
+        }
+        let response = http::send(self.http.get(action.sign(SIGNATURE_LIFETIME))).await?;
+        self.expect_success(directory, &response)?;
+        Ok(String::from_utf8_lossy(&response.body).contains("<Contents>"))
+    }
+
     pub async fn get(&self, key: &str) -> Result<Bytes, S3Error> {
         let action = self.bucket.get_object(Some(&self.credentials), key);
         let response = http::send(self.http.get(action.sign(SIGNATURE_LIFETIME))).await?;

@@ -97,6 +97,11 @@ impl Partitioner {
         }
     }
 
+    /// What all directories of a topic start with. Example: `topics/orders/`.
+    pub fn top(&self, topic: &str) -> String {
+        format!("{}{topic}/", self.root)
+    }
+
     /// Example: `topics/orders/country=DE`.
     pub fn directory(
         &self,

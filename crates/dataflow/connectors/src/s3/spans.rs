@@ -44,7 +44,7 @@ struct Span {
 }
 
 pub struct Spans {
-    partitioner: Partitioner,
+    pub partitioner: Partitioner,
     pub encoder: Encoder,
     flush_size: usize,
     interval: Option<i64>,

@@ -82,6 +82,12 @@ impl Store {
         })
     }
 
+    /// The URL of a directory, if it has objects.
+    pub async fn find(&self, directory: &str) -> Result<Option<String>, S3Error> {
+        let has_objects = self.client.has_objects(directory).await?;
+        Ok(has_objects.then(|| format!("s3://{}/{directory}", self.client.bucket.name())))
+    }
+
     pub async fn upload(&self, directory: &str, file: File) -> Result<(), S3Error> {
         let Self {
             config, extension, ..

@@ -92,7 +92,6 @@ pub struct Copying<'a, S, B> {
     committed_at: i64,
     /// When the job last proved that nobody has fenced it.
     proved_at: Option<i64>,
-    has_warned: bool,
 }
 
 impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
@@ -108,7 +107,6 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             held: 0,
             committed_at: 0,
             proved_at: None,
-            has_warned: false,
         }
     }
 
@@ -116,6 +114,10 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
     pub async fn run(mut self, log: &mut impl Log) -> Result<(), B::Error> {
         let status = self.status;
         self.committed_at = log.now();
+        // The warning of the previous start stays until this one has seen records.
+        if self.sink.warning().is_some() {
+            self.note_warning();
+        }
         loop {
             status.resumed().await;
             let is_asked = self.intake.take_request();
@@ -202,6 +204,9 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             self.pending.added += chunk.len();
             done += chunk.len();
         }
+        if !records.is_empty() {
+            self.note_warning();
+        }
         if self.pending.rejected > rejected_before {
             self.book.write_letters(log, false).await?;
         }
@@ -252,12 +257,15 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             let written = added.saturating_sub(rejected + self.sink.take_dropped());
             self.status
                 .note_committed(written, oldest.unwrap_or(now), now);
-            if let Some(warning) = self.sink.warning().filter(|_| !self.has_warned) {
-                self.status.warn(warning);
-                self.has_warned = true;
-            }
+            self.note_warning();
         }
         Ok(())
+    }
+
+    fn note_warning(&self) {
+        let warning = self.sink.warning();
+        let named = warning.map(|warning| format!("{}: {warning}", self.name));
+        self.status.set_doubt(named);
     }
 }
 

@@ -67,6 +67,10 @@ impl<S: Sink> Work for Start<'_, S> {
         }
         let claimed = self.sink.claim(topics).await;
         let claimed = claimed.map_err(|error| failure::<S, _>(self.job, error))?;
+        if ledger.progress.worker == 0 && claimed.is_empty() {
+            let checked = self.sink.check_empty().await;
+            checked.map_err(|error| failure::<S, _>(self.job, error))?;
+        }
         Ok(Claimed {
             positions: match self.sink.keeps() {
                 Keeps::Topic | Keeps::Positions => claimed,

@@ -136,6 +136,11 @@ impl Outlet {
         self.sink.warning()
     }
 
+    /// See [`plugin::Sink::existing_rows`].
+    pub async fn existing_rows(&mut self, topic: &str) -> Result<Option<String>, Error> {
+        self.sink.existing_rows(topic).await
+    }
+
     fn trace(
         &mut self,
         refused: Vec<(Origin, BadRecord)>,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use arrow_array::RecordBatch;
 use arrow_schema::{Schema, SchemaRef};
+use futures::TryStreamExt;
 use iceberg::arrow::{arrow_schema_to_schema_auto_assign_ids, schema_to_arrow_schema};
 use iceberg::spec::DataFile;
 use iceberg::table::Table;
@@ -127,6 +128,11 @@ impl Target {
     /// The values for the fields of [`Self::schema`] that a row lacks.
     pub fn defaults(&self) -> Result<Defaults, SinkError> {
         Defaults::of(self.0.metadata().current_schema())
+    }
+
+    pub async fn has_rows(&self) -> Result<bool, SinkError> {
+        let mut files = self.0.scan().select_empty().build()?.plan_files().await?;
+        Ok(files.try_next().await?.is_some())
     }
 
     /// The URIs of the folders that get new files.

@@ -13,7 +13,7 @@ use mainstem_protocol::Str;
 use super::inputs::{Marks, find_inputs};
 use super::letters::Rejection;
 use super::stages::{Failure, Stages};
-use super::{Task, TaskError};
+use super::{Task, TaskError, lock};
 use crate::topics::offsets::Offsets;
 
 struct Converting<'a> {
@@ -120,7 +120,7 @@ impl Sink<Rejection> for Converting<'_> {
         let refused = self.outlet.commit(positions).await?;
         if refused.is_empty() {
             let dropped = self.outlet.take_dropped();
-            self.task.note_sink(dropped, self.outlet.warning());
+            lock(&self.task.notes).dropped += dropped as u64;
             self.dropped += dropped;
         }
         let refused = refused
@@ -135,6 +135,10 @@ impl Sink<Rejection> for Converting<'_> {
 
     fn take_dropped(&mut self) -> usize {
         std::mem::take(&mut self.dropped)
+    }
+
+    fn warning(&self) -> Option<String> {
+        Some(self.task.describe(&self.outlet.warning()?))
     }
 
     fn is_retriable(error: &Error) -> bool {

@@ -146,7 +146,7 @@ impl Slot {
             Activity::Waiting(lack) => return (State::Failed, Some(lack.to_string())),
             Activity::Running { job, .. } => job.status(),
         };
-        match (status.failure(), status.open_problem()) {
+        match (status.failure(), status.trouble()) {
             (Some(failure), _) => (State::Failed, Some(failure)),
             (None, Some(problem)) => (State::Running, Some(problem)),
             (None, None) if status.has_started() => (State::Running, None),
@@ -157,8 +157,9 @@ impl Slot {
     pub(super) fn report(&self, address: &str) -> Report {
         let (state, problem) = self.state();
         let works = state == State::Running && problem.is_none();
-        let notes = lock(&self.notes);
-        let warnings = notes.warning.iter().chain(&notes.sink_warning).cloned();
+        let noted = lock(&self.notes).warning.clone();
+        let of_sink = self.status().and_then(Status::doubt);
+        let warnings = noted.into_iter().chain(of_sink);
         let warning = warnings.reduce(|all, next| format!("{all}; {next}"));
         let warning = warning.filter(|_| works);
         Report {
@@ -176,8 +177,7 @@ impl Slot {
 
     pub(super) fn metrics(&self, audience: Audience) -> TaskMetrics {
         let status = self.status();
-        let is_up =
-            self.state().0 == State::Running && status.and_then(Status::open_problem).is_none();
+        let is_up = self.state().0 == State::Running && status.and_then(Status::trouble).is_none();
         let notes = lock(&self.notes);
         TaskMetrics {
             connector: self.task.connector.clone(),

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mainstem_client::Record;
-use mainstem_jobs::{JobError, Keeps, Outlet, Position, Refused, Status, Topic};
-use mainstem_plugin::{self as plugin, Context, Direction, Error};
+use mainstem_jobs::{JobError, Keeps, Outlet, Position, Refused, Topic};
+use mainstem_plugin::{self as plugin, Connector, Context, Direction, Error};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_security::Files;
@@ -19,11 +19,10 @@ use crate::registry::job_error;
 
 /// What stays the same between the starts.
 pub(super) struct Connection<'a> {
-    pub(super) name: &'a str,
-    pub(super) status: &'a Status,
     /// The name under which the target stores positions.
     pub(super) id: Str,
     pub(super) plan: &'a Plan,
+    pub(super) connector: &'a Connector,
     pub(super) records: Records,
     pub(super) interval: Duration,
     pub(super) registry: &'a Registry,
@@ -50,7 +49,7 @@ impl<'a> Connected<'a> {
 
     async fn open(&mut self, topics: &BTreeMap<Str, Topic>) -> Result<Vec<Position>, Error> {
         let (plan, files) = (self.to.plan, self.to.files);
-        let Direction::Sink(start) = plan.system.connector().direction else {
+        let Direction::Sink(start) = self.to.connector.direction else {
             unreachable!("the alias of a source doesn't end with -sink");
         };
         let context = Context {
@@ -102,6 +101,30 @@ impl mainstem_jobs::Sink for Connected<'_> {
         kept.map_err(|error| self.without_secrets(error))
     }
 
+    async fn check_empty(&mut self) -> Result<(), Error> {
+        const KEEP: &str = "WITH (existing.rows = 'keep')";
+        let plan = self.to.plan;
+        if plan.keeps_rows {
+            return Ok(());
+        }
+        let harm = match plan.system.is_history() {
+            true => "so rows could be there twice",
+            false => "so rows that the topic lacks would stay there",
+        };
+        let outlet = self.outlet.as_mut().expect(CLAIMED);
+        let error = match outlet.existing_rows(&plan.table).await {
+            Ok(None) => return Ok(()),
+            Ok(Some(place)) => Error::fatal(format!(
+                "{place} has rows already, and a new sink copies its topic from the start, {harm}; empty it, choose another target, or accept this: {KEEP}"
+            )),
+            Err(Error::Fatal(cause)) => Error::fatal(format!(
+                "can't tell whether the target has rows already: {cause}; or skip this check: {KEEP}"
+            )),
+            Err(error) => error,
+        };
+        Err(self.without_secrets(error))
+    }
+
     async fn prepare(&mut self, records: &[Record]) -> Result<(), JobError> {
         let prepared = self.decoder.prepare(self.to.registry, records).await;
         prepared.map_err(job_error)
@@ -115,7 +138,6 @@ impl mainstem_jobs::Sink for Connected<'_> {
                 Err(cause) => rejected.push((at, cause.to_string())),
             }
         }
-        super::note_doubts(self.to.name, &self.decoder, self.to.status);
         let changes = self.decoder.finish().map_err(Error::fatal)?;
         for (row, (at, record)) in rows.into_iter().enumerate() {
             let row = self.to.records.record(&changes, row);
@@ -135,7 +157,10 @@ impl mainstem_jobs::Sink for Connected<'_> {
 
     async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused>, Error> {
         let refused = self.outlet.as_mut().expect(CLAIMED).commit(positions).await;
-        let refused = refused.map_err(|error| self.without_secrets(error))?;
+        let mut refused = refused.map_err(|error| self.without_secrets(error))?;
+        // The target may refuse both rows of a changed key.
+        refused.sort_by_key(|(record, _)| (record.partition, record.offset));
+        refused.dedup_by_key(|(record, _)| (record.partition, record.offset));
         let hide = |(record, cause)| (record, self.hide(&cause));
         Ok(refused.into_iter().map(hide).collect())
     }
@@ -149,7 +174,8 @@ impl mainstem_jobs::Sink for Connected<'_> {
     }
 
     fn warning(&self) -> Option<String> {
-        Some(self.hide(&self.outlet.as_ref()?.warning()?))
+        let of_target = self.outlet.as_ref().and_then(Outlet::warning);
+        super::warning(&self.decoder, of_target.map(|warning| self.hide(&warning)))
     }
 
     fn is_retriable(error: &Error) -> bool {
@@ -160,3 +186,6 @@ impl mainstem_jobs::Sink for Connected<'_> {
         matches!(error, Error::Fenced)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -7,13 +7,13 @@ use super::*;
 use crate::schema::{Column, ColumnType, Format, TimestampUnit};
 use crate::secret::hide_passwords;
 
-const REDIS: &str = "connector = 'redis', url = 'redis://127.0.0.1:1'";
+pub(super) const REDIS: &str = "connector = 'redis', url = 'redis://127.0.0.1:1'";
 const SEARCH: &str = "connector = 'elasticsearch', url = 'http://127.0.0.1:1'";
 const S3: &str = "connector = 's3', bucket = 'lake', url = 'http://127.0.0.1:1'";
 const REST: &str = "connector = 'iceberg', url = 'http://127.0.0.1:1'";
 const FILE: &str = "connector = 'file', path = 'changes.jsonl'";
 
-fn rows(column: &str, primary_key: &[usize]) -> TopicSchema {
+pub(super) fn rows(column: &str, primary_key: &[usize]) -> TopicSchema {
     TopicSchema {
         null: None,
         topic: "t".to_owned(),
@@ -44,7 +44,7 @@ fn sink(options: &str) -> SinkJob {
     sink_of(rows("id", &[0]), options).expect(options)
 }
 
-fn plan(options: &str) -> Plan {
+pub(super) fn plan(options: &str) -> Plan {
     match sink(options).target {
         Target::Other(plan) => *plan,
         other => panic!("{other:?}"),
