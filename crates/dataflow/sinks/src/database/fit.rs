@@ -30,7 +30,7 @@ pub(super) enum Fit {
         has_zone: bool,
     },
     Timestamp {
-        places: i32,
+        places: Option<i32>,
     },
     Interval {
         places: Option<i32>,
@@ -55,7 +55,10 @@ impl Fit {
             ("real", _) => Self::Real,
             ("double precision", _) => Self::Double,
             ("date", _) => Self::Date,
-            ("timestamp", Some(places)) => Self::Timestamp { places },
+            ("money", _) => Self::Number { places: Some(2) },
+            (name, places) if name.split(' ').next() == Some("timestamp") => {
+                Self::Timestamp { places }
+            }
             ("time" | "time without time zone" | "time with time zone", places) => Self::Time {
                 places,
                 has_zone: found.contains("with time zone"),
@@ -97,6 +100,7 @@ impl Fit {
             )
             | (Self::Date, Cell::Date(_) | Cell::Int(_))
             | (Self::IntegerOrDouble, Cell::Date(_) | Cell::Time(_) | Cell::Timestamp(_))
+            | (Self::Timestamp { places: None }, Cell::Date(_) | Cell::Timestamp(_))
             | (Self::Time { places: None, .. }, Cell::Time(_)) => None,
             (_, Cell::Text(text)) if data_type.ends_with("[]") => {
                 let mut items = text.split(['{', '}', '"', ',']);
@@ -117,6 +121,7 @@ impl Fit {
     /// How the column would change a literal. The database judges those that aren't of its type.
     fn change(self, text: &str) -> Option<&'static str> {
         const ROUNDED: &str = "it would be rounded";
+        const NO_UNIT: &str = "a number has no unit; send it with a schema, or as text";
         let is_finer = |places: i32| {
             let fraction = text.split_once('.').map_or("", |(_, fraction)| fraction);
             let digits = fraction.bytes().take_while(u8::is_ascii_digit);
@@ -125,17 +130,26 @@ impl Fit {
         match self {
             Self::All => None,
             Self::Bytes(bytes) => (text.len() > bytes).then_some("it would be cut off"),
+            Self::Date | Self::Time { .. } | Self::Timestamp { .. } if is_relative(text) => {
+                Some("it would become the time of the write")
+            }
+            Self::Date | Self::Timestamp { .. } if may_swap_day_and_month(text) => {
+                Some("its day and its month could be swapped; write the year first")
+            }
+            // PostgreSQL reads digits as a date: 1769860101 is in the year 176986. Only eight digits mean one.
+            Self::Timestamp { .. } if text.len() != 8 && Digits::of(text).is_some() => {
+                Some(NO_UNIT)
+            }
             Self::Date => has_time_of_day(text).then_some("it would lose its time of day"),
             Self::Time { .. } | Self::Interval { .. } if Digits::of(text).is_some() => {
-                Some("a number has no unit; send it with a schema, or as text")
+                Some(NO_UNIT)
             }
             Self::Time {
                 has_zone: false, ..
             } if has_offset(text) => Some("it would lose its date or its offset from UTC"),
-            Self::Time { places, .. } | Self::Interval { places } => {
+            Self::Time { places, .. } | Self::Timestamp { places } | Self::Interval { places } => {
                 places.is_some_and(is_finer).then_some(ROUNDED)
             }
-            Self::Timestamp { places } => is_finer(places).then_some(ROUNDED),
             Self::Spelling => is_respelled(text)
                 .then_some("SQLite would turn the text into a number; declare the column as TEXT"),
             // SQLite stores infinity or 0 for an exponent that is too long for `Digits`.
@@ -210,6 +224,25 @@ fn is_respelled(text: &str) -> bool {
     })
 }
 
+/// True for the words that PostgreSQL replaces with a reading of its clock.
+fn is_relative(text: &str) -> bool {
+    const WORDS: [&str; 4] = ["now", "today", "tomorrow", "yesterday"];
+    let first = text.split_whitespace().next().unwrap_or_default();
+    WORDS.iter().any(|word| first.eq_ignore_ascii_case(word))
+}
+
+/// Example: `01/02/2026`. The server's `DateStyle` would decide.
+fn may_swap_day_and_month(text: &str) -> bool {
+    let mut parts = text.trim_start().splitn(3, ['/', '.', '-']);
+    let mut month = || {
+        let part = parts.next().filter(|part| part.len() <= 2)?;
+        part.parse::<u8>()
+            .ok()
+            .filter(|month| (1..=12).contains(month))
+    };
+    matches!((month(), month()), (Some(first), Some(second)) if first != second)
+}
+
 /// True unless the text has no clock, or one at midnight in UTC.
 fn has_time_of_day(text: &str) -> bool {
     let Some((before, after)) = text.split_once(':') else {
@@ -245,6 +278,10 @@ mod tests {
         (Postgres, "time without time zone", &["24:00:00", "12:00:00+00"], &["12:00:00+02:00", "123456"]),
         (Postgres, "time(0) with time zone", &["12:00:00+02:00"], &["12:00:00.5Z"]),
         (Postgres, "timestamp(3) with time zone", &["2026-01-31T12:00:00.250000+01"], &["2026-01-31T12:00:00.2501Z"]),
+        (Postgres, "timestamp with time zone", &["20260131", "0001-02-03", "01/31/2026", "infinity"], &["1769860101", "1769860101.5", "now", "01/02/2026 10:00"]),
+        (Postgres, "timestamp without time zone[]", &[r#"{"2026-01-02 03:04:05"}"#], &[r#"{"Today"}"#]),
+        (Postgres, "date", &["05.05.2026"], &["1.2.2026", "yesterday"]),
+        (Postgres, "money", &["12.55", "$1,000.00"], &["12.555"]),
         (Postgres, "interval", &["1:00:00", "PT90S"], &["3600000000"]),
         (Postgres, "\"char\"", &["a"], &["ab"]),
         (Sqlite, "INTEGER", &["9007199254740993", "0.1", "2026-01-31"], &["18446744073709551615", "007"]),
