@@ -28,6 +28,10 @@ pub(crate) fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
                 .unwrap_or_else(|| shortened(&cause.to_string())),
         },
         DataFusionError::Plan(message) => plan(message, tables),
+        DataFusionError::NotImplemented(message) if is_misplaced_subquery(message) => {
+            SqlError::new("IN, EXISTS, ANY and ALL with a subquery work only in WHERE and HAVING")
+                .hint("compare (SELECT count(*) ...) instead")
+        }
         DataFusionError::NotImplemented(message) => {
             SqlError::new(format!("not supported yet: {message}"))
         }
@@ -37,6 +41,13 @@ pub(crate) fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
         }
         other => shortened(&other.strip_backtrace()),
     }
+}
+
+/// DataFusion's message has the expression in Rust's notation.
+fn is_misplaced_subquery(message: &str) -> bool {
+    let expression = message.strip_prefix("Physical plan does not support logical expression ");
+    let kind = expression.and_then(|expression| expression.split('(').next());
+    matches!(kind, Some("InSubquery" | "Exists" | "SetComparison"))
 }
 
 /// Leaves out the middle of a long message. It can quote a huge value, and a step of a view holds a message for each row that failed.

@@ -13,6 +13,10 @@ pub enum Cause {
     NotObject,
     #[error("the value isn't Debezium's event of a changed row")]
     NotChange,
+    #[error(
+        "the event truncates the table, but SQL keeps the rows from before it; capture the table into a new topic"
+    )]
+    Truncate,
     #[error("the value doesn't start with a schema id, and no header has one")]
     NoSchemaId,
     #[error("the value has a schema id; use a format with a schema, such as 'avro'")]

@@ -63,9 +63,11 @@ pub(super) fn is_unsent(scalar: &Scalar<'_>) -> bool {
 /// Finds the row in an event. Also returns the event's schema, if it has one.
 pub(super) fn change(value: &[u8]) -> Result<(Change<'_>, Option<&str>), Cause> {
     let event: Event<'_> = serde_json::from_slice(value).map_err(|_| Cause::NotJson)?;
+    let mut is_truncate = event.op.as_deref() == Some("t");
     let change = match (&event.op, event.payload) {
         (None, Some(payload)) => {
             let inner = serde_json::from_str::<Event<'_>>(payload.get()).ok();
+            is_truncate = inner.as_ref().and_then(|inner| inner.op.as_deref()) == Some("t");
             let change = inner.and_then(|inner| inner.change());
             change.or_else(|| {
                 event
@@ -76,7 +78,11 @@ pub(super) fn change(value: &[u8]) -> Result<(Change<'_>, Option<&str>), Cause> 
         _ => event.change(),
     };
     Ok((
-        change.ok_or(Cause::NotChange)?,
+        change.ok_or(if is_truncate {
+            Cause::Truncate
+        } else {
+            Cause::NotChange
+        })?,
         event.schema.map(RawValue::get),
     ))
 }

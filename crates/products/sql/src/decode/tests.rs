@@ -193,7 +193,8 @@ fn debezium_events_change_a_table() {
         ..record(0, "")
     }));
     let (wrong, right) = (Err(Cause::NotChange), Ok(()));
-    let wanted = [&right, &right, &right, &wrong, &wrong, &right];
+    let truncate = Err(Cause::Truncate);
+    let wanted = [&right, &right, &right, &truncate, &wrong, &right];
     assert_eq!(outcomes.iter().collect::<Vec<_>>(), wanted);
     let changes = decoder.finish().expect("columns of one length");
     let deleted: Vec<bool> = changes.deleted.values().iter().collect();

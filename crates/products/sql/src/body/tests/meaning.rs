@@ -5,6 +5,7 @@ use mainstem_jobs::{Body, Clock, Output, State};
 use super::*;
 use crate::meaning::{Edition, digits, guarded};
 use crate::now::run_now;
+use crate::planner_error::explain;
 use crate::statement::{Name, Options};
 use crate::view::View;
 
@@ -58,7 +59,10 @@ fn queries_and_views_mean_what_postgresql_means() {
         let batch = try_batch(query, &latest).map(shown);
         let view = as_view(query, &records, Edition::PostgreSql);
         for (found, wanted) in [
-            (batch.map_err(|error| error.to_string()), wanted),
+            (
+                batch.map_err(|error| explain(&error, &[]).to_string()),
+                wanted,
+            ),
             (
                 view.map_err(|error| error.message),
                 in_view.unwrap_or(wanted),

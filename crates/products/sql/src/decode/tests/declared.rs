@@ -91,7 +91,7 @@ fn the_row_is_the_payload_of_an_envelope() {
     check(
         changes,
         &[&enveloped(r#"{"op":"t","source":{}}"#)],
-        &["! the value isn't Debezium's"],
+        &["! the event truncates the table"],
     );
     let day = r#"{"schema":{"type":"int32","name":"io.debezium.time.Date"},"payload":1} =>"#;
     check("TABLE t (day DATE PRIMARY KEY)", &[day], &["- 1970-01-02."]);
