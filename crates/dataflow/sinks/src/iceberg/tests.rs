@@ -77,6 +77,18 @@ async fn positions_come_back_and_an_old_worker_is_fenced() {
         .expect("commits");
 }
 
+#[tokio::test]
+async fn a_commit_without_rows_stores_its_positions() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut sink = open(&dir);
+    sink.claim().await.expect("claims");
+    for (next, changes) in [(1, vec![]), (2, vec![changes(&[])])] {
+        let positions = Positions::from([(0, next)]);
+        sink.commit(&changes, &positions).await.expect("commits");
+        assert_eq!(sink.claim().await.expect("claims"), positions);
+    }
+}
+
 fn fields(fields: &[(&str, DataType)]) -> Layout {
     let fields = fields.iter();
     let fields = fields.map(|(name, data_type)| Field::new(*name, data_type.clone(), true));

@@ -94,6 +94,10 @@ pub(super) async fn files(
 
 pub(super) fn append(table: &Table, files: Vec<DataFile>) -> iceberg::Result<Transaction> {
     let transaction = Transaction::new(table);
+    // The library refuses an empty append, with the error that a fenced worker gets.
+    if files.is_empty() {
+        return Ok(transaction);
+    }
     // The names are random, and the check would read every manifest.
     let append = transaction.fast_append().with_check_duplicate(false);
     append.add_data_files(files).apply(transaction)
