@@ -6,6 +6,7 @@ Arguments choose families, and leave the page alone.
 """
 
 import base64
+import contextlib
 import importlib
 import io
 import json
@@ -48,8 +49,7 @@ psycopg, Python's SQLite, PyIceberg, PyArrow, fastavro, redis-py and OpenSearch 
 |---|---|
 | = | Every value arrives unchanged. |
 | 2/5 refused | Two of five values are bad records with a cause. The others arrive unchanged. |
-| warns | Debezium's format or SQL's column can't hold the value. The source's status or the query names the column and the remedy. |
-| **µs** | Digits finer than a microsecond are lost, **without a warning**. No such column holds them. |
+| warns | Debezium's format or the column can't hold the value. The connector's status or the query names the column and the remedy. |
 | **changed** | The value changes, **without a warning**. |
 
 "New" is a table that the sink creates, and "existing" one with a column of the matching type, or of the type that the row names. The database's
@@ -103,7 +103,8 @@ class Topic:
     converter: str
     rows: list
     warnings: str = ""
-    sql_warnings: str = ""
+    # The warnings of SQL and of the sinks, by the titles of their columns.
+    told: dict = field(default_factory=dict)
     cases: list = field(init=False)
 
     def __post_init__(self):
@@ -304,7 +305,7 @@ def causes(name):
     return {int(re.search(rb"\d+", letter.key())[0]): dict(letter.headers())["__connect.errors.exception.message"].decode() for letter in letters}
 
 
-def finish(topic, name):
+def finish(topic, name, title=""):
     """Waits until a sink has handled every record, and returns its refusals."""
     last = cluster.read(topic.name)[-1].offset()
 
@@ -313,6 +314,10 @@ def finish(topic, name):
         return any(found["offset"]["kafka_offset"] > last for found in offsets)
 
     wait(f"{name} to reach the end", is_done, seconds=300, pause=0.5)
+    if title and any("nanoseconds" in row.name for row in topic.rows):
+        # The status follows the offsets. Most sinks keep every digit, and have no warning to wait for.
+        with contextlib.suppress(TimeoutError):
+            topic.told[title] = wait("a warning", lambda: worker.tasks(name)[0].get("trace", ""), seconds=3)
     worker.delete(name)
     return causes(name)
 
@@ -323,7 +328,7 @@ def through_sinks(topic, titles):
     for title, run in runs.items():
         start(topic, names[title], next(run))
     for title, run in runs.items():
-        refused = finish(topic, names[title]) | causes(topic.name.split(".")[0])
+        refused = finish(topic, names[title], title) | causes(topic.name.split(".")[0])
         yield title, next(run), refused
 
 
@@ -344,7 +349,7 @@ def through_sql(topic):
     rows = [parse_json(line) for line in result.stdout.split("\n") if line]
     missing = set(range(len(topic.cases))) - {row["id"] for row in rows}
     is_told = sum(map(int, re.findall(r"(\d+) records? of \S+ left out", result.stderr))) == len(missing)
-    topic.sql_warnings = " ".join(re.findall(r"values in (.*?) of topic", result.stderr))
+    topic.told["SQL"] = " ".join(re.findall(r"values in (.*?) of topic", result.stderr))
     return "SQL", rows, dict.fromkeys(missing, result.stderr) if is_told else {}
 
 
@@ -367,9 +372,9 @@ def verdict(topic, title, id, stored, refused):
     # A double stands for its shortest digits, and for its exact value.
     if found == wanted or (row.kind == "number" and stored[id].get(f"c{at}") == wanted):
         return "="
-    if re.search(rf"\bc{at}\b", f"{topic.warnings} {topic.sql_warnings * (title == 'SQL')}"):
+    if re.search(rf"\bc{at}\b", f"{topic.warnings} {topic.told.get(title, '')}"):
         return "warns"
-    return "µs" if "nanoseconds" in row.name and isinstance(found, int) and abs(found - wanted) < 1000 else "changed"
+    return "changed"
 
 
 def judge(family, topic, title, rows, refused):
@@ -386,7 +391,7 @@ def judge(family, topic, title, rows, refused):
 
 
 def cell(count):
-    for result, text in [("changed", "**changed**"), ("µs", "**µs**"), ("warns", "warns")]:
+    for result, text in [("changed", "**changed**"), ("warns", "warns")]:
         if count[result]:
             return text
     return f"{count['refused']}/{count.total()} refused" if count["refused"] else "="

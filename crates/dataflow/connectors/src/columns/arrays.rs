@@ -15,7 +15,7 @@ use mainstem_sinks::{Cell, Defaults};
 
 use super::limits::FIELDS_MAX;
 use super::meaning::Unit;
-use super::{Meaning, Typed, scalars};
+use super::{Doubt, Doubts, Meaning, Typed, scalars};
 
 /// Where the types of columns come from.
 #[derive(Clone, Copy)]
@@ -43,6 +43,7 @@ struct Filler<'t> {
     types: Types<'t>,
     refused: BTreeMap<usize, BadRecord>,
     left_out: Option<String>,
+    doubts: Doubts,
 }
 
 /// Rows in their columns.
@@ -50,6 +51,7 @@ pub(crate) struct Filled {
     pub(crate) rows: RecordBatch,
     /// A field that has a value, but no column.
     pub(crate) left_out: Option<String>,
+    pub(crate) doubts: Doubts,
 }
 
 /// Converts rows to the columns of `schema`, by name. A field without a column is left out.
@@ -69,6 +71,7 @@ pub(crate) fn batch(
         types,
         refused: BTreeMap::new(),
         left_out: None,
+        doubts: Doubts::default(),
     };
     let columns = filler.columns(schema.fields(), &slots.collect::<Vec<_>>());
     if !filler.refused.is_empty() {
@@ -80,9 +83,22 @@ pub(crate) fn batch(
             .and_then(|columns| RecordBatch::try_new(schema.clone(), columns))
             .map_err(BadRecord::new),
     };
-    let left_out = filler.left_out;
-    let filled = batch.map(|rows| Filled { rows, left_out });
+    let (left_out, doubts) = (filler.left_out, filler.doubts);
+    let filled = batch.map(|rows| Filled {
+        rows,
+        left_out,
+        doubts,
+    });
     filled.map_err(|cause| (0..rows.len()).map(|row| (row, cause.clone())).collect())
+}
+
+fn doubt(column: &Field, meaning: Meaning, value: &Value) -> Option<Doubt> {
+    match (column.data_type(), meaning, value) {
+        (DataType::Timestamp(..), Meaning::Plain, &Value::Int(millis)) => Doubt::of_millis(millis),
+        (DataType::Time64(_), Meaning::Plain, Value::Int(1..)) => Some(Doubt::TimeOfDay),
+        (DataType::Timestamp(TimeUnit::Nanosecond, _), ..) => None,
+        _ => Doubt::of_digits(meaning, value),
+    }
 }
 
 impl Filler<'_> {
@@ -210,6 +226,7 @@ impl Filler<'_> {
         convert: impl Fn(Meaning, Typed<'a>) -> Result<Option<T>, BadRecord>,
     ) -> impl Iterator<Item = Option<T>> {
         let (mut previous, mut meaning) = (None, Meaning::Plain);
+        let is_temporal = field.data_type().is_temporal();
         slots.iter().map(move |slot| {
             if slot.typed.value.is_null() {
                 return None;
@@ -217,6 +234,9 @@ impl Filler<'_> {
             let schema = slot.typed.schema.map(std::ptr::from_ref);
             if schema != previous {
                 (previous, meaning) = (schema, Meaning::in_column(slot.typed.schema, field));
+            }
+            if is_temporal && let Some(doubt) = doubt(field, meaning, slot.typed.value) {
+                self.doubts.note(doubt, field.name());
             }
             let cause = match convert(meaning, slot.typed) {
                 Ok(Some(value)) => return Some(value),

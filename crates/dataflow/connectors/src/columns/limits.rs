@@ -8,3 +8,5 @@ pub(super) const DEPTH_MAX: usize = 16;
 pub(super) const DIGITS_MAX: u8 = 38;
 /// The longest bit string that is padded with zeros.
 pub(super) const BITS_MAX: usize = 1 << 16;
+/// A warning names this many fields for each doubt.
+pub(super) const DOUBTED_FIELDS_MAX: usize = 10;

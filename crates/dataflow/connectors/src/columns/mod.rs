@@ -5,6 +5,7 @@
 
 mod arrays;
 mod derive;
+mod doubts;
 mod encoded;
 mod limits;
 mod meaning;
@@ -14,6 +15,7 @@ use mainstem_plugin::{BadRecord, Datum, Schema, Value};
 
 pub(crate) use arrays::{Types, batch};
 pub(crate) use derive::{data_type, schema, widen_schema};
+pub(crate) use doubts::{Doubt, Doubts};
 pub(crate) use meaning::{Meaning, is_instant};
 
 /// The parameter of a decimal's schema that has its number of digits.

@@ -48,6 +48,7 @@ struct IcebergSink {
     seen: BTreeSet<String>,
     /// The latest table that has lost a value for lack of a column, and the field.
     left_out: Option<(String, String)>,
+    doubts: columns::Doubts,
 }
 
 async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
@@ -60,6 +61,7 @@ async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
         origins: Vec::new(),
         seen: BTreeSet::new(),
         left_out: None,
+        doubts: columns::Doubts::default(),
     }))
 }
 
@@ -91,6 +93,7 @@ impl IcebergSink {
                 .await
                 .map_err(failure)?;
             self.left_out = staging.left_out.or(self.left_out.take());
+            self.doubts.extend(staging.doubts);
         }
         Ok(staging.refused)
     }
@@ -168,13 +171,12 @@ impl Sink for IcebergSink {
 
     fn warning(&self) -> Option<String> {
         // With evolution, only empty lists and objects wait for a column.
-        let (table, field) = self
-            .left_out
-            .as_ref()
-            .filter(|_| !self.settings.may_evolve)?;
-        Some(format!(
-            "values of the field \"{field}\" were left out, because table {table} has no column for it; set iceberg.tables.evolve-schema-enabled=true, or drop the field with the transform ReplaceField"
-        ))
+        let left_out = self.left_out.as_ref().filter(|_| !self.settings.may_evolve);
+        self.doubts.warning(left_out.map(|(table, field)| {
+            format!(
+                "values of the field \"{field}\" were left out, because table {table} has no column for it; set iceberg.tables.evolve-schema-enabled=true, or drop the field with the transform ReplaceField"
+            )
+        }))
     }
 
     fn existing_rows<'a>(&'a mut self, _: &'a str) -> Pending<'a, Option<String>> {

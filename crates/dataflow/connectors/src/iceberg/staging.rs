@@ -8,7 +8,7 @@ use mainstem_sinks::{Append, SinkError, Target};
 
 use super::limits::CELLS_MAX;
 use crate::bridge;
-use crate::columns::{self, Types};
+use crate::columns::{self, Doubts, Types};
 
 #[derive(Default)]
 pub(super) struct Staging {
@@ -19,6 +19,7 @@ pub(super) struct Staging {
     pub(super) refused: Vec<(usize, BadRecord)>,
     /// A table, and a field that has a value but no column there.
     pub(super) left_out: Option<(String, String)>,
+    pub(super) doubts: Doubts,
 }
 
 impl Staging {
@@ -43,6 +44,7 @@ impl Staging {
                     if let Some(field) = filled.left_out {
                         self.left_out = Some((name.to_owned(), field));
                     }
+                    self.doubts.extend(filled.doubts);
                     self.cells += width * rows.len();
                     self.converted.push((target.clone(), filled.rows));
                     bridge::refusals(checked)?

@@ -102,6 +102,29 @@ async fn a_value_without_a_column_gives_a_warning() {
 }
 
 #[tokio::test]
+async fn a_doubtful_time_gives_a_warning() {
+    for (value, expected) in [
+        ("{'at':1769860800000}", None),
+        ("{'at':'2026-01-31T12:00:00.123456000Z'}", None),
+        ("{'at':1769860800}", Some("near 1970")),
+        (
+            "{'at':'2026-01-31T12:00:00.123456789Z'}",
+            Some("below a microsecond"),
+        ),
+    ] {
+        let dir = TempDir::new().unwrap();
+        let (mut sink, _) = open(&dir, "~s=n.a ~s.default-partition-by=day(at)").await;
+        for commit in [value, "{'at':0}"] {
+            store(&mut *sink, commit).await.unwrap();
+        }
+        let found = sink
+            .warning()
+            .map(|text| expected.is_some_and(|part| text.contains(part)));
+        assert_eq!(found, expected.map(|_| true), "{value}");
+    }
+}
+
+#[tokio::test]
 async fn the_second_committer_from_one_base_is_refused() {
     let dir = TempDir::new().unwrap();
     let (mut old, _) = open(&dir, "~s=n.a").await;

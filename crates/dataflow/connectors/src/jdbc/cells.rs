@@ -5,7 +5,7 @@ use mainstem_plugin::{BadRecord, Kind, Schema, Value};
 use mainstem_sinks::{Cell, Dialect, Either};
 use md5::{Digest, Md5};
 
-use crate::columns::{self, Meaning, Typed};
+use crate::columns::{self, Doubt, Meaning, Typed};
 
 /// The type of a new column. `None` for a null without a schema.
 pub(super) fn column_type(dialect: Dialect, typed: Typed<'_>) -> Option<String> {
@@ -85,6 +85,15 @@ impl Reading {
             meaning,
             own_types: meaning.own_types(item.or(typed.schema)),
             is_array: item.is_some(),
+        }
+    }
+
+    /// True if the value, or an item of it, could be a time with digits below a microsecond.
+    pub(super) fn is_finer(&self, typed: Typed<'_>) -> bool {
+        let is_finer = |typed: Typed<'_>| Doubt::of_digits(self.meaning, typed.value).is_some();
+        match self.is_array {
+            true => typed.items().any(is_finer),
+            false => is_finer(typed),
         }
     }
 

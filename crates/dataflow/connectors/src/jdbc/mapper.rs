@@ -9,7 +9,7 @@ use mainstem_sinks::{Action, Cell, Change, Table};
 use super::config::{KeyMode, Settings};
 use super::limits::SHAPES_MAX;
 use super::shape::{Parts, Shape};
-use crate::columns::{self, Typed};
+use crate::columns::{self, Doubt, Doubts, Typed};
 
 /// Ends the signature of a truncate. UTF-8 doesn't use this byte.
 const TRUNCATE: u8 = 0xf7;
@@ -26,6 +26,11 @@ pub(super) struct Mapper {
     /// Signatures contain the addresses of these schemas, so no other schema may get them.
     schemas: Vec<Arc<Schema>>,
     signature: Vec<u8>,
+    /// The shapes and columns that lose digits if the database has a column of times there, and whether they got text.
+    suspects: BTreeSet<(usize, usize, bool)>,
+    doubts: Doubts,
+    /// An update didn't have the old value of `pk.fields`, which isn't the record's key.
+    has_missed_key: bool,
 }
 
 impl Mapper {
@@ -38,6 +43,9 @@ impl Mapper {
             indexes: BTreeMap::new(),
             schemas: Vec::new(),
             signature: Vec::new(),
+            suspects: BTreeSet::new(),
+            doubts: Doubts::default(),
+            has_missed_key: false,
         }
     }
 
@@ -68,7 +76,19 @@ impl Mapper {
             value,
         };
         let table = self.shape_of(record, parts)?;
-        let cells = self.shapes[table].cells(&self.settings, origin, parts)?;
+        let shape = &self.shapes[table];
+        let cells = shape.cells(&self.settings, origin, parts)?;
+        for at in shape.finer(parts) {
+            match &cells[at] {
+                Cell::Time(_) | Cell::Timestamp(_) => {
+                    self.doubts.note(Doubt::Nanoseconds, shape.name(at));
+                }
+                cell => drop(
+                    self.suspects
+                        .insert((table, at, matches!(cell, Cell::Text(_)))),
+                ),
+            }
+        }
         Ok(Change {
             table,
             action,
@@ -92,6 +112,9 @@ impl Mapper {
             return Ok(None);
         }
         let Some(before) = event.field("before").filter(|before| before.has_fields()) else {
+            let key = Typed::of(&record.key);
+            let mut names = self.settings.key_fields.iter();
+            self.has_missed_key |= key.has_fields() && names.any(|name| key.field(name).is_none());
             return Ok(None);
         };
         // No stored row has a key with a null in it.
@@ -148,8 +171,20 @@ impl Mapper {
         })
     }
 
-    /// Bounds the cache. Changes refer to its tables, so none may be pending.
-    pub(super) fn evict(&mut self) {
+    pub(super) fn warning(&self) -> Option<String> {
+        const MISSED_KEY: &str = "pk.fields isn't the record key, and updates lack its old value, so a row stays twice if that changes; use pk.mode=record_key, or set REPLICA IDENTITY FULL on the source table";
+        self.doubts
+            .warning(self.has_missed_key.then(|| MISSED_KEY.to_owned()))
+    }
+
+    /// Follows a commit, when the tables know their columns and no change refers to them. It bounds the cache.
+    pub(super) fn settle(&mut self) {
+        for (table, column, as_text) in std::mem::take(&mut self.suspects) {
+            if self.tables[table].rounds_times(column, as_text) {
+                self.doubts
+                    .note(Doubt::Nanoseconds, self.shapes[table].name(column));
+            }
+        }
         if self.shapes.len() > SHAPES_MAX {
             self.shapes.clear();
             self.tables.clear();

@@ -109,9 +109,13 @@ impl Sink for JdbcSink {
                 return Ok(Commit::Refused(self.buffer.remove(refused)));
             }
             self.buffer = Buffer::default();
-            self.mapper.evict();
+            self.mapper.settle();
             Ok(Commit::Stored)
         })
+    }
+
+    fn warning(&self) -> Option<String> {
+        self.mapper.warning()
     }
 }
 

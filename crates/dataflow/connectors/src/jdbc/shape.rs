@@ -99,6 +99,21 @@ impl Shape {
         Ok((Self(Vec::new()), table.map_err(BadRecord::new)?))
     }
 
+    /// The indexes of the columns whose values could be times with digits below a microsecond.
+    pub(super) fn finer(&self, parts: Parts<'_>) -> impl Iterator<Item = usize> {
+        let columns = self.0.iter().enumerate();
+        columns.filter_map(move |(at, column)| {
+            column
+                .reading
+                .is_finer(parts.get(column.source))
+                .then_some(at)
+        })
+    }
+
+    pub(super) fn name(&self, column: usize) -> &str {
+        &self.0[column].name
+    }
+
     pub(super) fn cells(
         &self,
         settings: &Settings,

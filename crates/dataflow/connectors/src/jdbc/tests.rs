@@ -75,6 +75,24 @@ async fn records_become_rows() {
 }
 
 #[tokio::test]
+async fn an_update_without_the_old_value_of_another_key_gives_a_warning() {
+    for (field, before, warns) in [
+        ("a", "null", true),
+        ("a", "{'a':1}", false),
+        ("id", "null", false),
+    ] {
+        let dir = TempDir::new().unwrap();
+        let options = format!("insert.mode=upsert pk.mode=record_value pk.fields={field}");
+        let (mut sink, _) = open(&dir, &options).await;
+        let update = format!("1={{@'op':'u','before':{before},'after':{{'id':1,'a':2}}}}");
+        store(&mut *sink, ["1={'id':1,'a':1}", &update].map(record))
+            .await
+            .unwrap();
+        assert_eq!(sink.warning().is_some(), warns, "{field} {before}");
+    }
+}
+
+#[tokio::test]
 async fn a_truncate_needs_one_partition() {
     let dir = TempDir::new().unwrap();
     let (mut sink, _) = open(&dir, "truncate.enabled=true").await;

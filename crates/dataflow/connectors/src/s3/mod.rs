@@ -76,6 +76,10 @@ impl Sink for S3Sink {
         })
     }
 
+    fn warning(&self) -> Option<String> {
+        self.spans.doubts.warning(None)
+    }
+
     fn existing_rows<'a>(&'a mut self, topic: &'a str) -> Pending<'a, Option<String>> {
         Box::pin(async move { Ok(self.store.find(&self.spans.partitioner.top(topic)).await?) })
     }

@@ -79,6 +79,14 @@ impl Partitioner {
         matches!(self.time_source, TimeSource::Clock)
     }
 
+    /// The field that has a record's time, if there is one.
+    pub fn time_field(&self) -> Option<&str> {
+        match &self.time_source {
+            TimeSource::Field(path) => Some(path),
+            _ => None,
+        }
+    }
+
     /// In milliseconds since 1970, like all times here.
     pub fn time(&self, record: &Record, now: i64) -> Result<i64, BadRecord> {
         match &self.time_source {

@@ -17,6 +17,7 @@ use super::error::S3Error;
 use super::format::{Content, Encoder};
 use super::limits::{SPAN_BYTES_MAX, SPAN_FILES_MAX};
 use super::partitioner::Partitioner;
+use crate::columns::{Doubt, Doubts};
 
 /// A file that isn't uploaded yet.
 pub struct File {
@@ -46,6 +47,7 @@ struct Span {
 pub struct Spans {
     pub partitioner: Partitioner,
     pub encoder: Encoder,
+    pub doubts: Doubts,
     flush_size: usize,
     interval: Option<i64>,
     schedule: Option<i64>,
@@ -64,6 +66,7 @@ impl Spans {
         Ok(Self {
             partitioner: Partitioner::new(config)?,
             encoder: Encoder::new(config)?,
+            doubts: Doubts::default(),
             flush_size: config.number("flush.size"),
             interval: millis("rotate.interval.ms"),
             schedule: millis("rotate.schedule.interval.ms"),
@@ -86,6 +89,10 @@ impl Spans {
         }
         let Origin { partition, offset } = origin;
         let time = self.partitioner.time(&record, now)?;
+        if let (Some(doubt), Some(field)) = (Doubt::of_millis(time), self.partitioner.time_field())
+        {
+            self.doubts.note(doubt, field);
+        }
         self.partitioner
             .directory(&record, partition.index, time, &mut self.directory)?;
         let bytes = self.encoder.encode(&record.value, &mut self.encoded)?;

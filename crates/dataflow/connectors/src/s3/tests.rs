@@ -132,6 +132,18 @@ fn a_crash_after_any_upload_gives_the_same_files() {
 }
 
 #[test]
+fn seconds_in_the_time_field_give_a_warning() {
+    let options = "timestamp.extractor=RecordField timestamp.field=at";
+    let daily = "io.confluent.connect.storage.partitioner.DailyPartitioner";
+    let mut spans = Spans::new(&configure(daily, options)).unwrap();
+    for (offset, at, warns) in [(0, 1_769_860_800_000_i64, false), (1, 1_769_860_800, true)] {
+        let record = fixtures::record("null", &format!(r#"{{"at":{at}}}"#));
+        spans.put(&origin(offset), record, 0).unwrap();
+        assert_eq!(spans.doubts.warning(None).is_some(), warns);
+    }
+}
+
+#[test]
 fn directories() {
     let cases = [
         (DEFAULT, "", "1", Some("partition=3")),

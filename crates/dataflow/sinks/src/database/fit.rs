@@ -1,6 +1,6 @@
 //! Finds the values that a column would change without an error, such as `12.55` in a `numeric(10,1)`.
 //!
-//! No column keeps digits finer than a microsecond, so the user would have no remedy: these aren't refused.
+//! No column of times keeps digits finer than a microsecond, so these aren't refused. The sink warns of them.
 
 use mainstem_stdx::float::parse_exact;
 

@@ -122,6 +122,15 @@ impl Table {
         }
     }
 
+    /// True if the database rounds a time in this column to microseconds. `as_text` is for a time that isn't parsed, which SQLite keeps.
+    pub fn rounds_times(&self, column: usize, as_text: bool) -> bool {
+        let found = self.found_type(column).to_lowercase();
+        let is_temporal = ["time", "date", "interval"]
+            .iter()
+            .any(|start| found.starts_with(start));
+        is_temporal && !(as_text && self.dialect == Dialect::Sqlite)
+    }
+
     pub fn key(&self) -> &[usize] {
         &self.key
     }
