@@ -101,6 +101,7 @@ def exact(what, name):
 
 
 send("orders")
+FILES = {"warehouse": "s3://lake/house", "io-impl": "org.apache.iceberg.aws.s3.S3FileIO"}
 sink("orders", S3 | KEYS | FILES | {"credential": f"me:{PASSWORD}"})
 exact("two tasks create a partitioned table in S3", "orders")
 Gateway.token = "second"
