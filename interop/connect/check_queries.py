@@ -83,6 +83,7 @@ CONSTANTS = {
     "flags": quoted("g i gi m"),
     "number": quoted("2.504 2.5 0.005 -0.5 19.985 3 1e3 1000000000000"),
     "instant": ["'2024-07-01 02:00'", "'2024-03-10T02:30'", "'2024-11-03 01:30-06'", "'2026-01-31'", "'9999-12-31 23:59:59'"],
+    "evening": ["'2024-06-30 23:30:00-05'", "'2024-07-01T00:30:00+01:00'", "'2024-02-29 12:00'"],
     "zone": quoted("UTC America/Denver Asia/Kolkata Europe/London Australia/Lord_Howe"),
     "unit": quoted("second minute hour day week month quarter year"),
     "field": ["year", "quarter", "month", "week", "day", "hour", "minute", "dow", "doy", "microsecond"],
@@ -169,7 +170,7 @@ class Comparison:
         self.postgres.row_factory = psycopg.rows.dict_row
         self.http, self.names = requests.Session(), itertools.count()
         self.is_warned = False
-        self.counts, self.wrong, self.refusals, self.rows = Counter(), [], [], {}
+        self.counts, self.wrong, self.refusals, self.rows = Counter(), 0, [], {}
         columns = ", ".join(f"{name} {kind}" for name, (kind, _) in COLUMNS.items())
         for table in "ab":
             cluster.run("topic", "create", table, "--set", "cleanup.policy=compact")
@@ -217,18 +218,23 @@ class Comparison:
         finally:
             self.sql(f"DROP MATERIALIZED VIEW {name}")
 
+    def differs(self, text):
+        """Prints at once, because a long run takes an hour."""
+        self.wrong += 1
+        print(text, flush=True)
+
     def refused(self, how, query, cause):
         self.counts[f"{how} refused"] += 1
         self.refusals.append((how, query, str(cause)))
         if re.search("panic|Internal error|non-nullable", str(cause)):
-            self.wrong.append(f"{how} {query}\n    {cause}")
+            self.differs(f"{how} {query}\n    {cause}")
 
     def compare(self, how, query, kind, ours, theirs):
         self.counts[f"{how} compared"] += 1
         if found := difference(kind, ours, theirs, self.is_warned):
             row = self.rows["a"].get(int(id[1]), {}) if (id := re.search(r"'id': (\d+)", found)) else {}
             used = {name: value for name, value in row.items() if re.search(rf"\b{name}\b", query)}
-            self.wrong.append(f"{how} {query}\n    {found}\n    in a: {used}")
+            self.differs(f"{how} {query}\n    {found}\n    in a: {used}")
         return not found
 
     def statement(self, kind, line, depth):
@@ -254,7 +260,7 @@ class Comparison:
         for message, id in failed.items() if depth == 0 else []:
             rows = self.computed(text, [id], [])
             if any(row["x"] not in ("NaN", "inf", "-inf") for row in rows):
-                self.wrong.append(f"query {text}\n    {rows} for {self.rows['a'][id]}, but PostgreSQL fails: {message}")
+                self.differs(f"query {text}\n    {rows} for {self.rows['a'][id]}, but PostgreSQL fails: {message}")
         causes, self.is_warned = [], False
         ours = self.computed(text, [id for id, rows in judged.items() if isinstance(rows, list)], causes)
         if causes and not ours:
@@ -307,15 +313,17 @@ def main():
     expressions, statements = ([line for line in lines if ONLY in line[1]] for lines in (EXPRESSIONS, STATEMENTS))
     comparison.round(expressions, statements, depth=0)
     refused = [f"{query}: {cause}" for how, query, cause in comparison.refusals if how == "query" and "sum is out of range" not in cause]
+    for line in refused:
+        print(line, flush=True)
     for turn in itertools.count():
         some = [RANDOM.sample(lines, min(len(lines), count)) for lines, count in [(expressions, NESTED), (statements, NESTED // 6)]]
         comparison.round(*some, depth=1 + (turn + 1) % 3)
         if time.monotonic() > end:
             break
-    print(*comparison.wrong, *refused, f"seed {SEED}: {dict(comparison.counts)}", sep="\n")
+    print(f"seed {SEED}: {dict(comparison.counts)}")
     check("every line with plain columns runs as a query", len(refused), 0)
     check("most views run", comparison.counts["view compared"] > 4 * comparison.counts["view refused"])
-    check("no result differs from PostgreSQL's", len(comparison.wrong), 0)
+    check("no result differs from PostgreSQL's", comparison.wrong, 0)
 
 
 main()

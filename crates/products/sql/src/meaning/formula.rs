@@ -15,8 +15,9 @@ use datafusion::logical_expr::{BinaryExpr, Expr, Operator, binary_expr, lit};
 
 use super::digits::{UNITS_MIN, note_loss};
 use super::kernel::Kernel;
+use super::meeting::{Meeting, Role};
 use super::refusal;
-use super::rewrite::type_of;
+use super::rewrite::{Effect, type_of};
 use crate::error::SqlError;
 
 /// The digits after the point inside a formula. With 256 bits, that leaves 36 before it for a product.
@@ -82,7 +83,7 @@ pub(super) fn is_open(expr: &Expr) -> bool {
 }
 
 /// The digits after the point. `None` for a type that a formula can't take.
-fn scale_of(data_type: &DataType) -> Option<i8> {
+pub(super) fn scale_of(data_type: &DataType) -> Option<i8> {
     match data_type {
         DataType::Decimal128(_, scale) => Some(*scale),
         _ => data_type.is_integer().then_some(0),
@@ -201,6 +202,28 @@ fn rounded(
     };
     let end = End::Digits(digits, rounding);
     Ok(Some(Draft::of(value).end(end, result)))
+}
+
+/// DataFusion's `round` takes its type from its digits only while they are a literal. Coercion puts a cast around them, and the optimizer removes it.
+///
+/// So the expression around it would be coerced for the wrong scale: `coalesce(round(x, 1), 0.005)` would give 0.0. A cast keeps the type fixed.
+#[allow(clippy::unnecessary_wraps, reason = "all rules have the same type")]
+pub(super) fn fix_type(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
+    let result = is_round_with_digits(expr).then(|| type_of(expr, schema));
+    let result = result.filter(DataType::is_decimal);
+    Ok(result.map(|result| datafusion::logical_expr::cast(expr.clone(), result)))
+}
+
+/// Changes nothing. It only reports the choices that [`fix_type`] corrects.
+pub(super) fn chosen(value: &Expr, own: &DataType, meeting: &Meeting) -> Option<(Expr, Effect)> {
+    let is_round = matches!(value, Expr::Cast(cast) if is_round_with_digits(&cast.expr));
+    let has_finer = || meeting.has(|other| scale_of(other) > scale_of(own));
+    (is_round && meeting.role == Role::Chosen && has_finer())
+        .then(|| (value.clone(), Effect::Corrects))
+}
+
+fn is_round_with_digits(expr: &Expr) -> bool {
+    matches!(expr, Expr::ScalarFunction(call) if call.name() == "round" && call.args.len() == 2)
 }
 
 fn out_of_range() -> DataFusionError {

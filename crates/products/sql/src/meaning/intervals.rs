@@ -17,7 +17,7 @@ use datafusion::functions_aggregate::first_last::{first_value, first_value_udaf}
 use datafusion::logical_expr::expr::{AggregateFunction, ScalarFunction, WindowFunction};
 use datafusion::logical_expr::{
     Aggregate, BinaryExpr, Distinct, DistinctOn, Expr, LogicalPlan, LogicalPlanBuilder, Operator,
-    SortExpr, Subquery, binary_expr, cast, ident,
+    SortExpr, Subquery, WindowFrameUnits, binary_expr, cast, ident,
 };
 
 use super::kernel::Kernel;
@@ -176,6 +176,16 @@ fn sum(BinaryExpr { left, op, right }: &BinaryExpr, schema: &DFSchema) -> Option
     }
 }
 
+/// True if an interval is added to a value, or taken from it.
+pub(super) fn is_shifted(value: &Expr, schema: &DFSchema) -> bool {
+    let Expr::BinaryExpr(BinaryExpr { left, right, .. }) = value else {
+        return false;
+    };
+    [left, right]
+        .iter()
+        .any(|side| is_interval(&type_of(side, schema)))
+}
+
 /// True if the expression shows that its interval has no hours.
 fn has_whole_days(interval: &Expr) -> bool {
     match interval {
@@ -227,6 +237,13 @@ fn window(mut call: WindowFunction, schema: &DFSchema) -> Result<Expr> {
         return Err(refused(&format!("{name} with OVER")));
     }
     params.partition_by = keys(&params.partition_by, schema);
+    // The usual frame is a range, and DataFusion has none for durations.
+    let has_range = params.window_frame.units == WindowFrameUnits::Range;
+    for sort in params.order_by.iter_mut().filter(|_| has_range) {
+        if is_duration(&type_of(&sort.expr, schema)) {
+            sort.expr = in_days(sort.expr.clone());
+        }
+    }
     params.order_by = order(&params.order_by, schema);
     Ok(Expr::from(call))
 }

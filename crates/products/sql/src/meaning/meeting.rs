@@ -10,18 +10,21 @@ use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::{Expr, Operator};
 
 use super::rewrite::{Effect, type_of};
-use super::{doubles, intervals, quoted, times};
+use super::{doubles, formula, intervals, quoted, times, windows};
 
 /// Returns what replaces one value of a meeting.
 type Conversion = fn(&Expr, &DataType, &Meeting) -> Option<(Expr, Effect)>;
 
 /// The first one that applies counts.
-const CONVERSIONS: [Conversion; 5] = [
+const CONVERSIONS: [Conversion; 8] = [
     doubles::prefer,
     quoted::number,
+    quoted::day,
     quoted::time,
     times::finer,
     intervals::operand,
+    formula::chosen,
+    windows::signed,
 ];
 
 /// What happens to the values.
@@ -38,11 +41,20 @@ pub(super) struct Meeting {
     pub(super) types: BTreeSet<DataType>,
     /// True if a value is a text, and not a quoted number.
     pub(super) has_words: bool,
+    /// True if a value is a DATE plus or minus an interval. That is a time in PostgreSQL.
+    pub(super) has_shifted_date: bool,
+    /// True if a value is a text with a time of day.
+    pub(super) has_clock: bool,
 }
 
 impl Meeting {
     pub(super) fn has(&self, is_wanted: impl Fn(&DataType) -> bool) -> bool {
         self.types.iter().any(is_wanted)
+    }
+
+    /// True if its dates count as times.
+    pub(super) fn has_times(&self) -> bool {
+        self.has(times::is_timestamp) || (self.has_shifted_date && self.has_clock)
     }
 }
 
@@ -62,12 +74,17 @@ pub(super) fn convert(expr: &Expr, schema: &DFSchema) -> Result<Option<(Expr, Ef
         role,
         types: BTreeSet::new(),
         has_words: false,
+        has_shifted_date: false,
+        has_clock: false,
     });
     let mut types = Vec::new();
     expr.apply_children(|child| {
         let meeting = &mut meetings[usize::from(is_result(expr, types.len()))];
         let data_type = type_of(child, schema);
         meeting.has_words |= data_type.is_string() && !quoted::is_number(child);
+        meeting.has_shifted_date |=
+            data_type == DataType::Date32 && intervals::is_shifted(child, schema);
+        meeting.has_clock |= quoted::with_clock(child).is_some();
         meeting.types.insert(data_type.clone());
         types.push(data_type);
         Ok(TreeNodeRecursion::Continue)

@@ -3,11 +3,14 @@
 //! One pass corrects the syntax tree, and one the plan. Both run before the optimizer, and refuse what they can't correct.
 
 mod average;
+mod cautions;
+mod choices;
 mod conditions;
 pub(crate) mod digits;
 mod doubles;
 mod filters;
 mod formula;
+mod ignored;
 mod intervals;
 mod kernel;
 mod meeting;
@@ -16,11 +19,14 @@ mod quoted;
 mod regexes;
 mod relations;
 mod rewrite;
+mod rows;
 mod subqueries;
 mod syntax;
 mod text;
 mod times;
 mod using;
+mod widths;
+mod windows;
 mod zones;
 
 use std::panic::AssertUnwindSafe;
@@ -36,6 +42,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::SqlError;
 pub(crate) use average::is_rounded;
+pub(crate) use cautions::cautions;
 pub(crate) use doubles::NORMAL;
 pub(crate) use filters::physical_rules;
 pub(crate) use intervals::respelled_length;
@@ -64,6 +71,7 @@ pub(crate) struct Meant {
 
 /// Adds the functions that DataFusion lacks.
 pub(crate) fn install(context: &SessionContext) {
+    choices::install(context);
     zones::install(context);
     context.register_udf(doubles::sign());
 }

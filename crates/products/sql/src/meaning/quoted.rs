@@ -1,6 +1,9 @@
 //! Texts that stand for a number or a time. DataFusion rounds such a number to the digits of the other side, and reads few spellings of a time.
+//! For a DATE, it takes the day in UTC instead of the one that is written.
 
-use datafusion::arrow::array::{Array, ArrayRef, AsArray, TimestampMicrosecondArray};
+use std::sync::Arc;
+
+use datafusion::arrow::array::{Array, ArrayRef, AsArray, Date32Array, TimestampMicrosecondArray};
 use datafusion::arrow::compute::kernels::zip::zip;
 use datafusion::arrow::compute::{self, CastOptions, cast_with_options, filter, is_null};
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
@@ -11,13 +14,21 @@ use super::kernel::Kernel;
 use super::meeting::{Meeting, Role};
 use super::rewrite::{Effect, type_of};
 use super::times::is_timestamp;
-use crate::decode::{Number, timestamp};
+use crate::decode::{Number, day_of_time, timestamp};
 
 const PRECISION: u8 = 38;
 /// The digits after the point of a column of text that is compared with a DECIMAL.
 const TEXT_SCALE: i8 = 18;
 
-/// Converts text to a time. It tries the spellings of a TIMESTAMP column after those of DataFusion.
+/// PostgreSQL reads these as fixed offsets. DataFusion takes them for places with summer time.
+const OFFSETS: [(&str, &str); 4] = [
+    (" WET", " +00:00"),
+    (" CET", " +01:00"),
+    (" MET", " +01:00"),
+    (" EET", " +02:00"),
+];
+
+/// Converts text to a time or a date. It adds the spellings of a column to those of DataFusion.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Parsed {
     is_try: bool,
@@ -39,6 +50,14 @@ fn decimal(expr: &Expr) -> Option<(i128, u8, i8)> {
 
 pub(super) fn is_number(expr: &Expr) -> bool {
     decimal(expr).is_some()
+}
+
+/// The type that holds a quoted number.
+pub(super) fn type_of_number(expr: &Expr) -> Option<DataType> {
+    Some(match decimal(expr)? {
+        (_, ..=18, 0) => DataType::Int64,
+        (_, precision, scale) => DataType::Decimal128(precision, scale),
+    })
 }
 
 pub(super) fn number(value: &Expr, own: &DataType, meeting: &Meeting) -> Option<(Expr, Effect)> {
@@ -75,12 +94,35 @@ pub(super) fn time(value: &Expr, _: &DataType, meeting: &Meeting) -> Option<(Exp
     Some((instant(text)?, Effect::Allows))
 }
 
+/// Beside a DATE, a text with a time of day means its day, unless the dates count as times.
+pub(super) fn day(value: &Expr, _: &DataType, meeting: &Meeting) -> Option<(Expr, Effect)> {
+    let is_date = meeting.types.contains(&DataType::Date32) && !meeting.has(is_timestamp);
+    let text = with_clock(value).filter(|_| is_date)?;
+    let converted = match meeting.has_times() {
+        true => instant(text)?,
+        false => lit(ScalarValue::Date32(Some(day_of_time(text)?))),
+    };
+    Some((converted, Effect::Corrects))
+}
+
+/// A constant text with a time of day.
+pub(super) fn with_clock(expr: &Expr) -> Option<&str> {
+    text_of(expr).filter(|text| text.contains(':'))
+}
+
 fn instant(text: &str) -> Option<Expr> {
-    let micros = Some(timestamp(text)?);
+    let micros = Some(with_offset(text).or_else(|| timestamp(text))?);
     Some(lit(ScalarValue::TimestampMicrosecond(micros, None)))
 }
 
-/// A cast from text to a time.
+/// The time of a text that ends with one of [`OFFSETS`].
+fn with_offset(text: &str) -> Option<i64> {
+    OFFSETS.iter().find_map(|(name, offset)| {
+        timestamp(&format!("{}{offset}", text.trim_end().strip_suffix(name)?))
+    })
+}
+
+/// A cast from text to a time or a date.
 #[allow(clippy::unnecessary_wraps, reason = "all rules have the same type")]
 pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
     let (Expr::Cast(Cast { expr: text, field }) | Expr::TryCast(TryCast { expr: text, field })) =
@@ -89,12 +131,23 @@ pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
         return Ok(None);
     };
     let (result, is_try) = (field.data_type(), matches!(expr, Expr::TryCast(_)));
-    if !matches!(result, DataType::Timestamp(_, None)) || !type_of(text, schema).is_string() {
+    if !matches!(result, DataType::Timestamp(_, None) | DataType::Date32)
+        || !type_of(text, schema).is_string()
+    {
         return Ok(None);
     }
     Ok(match text.as_literal() {
         None => Some(Parsed { is_try }.call(vec![(**text).clone()], result.clone())),
-        Some(constant) if constant.cast_to(result).is_ok() => None,
+        Some(_) if *result == DataType::Date32 => {
+            let day = with_clock(text).and_then(day_of_time);
+            day.map(|day| lit(ScalarValue::Date32(Some(day))))
+        }
+        Some(constant)
+            if constant.cast_to(result).is_ok()
+                && text_of(text).and_then(with_offset).is_none() =>
+        {
+            None
+        }
         Some(_) => text_of(text).and_then(instant).map(|time| match result {
             DataType::Timestamp(TimeUnit::Nanosecond, _) => time,
             _ => cast(time, result.clone()),
@@ -109,14 +162,19 @@ impl Kernel for Parsed {
 
     fn apply(&self, columns: &[ArrayRef], result: &DataType) -> Result<ArrayRef> {
         let usual = compute::cast(&columns[0], result)?;
-        if usual.null_count() == columns[0].null_count() {
-            return Ok(usual);
-        }
         let texts = compute::cast(&columns[0], &DataType::Utf8)?;
-        let others = texts.as_string::<i32>().iter().enumerate();
-        let others = others.map(|(row, text)| timestamp(text.filter(|_| usual.is_null(row))?));
-        let others = compute::cast(&others.collect::<TimestampMicrosecondArray>(), result)?;
-        let times = zip(&is_null(&usual)?, &others, &usual)?;
+        let rows = texts.as_string::<i32>().iter();
+        // Where there is one of these, it wins.
+        let own: ArrayRef = if *result == DataType::Date32 {
+            let days = rows.map(|text| day_of_time(text.filter(|text| text.contains(':'))?));
+            Arc::new(days.collect::<Date32Array>())
+        } else {
+            let times = rows.enumerate().map(|(row, text)| {
+                with_offset(text?).or_else(|| timestamp(text.filter(|_| usual.is_null(row))?))
+            });
+            compute::cast(&times.collect::<TimestampMicrosecondArray>(), result)?
+        };
+        let times = zip(&is_null(&own)?, &usual, &own)?;
         if !self.is_try {
             let options = CastOptions {
                 safe: false,

@@ -1,4 +1,4 @@
-//! Set operations. `EXCEPT ALL` and `INTERSECT ALL` count copies, and a DECIMAL that meets a DOUBLE becomes one.
+//! Set operations. `EXCEPT ALL` and `INTERSECT ALL` count copies, a DECIMAL that meets a DOUBLE becomes one, and a quoted number is a number.
 
 use std::sync::Arc;
 
@@ -10,12 +10,16 @@ use datafusion::logical_expr::{
 };
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 
+use super::formula::scale_of;
 use super::intervals::key;
+use super::quoted::type_of_number;
+use super::refusal;
 use super::rewrite::type_of;
+use crate::error::SqlError;
 
 pub(super) fn correct(node: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     match node {
-        LogicalPlan::Union(union) => union_of_doubles(union),
+        LogicalPlan::Union(union) => union_of_numbers(union),
         LogicalPlan::Join(join) => match join_of_doubles(join) {
             Some(join) if counts_copies(&join) => with_copies(&join).map(Some),
             Some(join) => Ok(Some(LogicalPlan::Join(join))),
@@ -43,32 +47,82 @@ fn types(plan: &LogicalPlan) -> impl Iterator<Item = &DataType> {
     plan.schema().fields().iter().map(|field| field.data_type())
 }
 
-fn union_of_doubles(union: &Union) -> Result<Option<LogicalPlan>> {
-    let mut has_double = vec![false; union.schema.fields().len()];
+fn union_of_numbers(union: &Union) -> Result<Option<LogicalPlan>> {
+    // For each column, whether a part has a number there, and whether one has a DOUBLE.
+    let mut kinds = vec![(false, false); union.schema.fields().len()];
     for part in &union.inputs {
-        let columns = has_double.iter_mut().zip(types(part));
-        columns.for_each(|(has_double, found)| *has_double |= found.is_floating());
+        for ((has_number, has_double), found) in kinds.iter_mut().zip(types(part)) {
+            *has_number |= found.is_numeric();
+            *has_double |= found.is_floating();
+        }
     }
-    let converts = |found: &DataType, has_double: &bool| *has_double && found.is_decimal();
     let mut corrected = None;
     for (at, part) in union.inputs.iter().enumerate() {
-        if !types(part).zip(&has_double).any(|it| converts(it.0, it.1)) {
+        let wanted = types(part)
+            .zip(&kinds)
+            .enumerate()
+            .map(|(column, (found, kind))| {
+                let quoted = match (&**part, kind) {
+                    (LogicalPlan::Projection(part), (true, _)) => {
+                        type_of_number(&part.expr[column].clone().unalias())
+                    }
+                    _ => None,
+                };
+                match kind {
+                    (_, true) if found.is_decimal() || quoted.is_some() => Some(DataType::Float64),
+                    _ => quoted,
+                }
+            });
+        let wanted: Vec<Option<DataType>> = wanted.collect();
+        if wanted.iter().all(Option::is_none) {
             continue;
         }
-        let columns = part.schema().iter().zip(&has_double);
-        let columns = columns.map(|((table, field), has_double)| {
-            let column = Expr::from((table, field));
-            match converts(field.data_type(), has_double) {
-                true => {
-                    cast(column, DataType::Float64).alias_qualified(table.cloned(), field.name())
+        let columns = part
+            .schema()
+            .iter()
+            .zip(wanted)
+            .map(|((table, field), wanted)| {
+                let column = Expr::from((table, field));
+                match wanted {
+                    Some(wanted) => {
+                        cast(column, wanted).alias_qualified(table.cloned(), field.name())
+                    }
+                    None => column,
                 }
-                false => column,
-            }
-        });
+            });
         let converted = LogicalPlanBuilder::from(part.clone()).project(columns)?;
         corrected.get_or_insert_with(|| union.clone()).inputs[at] = Arc::new(converted.build()?);
     }
     Ok(corrected.map(LogicalPlan::Union))
+}
+
+/// Each round of a recursive query would be rounded to the types of its first part.
+pub(super) fn check_recursion(node: &LogicalPlan) -> Result<()> {
+    let LogicalPlan::RecursiveQuery(query) = node else {
+        return Ok(());
+    };
+    let LogicalPlan::Projection(projection) = &*query.recursive_term else {
+        return Ok(());
+    };
+    let is_rounded = |expr: &Expr| match expr.clone().unalias() {
+        Expr::Cast(planned) => {
+            let (from, to) = (
+                type_of(&planned.expr, projection.input.schema()),
+                planned.field.data_type(),
+            );
+            scale_of(to).is_some() && (from.is_floating() || scale_of(&from) > scale_of(to))
+        }
+        _ => false,
+    };
+    if projection.expr.iter().any(is_rounded) {
+        let error = SqlError::new(
+            "the repeated part of WITH RECURSIVE has more digits than its first part",
+        );
+        return Err(refusal(
+            error.hint("cast the column to the same type in both parts"),
+        ));
+    }
+    Ok(())
 }
 
 fn join_of_doubles(join: &Join) -> Option<Join> {

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRewriter};
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion, TreeNodeRewriter};
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
@@ -14,14 +14,14 @@ use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 
 use super::{
     average, conditions, doubles, formula, intervals, meeting, quoted, regexes, relations,
-    subqueries, text, times,
+    subqueries, text, times, widths, windows,
 };
 
 /// Returns what replaces an expression whose arguments are correct already.
 type Rule = fn(&Expr, &DFSchema) -> Result<Option<Expr>>;
 
 /// Each rule gets the result of the one before.
-const RULES: [(Rule, Effect); 9] = [
+const RULES: [(Rule, Effect); 11] = [
     (quoted::correct, Effect::Allows),
     (formula::correct, Effect::Corrects),
     (doubles::correct, Effect::Corrects),
@@ -31,6 +31,8 @@ const RULES: [(Rule, Effect); 9] = [
     (text::correct, Effect::Corrects),
     (regexes::correct, Effect::Corrects),
     (conditions::correct, Effect::Corrects),
+    (windows::correct, Effect::Corrects),
+    (formula::fix_type, Effect::Allows),
 ];
 
 /// What a replacement means for the results.
@@ -61,8 +63,17 @@ struct Rewriter {
 
 /// Also returns [`super::Meant::is_corrected`].
 pub(super) fn correct(plan: LogicalPlan) -> Result<(LogicalPlan, bool)> {
-    let mut rewriter = Rewriter::default();
-    let plan = plan.transform_up_with_subqueries(|node| rewriter.node(node))?;
+    plan.apply_with_subqueries(|node| {
+        relations::check_recursion(node).map(|()| TreeNodeRecursion::Continue)
+    })?;
+    let plan = widths::correct(plan)?;
+    let mut rewriter = Rewriter {
+        is_corrected: plan.transformed,
+        ..Rewriter::default()
+    };
+    let plan = plan
+        .data
+        .transform_up_with_subqueries(|node| rewriter.node(node))?;
     Ok((doubles::plain_result(plan.data)?, rewriter.is_corrected))
 }
 
@@ -91,10 +102,11 @@ impl Rewriter {
             _ => rewrite(expr),
         });
         node = mapped?.data;
+        // A rule sees only the top of what the one before returns, and the last one can put a join below a projection.
         for rule in [
             subqueries::correct,
-            relations::correct,
             intervals::correct_node,
+            relations::correct,
         ] {
             if let Some(corrected) = rule(&node)? {
                 (node, self.is_corrected) = (corrected, true);

@@ -3,19 +3,25 @@
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, CastKind, CharacterLength, DataType, Expr, Function, FunctionArg,
-    FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident, ObjectName, Query, Value,
-    VisitMut, VisitorMut, visit_expressions_mut,
+    BinaryOperator, CastKind, CharacterLength, DataType, ExactNumberInfo, Expr, Function,
+    FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident, ObjectName,
+    Query, Select, SelectItem, SetExpr, TableFactor, Value, VisitMut, VisitorMut,
+    visit_expressions_mut,
 };
 
 use super::precedence::{regroup, take};
-use super::{using, zones};
+use super::rows::{Expander, too_large};
+use super::{ignored, using, zones};
 use crate::error::SqlError;
+use crate::statement::is_too_large;
 
 /// The most digits of a DECIMAL.
 const PRECISION: i64 = 38;
 
-struct Corrector;
+#[derive(Default)]
+struct Corrector {
+    rows: Expander,
+}
 
 pub(super) fn correct(query: &mut Query) -> Result<(), SqlError> {
     // A pass of its own, because the next one turns operators into calls.
@@ -23,21 +29,60 @@ pub(super) fn correct(query: &mut Query) -> Result<(), SqlError> {
         regroup(expr);
         ControlFlow::<()>::Continue(())
     });
-    query
-        .visit(&mut Corrector)
-        .break_value()
-        .map_or(Ok(()), Err)
+    let mut corrector = Corrector::default();
+    if let ControlFlow::Break(error) = query.visit(&mut corrector) {
+        return Err(error);
+    }
+    // Each use of a CTE or an alias repeats the copies.
+    match corrector.rows.copied > 0 && is_too_large(query) {
+        true => Err(too_large()),
+        false => Ok(()),
+    }
 }
 
 impl VisitorMut for Corrector {
     type Break = SqlError;
 
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<SqlError> {
+        ignored::check_select(select)
+    }
+
+    fn pre_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<SqlError> {
+        ignored::check_table(table)
+    }
+
     fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<SqlError> {
+        let recursive = query.with.iter_mut().filter(|with| with.recursive);
+        for cte in recursive.flat_map(|with| &mut with.cte_tables) {
+            hide_casts(&mut cte.query.body);
+        }
         using::merge(query).map_or_else(ControlFlow::Break, ControlFlow::Continue)
     }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<SqlError> {
+        match self.rows.expand(expr) {
+            Ok(Some(expanded)) => *expr = expanded,
+            Ok(None) => {}
+            Err(error) => return ControlFlow::Break(error),
+        }
         respell(expr).map_or_else(ControlFlow::Break, ControlFlow::Continue)
+    }
+}
+
+/// The planner casts the repeated part of a recursive query to the types of the first part. This keeps the user's casts apart from those.
+fn hide_casts(body: &mut SetExpr) {
+    let SetExpr::SetOperation { right, .. } = body else {
+        return;
+    };
+    let SetExpr::Select(select) = &mut **right else {
+        return;
+    };
+    for item in &mut select.projection {
+        if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item
+            && matches!(expr, Expr::Cast { .. })
+        {
+            *expr = call("coalesce", vec![take(expr)]);
+        }
     }
 }
 
@@ -77,6 +122,14 @@ fn respell(expr: &mut Expr) -> Result<(), SqlError> {
         } => {
             let length = Expr::value(Value::Number(length.to_string(), false));
             cast(call("left", vec![take(expr), length]), DataType::Text)
+        }
+        Expr::Cast {
+            data_type:
+                float @ DataType::Float(ExactNumberInfo::None | ExactNumberInfo::Precision(25..)),
+            ..
+        } => {
+            *float = DataType::DoublePrecision;
+            return Ok(());
         }
         _ => return Ok(()),
     };

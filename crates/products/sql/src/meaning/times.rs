@@ -11,7 +11,7 @@ use datafusion::logical_expr::{Expr, cast, lit};
 use super::doubles::normal;
 use super::intervals::microseconds;
 use super::kernel::Kernel;
-use super::meeting::Meeting;
+use super::meeting::{Meeting, Role};
 use super::rewrite::{Effect, type_of};
 
 pub(super) const TIMESTAMP: DataType = DataType::Timestamp(TimeUnit::Microsecond, None);
@@ -40,13 +40,19 @@ pub(super) fn is_timestamp(data_type: &DataType) -> bool {
 /// Gives microseconds to a value that meets a time. DataFusion takes the coarser unit of two times, and for a date nanoseconds, which end in 2262.
 pub(super) fn finer(value: &Expr, own: &DataType, meeting: &Meeting) -> Option<(Expr, Effect)> {
     let micros = || cast(value.clone(), TIMESTAMP);
+    let has_other = || meeting.has(|it| it != own && (it.is_temporal() || it.is_string()));
+    // The optimizer would move a plain cast to the other side.
+    let hidden = |effect| has_other().then(|| (normal(micros(), TIMESTAMP), effect));
     match own {
-        DataType::Date32 if meeting.has(is_timestamp) => Some((micros(), Effect::Allows)),
+        DataType::Date32 if meeting.has_times() => Some((micros(), Effect::Allows)),
         DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, _) => {
-            let is_other = |it: &DataType| it != own && (it.is_temporal() || it.is_string());
-            // The optimizer would move a plain cast to the other side.
-            let hidden = || (normal(micros(), TIMESTAMP), Effect::Corrects);
-            meeting.has(is_other).then(hidden)
+            hidden(Effect::Corrects)
+        }
+        // There, a constant after 2262 would become NULL.
+        DataType::Timestamp(TimeUnit::Nanosecond, _)
+            if meeting.role == Role::Compared && value.any_column_refs() =>
+        {
+            hidden(Effect::Allows)
         }
         _ => None,
     }

@@ -10,7 +10,7 @@ use datafusion::sql::sqlparser::ast::{
 
 use crate::limits::{ARGUMENT_PARTS_MAX, PART_BYTES, QUERY_PARTS_MAX, TABLE_PARTS};
 
-pub(super) fn is_too_large(query: &Query) -> bool {
+pub(crate) fn is_too_large(query: &Query) -> bool {
     query.visit(&mut Parts::default()).is_break()
 }
 
@@ -224,7 +224,7 @@ fn key(name: &Ident) -> String {
 }
 
 /// The parts of some syntax as it is written.
-fn written(syntax: &impl Visit) -> usize {
+pub(crate) fn written(syntax: &impl Visit) -> usize {
     let mut parts = 0;
     let _: ControlFlow<()> = visit_expressions(syntax, |expr| {
         parts += own(expr);

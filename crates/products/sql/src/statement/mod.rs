@@ -15,6 +15,7 @@ mod watermark;
 mod windows;
 
 use datafusion::sql::sqlparser::ast::Query;
+pub(crate) use expansion::{is_too_large, written as written_parts};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Place, SqlError};
