@@ -1,4 +1,4 @@
-//! Appending a batch.
+//! Appending a batch, as leader or as follower. Both share one write path.
 
 use std::io;
 use std::sync::Arc;
@@ -7,7 +7,8 @@ use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::{BatchHeader, HEADER_BYTES, patch_base_offset, patch_leader_epoch};
 
 use crate::disk::DiskFile;
-use crate::log::{Log, LogError};
+use crate::log::{Failure, Log, LogError};
+use crate::marker::Marker;
 use crate::producers::{ProducerError, SequenceCheck};
 use crate::validate::ValidBatch;
 use crate::verification::{TransactionStart, Verification};
@@ -29,6 +30,9 @@ pub enum AppendError {
     /// It breaks a rule for producers or transactions.
     #[error(transparent)]
     Producer(#[from] ProducerError),
+    /// A fetched batch overlaps the log. Nothing was changed.
+    #[error("a batch at offset {base_offset} is below the log end {log_end}")]
+    BelowEnd { base_offset: i64, log_end: i64 },
     /// The log is offline, or writing the batch failed.
     #[error(transparent)]
     Log(#[from] LogError),
@@ -39,6 +43,7 @@ impl AppendError {
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::Producer(error) => error.code(),
+            Self::BelowEnd { .. } => ErrorCode::OffsetOutOfRange,
             Self::Log(error) => error.code(),
         }
     }
@@ -63,19 +68,53 @@ impl Log {
         head.copy_from_slice(old_head);
         patch_base_offset(&mut head, header.base_offset);
         patch_leader_epoch(&mut head, leader_epoch);
-        self.write(&header, (&head, tail), now_ms)
-            .map_err(|error| self.handle_io_error(&error))?;
+        self.append(&header, (&head, tail), batch.marker, now_ms)?;
         self.epochs.assign(leader_epoch, header.base_offset);
-        if let Some(ended) = self.producers.note(&header, batch.marker) {
-            let segment = self.segments.active().base_offset();
-            self.transactions.end(segment, &ended);
-        }
         Ok(Appended {
             first: header.base_offset,
             last: header.last_offset(),
             append_time_ms: batch.append_time_ms,
             duplicate: false,
         })
+    }
+
+    /// Appends a fetched batch byte for byte. The state of producers and transactions follows without being checked.
+    ///
+    /// The batch may start after the log end, because compaction leaves gaps. It may start before the log end only if the log is
+    /// empty and the batch holds the log start. That case waits for the disk.
+    pub fn append_as_follower(
+        &mut self,
+        batch: &ValidBatch,
+        now_ms: i64,
+    ) -> Result<(), AppendError> {
+        self.check_online()?;
+        let (header, log_end) = (&batch.header, self.log_end());
+        let base_offset = header.base_offset;
+        let overlaps = base_offset < log_end;
+        if overlaps {
+            if self.log_start < log_end
+                || !(0..=header.last_offset()).contains(&log_end)
+                || base_offset < 0
+            {
+                return Err(AppendError::BelowEnd {
+                    base_offset,
+                    log_end,
+                });
+            }
+            let cleared = self.clear(base_offset..log_end, now_ms);
+            cleared.map_err(|error| self.fail(Failure::Sync, &error))?;
+        }
+        // This replica may have begun an epoch as leader, and written nothing.
+        self.epochs.cut_end(log_end);
+        self.append(header, (&batch.bytes, &[]), batch.marker, now_ms)?;
+        self.epochs.follow(header);
+        if overlaps {
+            self.epochs.cut_start(log_end);
+            // The batch starts below the recovery point, where recovery takes a torn write for damage.
+            let synced = self.segments.active().file().sync();
+            synced.map_err(|error| self.fail(Failure::Sync, &error))?;
+        }
+        Ok(())
     }
 
     /// Checks the producer of a batch without appending it. Returns the result of the first append if the batch is a retry.
@@ -116,16 +155,39 @@ impl Log {
         self.transactions.store(&*self.disk, &self.dir, segment)
     }
 
+    /// Writes a batch that has its final offsets, and updates producers and transactions.
+    fn append(
+        &mut self,
+        header: &BatchHeader,
+        parts: (&[u8], &[u8]),
+        marker: Option<Marker>,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        self.write(header, parts, now_ms)
+            .map_err(|error| self.handle_io_error(&error))?;
+        if let Some(ended) = self.producers.note(header, marker) {
+            let segment = self.segments.active().base_offset();
+            self.transactions.end(segment, &ended);
+        }
+        Ok(())
+    }
+
     fn write(
         &mut self,
         header: &BatchHeader,
         parts: (&[u8], &[u8]),
         now_ms: i64,
     ) -> io::Result<()> {
-        if self.segments.must_roll_for(header, &self.config, now_ms) {
+        let must_jump = self.segments.must_jump_for(header);
+        if must_jump || self.segments.must_roll_for(header, &self.config, now_ms) {
             let aborted = self.store_aborted()?;
             let producers = self.producers.snapshot();
-            self.segments.roll(&producers, aborted, now_ms)?;
+            match must_jump {
+                true => self
+                    .segments
+                    .jump(header.base_offset, &producers, aborted, now_ms)?,
+                false => self.segments.roll(&producers, aborted, now_ms)?,
+            }
         }
         if header.attributes.is_control() {
             let segment = self.segments.active().base_offset();

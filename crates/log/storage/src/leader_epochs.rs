@@ -10,8 +10,10 @@
 use std::io;
 use std::path::Path;
 
+use mainstem_protocol::batch::BatchHeader;
+
 use crate::checkpoint::{read_lines, write_lines};
-use crate::disk::Disk;
+use crate::disk::{Disk, remove_if_there};
 
 const FILE: &str = "leader-epoch-checkpoint";
 
@@ -64,6 +66,20 @@ impl LeaderEpochs {
         }
     }
 
+    /// Like [`Self::assign`], but first drops newer epochs that start at or before the batch's end. They never had a batch.
+    ///
+    /// Example: this replica began epoch 5 at offset 100 and wrote nothing. The next leader has a batch of epoch 4 there.
+    pub(crate) fn follow(&mut self, header: &BatchHeader) {
+        let epoch = header.leader_epoch;
+        let newer = self.entries.partition_point(|entry| entry.0 <= epoch);
+        let is_refuted = |entry: &(i32, i64)| epoch >= 0 && entry.1 <= header.last_offset();
+        while self.entries.get(newer).is_some_and(is_refuted) {
+            self.entries.remove(newer);
+            self.unsaved = true;
+        }
+        self.assign(epoch, header.base_offset);
+    }
+
     /// Records that a leader starts `epoch` at `log_end`.
     pub(crate) fn begin(&mut self, epoch: i32, log_end: i64) {
         self.begun |= self.push(epoch, log_end);
@@ -105,9 +121,16 @@ impl LeaderEpochs {
 
     /// Drops epochs that start at or above `log_end`.
     pub(crate) fn cut_end(&mut self, log_end: i64) {
-        let before = self.entries.len();
-        self.entries.retain(|entry| entry.1 < log_end);
-        self.unsaved |= self.entries.len() != before;
+        while self.entries.pop_if(|entry| entry.1 >= log_end).is_some() {
+            self.unsaved = true;
+        }
+    }
+
+    /// Drops all epochs and removes the file, which works on a full disk. The caller must sync the directory.
+    pub(crate) fn clear(&mut self, disk: &dyn Disk, dir: &Path) -> io::Result<()> {
+        self.entries.clear();
+        (self.unsaved, self.begun) = (false, false);
+        remove_if_there(disk, &dir.join(FILE))
     }
 
     /// Drops epochs that ended before `log_start`. The epoch of `log_start` now starts there.

@@ -18,6 +18,7 @@ mod compact;
 mod config;
 pub mod disk;
 mod file_batches;
+mod gap;
 mod index;
 mod leader_epochs;
 pub mod limits;
@@ -39,6 +40,7 @@ mod sync;
 mod time_index;
 mod time_span;
 mod transactions;
+mod truncate;
 mod unsynced;
 mod validate;
 mod verification;
@@ -62,7 +64,7 @@ pub use sync::SyncTicket;
 pub use time_span::{KeepSearching, MaxTimestampSpan, TimeSpan};
 pub use transactions::{AbortedSpan, AbortedTransaction};
 pub use validate::{
-    Invalid, Origin, ValidBatch, is_validation_costly, validate_internal, validate_produced,
-    validate_within,
+    Invalid, Origin, ValidBatch, is_validation_costly, validate_fetched, validate_internal,
+    validate_produced, validate_within,
 };
 pub use verification::{TransactionStart, Verification, VerificationToken};

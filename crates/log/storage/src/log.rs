@@ -7,17 +7,18 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use mainstem_protocol::ErrorCode;
 
 use crate::LogConfig;
 use crate::disk::{Disk, is_disk_full, is_no_descriptor, write_small};
 use crate::leader_epochs::{self, LeaderEpochs};
-use crate::producers::{ProducerEntry, Producers, remove_snapshots_after};
-use crate::segment::parse_name;
+use crate::producers::{ProducerEntry, Producers};
 use crate::segments::Segments;
 use crate::transactions::Transactions;
+use crate::unsynced::Unsynced;
 
 /// The log of one partition.
 #[derive(Debug)]
@@ -33,6 +34,11 @@ pub struct Log {
     pub(crate) epochs: LeaderEpochs,
     /// Everything below this offset was compacted.
     pub(crate) compacted_to: i64,
+    /// How often the log was truncated or restarted. Offsets are used again afterwards, so an earlier sync or compaction pass
+    /// doesn't apply to them. A pass reads this without the log's lock.
+    pub(crate) truncations: Arc<AtomicU64>,
+    /// What the tickets in flight have taken. A truncation syncs it in their place.
+    pub(crate) taken: Vec<Weak<Unsynced>>,
     /// The worst failure so far, and its cause.
     pub(crate) failure: Option<(Failure, String)>,
 }
@@ -123,6 +129,20 @@ impl Log {
         &self.epochs
     }
 
+    /// Leader epoch of the last batch. `None` if the log is empty.
+    pub fn last_batch_epoch(&self) -> Option<i32> {
+        let last = self.log_end() - 1;
+        self.epochs
+            .epoch_of(last)
+            .filter(|_| last >= self.log_start)
+    }
+
+    /// Number of truncations and restarts since the log was opened. If it changes during a read above the high watermark, the
+    /// bytes may be mixed.
+    pub fn truncations(&self) -> u64 {
+        self.truncations.load(Ordering::Acquire)
+    }
+
     /// Starts a leader epoch at the log end, so that lookups find it before it has a batch.
     pub fn begin_epoch(&mut self, epoch: i32) {
         self.epochs.begin(epoch, self.log_end());
@@ -192,34 +212,6 @@ impl Log {
     pub fn expire_producers(&mut self, now_ms: i64) {
         self.producers
             .expire(now_ms.saturating_sub(self.config.producer_id_expiration_ms));
-    }
-
-    /// Removes the batch that holds `offset`, and everything after it. Batches are never split, so the new log end may be below
-    /// `offset`.
-    pub fn truncate_to(&mut self, offset: i64) -> Result<(), LogError> {
-        self.check_online()?;
-        if offset >= self.log_end() {
-            return Ok(());
-        }
-        self.truncate_inner(offset.max(self.log_start))
-            .map_err(|error| self.fail(Failure::Write, &error))
-    }
-
-    fn truncate_inner(&mut self, offset: i64) -> io::Result<()> {
-        let interval = self.config.index_interval_bytes;
-        self.segments.truncate(offset, self.log_start, interval)?;
-        let log_end = self.log_end();
-        self.durable_end = self.durable_end.min(log_end);
-        self.epochs.cut_end(log_end);
-        self.transactions.cut_end(&*self.disk, &self.dir, log_end)?;
-        self.compacted_to = self.compacted_to.min(log_end);
-        let entries = self.disk.list(&self.dir)?;
-        let names = entries.iter().filter_map(|entry| parse_name(&entry.name));
-        let snapshots = names.filter(|(_, extension)| *extension == "snapshot");
-        let snapshots: Vec<i64> = snapshots.map(|(base, _)| base).collect();
-        remove_snapshots_after(&*self.disk, &self.dir, &snapshots, log_end)?;
-        self.producers = Producers::rebuild(&self.segments)?;
-        Ok(())
     }
 
     /// Closes the log cleanly: writes the indexes and a producer snapshot, and syncs everything.

@@ -8,7 +8,6 @@ mod snapshot;
 
 pub use check::ProducerError;
 pub(crate) use check::SequenceCheck;
-pub(crate) use load::remove_snapshots_after;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -17,6 +17,8 @@
 //! |---|---|
 //! | 0–19, 30–49 | compacted: everything below 40 was synced, so nothing was lost there |
 //! | 0–49, 60–79 | batches 50–59 weren't synced before the power cut; 60–79 weren't either, so they weren't acknowledged and are removed |
+//!
+//! A follower copies the leader's gaps. They lie inside its segments, or are recorded: see [`crate::gap`].
 
 use std::collections::BTreeMap;
 use std::io;
@@ -29,6 +31,7 @@ use mainstem_protocol::batch::{BatchError, BatchHeader};
 use crate::LogConfig;
 use crate::compact::finish_swaps;
 use crate::disk::{Disk, DiskFile};
+use crate::gap;
 use crate::leader_epochs::LeaderEpochs;
 use crate::limits::SMALL_FILE_BYTES_MAX;
 use crate::log::Log;
@@ -127,7 +130,7 @@ fn list(disk: &dyn Disk, dir: &Path) -> io::Result<Listing> {
                 listing.transactions.push(base);
                 indexes.push((base, path));
             }
-            "index" | "timeindex" => indexes.push((base, path)),
+            "index" | "timeindex" | gap::EXTENSION => indexes.push((base, path)),
             _ => {}
         }
     }
@@ -162,14 +165,7 @@ impl Log {
         mode: OpenMode,
         now_ms: i64,
     ) -> io::Result<(Self, Option<Repair>)> {
-        let is_new = match disk.list(dir) {
-            Ok(_) => false,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => true,
-            Err(error) => return Err(error),
-        };
-        if is_new {
-            disk.create_dir(dir)?;
-        }
+        create_if_missing(&*disk, dir)?;
         let dir: Arc<Path> = dir.into();
         let listing = list(&*disk, &dir)?;
         let mut recovery = Recovery {
@@ -224,6 +220,8 @@ impl Log {
                 true => 0,
                 false => mode.compacted_to,
             },
+            truncations: Arc::default(),
+            taken: Vec::new(),
             failure: None,
             disk,
         };
@@ -254,7 +252,7 @@ impl Recovery {
     fn load_segments(&mut self, bases: &[i64]) -> io::Result<()> {
         let mut bases = bases.iter().copied().peekable();
         while let Some(base) = bases.next() {
-            if self.repair.is_none() && self.has_lost_batches_before(base) {
+            if self.repair.is_none() && self.has_lost_batches_before(base)? {
                 let what = format!("the batches before offset {base} are missing");
                 self.note_repair(0, self.end, what);
             }
@@ -262,9 +260,11 @@ impl Recovery {
                 let [log, ..] = paths(&self.dir, base);
                 repair.cut_bytes += self.disk.open(&log, false)?.length()?;
                 remove_files(&*self.disk, &self.dir, base)?;
+                gap::remove(&*self.disk, &self.dir, base)?;
                 continue;
             }
             let next = bases.peek().copied();
+            let has_gap = base > self.end && !self.segments.is_empty();
             let (segment, end, cut) = self.load_segment(base, next)?;
             // A damaged batch may claim to end before its segment starts.
             self.end = end.max(base).max(self.end);
@@ -272,6 +272,10 @@ impl Recovery {
                 // This segment may exist only in the page cache, which the next power cut takes. The first sync must cover all
                 // such segments, not only the active one.
                 self.unsynced.add_files(segment.files());
+                if has_gap {
+                    self.unsynced
+                        .add_files(gap::open(&*self.disk, &self.dir, base)?);
+                }
             }
             if let Some((cut_bytes, what)) = cut {
                 self.note_repair(cut_bytes, end, what.to_string());
@@ -285,10 +289,11 @@ impl Recovery {
     }
 
     /// Whether a power cut took batches between the loaded segments and the one at `base`. See the module documentation.
-    fn has_lost_batches_before(&self, base: i64) -> bool {
+    fn has_lost_batches_before(&self, base: i64) -> io::Result<bool> {
         let has_gap = base > self.end && !self.segments.is_empty();
         let may_be_lost = !self.mode.clean && !self.mode.compacted_by_kafka;
-        has_gap && may_be_lost && base > self.mode.recovery_point
+        let is_suspect = has_gap && may_be_lost && base > self.mode.recovery_point;
+        Ok(is_suspect && !gap::is_recorded(&*self.disk, &self.dir, self.end..base)?)
     }
 
     fn note_repair(&mut self, cut_bytes: u64, at_offset: i64, what: String) {
@@ -352,7 +357,7 @@ impl Recovery {
                             (position, BatchError::Length { length }, is_whole)
                         }
                         Ok(()) => {
-                            self.epochs.assign(header.leader_epoch, header.base_offset);
+                            self.epochs.follow(&header);
                             if is_marker(&header) {
                                 self.scanned.insert(base, true);
                             }
@@ -404,6 +409,13 @@ impl Recovery {
         let [_, offsets, times] = segment.files();
         self.unsynced.add_files([offsets, times]);
         Ok(())
+    }
+}
+
+fn create_if_missing(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
+    match disk.list(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => disk.create_dir(dir),
+        listed => listed.map(drop),
     }
 }
 

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::disk::{Disk, DiskFile, is_disk_full, remove_if_there};
+use crate::gap;
 use crate::log::{Log, LogError};
 use crate::segment::{Segment, file_name, parse_name, remove_files};
 
@@ -58,6 +59,7 @@ impl RemovedSegments {
         self.disk.sync_dir(&self.dir)?;
         for base in segments {
             remove_files(&*self.disk, &self.dir, base)?;
+            gap::remove(&*self.disk, &self.dir, base)?;
             self.disk.sync_dir(&self.dir)?;
         }
         Ok(())

@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! - Segments are in ascending order of base offset. The last one is active: batches are appended to it. The others are closed.
-//! - `end` is the next offset to write. A new segment starts there.
+//! - `end` is the next offset to write. A new segment starts there, except after a gap that no index can span.
 //! - Everything that changed, except for the bytes of the active segment, is in `unsynced` until [`Segments::take_unsynced`].
 
 use std::io;
@@ -14,7 +14,8 @@ use mainstem_protocol::batch::BatchHeader;
 
 use crate::LogConfig;
 use crate::disk::{Disk, DiskFile, remove_if_there};
-use crate::segment::{Segment, file_name, remove_files};
+use crate::gap;
+use crate::segment::{Segment, file_name, parse_name, remove_files};
 use crate::unsynced::Unsynced;
 
 #[derive(Debug)]
@@ -102,6 +103,38 @@ impl Segments {
     ) -> bool {
         let seed = self.jitter_seed;
         self.roll_begun || self.active.is_full_for(header, config, now_ms, seed)
+    }
+
+    /// True if a gap puts the batch of `header` out of reach for the index of the segment that would get it.
+    pub(crate) fn must_jump_for(&self, header: &BatchHeader) -> bool {
+        let base = match self.active.size() {
+            0 => self.active.base_offset(),
+            _ => self.end,
+        };
+        header.base_offset > self.end && header.last_offset() - base > i64::from(i32::MAX)
+    }
+
+    /// Like [`Self::roll`], but the new segment starts at `base`, after a gap. A failed jump is undone.
+    pub(crate) fn jump(
+        &mut self,
+        base: i64,
+        producers: &[u8],
+        aborted: Option<Arc<dyn DiskFile>>,
+        now_ms: i64,
+    ) -> io::Result<()> {
+        self.undo_roll()?;
+        let end = std::mem::replace(&mut self.end, base);
+        let jumped = gap::record(&*self.disk, &self.dir, end..base).and_then(|file| {
+            self.unsynced.add_files([file]);
+            self.roll(producers, aborted, now_ms)
+        });
+        if jumped.is_err() {
+            let undone = self.undo_roll();
+            self.end = end;
+            undone?;
+            gap::remove(&*self.disk, &self.dir, base)?;
+        }
+        jumped
     }
 
     /// Appends a batch that consists of `head` and `tail` to the active segment.
@@ -221,12 +254,79 @@ impl Segments {
             && let Some(previous) = self.closed.pop()
         {
             let removed = std::mem::replace(&mut self.active, previous);
-            remove_files(&*self.disk, &self.dir, removed.base_offset())?;
+            removed.files().iter().for_each(|file| file.retire());
+            self.remove_newest(removed.base_offset())?;
         }
         let end = self.active.cut(offset, index_interval_bytes)?;
         self.end = end.max(log_start);
         self.unsynced.note_names();
         Ok(())
+    }
+
+    /// Removes the files of the newest segment durably, so that a power cut leaves a prefix of the log.
+    fn remove_newest(&self, base: i64) -> io::Result<()> {
+        remove_files(&*self.disk, &self.dir, base)?;
+        gap::remove(&*self.disk, &self.dir, base)?;
+        self.disk.sync_dir(&self.dir)
+    }
+
+    /// Removes all batches from the disk, newest first. Only an empty `.log` file stays; returns its base offset.
+    /// [`Self::restart`] must follow.
+    pub(crate) fn remove_all(&mut self) -> io::Result<i64> {
+        self.undo_roll()?;
+        for (segment, _) in self.iter() {
+            segment.files().iter().for_each(|file| file.retire());
+        }
+        // The directory may still have segments that retention dropped.
+        let mut bases = self.offsets_of("log")?.into_iter();
+        let first = bases.next().unwrap_or(self.first_base());
+        bases.rev().try_for_each(|base| self.remove_newest(base))?;
+        // Replace the file instead of cutting it: readers may hold it, and must not see later batches in it.
+        let empty = self.dir.join(file_name(first, "log.tmp"));
+        self.disk.open(&empty, true)?.sync()?;
+        let log = self.dir.join(file_name(first, "log"));
+        self.disk.rename(&empty, &log)?;
+        self.disk.sync_dir(&self.dir)?;
+        for extension in ["index", "timeindex", "txnindex", "snapshot", gap::EXTENSION] {
+            for base in self.offsets_of(extension)? {
+                remove_if_there(&*self.disk, &self.dir.join(file_name(base, extension)))?;
+            }
+        }
+        Ok(first)
+    }
+
+    /// Makes the empty file at `first` the only segment, which spans `offsets`. One rename switches from the old log to the new.
+    pub(crate) fn restart(
+        &mut self,
+        first: i64,
+        offsets: Range<i64>,
+        now_ms: i64,
+    ) -> io::Result<()> {
+        self.disk.sync_dir(&self.dir)?;
+        if first != offsets.start {
+            let path = |base| self.dir.join(file_name(base, "log"));
+            self.disk.rename(&path(first), &path(offsets.start))?;
+        }
+        self.active = Segment::create(&*self.disk, &self.dir, offsets.start, now_ms)?;
+        self.closed.clear();
+        self.end = offsets.end;
+        self.unsynced.take_files();
+        self.disk.sync_dir(&self.dir)
+    }
+
+    /// The offsets in the names of the files with this extension, in ascending order.
+    pub(crate) fn offsets_of(&self, extension: &str) -> io::Result<Vec<i64>> {
+        let entries = self.disk.list(&self.dir)?;
+        let names = entries.iter().filter_map(|entry| parse_name(&entry.name));
+        let wanted = names.filter(|(_, found)| *found == extension);
+        let mut offsets = Vec::from_iter(wanted.map(|(offset, _)| offset));
+        offsets.sort_unstable();
+        Ok(offsets)
+    }
+
+    /// Takes back the work of a ticket that won't be synced.
+    pub(crate) fn take_back(&mut self, taken: &Unsynced) {
+        self.unsynced.include(taken);
     }
 
     /// Stores the indexes and syncs all files, but no names. `aborted` is the active segment's `.txnindex` file, if it has one.

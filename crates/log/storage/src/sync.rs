@@ -15,7 +15,9 @@ use crate::unsynced::Unsynced;
 #[must_use = "a ticket that is not synced makes nothing durable"]
 pub struct SyncTicket {
     covers: i64,
-    unsynced: Unsynced,
+    /// Those of the log when the ticket was taken.
+    truncations: u64,
+    unsynced: Arc<Unsynced>,
     disk: Arc<dyn Disk>,
     dir: Arc<Path>,
     /// The lines of the leader epoch file, if they must be written.
@@ -58,11 +60,26 @@ impl Log {
         self.segments.unsynced().has_files() || self.epochs.is_unsaved()
     }
 
+    /// Appended bytes that no ticket has taken yet.
+    pub fn unsynced_bytes(&self) -> u64 {
+        self.segments.unsynced().bytes()
+    }
+
+    /// False if the log was truncated or restarted after the ticket was taken. That did the ticket's work. Don't sync such a ticket:
+    /// it would store stale leader epochs.
+    pub fn is_current(&self, ticket: &SyncTicket) -> bool {
+        ticket.truncations == self.truncations()
+    }
+
     /// Takes a ticket for everything appended so far.
     pub fn sync_ticket(&mut self) -> SyncTicket {
+        let unsynced = Arc::new(self.segments.take_unsynced());
+        self.taken.retain(|taken| taken.strong_count() > 0);
+        self.taken.push(Arc::downgrade(&unsynced));
         SyncTicket {
             covers: self.log_end(),
-            unsynced: self.segments.take_unsynced(),
+            truncations: self.truncations(),
+            unsynced,
             disk: self.disk.clone(),
             dir: self.dir.clone(),
             epochs: self.epochs.take_unsaved(),
@@ -75,8 +92,9 @@ impl Log {
         if ticket.lacks_epochs.load(Ordering::Relaxed) {
             self.epochs.note_unsaved();
         }
-        // The log may have been truncated below `covers` after the ticket was taken.
-        self.durable_end = self.durable_end.max(ticket.covers.min(self.log_end()));
+        if self.is_current(ticket) {
+            self.durable_end = self.durable_end.max(ticket.covers);
+        }
         self.durable_end
     }
 }

@@ -32,6 +32,13 @@ impl Unsynced {
         self.files.extend(files);
     }
 
+    /// Adds the files and names of `other`, but doesn't count its bytes.
+    pub(crate) fn include(&mut self, other: &Self) {
+        self.files.extend_from_slice(&other.files);
+        self.names |= other.names;
+        self.dir |= other.dir;
+    }
+
     pub(crate) fn note_names(&mut self) {
         self.names = true;
     }

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::{
     BatchError, BatchHeader, BatchRejection, HEADER_BYTES, RecordRef, RecordRules, Records,
-    TimestampType, check_produced, check_records, patch_append_time, patch_create_time, recompress,
-    records, retain_records, without_tail,
+    TimestampType, check_produced, check_records, patch_append_time, patch_base_offset,
+    patch_create_time, patch_leader_epoch, recompress, records, retain_records, without_tail,
 };
 use mainstem_protocol::compress::{Codec, CompressError};
 
@@ -227,7 +227,48 @@ pub fn validate_internal(bytes: Bytes, transaction_version: i8) -> Result<ValidB
     })
 }
 
+/// The whole batches of a Fetch response, with their offsets and epochs. They share the memory of `bytes`.
+///
+/// Checks only length, magic and checksum: the leader applied the topic's settings. Drops a partial batch at the end. Stops before
+/// the first batch whose epoch is above `leader_epoch`, since it may be from a later leadership (KAFKA-18723).
+pub fn validate_fetched(bytes: &Bytes, leader_epoch: i32) -> Result<Vec<ValidBatch>, Invalid> {
+    let (mut rest, mut batches) = (bytes.clone(), Vec::new());
+    loop {
+        let header = match BatchHeader::parse(&rest) {
+            Err(BatchError::Truncated { .. }) => return Ok(batches),
+            parsed => parsed.map_err(BatchRejection::from)?,
+        };
+        if header.size_in_bytes() > rest.len() || header.leader_epoch > leader_epoch {
+            return Ok(batches);
+        }
+        let batch = validate_internal(rest.split_to(header.size_in_bytes()), 0)?;
+        // Recovery would end the log at such a batch.
+        if header.last_offset_delta < 0 {
+            let length = header.last_offset_delta;
+            return Err(BatchRejection::from(BatchError::Length { length }).into());
+        }
+        batches.push(batch);
+    }
+}
+
 impl ValidBatch {
+    /// The batch as it could be sent in a Produce request. A fetched batch loses its base offset and leader epoch.
+    pub fn to_bytes(&self) -> Bytes {
+        if self.header.base_offset == 0 && self.header.leader_epoch == -1 {
+            return self.bytes.clone();
+        }
+        let mut bytes = self.bytes.to_vec();
+        if let Some(head) = bytes.first_chunk_mut::<HEADER_BYTES>() {
+            patch_base_offset(head, 0);
+            patch_leader_epoch(head, -1);
+        }
+        Bytes::from(bytes)
+    }
+
+    pub fn header(&self) -> &BatchHeader {
+        &self.header
+    }
+
     /// Corrects the timestamp fields of the header, as Apache Kafka does. Searches by timestamp rely on them.
     fn correct_timestamps(&mut self, max_timestamp: i64) -> Result<(), Invalid> {
         let header = &self.header;

@@ -17,6 +17,7 @@
 //! - Segments are swapped in ascending order. So a crash, or an error at any point, leaves a log in which every removed record is
 //!   followed by a later one of its key, or by its tombstone.
 //! - Only durable records are compacted, and a swap is durable before the next begins.
+//! - A truncation or restart ends a pass: its key map may point at records that are gone.
 
 mod dirt;
 mod key_map;
@@ -31,6 +32,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use mainstem_protocol::batch::HEADER_BYTES;
 
@@ -126,6 +128,8 @@ pub struct CompactionStats {
 pub struct Compaction {
     /// Base offset of the first segment.
     first: i64,
+    /// The log's current number of truncations.
+    truncations: Arc<AtomicU64>,
     pass: Pass,
     phase: Phase,
     /// What the second phase reads.
@@ -143,6 +147,8 @@ enum Phase {
 struct Pass {
     disk: Arc<dyn Disk>,
     dir: Arc<Path>,
+    /// Those of the log when the pass began.
+    truncations: u64,
     config: LogConfig,
     read_bytes: usize,
     rules: Rules,
@@ -177,7 +183,9 @@ impl Log {
         let keys = usize::try_from(dirt.end.saturating_sub(dirt.start)).unwrap_or(0);
         Compaction {
             first: self.segments.first_base(),
+            truncations: self.truncations.clone(),
             pass: Pass {
+                truncations: self.truncations(),
                 disk: self.disk.clone(),
                 dir: self.dir.clone(),
                 config: self.config.clone(),
@@ -192,15 +200,22 @@ impl Log {
         }
     }
 
-    /// True if retention has removed segments since the pass began. Then the pass may not find files that it wants to read.
+    /// True if retention, a truncation or a restart has removed segments since the pass began.
+    /// Then the pass may not find files that it wants to read.
     pub fn has_lost_segments(&self, compaction: &Compaction) -> bool {
-        self.segments.first_base() != compaction.first
+        self.segments.first_base() != compaction.first || compaction.is_outdated()
     }
 }
 
 impl Compaction {
     /// Does the next piece of work: reads about [`CompactionLimits::read_bytes`] and writes the records that stay.
+    ///
+    /// After a truncation or restart it fails with [`io::ErrorKind::NotFound`], and [`Log::has_lost_segments`] is true.
     pub fn step(&mut self) -> Result<Step, CompactionError> {
+        if self.is_outdated() {
+            let what = "the log was truncated during the pass";
+            return Err(io::Error::new(io::ErrorKind::NotFound, what).into());
+        }
         match &mut self.phase {
             Phase::Map(mapping) => {
                 if let Some(bytes) = mapping.step(&mut self.pass)? {
@@ -224,6 +239,10 @@ impl Compaction {
             Phase::Map(_) => Ok(()),
             Phase::Rewrite(rewriting) => rewriting.discard(&self.pass),
         }
+    }
+
+    fn is_outdated(&self) -> bool {
+        self.truncations.load(Ordering::Acquire) != self.pass.truncations
     }
 
     pub fn stats(&self) -> CompactionStats {

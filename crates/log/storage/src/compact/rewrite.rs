@@ -84,6 +84,7 @@ impl Rewriting {
         let replacement = Replacement {
             disk: pass.disk.clone(),
             dir: pass.dir.clone(),
+            truncations: pass.truncations,
             segment: group.copy,
             replaced: group.bases,
             end: source.end,

@@ -64,6 +64,8 @@ impl Suffix {
 pub struct Replacement {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) dir: Arc<Path>,
+    /// Those of the log when the pass began.
+    pub(super) truncations: u64,
     pub(super) segment: Segment,
     /// Base offsets of the segments to replace.
     pub(super) replaced: Vec<i64>,
@@ -145,9 +147,10 @@ fn rename(
 }
 
 impl Log {
-    /// False if retention has dropped a segment that the copy replaces.
+    /// False if retention has dropped a segment that the copy replaces, or if the log was truncated or restarted.
     pub fn can_replace(&self, replacement: &Replacement) -> bool {
-        self.failure.is_none() && self.segments.has_closed(&replacement.replaced)
+        let is_current = replacement.truncations == self.truncations();
+        is_current && self.failure.is_none() && self.segments.has_closed(&replacement.replaced)
     }
 
     /// Puts the copy in the place of the old segments. Call [`Replacement::commit`] first, and don't drop segments in between.
@@ -156,6 +159,7 @@ impl Log {
         let Replacement {
             disk,
             dir,
+            truncations,
             segment,
             replaced,
             end,
@@ -163,7 +167,9 @@ impl Log {
         } = replacement;
         let copy = (segment.files(), segment.base_offset());
         let aborted_file = aborted.file().cloned();
-        let Some(old) = self.segments.replace(&replaced, segment) else {
+        let current = (truncations == self.truncations()).then_some(segment);
+        let Some(old) = current.and_then(|segment| self.segments.replace(&replaced, segment))
+        else {
             let what = "segments were dropped while their compacted copy replaced them";
             return Err(self.fail(Failure::Write, &what));
         };

@@ -112,7 +112,7 @@ fn memory_does_not_grow_with_the_log() {
         assert!(in_memory(&log) <= limit, "{}", in_memory(&log));
         // A closed segment becomes the active one again.
         let end = log.log_end() / 2;
-        log.truncate_to(end).unwrap();
+        log.truncate_to(end, 0).unwrap();
         append(&mut log, 2_000);
         assert!(in_memory(&log) <= limit, "{}", in_memory(&log));
         for offset in 0..log.log_end() {

@@ -144,7 +144,7 @@ impl Producers {
 /// Otherwise a power cut could bring one back after other batches have taken those offsets. Example: the log is cut from 80 to 70,
 /// and the snapshot of 75 is removed. Then 5 batches are appended, and the power fails. A snapshot of 75 would now have the state
 /// after batches that are gone, and transactions in it would stay open forever.
-pub(crate) fn remove_snapshots_after(
+fn remove_snapshots_after(
     disk: &dyn Disk,
     dir: &Path,
     snapshots: &[i64],

@@ -130,7 +130,7 @@ fn truncation_removes_markers_and_opens_their_transactions_again() {
     let mut log = open(&disk, false);
     filled(&mut log);
     log.close().unwrap();
-    log.truncate_to(16).unwrap();
+    log.truncate_to(16, 0).unwrap();
     log.on_committed(16);
     assert_eq!(log.last_stable(16), 4, "producer 5 is open again");
     assert_eq!(log.aborted_between(0, 20).unwrap().len(), 1);

@@ -425,7 +425,7 @@ fn closing_or_truncating_after_a_failed_append_keeps_the_log_intact() {
         append(&mut log, batch(1, 10, NOW_MS), NOW_MS).unwrap_err();
         disk.leave(usize::MAX);
         if cut {
-            log.truncate_to(1).unwrap();
+            log.truncate_to(1, NOW_MS).unwrap();
             append(&mut log, batch(2, 8, NOW_MS), NOW_MS).unwrap();
             append(&mut log, batch(3, 1, NOW_MS), NOW_MS).unwrap();
         }

@@ -330,7 +330,7 @@ fn size_retention_deletes_the_oldest_segments() {
 #[test]
 fn a_truncated_log_continues_at_the_cut() {
     let (mut log, _) = filled(small(), 40);
-    log.truncate_to(31).unwrap();
+    log.truncate_to(31, NOW_MS).unwrap();
     assert_eq!(log.log_end(), 30, "the whole batch 30-31 is removed");
     assert_eq!(append(&mut log, batch(9, 1, NOW_MS), NOW_MS), Ok(30));
     assert_eq!(contents(&log).last().unwrap().0, 30);

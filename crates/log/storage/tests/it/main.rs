@@ -11,6 +11,7 @@ mod budget;
 #[path = "../../../../kafka/protocol/tests/it/checksum.rs"]
 mod checksum;
 mod crash;
+mod follower;
 mod full;
 mod log;
 #[path = "../../../../kafka/protocol/tests/it/mutate.rs"]
@@ -23,6 +24,7 @@ mod sample;
 mod span;
 mod targets;
 mod transactions;
+mod truncation;
 
 use std::path::PathBuf;
 use std::sync::Arc;

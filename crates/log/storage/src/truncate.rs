@@ -1,0 +1,96 @@
+//! Removes the end of a log, or all of it.
+//!
+//! Both are barriers, and wait for the disk. The caller first lets a running sync end, lowers the stored recovery point and log
+//! start, and holds off retention and compaction.
+//!
+//! Invariants:
+//! - The cut is durable before anything is appended. Otherwise a power cut could bring an old batch back after a new one.
+//! - Everything that remains is durable too, so earlier tickets need no sync.
+//! - A power cut at any point leaves a prefix of the old log, or the new log.
+
+use std::io;
+use std::ops::Range;
+use std::sync::atomic::Ordering;
+
+use crate::log::{Failure, Log, LogError};
+use crate::producers::Producers;
+use crate::transactions::Transactions;
+
+impl Log {
+    /// Removes the batch that holds `offset`, and everything after it. Below the log start, this is [`Self::restart_at`].
+    ///
+    /// The new log end may be below `offset`: batches are never split, and a gap may precede them. Then the caller must lower the
+    /// stored recovery point again before it appends.
+    pub fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
+        self.check_online()?;
+        if offset >= self.log_end() {
+            return Ok(());
+        }
+        if offset < self.log_start {
+            return self.restart_at(offset, now_ms);
+        }
+        self.barrier(|log| log.cut(offset))
+    }
+
+    /// Empties the log, which then starts and ends at `offset`.
+    pub fn restart_at(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
+        self.check_online()?;
+        if offset < 0 {
+            return Err(LogError::Range {
+                offset,
+                log_start: self.log_start,
+                log_end: self.log_end(),
+            });
+        }
+        self.barrier(|log| log.clear(offset..offset, now_ms))
+    }
+
+    fn barrier(
+        &mut self,
+        change: impl FnOnce(&mut Self) -> io::Result<()>,
+    ) -> Result<(), LogError> {
+        self.truncations.fetch_add(1, Ordering::Release);
+        for taken in self.taken.drain(..).filter_map(|taken| taken.upgrade()) {
+            self.segments.take_back(&taken);
+            self.epochs.note_unsaved();
+        }
+        let done = change(self).and_then(|()| self.sync_now());
+        done.map_err(|error| self.fail(Failure::Sync, &error))
+    }
+
+    fn cut(&mut self, offset: i64) -> io::Result<()> {
+        let interval = self.config.index_interval_bytes;
+        self.segments.truncate(offset, self.log_start, interval)?;
+        let log_end = self.log_end();
+        self.durable_end = self.durable_end.min(log_end);
+        self.compacted_to = self.compacted_to.min(log_end);
+        self.epochs.cut_end(log_end);
+        self.transactions.cut_end(&*self.disk, &self.dir, log_end)?;
+        let snapshots = self.segments.offsets_of("snapshot")?;
+        self.producers = Producers::load(&*self.disk, &self.dir, &self.segments, &snapshots)?;
+        Ok(())
+    }
+
+    /// Replaces everything by one empty segment at `offsets.start`. The log then starts and ends at `offsets.end`.
+    pub(crate) fn clear(&mut self, offsets: Range<i64>, now_ms: i64) -> io::Result<()> {
+        let first = self.segments.remove_all()?;
+        self.epochs.clear(&*self.disk, &self.dir)?;
+        self.segments.restart(first, offsets.clone(), now_ms)?;
+        (self.log_start, self.durable_end) = (offsets.end, offsets.end);
+        self.compacted_to = self.compacted_to.min(offsets.start);
+        self.producers = Producers::default();
+        self.transactions = Transactions::default();
+        Ok(())
+    }
+
+    fn sync_now(&mut self) -> io::Result<()> {
+        let ticket = self.sync_ticket();
+        ticket.sync()?;
+        self.on_synced(&ticket);
+        // Recovery would take the stored epochs for those of the next batches.
+        match self.epochs.is_unsaved() {
+            true => Err(io::ErrorKind::StorageFull.into()),
+            false => Ok(()),
+        }
+    }
+}
