@@ -7,6 +7,7 @@ pub mod config;
 pub mod control;
 mod image;
 pub mod limits;
+pub mod stream;
 
 pub use image::{
     AUDIT_TOPIC, Acls, AppliedQuota, ApplyError, Broker, Changed, ClientQuotas, ConfigResource,

@@ -14,3 +14,7 @@ pub const PRODUCER_ID_BLOCK: i64 = 1_000;
 pub const USER_NAME_BYTES_MAX: usize = 1_024;
 /// Longest salt of a new credential. Clients that haven't logged in are sent it.
 pub const SALT_BYTES_MAX: usize = 1_024;
+/// Fewest ticks between two scans of all partitions for elections.
+pub const TICKS_BETWEEN_SCANS_MIN: u64 = 20;
+/// Most partitions that one scan returns to their preferred leaders. Each move interrupts its clients.
+pub const PREFERRED_ELECTIONS_PER_SCAN_MAX: usize = 1_000;

@@ -6,7 +6,7 @@ use mainstem_protocol::messages::{MetadataRecord, TopicRecord};
 use mainstem_protocol::{Str, Uuid};
 
 use super::configs::{current, difference};
-use super::create_topics::new_partition;
+use super::placement::new_partition;
 use crate::image::partition_record;
 use crate::{AUDIT_TOPIC, ConfigResource, MetadataImage, Topic};
 

@@ -5,12 +5,15 @@
 use std::collections::BTreeMap;
 
 use mainstem_protocol::messages::{
-    BeginTransactionRecord, BrokerRegistrationChangeRecord, EndTransactionRecord, MetadataRecord,
-    PartitionChangeRecord, RegisterBrokerRecord, register_broker_record,
+    BeginTransactionRecord, BrokerRegistrationChangeRecord, EndTransactionRecord,
+    FeatureLevelRecord, MetadataRecord, PartitionChangeRecord, RegisterBrokerRecord,
+    register_broker_record,
 };
 use mainstem_protocol::{Str, Uuid};
 
-use super::features::{METADATA_FEATURE, SUPPORTED_FEATURES, first_levels};
+use super::features::{ELR_FEATURE, METADATA_FEATURE, SUPPORTED_FEATURES, first_levels};
+use super::min_isr::min_isr_record;
+use super::partition_change::NO_LEADER;
 use crate::{Endpoint, MetadataImage};
 
 /// The first records of a cluster: one atomic batch, as Apache Kafka's controller writes it. A directory may have been formatted
@@ -33,8 +36,16 @@ pub fn bootstrap(image: &MetadataImage, formatted: Vec<MetadataRecord>) -> Vec<M
     records
 }
 
-/// The leader field of a partition without a leader.
-const NO_LEADER: i32 = -1;
+/// The first records of a new cluster of several nodes: its feature levels, and its default for `min.insync.replicas`.
+pub fn cluster_records(min_isr: usize) -> Vec<MetadataRecord> {
+    let elr = FeatureLevelRecord {
+        name: Str::from_static(ELR_FEATURE),
+        feature_level: 1,
+    };
+    let mut records = first_levels(&BTreeMap::new());
+    records.extend([elr.into(), min_isr_record(Str::EMPTY, Some(min_isr))]);
+    records
+}
 
 /// What a broker registers when it starts.
 #[derive(Clone, Debug)]
@@ -87,6 +98,10 @@ pub fn unfence_broker(node_id: i32, broker_epoch: i64) -> MetadataRecord {
     registration_change(node_id, broker_epoch, -1)
 }
 
+pub(super) fn fence_broker(node_id: i32, broker_epoch: i64) -> MetadataRecord {
+    registration_change(node_id, broker_epoch, 1)
+}
+
 /// Fences a broker that stops, and ends its leadership of every partition. So the next start needn't wait for it, and no node
 /// considers itself a leader before it is registered.
 pub fn fence_and_resign(
@@ -94,7 +109,7 @@ pub fn fence_and_resign(
     node_id: i32,
     broker_epoch: i64,
 ) -> Vec<MetadataRecord> {
-    let mut records = vec![registration_change(node_id, broker_epoch, 1)];
+    let mut records = vec![fence_broker(node_id, broker_epoch)];
     for topic in image.topics() {
         for (partition_id, state) in (0..).zip(&topic.partitions) {
             if state.leader == node_id {

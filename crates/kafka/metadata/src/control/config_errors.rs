@@ -139,6 +139,10 @@ pub(super) enum AlterConfigsError {
         "The configuration value cannot be added because it exceeds the maximum value size of {limit} bytes."
     )]
     TooLong { limit: usize },
+    #[error("Broker-level min.insync.replicas cannot be altered while ELR is enabled.")]
+    BrokerMinIsr,
+    #[error("Cluster-level min.insync.replicas cannot be removed while ELR is enabled.")]
+    ClusterMinIsr,
     #[error(transparent)]
     Topic(#[from] TopicConfigError),
     #[error(transparent)]
@@ -164,6 +168,8 @@ impl AlterConfigsError {
             Self::UnknownLogger { .. }
             | Self::NotAList { .. }
             | Self::TooLong { .. }
+            | Self::BrokerMinIsr
+            | Self::ClusterMinIsr
             | Self::Topic(_) => ErrorCode::InvalidConfig,
         }
     }

@@ -15,6 +15,7 @@ use super::Decision;
 use super::config_errors::{AlterConfigsError, BrokerConfigError, TopicConfigError};
 use super::create_topics::check_topic_name;
 use super::errors::fields;
+use super::min_isr::prepare_min_isr;
 use crate::config::{
     Contract, ValueType, broker_config, check_broker_value, check_topic_value, topic_config,
 };
@@ -229,6 +230,17 @@ pub(super) fn difference(
         .collect()
 }
 
+/// The records that give a resource the values `after`.
+fn change_records(
+    image: &MetadataImage,
+    resource: &ConfigResource,
+    after: &BTreeMap<Str, Str>,
+) -> Result<Vec<MetadataRecord>, AlterConfigsError> {
+    let mut records = prepare_min_isr(image, resource, after)?;
+    records.extend(difference(resource, &current(image, resource), after));
+    Ok(records)
+}
+
 pub(super) fn current(image: &MetadataImage, resource: &ConfigResource) -> BTreeMap<Str, Str> {
     image
         .config(resource)
@@ -300,8 +312,7 @@ fn plan_incremental(
         given.map(|config| (&config.name, config.value.as_ref(), config.config_operation)),
     )?;
     check_resource(image, &resource)?;
-    let before = current(image, &resource);
-    let mut after = before.clone();
+    let mut after = current(image, &resource);
     for config in &request.configs {
         operate(
             &resource,
@@ -310,7 +321,7 @@ fn plan_incremental(
         )?;
     }
     check_all(image, &resource, &after, check_broker)?;
-    Ok(difference(&resource, &before, &after))
+    change_records(image, &resource, &after)
 }
 
 /// The resources that a request names more than once. Every mention of them is rejected.
@@ -396,7 +407,7 @@ pub fn alter_configs(
                 )?;
             }
             check_all(image, &resource, &after, check_broker)?;
-            Ok(difference(&resource, &current(image, &resource), &after))
+            change_records(image, &resource, &after)
         };
         let (error_code, error_message) = match plan() {
             Ok(planned) => {

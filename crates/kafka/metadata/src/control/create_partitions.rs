@@ -8,8 +8,10 @@ use mainstem_protocol::messages::{
     CreatePartitionsRequest, CreatePartitionsResponse, MetadataRecord,
 };
 
-use super::create_topics::{check_replicas, new_partition, round_robin};
+use super::create_topics::check_replicas;
 use super::errors::{CreatePartitionsError, fields};
+use super::min_isr::min_isr;
+use super::placement::Placer;
 use super::{Decision, MutationQuota};
 use crate::image::partition_record;
 use crate::limits::PARTITIONS_PER_REQUEST_MAX;
@@ -102,17 +104,18 @@ fn plan(
         .partitions
         .first()
         .map_or(1, |state| state.replicas.len());
+    let placer = Placer::new(image, topic.id, min_isr(image, &topic.name));
     let states = match &request.assignments {
-        None => round_robin(image, there, added, factor)?,
+        None => placer.place(there..wanted, factor)?,
         Some(assignments) => {
             if assignments.len() != added {
                 let assignments = assignments.len();
                 return Err(CreatePartitionsError::AssignmentCount { added, assignments });
             }
             let mut states = Vec::with_capacity(added);
-            for assignment in assignments {
+            for (at, assignment) in (there..).zip(assignments) {
                 check_replicas(image, &assignment.broker_ids)?;
-                states.push(new_partition(image, assignment.broker_ids.clone()));
+                states.push(placer.assign(at, assignment.broker_ids.clone())?);
             }
             states
         }

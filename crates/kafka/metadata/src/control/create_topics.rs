@@ -14,6 +14,8 @@ use mainstem_protocol::{Str, Uuid};
 use super::config_errors::TopicConfigError;
 use super::configs::check_together;
 use super::errors::{CreateTopicError, ReplicaError, TopicNameError, fields};
+use super::min_isr::{MIN_ISR, min_isr, parse_min_isr};
+use super::placement::Placer;
 use super::{Decision, MutationQuota};
 use crate::config::{check_topic_value, listed_topic_configs};
 use crate::image::partition_record;
@@ -222,10 +224,14 @@ fn plan(
     check_name(names, &topic.name)?;
     // Report invalid properties first, as Apache Kafka does.
     check_configs(&topic.name, &topic.configs)?;
+    let own = topic.configs.iter().rfind(|config| config.name == MIN_ISR);
+    let own = own.and_then(|config| config.value.as_ref());
+    let min_isr = own.map_or_else(|| min_isr(image, &topic.name), |value| parse_min_isr(value));
+    let placer = Placer::new(image, id, min_isr);
     let partitions = if topic.assignments.is_empty() {
-        place(image, topic, defaults)?
+        place(&placer, topic, defaults)?
     } else {
-        assigned(image, topic)?
+        assigned(image, &placer, topic)?
     };
     Ok(Topic {
         name: topic.name.detached(),
@@ -234,59 +240,8 @@ fn plan(
     })
 }
 
-fn unfenced(image: &MetadataImage) -> Vec<i32> {
-    image
-        .brokers()
-        .filter(|broker| !broker.fenced)
-        .map(|broker| broker.id)
-        .collect()
-}
-
-/// A new partition on `replicas`, the first of which leads.
-pub(super) fn new_partition(image: &MetadataImage, replicas: Vec<i32>) -> PartitionState {
-    let directories = replicas
-        .iter()
-        .map(|id| {
-            image
-                .broker(*id)
-                .and_then(|broker| broker.directories.first().copied())
-                .unwrap_or_default()
-        })
-        .collect();
-    PartitionState {
-        isr: replicas.clone(),
-        leader: replicas.first().copied().unwrap_or(-1),
-        replicas,
-        directories,
-        ..PartitionState::default()
-    }
-}
-
-/// Places `count` partitions on the brokers, round robin. `first` is the number of the first partition.
-pub(super) fn round_robin(
-    image: &MetadataImage,
-    first: usize,
-    count: usize,
-    replication_factor: usize,
-) -> Result<Vec<PartitionState>, ReplicaError> {
-    let brokers = unfenced(image);
-    if replication_factor == 0 || replication_factor > brokers.len() {
-        return Err(ReplicaError::TooFewBrokers {
-            factor: replication_factor,
-            brokers: brokers.len(),
-        });
-    }
-    let partition = |at: usize| {
-        let replicas = (0..replication_factor)
-            .map(|replica| brokers[(at + replica) % brokers.len()])
-            .collect();
-        new_partition(image, replicas)
-    };
-    Ok((first..first + count).map(partition).collect())
-}
-
 fn place(
-    image: &MetadataImage,
+    placer: &Placer<'_>,
     topic: &CreatableTopic,
     defaults: TopicDefaults,
 ) -> Result<Vec<PartitionState>, CreateTopicError> {
@@ -306,11 +261,12 @@ fn place(
         .filter(|count| *count > 0)
         .ok_or(CreateTopicError::PartitionCount)?;
     let factor = usize::try_from(factor).unwrap_or(0);
-    Ok(round_robin(image, 0, count, factor)?)
+    Ok(placer.place(0..count, factor)?)
 }
 
 fn assigned(
     image: &MetadataImage,
+    placer: &Placer<'_>,
     topic: &CreatableTopic,
 ) -> Result<Vec<PartitionState>, CreateTopicError> {
     if topic.replication_factor != -1 {
@@ -332,9 +288,10 @@ fn assigned(
     }
     let mut assignments: Vec<_> = topic.assignments.iter().collect();
     assignments.sort_by_key(|assignment| assignment.partition_index);
-    let partitions = assignments.iter();
-    let placed = partitions.map(|assignment| new_partition(image, assignment.broker_ids.clone()));
-    Ok(placed.collect())
+    let partitions = assignments.iter().enumerate();
+    let placed =
+        partitions.map(|(at, assignment)| placer.assign(at, assignment.broker_ids.clone()));
+    Ok(placed.collect::<Result<_, _>>()?)
 }
 
 /// Checks a list of replicas that a client gave.

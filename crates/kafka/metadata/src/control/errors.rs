@@ -51,15 +51,26 @@ pub(super) enum ReplicaError {
     UnknownBroker { broker: i32 },
     #[error("The manual partition assignment includes the broker {broker} more than once.")]
     RepeatedBroker { broker: i32 },
+    #[error(
+        "Unable to replicate the partition {factor} time(s): All brokers are currently fenced."
+    )]
+    AllFenced { factor: usize },
+    #[error(
+        "All brokers specified in the manual partition assignment for partition {partition} are fenced or in controlled shutdown."
+    )]
+    AssignmentFenced { partition: usize },
 }
 
 impl ReplicaError {
     pub(super) fn code(&self) -> ErrorCode {
         match self {
-            Self::TooFewBrokers { .. } => ErrorCode::InvalidReplicationFactor,
-            Self::NoReplicas | Self::UnknownBroker { .. } | Self::RepeatedBroker { .. } => {
-                ErrorCode::InvalidReplicaAssignment
+            Self::TooFewBrokers { .. } | Self::AllFenced { .. } => {
+                ErrorCode::InvalidReplicationFactor
             }
+            Self::NoReplicas
+            | Self::UnknownBroker { .. }
+            | Self::RepeatedBroker { .. }
+            | Self::AssignmentFenced { .. } => ErrorCode::InvalidReplicaAssignment,
         }
     }
 }
@@ -246,6 +257,12 @@ pub(super) enum ElectionError {
     UnknownPartition { topic: Str, partition: i32 },
     #[error("Leader election not needed for topic partition.")]
     NotNeeded,
+    #[error("The preferred leader was not available.")]
+    PreferredNotInSync,
+    #[error("Eligible topic partition leaders are not available.")]
+    NoLiveReplica,
+    #[error("Unable to perform excessively large batch operation.")]
+    TooManyRecords,
 }
 
 impl ElectionError {
@@ -256,6 +273,9 @@ impl ElectionError {
                 ErrorCode::UnknownTopicOrPartition
             }
             Self::NotNeeded => ErrorCode::ElectionNotNeeded,
+            Self::PreferredNotInSync => ErrorCode::PreferredLeaderNotAvailable,
+            Self::NoLiveReplica => ErrorCode::EligibleLeadersNotAvailable,
+            Self::TooManyRecords => ErrorCode::PolicyViolation,
         }
     }
 }

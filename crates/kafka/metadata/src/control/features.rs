@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::{FeatureLevelRecord, MetadataRecord};
 
+use crate::MetadataImage;
+
 /// The metadata.version of a new cluster: 4.4-IV2.
 pub const METADATA_VERSION: i16 = 33;
 /// The lowest metadata.version that Apache Kafka 4.4 still supports: 3.3-IV3.
@@ -41,9 +43,47 @@ pub const SUPPORTED_FEATURES: &[Feature] = &[
 /// The feature that determines whether the log lists its voters. A control record has its level.
 pub const KRAFT_FEATURE: &str = "kraft.version";
 
+/// The feature that turns on eligible leader replicas (KIP-966).
+pub const ELR_FEATURE: &str = "eligible.leader.replicas.version";
+
+/// The features that only the members of a cluster support.
+const MEMBER_FEATURES: &[Feature] = &[
+    Feature {
+        name: ELR_FEATURE,
+        min: 0,
+        max: 1,
+    },
+    Feature {
+        name: KRAFT_FEATURE,
+        min: 0,
+        max: 1,
+    },
+];
+
+/// The features of a lone node, or of a cluster's member.
+pub fn supported_features(is_member: bool) -> impl Iterator<Item = Feature> {
+    let added = if is_member { MEMBER_FEATURES } else { &[] };
+    SUPPORTED_FEATURES.iter().chain(added).copied()
+}
+
+/// False for the image of a lone node. Its directory may come from Apache Kafka, with other brokers and with ELR on. But the node's own
+/// registration is always the newest, and doesn't list that feature.
+pub(super) fn is_cluster(image: &MetadataImage) -> bool {
+    let newest = image.brokers().max_by_key(|broker| broker.epoch);
+    newest.is_some_and(|broker| broker.features.iter().any(|row| row.0 == ELR_FEATURE))
+}
+
+/// The level of a feature in a cluster. The quorum always lists its voters, which the image doesn't show.
+pub(super) fn cluster_level(image: &MetadataImage, feature: &str) -> i16 {
+    match feature {
+        KRAFT_FEATURE => 1,
+        _ => image.feature(feature),
+    }
+}
+
 /// The other features of Apache Kafka 4.4, with their highest levels. Their data stays as it is, so a directory can move here and back.
 const KEPT_FEATURES: &[(&str, i16)] = &[
-    ("eligible.leader.replicas.version", 1),
+    (ELR_FEATURE, 1),
     ("group.version", 1),
     (KRAFT_FEATURE, 1),
     ("share.version", 2),

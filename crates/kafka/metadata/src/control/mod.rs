@@ -1,44 +1,59 @@
 //! The controller's decisions: functions from an image and a request to records and a response.
 //!
-//! Nothing here changes state. The driver appends the records, applies them, and sends the response when they are committed.
+//! Nothing here changes the image, and only [`Sessions`] has state of its own.
+//! The driver appends the records, applies them, and sends the response when they are committed.
 
 mod acls;
+mod alter_partition;
 mod audit_topic;
 mod bootstrap;
+mod brokers;
 mod config_errors;
 mod configs;
 mod create_partitions;
 mod create_topics;
 mod delete_topics;
+mod election_scan;
+mod elections;
 mod errors;
 mod features;
+mod min_isr;
+mod partition_change;
+mod placement;
 mod producer_ids;
 mod quotas;
 mod reassign;
+mod sessions;
 mod update_features;
 mod users;
 
 use mainstem_protocol::messages::MetadataRecord;
 
 pub use acls::{AclError, create_acls, delete_acls, read_acl_filter};
+pub use alter_partition::alter_partition;
 pub use audit_topic::{AuditTopic, prepare_audit_topic};
 pub use bootstrap::{
-    Registration, bootstrap, fence_and_resign, lead_partitions, register_broker, unfence_broker,
+    Registration, bootstrap, cluster_records, fence_and_resign, lead_partitions, register_broker,
+    unfence_broker,
 };
+pub use brokers::registration_request;
 pub use config_errors::{BrokerConfigError, ThreadLimit};
 pub use configs::{CheckBroker, alter_configs, incremental_alter_configs};
 pub use create_partitions::create_partitions;
 pub use create_topics::{TopicDefaults, check_topic_name, create_topics};
 pub use delete_topics::delete_topics;
+pub use elections::elect_leaders;
 pub use errors::TopicNameError;
 pub use features::{
-    Feature, FirstLevelError, KRAFT_FEATURE, METADATA_FEATURE, METADATA_VERSION,
+    ELR_FEATURE, Feature, FirstLevelError, KRAFT_FEATURE, METADATA_FEATURE, METADATA_VERSION,
     SUPPORTED_FEATURES, StoredLevelError, TRANSACTION_FEATURE, check_first_levels,
-    check_stored_level, first_levels,
+    check_stored_level, first_levels, supported_features,
 };
-pub use producer_ids::allocate_producer_ids;
+pub use min_isr::min_isr;
+pub use producer_ids::{allocate_producer_ids, grant_producer_ids};
 pub use quotas::alter_client_quotas;
-pub use reassign::{alter_partition_reassignments, elect_leaders};
+pub use reassign::alter_partition_reassignments;
+pub use sessions::{SessionTicks, Sessions};
 pub use update_features::update_features;
 pub use users::{UserError, UserOutcomes, alter_users};
 

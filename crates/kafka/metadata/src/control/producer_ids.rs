@@ -1,6 +1,9 @@
 //! Allocates blocks of producer ids.
 
-use mainstem_protocol::messages::ProducerIdsRecord;
+use mainstem_protocol::ErrorCode;
+use mainstem_protocol::messages::{
+    AllocateProducerIdsRequest, AllocateProducerIdsResponse, ProducerIdsRecord,
+};
 
 use super::Decision;
 use crate::MetadataImage;
@@ -23,4 +26,24 @@ pub fn allocate_producer_ids(
         records: vec![record.into()],
         response: (first, next_producer_id),
     }
+}
+
+/// AllocateProducerIds (key 67). Only the current incarnation of a broker gets a block.
+pub fn grant_producer_ids(
+    image: &MetadataImage,
+    request: &AllocateProducerIdsRequest,
+) -> Decision<AllocateProducerIdsResponse> {
+    let mut response = AllocateProducerIdsResponse::default();
+    let Some(broker) = image.broker_in_epoch(request.broker_id, request.broker_epoch) else {
+        response.error_code = ErrorCode::StaleBrokerEpoch.code();
+        let records = Vec::new();
+        return Decision { records, response };
+    };
+    let Decision {
+        records,
+        response: (first, next),
+    } = allocate_producer_ids(image, broker.id, broker.epoch);
+    response.producer_id_start = first;
+    response.producer_id_len = i32::try_from(next - first).expect("a block is small");
+    Decision { records, response }
 }

@@ -1,26 +1,23 @@
-//! AlterPartitionReassignments (key 45) and ElectLeaders (key 43).
+//! AlterPartitionReassignments (key 45).
 //!
-//! Every partition has one replica, on the only broker. So a request asks either for the current state, or for something impossible.
+//! Replicas can't move yet, so only a request for the current state succeeds.
 
+use mainstem_protocol::Str;
 use mainstem_protocol::messages::alter_partition_reassignments_request::ReassignablePartition;
 use mainstem_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
-use mainstem_protocol::messages::elect_leaders_request::TopicPartitions;
-use mainstem_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use mainstem_protocol::messages::{
-    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ElectLeadersRequest,
-    ElectLeadersResponse,
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
 };
-use mainstem_protocol::{ErrorCode, Str};
 
 use super::create_topics::check_replicas;
-use super::errors::{ElectionError, ReassignError, fields};
+use super::errors::{ReassignError, fields};
 use crate::{MetadataImage, PartitionState};
 
 fn partition<'a>(image: &'a MetadataImage, topic: &str, index: i32) -> Option<&'a PartitionState> {
     let topic = image.topic(topic)?;
-    topic.partitions.get(usize::try_from(index).ok()?)
+    topic.partition(index)
 }
 
 fn reassign(
@@ -75,68 +72,5 @@ pub fn alter_partition_reassignments(
         error_message: request.topics.is_empty().then_some(Str::EMPTY),
         responses: topics.collect(),
         ..AlterPartitionReassignmentsResponse::default()
-    }
-}
-
-const ELECTION_TYPES: std::ops::RangeInclusive<i8> = 0..=1;
-
-/// Why a partition doesn't elect a leader.
-fn not_elected(image: &MetadataImage, topic: &Str, index: i32) -> ElectionError {
-    if image.topic(topic).is_none() {
-        let topic = topic.clone();
-        return ElectionError::UnknownTopic { topic };
-    }
-    match partition(image, topic, index) {
-        Some(_) => ElectionError::NotNeeded,
-        None => ElectionError::UnknownPartition {
-            topic: topic.clone(),
-            partition: index,
-        },
-    }
-}
-
-/// Elects no leader, because the only replica leads already.
-pub fn elect_leaders(image: &MetadataImage, request: &ElectLeadersRequest) -> ElectLeadersResponse {
-    let election_type = request.election_type;
-    let known_type = ELECTION_TYPES.contains(&election_type);
-    let one = |topic: &TopicPartitions| {
-        let results = topic.partitions.iter().map(|index| {
-            let error = match known_type {
-                true => not_elected(image, &topic.topic, *index),
-                false => ElectionError::UnknownType { election_type },
-            };
-            let (error_code, error_message) = fields(error.code(), &error);
-            PartitionResult {
-                partition_id: *index,
-                error_code,
-                error_message,
-            }
-        });
-        ReplicaElectionResult {
-            topic: topic.topic.clone(),
-            partition_result: results.collect(),
-        }
-    };
-    let results = match &request.topic_partitions {
-        Some(asked) => asked.iter().map(one).collect(),
-        // A request for all partitions returns only those that need an election: none.
-        None if known_type => image
-            .topics()
-            .map(|topic| ReplicaElectionResult {
-                topic: topic.name.clone(),
-                partition_result: Vec::new(),
-            })
-            .collect(),
-        None => Vec::new(),
-    };
-    let code = if known_type {
-        ErrorCode::None
-    } else {
-        ErrorCode::InvalidRequest
-    };
-    ElectLeadersResponse {
-        error_code: code.code(),
-        replica_election_results: results,
-        ..ElectLeadersResponse::default()
     }
 }

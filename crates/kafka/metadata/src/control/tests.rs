@@ -1,8 +1,13 @@
-//! Tests of decisions on an image with one broker.
+//! Tests of decisions, and an image with one broker for them.
 
+mod cluster;
 mod configs;
 mod features;
+mod placement;
+mod random;
+mod sessions;
 mod topics;
+mod transcripts;
 
 use mainstem_protocol::messages::create_topics_request::CreatableTopic;
 use mainstem_protocol::messages::{CreateTopicsRequest, MetadataRecord, PartitionChangeRecord};

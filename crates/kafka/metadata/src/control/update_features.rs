@@ -10,7 +10,11 @@ use mainstem_protocol::{ErrorCode, Str};
 
 use super::Decision;
 use super::errors::{FeatureError, LevelError, Supporter};
-use super::features::{Feature, METADATA_FEATURE, METADATA_VERSION_MIN, SUPPORTED_FEATURES};
+use super::features::{
+    ELR_FEATURE, Feature, KRAFT_FEATURE, METADATA_FEATURE, METADATA_VERSION_MIN, cluster_level,
+    is_cluster, supported_features,
+};
+use super::min_isr::prepare_elr_level;
 use crate::MetadataImage;
 
 /// Levels of metadata.version that added records or fields. A downgrade below one of them would lose data.
@@ -39,13 +43,17 @@ fn check_support(
         Some((min, max)) => Err(LevelError::Unsupported { by, min, max }),
         None => Err(LevelError::UnknownFeature { by }),
     };
-    let ours = SUPPORTED_FEATURES.iter().find(|row| row.name == feature);
+    let ours = supported_features(is_cluster(image)).find(|row| row.name == feature);
     if ours.is_none() && level == 0 && image.feature(feature) == 0 {
         return Err(LevelError::NoSuchFeature {
             feature: Str::from(feature),
         });
     }
-    let range = |row: &Feature| (row.min, row.max);
+    // The quorum can't stop listing its voters.
+    let range = |row: Feature| match row.name {
+        KRAFT_FEATURE => (row.max, row.max),
+        _ => (row.min, row.max),
+    };
     check(Supporter::Controller(node_id), ours.map(range))?;
     // A broker that doesn't know the feature supports level 0.
     image.brokers().try_for_each(|broker| {
@@ -79,7 +87,7 @@ fn check(
         return Err(invalid(LevelError::Negative));
     }
     check_support(image, node_id, feature, level).map_err(invalid)?;
-    let current = image.feature(feature);
+    let current = cluster_level(image, feature);
     if level < current && upgrade_type == UPGRADE {
         return Err(invalid(LevelError::Lower));
     }
@@ -140,18 +148,29 @@ pub fn update_features(
             response: failure(&error),
         };
     }
-    let records = wanted.iter().filter(|_| !request.validate_only);
-    let records = records.map(|(feature, wanted)| -> MetadataRecord {
-        let record = FeatureLevelRecord {
-            name: Str::from(*feature),
-            feature_level: wanted.level,
-        };
-        record.into()
-    });
+    let mut records = Vec::new();
+    for (feature, wanted) in wanted.iter().filter(|_| !request.validate_only) {
+        records.extend(level_records(image, feature, wanted.level));
+    }
     Decision {
-        records: records.collect(),
+        records,
         response: success(version, request),
     }
+}
+
+fn level_records(image: &MetadataImage, feature: &str, level: i16) -> Vec<MetadataRecord> {
+    let mut records = match feature {
+        // A control record has this level, and it can't change.
+        KRAFT_FEATURE => return Vec::new(),
+        ELR_FEATURE => prepare_elr_level(image, level),
+        _ => Vec::new(),
+    };
+    let record = FeatureLevelRecord {
+        name: Str::from(feature),
+        feature_level: level,
+    };
+    records.push(record.into());
+    records
 }
 
 fn failure(error: &FeatureError) -> UpdateFeaturesResponse {

@@ -73,6 +73,13 @@ pub struct Broker {
     pub cordoned_directories: Option<Vec<Uuid>>,
 }
 
+impl Broker {
+    /// True if it may lead and join an ISR: it is neither fenced nor stopping.
+    pub fn is_active(&self) -> bool {
+        !self.fenced && !self.in_controlled_shutdown
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionState {
     /// Nodes that have a replica.
@@ -108,6 +115,10 @@ pub struct Topic {
 }
 
 impl Topic {
+    pub fn partition(&self, index: i32) -> Option<&PartitionState> {
+        self.partitions.get(usize::try_from(index).ok()?)
+    }
+
     /// True for internal topics, which belong to the node itself.
     pub fn is_internal(&self) -> bool {
         is_internal(&self.name)
@@ -169,6 +180,31 @@ pub struct Changed {
     pub quotas: bool,
 }
 
+impl Changed {
+    /// The difference between two images, for a reader that skips the records between them.
+    pub fn between(before: &MetadataImage, after: &MetadataImage) -> Self {
+        fn differing<K: Ord + Clone, V: PartialEq>(
+            one: &OrdMap<K, V>,
+            other: &OrdMap<K, V>,
+        ) -> BTreeSet<K> {
+            let keys = one.keys().chain(other.keys());
+            keys.filter(|key| one.get(*key) != other.get(*key))
+                .cloned()
+                .collect()
+        }
+        let topics = differing(&before.topics_by_id, &after.topics_by_id).into_iter();
+        let (topics, removed_topics) = topics.partition(|id| after.topic_by_id(*id).is_some());
+        Self {
+            topics,
+            removed_topics,
+            configs: differing(&before.configs, &after.configs),
+            brokers: differing(&before.brokers, &after.brokers),
+            features: before.features != after.features,
+            quotas: before.quotas != after.quotas,
+        }
+    }
+}
+
 /// The cluster's metadata at a position in the metadata log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MetadataImage {
@@ -228,6 +264,11 @@ impl MetadataImage {
 
     pub fn broker(&self, id: i32) -> Option<&Arc<Broker>> {
         self.brokers.get(&id)
+    }
+
+    /// `None` if the broker isn't registered, or has another epoch.
+    pub fn broker_in_epoch(&self, id: i32, epoch: i64) -> Option<&Arc<Broker>> {
+        self.broker(id).filter(|broker| broker.epoch == epoch)
     }
 
     pub fn brokers(&self) -> impl Iterator<Item = &Arc<Broker>> {

@@ -12,6 +12,7 @@ pub fn written_version(record: &MetadataRecord) -> i16 {
     match record {
         MetadataRecord::Partition(_) | MetadataRecord::PartitionChange(_) => 2,
         MetadataRecord::RegisterBroker(_) => 4,
+        MetadataRecord::BrokerRegistrationChange(change) if change.in_controlled_shutdown != 0 => 1,
         _ => 0,
     }
 }

@@ -4,7 +4,7 @@
 use super::super::Served::{NotYet, Partly, Yes};
 use super::super::TopicConfig;
 use super::super::ValueType::{Bool, Double, Int, List, Long, String};
-use super::docs::reasons::{ONE_NODE, SHARE_GROUPS, TIERED};
+use super::docs::reasons::{SHARE_GROUPS, THROTTLES, TIERED};
 
 /// Sorted by name.
 pub const TOPIC_CONFIGS: &[TopicConfig] = &[
@@ -116,7 +116,7 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         max: None,
         choices: &[],
         synonyms: &[],
-        served: NotYet(ONE_NODE),
+        served: NotYet(THROTTLES),
     },
     TopicConfig {
         name: "index.interval.bytes",
@@ -136,7 +136,7 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         max: None,
         choices: &[],
         synonyms: &[],
-        served: NotYet(ONE_NODE),
+        served: NotYet(THROTTLES),
     },
     TopicConfig {
         name: "local.retention.bytes",
@@ -380,7 +380,7 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         max: None,
         choices: &[],
         synonyms: &["unclean.leader.election.enable"],
-        served: NotYet(ONE_NODE),
+        served: Yes,
     },
 ];
 

@@ -3,7 +3,7 @@
 //! Each row: the property, why it has no effect (if so), and its description.
 
 use super::super::super::BrokerDoc;
-use super::reasons::{ONE_DIRECTORY, ONE_NODE, PARKED, THREADS};
+use super::reasons::{ONE_DIRECTORY, OWN_CLUSTER, PARKED, THREADS, THROTTLES};
 use super::{honoured, not_yet, partly};
 
 #[rustfmt::skip]
@@ -33,11 +33,11 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     not_yet("queued.max.requests", "`queued.max.request.bytes` limits requests by size instead", "Maximum number of queued requests before the broker stops reading from connections."),
     honoured("quota.window.num", "Number of samples used to enforce client quotas."),
     honoured("quota.window.size.seconds", "Length of a sample used to enforce client quotas, in seconds."),
-    not_yet("replication.quota.window.num", ONE_NODE, "Number of samples used to throttle replication."),
-    not_yet("replication.quota.window.size.seconds", ONE_NODE, "Length of a sample used to throttle replication, in seconds."),
+    not_yet("replication.quota.window.num", THROTTLES, "Number of samples used to throttle replication."),
+    not_yet("replication.quota.window.size.seconds", THROTTLES, "Length of a sample used to throttle replication, in seconds."),
     honoured("request.timeout.ms", "How long to wait until the markers of a WriteTxnMarkers request are committed, in milliseconds."),
-    not_yet("socket.connection.setup.timeout.max.ms", ONE_NODE, "Maximum time to wait for a connection to another node after repeated failures, in milliseconds."),
-    not_yet("socket.connection.setup.timeout.ms", ONE_NODE, "How long to wait for a connection to another node, in milliseconds. Doubles with each failure."),
+    not_yet("socket.connection.setup.timeout.max.ms", OWN_CLUSTER, "Maximum time to wait for a connection to another node after repeated failures, in milliseconds."),
+    not_yet("socket.connection.setup.timeout.ms", OWN_CLUSTER, "How long to wait for a connection to another node, in milliseconds. Doubles with each failure."),
     honoured("socket.listen.backlog.size", "Maximum number of connections that wait to be accepted."),
     not_yet("socket.receive.buffer.bytes", "the operating system sizes socket buffers", "Size of a socket's receive buffer, in bytes. -1 uses the operating system's default."),
     honoured("socket.request.max.bytes", "Maximum size of a request, in bytes."),

@@ -3,7 +3,7 @@
 //! Each row: the property, why it has no effect (if so), and its description.
 
 use super::super::super::BrokerDoc;
-use super::reasons::{JAVA, METRICS, ONE_DIRECTORY, ONE_NODE, THREADS};
+use super::reasons::{JAVA, METRICS, ONE_DIRECTORY, OWN_CLUSTER, THREADS};
 use super::{honoured, not_yet, partly};
 
 #[rustfmt::skip]
@@ -11,18 +11,18 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     not_yet("alter.config.policy.class.name", JAVA, "Class that validates configuration changes."),
     honoured("auto.create.topics.enable", "Whether to create a missing topic when a client requests its metadata."),
     not_yet("background.threads", THREADS, "Number of threads for background tasks, such as deleting files."),
-    not_yet("broker.heartbeat.interval.ms", ONE_NODE, "Time between the heartbeats that a broker sends to the controller, in milliseconds."),
+    partly("broker.heartbeat.interval.ms", "a node of a cluster uses 250 unless this is given", "Time between the heartbeats that a broker sends to the controller, in milliseconds."),
     not_yet("broker.id", "`node.id` replaces it", "Former name of `node.id`."),
-    not_yet("broker.rack", ONE_NODE, "Rack or availability zone of this broker. Replicas of a partition are spread across racks."),
-    not_yet("broker.session.timeout.ms", ONE_NODE, "How long the controller waits for a heartbeat before it fences a broker, in milliseconds."),
+    honoured("broker.rack", "Rack or availability zone of this broker. Replicas of a partition are spread across racks."),
+    partly("broker.session.timeout.ms", "a cluster uses 1500 unless this is given", "How long the controller waits for a heartbeat before it fences a broker, in milliseconds."),
     not_yet("client.quota.callback.class", JAVA, "Class that determines client quotas."),
     partly("config.providers", "only Apache Kafka's providers for files, directories and variables work, and only at startup", "Names of the providers that resolve `${provider:path:key}` references in values."),
-    not_yet("controlled.shutdown.enable", ONE_NODE, "Whether a broker hands over its partitions before it stops."),
+    not_yet("controlled.shutdown.enable", OWN_CLUSTER, "Whether a broker hands over its partitions before it stops."),
     not_yet("cordoned.log.dirs", ONE_DIRECTORY, "Data directories that receive no new partitions. `*` means all directories."),
     not_yet("create.topic.policy.class.name", JAVA, "Class that validates new topics."),
     honoured("default.replication.factor", "Replication factor of topics that are created automatically or without one."),
     honoured("delete.topic.enable", "Whether topics can be deleted."),
-    not_yet("initial.broker.registration.timeout.ms", ONE_NODE, "How long a starting broker tries to register with the controller before it exits, in milliseconds."),
+    not_yet("initial.broker.registration.timeout.ms", OWN_CLUSTER, "How long a starting broker tries to register with the controller before it exits, in milliseconds."),
     not_yet("kafka.metrics.polling.interval.secs", METRICS, "Polling interval of the reporters in `kafka.metrics.reporters`, in seconds."),
     not_yet("kafka.metrics.reporters", JAVA, "Reporter classes for Yammer metrics."),
     honoured("max.request.partition.size.limit", "Maximum number of partitions in a DescribeTopicPartitions response."),

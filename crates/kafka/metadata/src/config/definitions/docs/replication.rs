@@ -3,26 +3,26 @@
 //! Each row: the property, why it has no effect (if so), and its description.
 
 use super::super::super::BrokerDoc;
-use super::reasons::{CHECKPOINTS, JAVA, ONE_DIRECTORY, ONE_NODE, TIERED};
+use super::reasons::{CHECKPOINTS, JAVA, ONE_DIRECTORY, OWN_CLUSTER, TIERED};
 use super::{honoured, not_yet};
 
 #[rustfmt::skip]
 pub(super) const DOCS: &[BrokerDoc] = &[
-    not_yet("auto.leader.rebalance.enable", ONE_NODE, "Whether leadership returns to the preferred replicas automatically."),
+    not_yet("auto.leader.rebalance.enable", OWN_CLUSTER, "Whether leadership returns to the preferred replicas automatically."),
     not_yet("follower.fetch.last.tiered.offset.enable", TIERED, "Whether a new follower skips records that are already in remote storage."),
-    not_yet("leader.imbalance.check.interval.seconds", ONE_NODE, "How often to check whether the preferred replicas are leaders, in seconds."),
+    not_yet("leader.imbalance.check.interval.seconds", OWN_CLUSTER, "How often to check whether the preferred replicas are leaders, in seconds."),
     honoured("min.insync.replicas", "Number of in-sync replicas that a write with `acks=all` needs. Topics can override it."),
     not_yet("num.replica.alter.log.dirs.threads", ONE_DIRECTORY, "Number of threads that move partitions between data directories."),
-    not_yet("num.replica.fetchers", ONE_NODE, "Number of threads that replicate from each other broker."),
-    not_yet("replica.fetch.backoff.ms", ONE_NODE, "How long a follower waits after a failed fetch, in milliseconds."),
-    not_yet("replica.fetch.max.bytes", ONE_NODE, "Maximum size of a partition's data in a follower's fetch, in bytes. A larger first batch is still returned."),
-    not_yet("replica.fetch.min.bytes", ONE_NODE, "Minimum size of the response to a follower's fetch, in bytes. The leader waits up to `replica.fetch.wait.max.ms` for it."),
-    not_yet("replica.fetch.response.max.bytes", ONE_NODE, "Maximum size of the response to a follower's fetch, in bytes. A larger first batch is still returned."),
-    not_yet("replica.fetch.wait.max.ms", ONE_NODE, "Maximum time that the leader holds a follower's fetch, in milliseconds. Keep it below `replica.lag.time.max.ms`."),
+    not_yet("num.replica.fetchers", OWN_CLUSTER, "Number of threads that replicate from each other broker."),
+    not_yet("replica.fetch.backoff.ms", OWN_CLUSTER, "How long a follower waits after a failed fetch, in milliseconds."),
+    not_yet("replica.fetch.max.bytes", OWN_CLUSTER, "Maximum size of a partition's data in a follower's fetch, in bytes. A larger first batch is still returned."),
+    not_yet("replica.fetch.min.bytes", OWN_CLUSTER, "Minimum size of the response to a follower's fetch, in bytes. The leader waits up to `replica.fetch.wait.max.ms` for it."),
+    not_yet("replica.fetch.response.max.bytes", OWN_CLUSTER, "Maximum size of the response to a follower's fetch, in bytes. A larger first batch is still returned."),
+    not_yet("replica.fetch.wait.max.ms", OWN_CLUSTER, "Maximum time that the leader holds a follower's fetch, in milliseconds. Keep it below `replica.lag.time.max.ms`."),
     not_yet("replica.high.watermark.checkpoint.interval.ms", CHECKPOINTS, "How often high watermarks are written to disk, in milliseconds."),
-    not_yet("replica.lag.time.max.ms", ONE_NODE, "Remove a follower from the ISR when it hasn't caught up for this long, in milliseconds."),
+    honoured("replica.lag.time.max.ms", "Remove a follower from the ISR when it hasn't caught up for this long, in milliseconds."),
     not_yet("replica.selector.class", JAVA, "Class that selects the replica that a consumer reads from."),
-    not_yet("replica.socket.receive.buffer.bytes", ONE_NODE, "Size of the socket receive buffer for replication, in bytes."),
-    not_yet("replica.socket.timeout.ms", ONE_NODE, "Socket timeout for replication, in milliseconds. At least `replica.fetch.wait.max.ms`."),
-    not_yet("unclean.leader.election.enable", ONE_NODE, "Whether a replica outside the ISR can become leader when no other replica is left. This can lose records. Topics can override it."),
+    not_yet("replica.socket.receive.buffer.bytes", OWN_CLUSTER, "Size of the socket receive buffer for replication, in bytes."),
+    not_yet("replica.socket.timeout.ms", OWN_CLUSTER, "Socket timeout for replication, in milliseconds. At least `replica.fetch.wait.max.ms`."),
+    honoured("unclean.leader.election.enable", "Whether a replica outside the ISR can become leader when no other replica is left. This can lose records. Topics can override it."),
 ];

@@ -3,7 +3,7 @@
 //! Each row: the property, why it has no effect, and its description.
 
 use super::super::super::BrokerDoc;
-use super::reasons::{JAVA, KERBEROS, OAUTH, ONE_NODE, TOKENS};
+use super::reasons::{JAVA, KERBEROS, OAUTH, OWN_CLUSTER, TOKENS};
 use super::{honoured, not_yet, partly};
 
 #[rustfmt::skip]
@@ -34,8 +34,8 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     not_yet("sasl.login.refresh.window.jitter", OAUTH, "Maximum random jitter added to the refresh time, as a fraction of the token's lifetime."),
     not_yet("sasl.login.retry.backoff.max.ms", OAUTH, "Maximum wait between login attempts, in milliseconds."),
     not_yet("sasl.login.retry.backoff.ms", OAUTH, "Initial wait between login attempts, in milliseconds. Doubles with each failure."),
-    not_yet("sasl.mechanism.controller.protocol", ONE_NODE, "SASL mechanism for connections to controllers."),
-    not_yet("sasl.mechanism.inter.broker.protocol", ONE_NODE, "SASL mechanism for connections between brokers."),
+    not_yet("sasl.mechanism.controller.protocol", OWN_CLUSTER, "SASL mechanism for connections to controllers."),
+    not_yet("sasl.mechanism.inter.broker.protocol", OWN_CLUSTER, "SASL mechanism for connections between brokers."),
     not_yet("sasl.oauthbearer.allow.unverified.audience", OAUTH, "Whether to accept tokens without checking their audience."),
     not_yet("sasl.oauthbearer.allow.unverified.issuer", OAUTH, "Whether to accept tokens without checking their issuer."),
     not_yet("sasl.oauthbearer.assertion.algorithm", OAUTH, "Signature algorithm for assertions: `RS256` or `ES256`."),
@@ -66,14 +66,14 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     not_yet("sasl.oauthbearer.token.endpoint.url", OAUTH, "Token endpoint URL of the identity provider, or a file that contains a token."),
     not_yet("sasl.server.callback.handler.class", JAVA, "SASL callback handler class for client connections."),
     partly("sasl.server.max.receive.size", "the limit is never above 8 KiB, which is enough for SCRAM and PLAIN", "Maximum size of a message from a client that hasn't authenticated yet, in bytes."),
-    not_yet("security.inter.broker.protocol", ONE_NODE, "Security protocol between brokers. Can't be combined with `inter.broker.listener.name`."),
+    not_yet("security.inter.broker.protocol", OWN_CLUSTER, "Security protocol between brokers. Can't be combined with `inter.broker.listener.name`."),
     not_yet("security.providers", JAVA, "Classes that create Java security providers."),
     honoured("ssl.allow.dn.changes", "Whether a new certificate can have a different distinguished name."),
     honoured("ssl.allow.san.changes", "Whether a new certificate can have different subject alternative names."),
     partly("ssl.cipher.suites", "only TLS 1.3 suites, and ECDHE with AES-GCM or ChaCha20", "Enabled cipher suites. An empty value enables the TLS library's defaults."),
     partly("ssl.client.auth", "it can be set only at startup", "Whether clients must present a certificate: `required`, `requested` or `none`."),
     partly("ssl.enabled.protocols", "versions before TLS 1.2 are ignored", "Enabled TLS versions."),
-    not_yet("ssl.endpoint.identification.algorithm", ONE_NODE, "How to check a server's host name against its certificate. An empty value disables the check."),
+    not_yet("ssl.endpoint.identification.algorithm", OWN_CLUSTER, "How to check a server's host name against its certificate. An empty value disables the check."),
     partly("ssl.engine.factory.class", "only Apache Kafka's default is accepted", "Class that creates TLS engines."),
     honoured("ssl.key.password", "Password of the private key."),
     not_yet("ssl.keymanager.algorithm", "TLS doesn't use Java", "Algorithm of the Java key manager."),

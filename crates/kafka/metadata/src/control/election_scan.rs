@@ -1,0 +1,80 @@
+//! The elections that no request starts: for partitions without a leader, and for preferred leaders that are in sync again.
+//!
+//! A scan reads every partition, so it runs only if it could find something new.
+
+use std::collections::BTreeMap;
+
+use mainstem_protocol::Uuid;
+use mainstem_protocol::messages::MetadataRecord;
+
+use super::partition_change::{Candidates, change_partitions};
+use crate::MetadataImage;
+use crate::limits::{PREFERRED_ELECTIONS_PER_SCAN_MAX, TICKS_BETWEEN_SCANS_MIN};
+
+#[derive(Debug)]
+pub(super) struct ElectionScan {
+    before_preferred: u64,
+    /// Ticks since this controller became active.
+    now: u64,
+    last_scan: u64,
+    /// The image's offset at the last scan. `None` forces the next one.
+    scanned_offset: Option<i64>,
+    /// The tick at which each partition returns to its preferred leader.
+    due: BTreeMap<(Uuid, i32), u64>,
+    first_due: Option<u64>,
+}
+
+impl ElectionScan {
+    pub(super) fn new(before_preferred: u32) -> Self {
+        Self {
+            before_preferred: before_preferred.into(),
+            now: 0,
+            last_scan: 0,
+            scanned_offset: None,
+            due: BTreeMap::new(),
+            first_due: None,
+        }
+    }
+
+    /// A broker has connected, which the image doesn't show.
+    pub(super) fn on_new_candidate(&mut self) {
+        self.scanned_offset = None;
+    }
+
+    /// Counts one tick. Returns true if a scan is due.
+    pub(super) fn tick(&mut self, image: &MetadataImage) -> bool {
+        self.now += 1;
+        let has_work = self.scanned_offset != Some(image.at.offset)
+            || self.first_due.is_some_and(|due| due <= self.now);
+        has_work && self.now - self.last_scan >= TICKS_BETWEEN_SCANS_MIN
+    }
+
+    /// Elects only connected brokers. Otherwise a new controller would undo the half-finished fencing of a dead one.
+    pub(super) fn run(
+        &mut self,
+        image: &MetadataImage,
+        mut candidates: Candidates,
+    ) -> Vec<MetadataRecord> {
+        candidates.active = &candidates.active & &candidates.connected;
+        let earlier = std::mem::take(&mut self.due);
+        let mut moved = 0;
+        let records = change_partitions(image, |change| {
+            change.elect(&candidates);
+            if change.preferred(&candidates).is_none() {
+                return;
+            }
+            let due = earlier.get(&change.id()).copied();
+            let due = due.unwrap_or(self.now + self.before_preferred);
+            if due <= self.now && moved < PREFERRED_ELECTIONS_PER_SCAN_MAX {
+                change.elect_preferred(&candidates);
+                moved += 1;
+            } else {
+                self.due.insert(change.id(), due);
+            }
+        });
+        self.first_due = self.due.values().copied().min();
+        self.last_scan = self.now;
+        self.scanned_offset = Some(image.at.offset);
+        records
+    }
+}

@@ -1,0 +1,276 @@
+//! Changes of one partition: its ISR, its eligible leader replicas (ELR, KIP-966) and its leader.
+//!
+//! Invariants:
+//! - The leader is in the ISR, and no replica is in both the ISR and the ELR.
+//! - Members of the ISR and the ELR have every committed record. A leader commits nothing while its ISR is below the minimum, so a
+//!   replica that leaves such an ISR stays complete.
+//! - A change is one record. So any prefix of a decision keeps these invariants.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use mainstem_protocol::Uuid;
+use mainstem_protocol::messages::{MetadataRecord, PartitionChangeRecord};
+
+use super::features::ELR_FEATURE;
+use super::min_isr::{min_isr, topic_value};
+use crate::{Broker, MetadataImage, PartitionState, Topic};
+
+/// The leader field of a partition without a leader.
+pub(super) const NO_LEADER: i32 = -1;
+/// Values of `leader_recovery` (KIP-704).
+pub(super) const RECOVERED: i8 = 0;
+pub(super) const RECOVERING: i8 = 1;
+
+/// The brokers that may be elected.
+#[derive(Debug)]
+pub(super) struct Candidates {
+    pub(super) active: BTreeSet<i32>,
+    /// Brokers with an open connection. They are elected before the others, which may be about to be fenced.
+    pub(super) connected: BTreeSet<i32>,
+}
+
+impl Candidates {
+    pub(super) fn new(image: &MetadataImage) -> Self {
+        let active = image.brokers().filter(|broker| broker.is_active());
+        Self {
+            active: active.map(|broker| broker.id).collect(),
+            connected: BTreeSet::new(),
+        }
+    }
+
+    /// The best of `replicas` that is in `among`.
+    fn choose(&self, replicas: &[i32], among: &[i32]) -> Option<i32> {
+        let ids = replicas.iter().copied();
+        ids.filter(|id| among.contains(id) && self.active.contains(id))
+            .min_by_key(|id| !self.connected.contains(id))
+    }
+}
+
+/// The state of a replica's log when it leaves the ISR.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReplicaLog {
+    Intact,
+    /// The broker crashed, and may have lost the end of its log.
+    MaybeTruncated,
+    /// The disk was wiped or replaced.
+    Lost,
+}
+
+/// The settings of a topic that affect its elections.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TopicRules {
+    topic_id: Uuid,
+    min_isr: usize,
+    has_elr: bool,
+    pub(super) allows_unclean: bool,
+}
+
+impl TopicRules {
+    pub(super) fn new(image: &MetadataImage, topic: &Topic) -> Self {
+        let unclean = topic_value(image, &topic.name, "unclean.leader.election.enable");
+        Self {
+            topic_id: topic.id,
+            min_isr: min_isr(image, &topic.name),
+            has_elr: image.feature(ELR_FEATURE) > 0,
+            allows_unclean: unclean.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")),
+        }
+    }
+}
+
+/// The next state of a partition, built step by step.
+#[derive(Debug)]
+pub(super) struct PartitionChange<'a> {
+    rules: TopicRules,
+    index: i32,
+    before: &'a PartitionState,
+    /// Borrowed until it changes, because a scan leaves most partitions alone.
+    after: Cow<'a, PartitionState>,
+}
+
+/// Offers every partition to `decide`, and returns the records of those that it changed.
+pub(super) fn change_partitions(
+    image: &MetadataImage,
+    mut decide: impl FnMut(&mut PartitionChange<'_>),
+) -> Vec<MetadataRecord> {
+    let mut records = Vec::new();
+    for topic in image.topics() {
+        let rules = TopicRules::new(image, topic);
+        for (index, state) in (0..).zip(&topic.partitions) {
+            let mut change = PartitionChange::new(rules, index, state);
+            decide(&mut change);
+            records.extend(change.record());
+        }
+    }
+    records
+}
+
+/// Takes a broker out of every ISR, and moves its leaderships. Its logs stay intact.
+pub(super) fn withdraw_broker(
+    image: &MetadataImage,
+    broker: &Broker,
+    mut candidates: Candidates,
+) -> Vec<MetadataRecord> {
+    candidates.active.remove(&broker.id);
+    change_partitions(image, |change| {
+        if change.state().isr.contains(&broker.id) {
+            change.remove(broker.id, ReplicaLog::Intact);
+            change.elect(&candidates);
+        }
+    })
+}
+
+impl<'a> PartitionChange<'a> {
+    pub(super) fn new(rules: TopicRules, index: i32, before: &'a PartitionState) -> Self {
+        Self {
+            rules,
+            index,
+            before,
+            after: Cow::Borrowed(before),
+        }
+    }
+
+    pub(super) fn id(&self) -> (Uuid, i32) {
+        (self.rules.topic_id, self.index)
+    }
+
+    /// The state with the steps so far. Its epochs are the old ones.
+    pub(super) fn state(&self) -> &PartitionState {
+        &self.after
+    }
+
+    /// Replaces the ISR. If it is below the minimum, the members that leave enter the ELR.
+    pub(super) fn set_isr(&mut self, isr: Vec<i32>) {
+        let state = self.after.to_mut();
+        let settled = state.replicas.len().saturating_sub(state.adding.len());
+        let minimum = self.rules.min_isr.min(settled).max(1);
+        let old = std::mem::replace(&mut state.isr, isr);
+        if self.rules.has_elr && state.isr.len() < minimum {
+            let complete = |id: &i32| old.contains(id) || state.eligible_leaders.contains(id);
+            let outside = state.replicas.iter().filter(|id| !state.isr.contains(id));
+            state.eligible_leaders = outside.copied().filter(complete).collect();
+        } else {
+            state.eligible_leaders.clear();
+        }
+        if !state.isr.is_empty() {
+            state.last_eligible_leaders.clear();
+        }
+    }
+
+    pub(super) fn set_recovery(&mut self, recovery: i8) {
+        self.after.to_mut().leader_recovery = recovery;
+    }
+
+    /// Sets the directory of the replica at this position.
+    pub(super) fn set_directory(&mut self, position: usize, directory: Uuid) {
+        if let Some(entry) = self.after.to_mut().directories.get_mut(position) {
+            *entry = directory;
+        }
+    }
+
+    /// Ends a replica's leadership, and takes it out of the ISR.
+    pub(super) fn remove(&mut self, broker: i32, log: ReplicaLog) {
+        let state = self.after.to_mut();
+        if state.leader == broker {
+            state.leader = NO_LEADER;
+        }
+        let is_last = state.isr == [broker];
+        // Without an ELR, only the ISR can name the replica that has everything.
+        let stays = is_last && !self.rules.has_elr && log != ReplicaLog::Lost;
+        if state.isr.contains(&broker) && !stays {
+            if is_last {
+                state.last_eligible_leaders = vec![broker];
+            }
+            let others = state.isr.iter().copied().filter(|id| *id != broker);
+            let others = others.collect();
+            self.set_isr(others);
+        }
+        let state = self.after.to_mut();
+        if log != ReplicaLog::Intact {
+            state.eligible_leaders.retain(|id| *id != broker);
+        }
+        if log == ReplicaLog::Lost {
+            state.last_eligible_leaders.retain(|id| *id != broker);
+        }
+    }
+
+    /// Elects a leader if there is none: from the ISR, else from the ELR, else the last known leader, else any replica if the topic allows it.
+    pub(super) fn elect(&mut self, candidates: &Candidates) {
+        let state = self.state();
+        if state.leader != NO_LEADER {
+            return;
+        }
+        let choose = |among: &[i32]| candidates.choose(&state.replicas, among);
+        let has_no_isr = state.isr.is_empty();
+        let has_none_complete = has_no_isr && state.eligible_leaders.is_empty();
+        let eligible = choose(&state.eligible_leaders).filter(|_| has_no_isr);
+        let last_known = choose(&state.last_eligible_leaders).filter(|_| has_none_complete);
+        let any = choose(&state.replicas).filter(|_| self.rules.allows_unclean);
+        if let Some(leader) = choose(&state.isr) {
+            self.after.to_mut().leader = leader;
+        } else if let Some(leader) = eligible {
+            self.set_isr(vec![leader]);
+            self.after.to_mut().leader = leader;
+        } else if let Some(leader) = last_known.or(any) {
+            self.set_isr(vec![leader]);
+            let state = self.after.to_mut();
+            state.leader = leader;
+            state.leader_recovery = RECOVERING;
+            // The new leader's log now defines what is committed.
+            state.eligible_leaders.clear();
+        }
+    }
+
+    /// The first replica, if it could take over from another leader.
+    pub(super) fn preferred(&self, candidates: &Candidates) -> Option<i32> {
+        let state = self.state();
+        let first = state.replicas.first().copied();
+        first.filter(|id| {
+            *id != state.leader && state.isr.contains(id) && candidates.active.contains(id)
+        })
+    }
+
+    /// Elects the first replica if it is in sync.
+    pub(super) fn elect_preferred(&mut self, candidates: &Candidates) {
+        if let Some(leader) = self.preferred(candidates) {
+            self.after.to_mut().leader = leader;
+        }
+    }
+
+    /// `None` if nothing has changed. Only a change of the leader starts a new leader epoch.
+    pub(super) fn record(&self) -> Option<MetadataRecord> {
+        let (before, Cow::Owned(after)) = (self.before, &self.after) else {
+            return None;
+        };
+        if before == after {
+            return None;
+        }
+        let mut record = PartitionChangeRecord {
+            isr: if_changed(&before.isr, &after.isr),
+            directories: if_changed(&before.directories, &after.directories),
+            eligible_leader_replicas: if_changed(&before.eligible_leaders, &after.eligible_leaders),
+            last_known_elr: if_changed(&before.last_eligible_leaders, &after.last_eligible_leaders),
+            ..self.epoch_bump()
+        };
+        if before.leader != after.leader {
+            record.leader = after.leader;
+        }
+        if before.leader_recovery != after.leader_recovery {
+            record.leader_recovery_state = after.leader_recovery;
+        }
+        Some(record.into())
+    }
+
+    /// A record that changes nothing but the partition epoch.
+    pub(super) fn epoch_bump(&self) -> PartitionChangeRecord {
+        PartitionChangeRecord {
+            partition_id: self.index,
+            topic_id: self.rules.topic_id,
+            ..PartitionChangeRecord::default()
+        }
+    }
+}
+
+fn if_changed<T: Clone + PartialEq>(before: &[T], after: &[T]) -> Option<Vec<T>> {
+    (before != after).then(|| after.to_vec())
+}

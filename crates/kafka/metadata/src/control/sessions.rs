@@ -1,0 +1,304 @@
+//! The brokers' sessions: registration, heartbeats (key 63), fencing and controlled shutdown.
+//!
+//! Sessions are soft state of the active controller. They count its ticks, so a controller that is paused fences nobody.
+//!
+//! The controller may die after any prefix of a decision. The order of the records lets the next one finish it:
+//!
+//! | decision | the broker's record | finished by |
+//! |---|---|---|
+//! | register | last | the broker's retry |
+//! | fence | last | the end of the new session, or the next heartbeat that asks for it |
+//! | unfence | first | the scan for partitions without a leader |
+//! | stop | first | the next heartbeat, or the end of the new session |
+//!
+//! So a fenced broker never leads.
+
+use std::collections::BTreeMap;
+
+use mainstem_protocol::ErrorCode;
+use mainstem_protocol::messages::{
+    BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationChangeRecord,
+    BrokerRegistrationRequest, BrokerRegistrationResponse, MetadataRecord, RegisterBrokerRecord,
+};
+
+use super::Decision;
+use super::bootstrap::{fence_broker, unfence_broker};
+use super::brokers::{check_registration, is_wiped, registration_record, retire_incarnation};
+use super::election_scan::ElectionScan;
+use super::partition_change::{Candidates, ReplicaLog, change_partitions, withdraw_broker};
+use crate::{Broker, MetadataImage};
+
+/// The controller's timeouts, in ticks.
+#[derive(Clone, Copy, Debug)]
+pub struct SessionTicks {
+    /// From a broker's last message until it is fenced.
+    pub session: u32,
+    /// The rest of a session whose connection has closed.
+    pub after_close: u32,
+    /// How long a preferred leader must be in sync before it is elected.
+    pub before_preferred: u32,
+}
+
+/// The soft state of the active controller. Drop it together with the draft of the image.
+#[derive(Debug)]
+pub struct Sessions {
+    ticks: SessionTicks,
+    by_broker: BTreeMap<i32, Session>,
+    scan: ElectionScan,
+}
+
+#[derive(Debug)]
+struct Session {
+    ticks_left: u32,
+    /// The connection of the last message, while it is open.
+    connection: Option<u64>,
+    /// The last metadata offset that the broker has reported.
+    applied_offset: i64,
+    /// The offset from which on a stopping broker is in no ISR.
+    withdrawn_at: Option<i64>,
+    /// The epoch that a clean registration presented, until its first heartbeat. A broker that dies before it has stored the new epoch
+    /// presents this one again.
+    presented_epoch: Option<i64>,
+}
+
+impl Session {
+    fn new(ticks_left: u32) -> Self {
+        Self {
+            ticks_left,
+            connection: None,
+            applied_offset: -1,
+            withdrawn_at: None,
+            presented_epoch: None,
+        }
+    }
+
+    fn is_connected(&self) -> bool {
+        self.ticks_left > 0 && self.connection.is_some()
+    }
+}
+
+impl Sessions {
+    /// Gives every unfenced broker a whole session, with no known connection.
+    pub fn new(image: &MetadataImage, ticks: SessionTicks) -> Self {
+        let unfenced = image.brokers().filter(|broker| !broker.fenced);
+        let sessions = unfenced.map(|broker| (broker.id, Session::new(ticks.session)));
+        Self {
+            ticks,
+            by_broker: sessions.collect(),
+            scan: ElectionScan::new(ticks.before_preferred),
+        }
+    }
+
+    /// Ends a session after at most `ticks_left` ticks, unless a message renews it.
+    pub fn shorten(&mut self, broker: i32, ticks_left: u32) {
+        if let Some(session) = self.by_broker.get_mut(&broker) {
+            session.ticks_left = session.ticks_left.min(ticks_left);
+        }
+    }
+
+    /// Shortens the sessions whose last message came on this connection.
+    pub fn on_closed(&mut self, connection: u64) {
+        for session in self.by_broker.values_mut() {
+            if session.connection == Some(connection) {
+                session.connection = None;
+                session.ticks_left = session.ticks_left.min(self.ticks.after_close);
+            }
+        }
+    }
+
+    /// True if the broker has a live session on an open connection.
+    pub fn is_connected(&self, broker: i32) -> bool {
+        let session = self.by_broker.get(&broker);
+        session.is_some_and(Session::is_connected)
+    }
+
+    /// Registers a new incarnation, or amends the current one. The response must wait for the commit.
+    pub fn register(
+        &mut self,
+        image: &MetadataImage,
+        cluster_id: &str,
+        request: &BrokerRegistrationRequest,
+        connection: u64,
+    ) -> Decision<BrokerRegistrationResponse> {
+        let mut response = BrokerRegistrationResponse::default();
+        let checked = check_registration(image, cluster_id, request);
+        let records = match checked.and_then(|()| self.admit(image, request)) {
+            Ok((mut records, registration)) => {
+                self.renew(request.broker_id, connection);
+                response.broker_epoch = registration.broker_epoch;
+                records.push(registration.into());
+                records
+            }
+            Err(code) => {
+                response.error_code = code.code();
+                Vec::new()
+            }
+        };
+        Decision { records, response }
+    }
+
+    /// Returns the clean-up after earlier incarnations, and the registration that follows it.
+    fn admit(
+        &mut self,
+        image: &MetadataImage,
+        request: &BrokerRegistrationRequest,
+    ) -> Result<(Vec<MetadataRecord>, RegisterBrokerRecord), ErrorCode> {
+        let id = request.broker_id;
+        let on_same_disk = image.broker(id).filter(|old| !is_wiped(old, request));
+        if let Some(old) = on_same_disk.filter(|old| old.incarnation == request.incarnation_id) {
+            let amended = RegisterBrokerRecord {
+                fenced: old.fenced,
+                in_controlled_shutdown: old.in_controlled_shutdown,
+                cordoned_log_dirs: old.cordoned_directories.clone(),
+                ..registration_record(request, old.epoch)
+            };
+            return Ok((Vec::new(), amended));
+        }
+        if image.broker(id).is_some() && self.is_connected(id) {
+            return Err(ErrorCode::DuplicateBrokerRegistration);
+        }
+        let presented = request.previous_broker_epoch;
+        let before = self.by_broker.get(&id).and_then(|old| old.presented_epoch);
+        let is_clean =
+            on_same_disk.is_some_and(|old| old.epoch == presented || before == Some(presented));
+        let log = match is_clean {
+            true => ReplicaLog::Intact,
+            false => ReplicaLog::MaybeTruncated,
+        };
+        let records = retire_incarnation(image, request, log, self.candidates(image));
+        let session = Session {
+            presented_epoch: is_clean.then_some(presented),
+            ..Session::new(0)
+        };
+        self.by_broker.insert(id, session);
+        let broker_epoch = last_offset(image, &records) + 1;
+        Ok((records, registration_record(request, broker_epoch)))
+    }
+
+    /// Renews a session, and fences, unfences or stops its broker. The response needn't wait for the commit.
+    pub fn heartbeat(
+        &mut self,
+        image: &MetadataImage,
+        request: &BrokerHeartbeatRequest,
+        connection: u64,
+    ) -> Decision<BrokerHeartbeatResponse> {
+        let mut response = BrokerHeartbeatResponse::default();
+        let Some(broker) = image.broker_in_epoch(request.broker_id, request.broker_epoch) else {
+            response.error_code = ErrorCode::StaleBrokerEpoch.code();
+            let records = Vec::new();
+            return Decision { records, response };
+        };
+        let session = self.renew(broker.id, connection);
+        session.applied_offset = request.current_metadata_offset;
+        session.presented_epoch = None;
+        let is_withdrawn = session.withdrawn_at.is_some();
+        let is_stopping = request.want_shut_down || broker.in_controlled_shutdown;
+        response.is_caught_up = request.current_metadata_offset >= broker.epoch;
+        let (records, is_fenced) = if broker.fenced {
+            match response.is_caught_up && !request.want_fence && !is_stopping {
+                true => (self.unfence(image, broker), false),
+                false => (Vec::new(), true),
+            }
+        } else if request.want_fence || self.may_stop(image, broker) {
+            (self.fence(image, broker), true)
+        } else if is_stopping && !is_withdrawn {
+            (self.begin_stop(image, broker), false)
+        } else {
+            (Vec::new(), false)
+        };
+        response.is_fenced = is_fenced;
+        response.should_shut_down = is_fenced && is_stopping;
+        Decision { records, response }
+    }
+
+    /// Counts one tick. Fences at most one broker, or else holds the elections that are due.
+    pub fn tick(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
+        self.by_broker.retain(|id, _| image.broker(*id).is_some());
+        let mut expired = None;
+        for broker in image.brokers() {
+            let whole = if broker.fenced { 0 } else { self.ticks.session };
+            let session = self.by_broker.entry(broker.id);
+            let session = session.or_insert_with(|| Session::new(whole));
+            session.ticks_left = session.ticks_left.saturating_sub(1);
+            if session.ticks_left == 0 && !broker.fenced {
+                expired = expired.or(Some(broker));
+            }
+        }
+        let is_scan_due = self.scan.tick(image);
+        match expired {
+            Some(broker) => self.fence(image, broker),
+            None if is_scan_due => {
+                let candidates = self.candidates(image);
+                self.scan.run(image, candidates)
+            }
+            None => Vec::new(),
+        }
+    }
+
+    fn renew(&mut self, broker: i32, connection: u64) -> &mut Session {
+        let session = self.by_broker.entry(broker);
+        let session = session.or_insert_with(|| Session::new(0));
+        if !session.is_connected() {
+            self.scan.on_new_candidate();
+        }
+        session.ticks_left = self.ticks.session;
+        session.connection = Some(connection);
+        session
+    }
+
+    fn candidates(&self, image: &MetadataImage) -> Candidates {
+        let ids = self.by_broker.keys().copied();
+        Candidates {
+            connected: ids.filter(|id| self.is_connected(*id)).collect(),
+            ..Candidates::new(image)
+        }
+    }
+
+    fn fence(&self, image: &MetadataImage, broker: &Broker) -> Vec<MetadataRecord> {
+        let mut records = withdraw_broker(image, broker, self.candidates(image));
+        records.push(fence_broker(broker.id, broker.epoch));
+        records
+    }
+
+    fn unfence(&self, image: &MetadataImage, broker: &Broker) -> Vec<MetadataRecord> {
+        let mut candidates = self.candidates(image);
+        candidates.active.insert(broker.id);
+        let mut records = vec![unfence_broker(broker.id, broker.epoch)];
+        records.extend(change_partitions(image, |change| change.elect(&candidates)));
+        records
+    }
+
+    fn begin_stop(&mut self, image: &MetadataImage, broker: &Broker) -> Vec<MetadataRecord> {
+        let mut records = Vec::new();
+        if !broker.in_controlled_shutdown {
+            let mark = BrokerRegistrationChangeRecord {
+                broker_id: broker.id,
+                broker_epoch: broker.epoch,
+                in_controlled_shutdown: 1,
+                ..BrokerRegistrationChangeRecord::default()
+            };
+            records.push(mark.into());
+        }
+        records.extend(withdraw_broker(image, broker, self.candidates(image)));
+        if let Some(session) = self.by_broker.get_mut(&broker.id) {
+            session.withdrawn_at = Some(last_offset(image, &records));
+        }
+        records
+    }
+
+    /// True once every active broker has applied the records that moved this broker's leaderships.
+    fn may_stop(&self, image: &MetadataImage, broker: &Broker) -> bool {
+        let session = |id: i32| self.by_broker.get(&id);
+        let Some(offset) = session(broker.id).and_then(|own| own.withdrawn_at) else {
+            return false;
+        };
+        let mut active = image.brokers().filter(|other| other.is_active());
+        active.all(|other| session(other.id).is_some_and(|its| its.applied_offset >= offset))
+    }
+}
+
+/// The offset of the last record, once `records` are appended.
+fn last_offset(image: &MetadataImage, records: &[MetadataRecord]) -> i64 {
+    let count = i64::try_from(records.len()).expect("a length in memory fits in an offset");
+    image.at.offset + count
+}
