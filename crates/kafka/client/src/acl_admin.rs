@@ -18,7 +18,7 @@ impl Cluster {
     /// The ACLs that a filter selects, sorted. Fails with `SECURITY_DISABLED` if the cluster has no authorizer.
     pub async fn acls(&self, filter: &AclFilter) -> Result<Vec<Acl>, ClientError> {
         let filter = wire_filter(filter);
-        let request = |_| DescribeAclsRequest {
+        let request = DescribeAclsRequest {
             resource_type_filter: filter.resource_type_filter,
             resource_name_filter: filter.resource_name_filter,
             pattern_type_filter: filter.pattern_type_filter,

@@ -1,13 +1,13 @@
 //! Administration of topics: create, list, describe, alter, delete.
 //!
-//! Changes go to the controller. If a broker rejects one, the error has the broker's message.
+//! Changes go to the controller, and are repeated if it moves. If a broker rejects one, the error has the broker's message.
 
 use mainstem_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use mainstem_protocol::messages::metadata_response::MetadataResponseTopic;
 use mainstem_protocol::messages::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest,
-    create_partitions_request,
+    DescribeConfigsResponse, create_partitions_request,
 };
 use mainstem_protocol::{ErrorCode, Str};
 
@@ -139,16 +139,25 @@ impl Cluster {
             configs: configs.collect(),
             ..CreatableTopic::default()
         };
-        let request = |_| CreateTopicsRequest {
+        let request = CreateTopicsRequest {
             topics: vec![wanted],
             timeout_ms: 30_000,
             validate_only,
         };
-        let response = self.controller().await?.ask(request).await?;
+        let asked = self.ask_controller(request, |response| {
+            response.topics.first().map_or(0, |one| one.error_code)
+        });
+        let (response, is_repeated) = asked.await?;
         let what = format!("topic {}", topic.name);
-        response.topics.first().map_or(Ok(()), |result| {
-            check(&what, result.error_code, result.error_message.as_ref())
-        })
+        let exists = ErrorCode::TopicAlreadyExists;
+        match response.topics.first() {
+            Some(result) if is_repeated && result.error_code == exists.code() => {
+                let message = "it exists; an attempt that was interrupted may have created it";
+                Err(ClientError::refused(what, exists, Some(message)))
+            }
+            Some(result) => check(&what, result.error_code, result.error_message.as_ref()),
+            None => Ok(()),
+        }
     }
 
     /// Creates a topic unless it exists. Returns true if it is new.
@@ -161,22 +170,27 @@ impl Cluster {
 
     /// Deletes a topic.
     pub async fn delete_topic(&self, name: &str) -> Result<(), ClientError> {
-        let request = |_| DeleteTopicsRequest {
+        let request = DeleteTopicsRequest {
             topic_names: vec![Str::from(name)],
             timeout_ms: 30_000,
             ..DeleteTopicsRequest::default()
         };
-        let response = self.controller().await?.ask(request).await?;
-        self.forget(name);
-        let what = format!("topic {name}");
-        response.responses.first().map_or(Ok(()), |result| {
-            check(&what, result.error_code, result.error_message.as_ref())
-        })
+        let asked = self.ask_controller(request, |response| {
+            response.responses.first().map_or(0, |one| one.error_code)
+        });
+        let (response, is_repeated) = asked.await?;
+        self.invalidate(name);
+        let (what, unknown) = (format!("topic {name}"), ErrorCode::UnknownTopicOrPartition);
+        match response.responses.first() {
+            Some(result) if is_repeated && result.error_code == unknown.code() => Ok(()),
+            Some(result) => check(&what, result.error_code, result.error_message.as_ref()),
+            None => Ok(()),
+        }
     }
 
     /// Gives a topic more partitions.
     pub async fn add_partitions(&self, name: &str, count: i32) -> Result<(), ClientError> {
-        let request = |_| CreatePartitionsRequest {
+        let request = CreatePartitionsRequest {
             topics: vec![create_partitions_request::CreatePartitionsTopic {
                 name: Str::from(name),
                 count,
@@ -185,12 +199,20 @@ impl Cluster {
             timeout_ms: 30_000,
             validate_only: false,
         };
-        let response = self.controller().await?.ask(request).await?;
-        self.forget(name);
+        let asked = self.ask_controller(request, |response| {
+            response.results.first().map_or(0, |one| one.error_code)
+        });
+        let (response, is_repeated) = asked.await?;
+        self.invalidate(name);
+        let Some(result) = response.results.first() else {
+            return Ok(());
+        };
+        let is_refused = result.error_code == ErrorCode::InvalidPartitions.code();
+        if is_repeated && is_refused && self.partition_count(name).await? == count {
+            return Ok(());
+        }
         let what = format!("topic {name}");
-        response.results.first().map_or(Ok(()), |result| {
-            check(&what, result.error_code, result.error_message.as_ref())
-        })
+        check(&what, result.error_code, result.error_message.as_ref())
     }
 
     /// Every topic.
@@ -204,17 +226,11 @@ impl Cluster {
     /// One topic; `None` if it doesn't exist.
     pub async fn find_topic(&self, name: &str) -> Result<Option<TopicDetail>, ClientError> {
         let attempt = || async {
-            let response = self.refresh(Some(vec![Str::from(name)]), false).await?;
-            let Some(topic) = response.topics.into_iter().next() else {
+            let Some(topic) = self.agreed_topic(name).await? else {
                 return Ok(None);
             };
-            match ErrorCode::from_code(topic.error_code) {
-                ErrorCode::UnknownTopicOrPartition => Ok(None),
-                _ => {
-                    check(&format!("topic {name}"), topic.error_code, None)?;
-                    Ok(Some(detail(topic)))
-                }
-            }
+            check(&format!("topic {name}"), topic.error_code, None)?;
+            Ok(Some(detail(topic)))
         };
         retry(self.deadline(), attempt).await
     }
@@ -224,7 +240,7 @@ impl Cluster {
         &self,
         name: &str,
     ) -> Result<Vec<(String, String, bool)>, ClientError> {
-        let request = |_| DescribeConfigsRequest {
+        let request = DescribeConfigsRequest {
             resources: vec![DescribeConfigsResource {
                 resource_type: TOPIC,
                 resource_name: Str::from(name),
@@ -232,7 +248,7 @@ impl Cluster {
             }],
             ..DescribeConfigsRequest::default()
         };
-        let response = self.ask_any(request).await?;
+        let response = self.ask_topic_config(name, request).await?;
         let Some(result) = response.results.into_iter().next() else {
             return Ok(Vec::new());
         };
@@ -250,5 +266,20 @@ impl Cluster {
             )
         });
         Ok(values.collect())
+    }
+
+    /// Asks for a topic's configuration, and again if the broker didn't have the topic yet.
+    pub(crate) async fn ask_topic_config(
+        &self,
+        name: &str,
+        request: DescribeConfigsRequest,
+    ) -> Result<DescribeConfigsResponse, ClientError> {
+        let response = self.ask_any(request.clone()).await?;
+        let code = response.results.first().map(|result| result.error_code);
+        let is_unknown = code == Some(ErrorCode::UnknownTopicOrPartition.code());
+        if is_unknown && !self.is_lone() && self.agreed_topic(name).await?.is_some() {
+            return self.ask_any(request).await;
+        }
+        Ok(response)
     }
 }

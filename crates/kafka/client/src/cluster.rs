@@ -1,9 +1,11 @@
 //! A cluster as clients see it: brokers, leaders, and the connections for quick requests.
 //!
 //! Invariants: a broker that can't be reached delays only requests to that broker. After an error at a leader, the topic's metadata is
-//! dropped, so that the next attempt asks for the leader again.
+//! stale, so that the next attempt asks for the leader again.
 
-use std::collections::{BTreeMap, HashMap};
+mod failover;
+mod metadata;
+
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -11,21 +13,15 @@ use mainstem_protocol::messages::metadata_request::MetadataRequestTopic;
 use mainstem_protocol::messages::metadata_response::MetadataResponseTopic;
 use mainstem_protocol::messages::{MetadataRequest, MetadataResponse};
 use mainstem_protocol::{ErrorCode, Request, Str};
-use mainstem_stdx::{Backoff, lock};
+use mainstem_stdx::lock;
 use tokio::runtime::Handle;
 
-use crate::connection::{Connection, diagnose};
-use crate::limits::{AUTO_CREATION, BACKOFF, METADATA_AGE};
+use crate::connection::diagnose;
+use crate::limits::AUTO_CREATION;
+use crate::pauses::Pauses;
 use crate::pool::{Connections, Lane};
 use crate::{ClientError, ClusterOptions, Security};
-
-#[derive(Debug, Default)]
-struct Metadata {
-    brokers: BTreeMap<i32, String>,
-    controller: i32,
-    /// Topics with their partitions in the order of their numbers, and when they were fetched.
-    topics: HashMap<String, (Instant, Arc<MetadataResponseTopic>)>,
-}
+use metadata::{Metadata, partition_of};
 
 #[derive(Debug)]
 struct Inner {
@@ -58,7 +54,7 @@ pub(crate) async fn retry<T, F: Future<Output = Result<T, ClientError>>>(
     deadline: Instant,
     mut operation: impl FnMut() -> F,
 ) -> Result<T, ClientError> {
-    let mut backoff = Backoff::new(BACKOFF.0, BACKOFF.1);
+    let mut backoff = Pauses::new();
     loop {
         match operation().await {
             Err(error) if error.is_retriable() && Instant::now() < deadline => {
@@ -170,32 +166,13 @@ impl Cluster {
         &self.inner.lane.quick
     }
 
-    /// A connection to any broker: an open one, that of a known broker, or one of the bootstrap list.
-    pub(crate) async fn any(&self) -> Result<Connection, ClientError> {
-        if let Some(connection) = self.inner.lane.quick.open() {
-            return Ok(connection);
-        }
-        let known: Vec<String> = self.metadata().brokers.values().cloned().collect();
-        let bootstrap = self.inner.options.bootstrap.split(',');
-        let bootstrap = bootstrap.map(|address| address.trim().to_owned());
-        let mut last = None;
-        for address in known.into_iter().chain(bootstrap) {
-            match self.inner.lane.quick.to(&address).await {
-                Ok(connection) => return Ok(connection),
-                // Other brokers have the same users, and repeated failures may lock an account.
-                Err(error) if error.is_failed_login() => return Err(error),
-                Err(error) => last = Some(error),
-            }
-        }
-        let address = self.inner.options.bootstrap.clone();
-        Err(last.unwrap_or(ClientError::Connect {
-            address,
-            cause: "no address was given".to_owned(),
-        }))
-    }
-
     fn metadata(&self) -> std::sync::MutexGuard<'_, Metadata> {
         lock(&self.inner.metadata)
+    }
+
+    /// True if the cluster has never listed a second broker.
+    pub(crate) fn is_lone(&self) -> bool {
+        self.metadata().is_lone()
     }
 
     /// The address of a broker.
@@ -205,24 +182,10 @@ impl Cluster {
         address.ok_or_else(|| ClientError::refused(format!("broker {broker}"), code, None))
     }
 
-    /// A connection to a broker for quick requests.
-    pub(crate) async fn broker(&self, id: i32) -> Result<Connection, ClientError> {
-        self.inner.lane.quick.to(&self.address(id)?).await
-    }
-
     /// The ids of the brokers.
     pub(crate) async fn broker_ids(&self) -> Result<Vec<i32>, ClientError> {
         self.refresh(Some(Vec::new()), false).await?;
         Ok(self.metadata().brokers.keys().copied().collect())
-    }
-
-    /// A connection to the controller.
-    pub(crate) async fn controller(&self) -> Result<Connection, ClientError> {
-        let id = self.metadata().controller;
-        match self.broker(id).await {
-            Ok(connection) => Ok(connection),
-            Err(_) => self.any().await,
-        }
     }
 
     /// Asks for metadata of the named topics, or of all. With `create`, the broker may create those that don't exist.
@@ -231,47 +194,16 @@ impl Cluster {
         topics: Option<Vec<Str>>,
         create: bool,
     ) -> Result<MetadataResponse, ClientError> {
-        let connection = self.any().await?;
-        let named = topics.as_ref().map(|topics| {
-            let named = topics.iter().map(|name| MetadataRequestTopic {
-                name: Some(name.clone()),
-                ..MetadataRequestTopic::default()
-            });
-            named.collect()
-        });
-        let request = |_| MetadataRequest {
-            topics: named,
-            allow_auto_topic_creation: create,
-            ..MetadataRequest::default()
-        };
-        let mut response = connection.ask(request).await?;
-        let mut metadata = self.metadata();
-        metadata.controller = response.controller_id;
-        let addresses = response
-            .brokers
-            .iter()
-            .map(|broker| (broker.node_id, format!("{}:{}", broker.host, broker.port)));
-        metadata.brokers = addresses.collect();
-        if topics.is_none() {
-            metadata.topics.clear(); // the response names every topic that exists
-        }
-        for topic in &mut response.topics {
-            topic.partitions.sort_by_key(|state| state.partition_index);
-            if let Some(name) = &topic.name {
-                let found = (Instant::now(), Arc::new(topic.clone()));
-                metadata.topics.insert(name.to_string(), found);
-            }
-        }
-        drop(metadata);
+        let request = metadata_request(topics.as_deref(), create);
+        let mut response = self.ask_any(request).await?;
+        self.metadata()
+            .take(&mut response, topics.is_none(), Instant::now());
         Ok(response)
     }
 
     /// The metadata of a topic, if it is known and fresh.
     fn known_topic(&self, name: &str) -> Option<Arc<MetadataResponseTopic>> {
-        let metadata = self.metadata();
-        let (since, topic) = metadata.topics.get(name)?;
-        let is_usable = since.elapsed() < METADATA_AGE && topic.error_code == 0;
-        is_usable.then(|| topic.clone())
+        self.metadata().topic(name, Instant::now())
     }
 
     /// The metadata of a topic, fetched if necessary.
@@ -299,9 +231,20 @@ impl Cluster {
         }
     }
 
-    /// Drops what is known of a topic, after an error at its leader.
+    /// Fetches a topic again before its next use, because it was changed.
+    pub(crate) fn invalidate(&self, topic: &str) {
+        self.metadata().invalidate(topic);
+    }
+
+    /// The same after an error at one of its leaders.
     pub(crate) fn forget(&self, topic: &str) {
-        self.metadata().topics.remove(topic);
+        self.invalidate(topic);
+        self.doubt();
+    }
+
+    /// Notes an error that stale metadata may have caused. If such errors last, another broker is asked.
+    pub(crate) fn doubt(&self) {
+        self.metadata().doubt(Instant::now());
     }
 
     /// The count of a topic's partitions. Never creates the topic.
@@ -327,40 +270,96 @@ impl Cluster {
         leader_of(&*self.known_topic(topic)?, partition).ok()
     }
 
+    /// The leader epoch to send with a read, or -1. Without it, a deposed leader would go on serving a consumer as a follower (KIP-320).
+    pub(crate) fn leader_epoch(&self, topic: &str, partition: i32) -> i32 {
+        let metadata = self.metadata();
+        let epoch = metadata.leader_epoch(topic, partition);
+        epoch.filter(|_| !metadata.is_lone()).unwrap_or(-1)
+    }
+
     /// The broker that leads a partition.
     pub(crate) async fn leader(&self, topic: &str, partition: i32) -> Result<i32, ClientError> {
-        let found = self.topic(topic).await?;
-        leader_of(&found, partition).map_err(|code| {
-            self.forget(topic);
+        let found = self.topic_with_leaders(topic, &[partition]).await?;
+        self.leader_in(&found, topic, partition)
+    }
+
+    /// The leaders of some partitions of a topic, with one request at most.
+    pub(crate) async fn leaders(
+        &self,
+        topic: &str,
+        partitions: &[i32],
+    ) -> Vec<Result<i32, ClientError>> {
+        let found = self.topic_with_leaders(topic, partitions).await;
+        let leader = |partition: &i32| match &found {
+            Ok(found) => self.leader_in(found, topic, *partition),
+            Err(error) => Err(error.clone()),
+        };
+        partitions.iter().map(leader).collect()
+    }
+
+    /// Fetches a topic unless all of these leaders are known. A partition without a leader doesn't hold up the others.
+    async fn topic_with_leaders(
+        &self,
+        topic: &str,
+        partitions: &[i32],
+    ) -> Result<Arc<MetadataResponseTopic>, ClientError> {
+        let known = self.known_topic(topic);
+        match known.filter(|known| has_leaders(known, partitions)) {
+            Some(known) => Ok(known),
+            None => self.fetch_topic(topic, false).await,
+        }
+    }
+
+    fn leader_in(
+        &self,
+        found: &MetadataResponseTopic,
+        topic: &str,
+        partition: i32,
+    ) -> Result<i32, ClientError> {
+        leader_of(found, partition).map_err(|code| {
+            match code {
+                ErrorCode::LeaderNotAvailable => self.doubt(),
+                _ => self.invalidate(topic),
+            }
             ClientError::refused(format!("{topic}-{partition}"), code, None)
         })
     }
 
-    /// A connection to the leader of a partition, for quick requests.
-    pub(crate) async fn leader_connection(
+    /// Asks the leader of a partition once, on the connection for quick requests. `fill` gets the leader epoch.
+    pub(crate) async fn ask_leader<R: Request>(
         &self,
         topic: &str,
         partition: i32,
-    ) -> Result<Connection, ClientError> {
-        let leader = self.leader(topic, partition).await?;
-        let connection = self.broker(leader).await;
-        // A broker that can't be reached may not be the leader any more.
-        connection.inspect_err(|_| self.forget(topic))
-    }
-
-    /// Asks any broker.
-    pub(crate) async fn ask_any<R: Request>(
-        &self,
-        fill: impl FnOnce(i16) -> R,
+        fill: impl FnOnce(i32) -> R,
     ) -> Result<R::Response, ClientError> {
-        self.any().await?.ask(fill).await
+        let leader = self.leader(topic, partition).await?;
+        let request = fill(self.leader_epoch(topic, partition));
+        let response = self.ask_broker(leader, request).await;
+        // A broker that can't be reached may not be the leader any more.
+        response.inspect_err(|_| self.invalidate(topic))
     }
 }
 
+/// Asks for the named topics, or for all.
+fn metadata_request(topics: Option<&[Str]>, create: bool) -> MetadataRequest {
+    let named = |name: &Str| MetadataRequestTopic {
+        name: Some(name.clone()),
+        ..MetadataRequestTopic::default()
+    };
+    MetadataRequest {
+        topics: topics.map(|topics| topics.iter().map(named).collect()),
+        allow_auto_topic_creation: create,
+        ..MetadataRequest::default()
+    }
+}
+
+fn has_leaders(topic: &MetadataResponseTopic, partitions: &[i32]) -> bool {
+    let mut partitions = partitions.iter();
+    partitions.all(|partition| leader_of(topic, *partition).is_ok())
+}
+
 fn leader_of(topic: &MetadataResponseTopic, partition: i32) -> Result<i32, ErrorCode> {
-    let partitions = &topic.partitions;
-    let at = partitions.binary_search_by_key(&partition, |state| state.partition_index);
-    match at.ok().and_then(|at| partitions.get(at)) {
+    match partition_of(topic, partition) {
         Some(state) if state.leader_id >= 0 => Ok(state.leader_id),
         Some(_) => Err(ErrorCode::LeaderNotAvailable),
         None => Err(ErrorCode::UnknownTopicOrPartition),

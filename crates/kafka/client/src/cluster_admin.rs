@@ -3,6 +3,7 @@
 //! If a broker rejects a request, the error has its message. Requests about one broker's configuration go to that broker.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -11,15 +12,20 @@ use mainstem_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
 use mainstem_protocol::messages::{
-    ApiVersionsRequest, DescribeClusterRequest, DescribeConfigsRequest,
-    IncrementalAlterConfigsRequest,
+    ApiVersionsRequest, DescribeClusterRequest, DescribeConfigsRequest, DescribeQuorumRequest,
+    IncrementalAlterConfigsRequest, describe_quorum_request,
 };
 
 use crate::admin::{ConfigChange, check};
+use crate::connection::Connection;
 use crate::{ClientError, Cluster};
 
 /// The protocol's code for a value that comes from the built-in default.
 const SOURCE_DEFAULT: i8 = 5;
+/// The first version of DescribeCluster that lists fenced brokers (KIP-1073).
+const WITH_FENCED: i16 = 2;
+/// How long a node may take to accept a connection while no quorum can fence it.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The topic or broker that a configuration belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,12 +88,55 @@ pub struct ClusterDetail {
     pub id: String,
     /// Who decides.
     pub controller: i32,
-    /// Its nodes.
+    /// Its unfenced nodes.
     pub nodes: Vec<NodeDetail>,
+    /// The nodes that are registered but don't serve, such as stopped ones. Brokers before Kafka 4.0 list none.
+    pub fenced: Vec<NodeDetail>,
+    /// Only [`Cluster::describe_with_quorum`] fills it in. `None` for a lone node, and if the user may not see it.
+    pub quorum: Option<QuorumDetail>,
     /// Its features.
     pub features: Vec<FeatureDetail>,
     /// How many APIs the node asked serves.
     pub apis: usize,
+}
+
+/// The metadata quorum, as one node sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QuorumDetail {
+    /// The active controller. `None` if the node reaches none; then its view of nodes and partitions may be stale.
+    pub leader: Option<i32>,
+    /// The leader's epoch.
+    pub epoch: Option<i32>,
+    /// The ids of the voters, sorted. Only a leader lists them.
+    pub voters: Vec<i32>,
+    /// The unfenced nodes that accept no connection. They are probed only without a leader, because nothing fences them then.
+    pub unreachable: Vec<i32>,
+}
+
+impl ClusterDetail {
+    /// Whether the cluster has only one node, fenced ones included.
+    pub fn is_lone(&self) -> bool {
+        self.nodes.len() + self.fenced.len() <= 1
+    }
+
+    /// Whether an unfenced node was probed and didn't respond.
+    pub fn is_unreachable(&self, node: i32) -> bool {
+        (self.quorum.iter()).any(|quorum| quorum.unreachable.contains(&node))
+    }
+
+    /// The active controller. The `controller` of a response is only a node that forwards to it.
+    pub fn active_controller(&self) -> Option<i32> {
+        (self.quorum.as_ref()).map_or(Some(self.controller), |quorum| quorum.leader)
+    }
+
+    /// All nodes by id, each with whether it is fenced.
+    pub fn all_nodes(&self) -> Vec<(&NodeDetail, bool)> {
+        let unfenced = self.nodes.iter().map(|node| (node, false));
+        let fenced = self.fenced.iter().map(|node| (node, true));
+        let mut all: Vec<_> = unfenced.chain(fenced).collect();
+        all.sort_by_key(|(node, _)| node.id);
+        all
+    }
 }
 
 impl ConfigTarget {
@@ -144,7 +193,7 @@ impl Cluster {
         name: Option<&str>,
     ) -> Result<Vec<ConfigEntry>, ClientError> {
         let (resource_type, resource_name) = target.wire();
-        let request = |_| DescribeConfigsRequest {
+        let request = DescribeConfigsRequest {
             resources: vec![DescribeConfigsResource {
                 resource_type,
                 resource_name,
@@ -154,8 +203,9 @@ impl Cluster {
             ..DescribeConfigsRequest::default()
         };
         let response = match target {
-            ConfigTarget::Broker(id) => self.broker(*id).await?.ask(request).await?,
-            _ => self.ask_any(request).await?,
+            ConfigTarget::Broker(id) => self.ask_broker(*id, request).await?,
+            ConfigTarget::Topic(topic) => self.ask_topic_config(topic, request).await?,
+            ConfigTarget::AllBrokers => self.ask_any(request).await?,
         };
         let Some(result) = response.results.into_iter().next() else {
             return Ok(Vec::new());
@@ -183,7 +233,7 @@ impl Cluster {
             ..DescribeConfigsRequest::default()
         };
         let results = self
-            .ask_any(|_| request)
+            .ask_any(request)
             .await?
             .results
             .into_iter()
@@ -223,13 +273,18 @@ impl Cluster {
             resource_name,
             configs: configs.collect(),
         };
-        let request = |_| IncrementalAlterConfigsRequest {
+        let request = IncrementalAlterConfigsRequest {
             resources: vec![resource],
             validate_only,
         };
         let response = match target {
-            ConfigTarget::Broker(id) => self.broker(*id).await?.ask(request).await?,
-            _ => self.controller().await?.ask(request).await?,
+            ConfigTarget::Broker(id) => self.ask_broker(*id, request).await?,
+            _ => {
+                let asked = self.ask_controller(request, |response| {
+                    response.responses.first().map_or(0, |one| one.error_code)
+                });
+                asked.await?.0
+            }
         };
         response.responses.first().map_or(Ok(()), |result| {
             let message = result.error_message.as_ref();
@@ -239,11 +294,73 @@ impl Cluster {
 
     /// Describes the cluster.
     pub async fn describe(&self) -> Result<ClusterDetail, ClientError> {
-        let request = |_| DescribeClusterRequest {
+        Self::describe_on(&self.any().await?).await
+    }
+
+    /// Describes the cluster and its quorum, as the node at `address` or any one node sees them. Without a majority, it takes seconds.
+    pub async fn describe_with_quorum(
+        &self,
+        address: Option<&str>,
+    ) -> Result<ClusterDetail, ClientError> {
+        let connection = match address {
+            Some(address) => self.shared_connections().to(address).await?,
+            None => self.any().await?,
+        };
+        let mut detail = Self::describe_on(&connection).await?;
+        if detail.is_lone() {
+            return Ok(detail);
+        }
+        detail.quorum = match Self::quorum_on(&connection).await {
+            Ok(quorum) => Some(quorum),
+            Err(error) if error.is_denied() => None,
+            Err(ClientError::Refused { .. } | ClientError::Timeout { .. }) => {
+                Some(QuorumDetail::default())
+            }
+            Err(_) => None,
+        };
+        if let Some(quorum) = detail.quorum.as_mut().filter(|it| it.leader.is_none()) {
+            let probes = self.own_connections();
+            for node in &detail.nodes {
+                let opened = tokio::time::timeout(PROBE_TIMEOUT, probes.to(&node.address)).await;
+                if !matches!(opened, Ok(Ok(_))) {
+                    quorum.unreachable.push(node.id);
+                }
+            }
+        }
+        Ok(detail)
+    }
+
+    async fn quorum_on(connection: &Connection) -> Result<QuorumDetail, ClientError> {
+        let request = |_| DescribeQuorumRequest {
+            topics: vec![describe_quorum_request::TopicData {
+                topic_name: Str::from_static("__cluster_metadata"),
+                partitions: vec![describe_quorum_request::PartitionData { partition_index: 0 }],
+            }],
+        };
+        let response = connection.ask(request).await?;
+        check("the quorum", response.error_code, None)?;
+        let mut logs = response.topics.iter().flat_map(|topic| &topic.partitions);
+        let Some(log) = logs.next().filter(|log| log.leader_id >= 0) else {
+            return Ok(QuorumDetail::default());
+        };
+        check("the quorum", log.error_code, None)?;
+        let mut voters: Vec<_> = log.current_voters.iter().map(|it| it.replica_id).collect();
+        voters.sort_unstable();
+        Ok(QuorumDetail {
+            leader: Some(log.leader_id),
+            epoch: Some(log.leader_epoch),
+            voters,
+            unreachable: Vec::new(),
+        })
+    }
+
+    async fn describe_on(connection: &Connection) -> Result<ClusterDetail, ClientError> {
+        let request = |version| DescribeClusterRequest {
             endpoint_type: 1,
+            include_fenced_brokers: version >= WITH_FENCED,
             ..DescribeClusterRequest::default()
         };
-        let cluster = self.ask_any(request).await?;
+        let cluster = connection.ask(request).await?;
         let message = cluster.error_message.as_ref();
         check("the cluster", cluster.error_code, message)?;
         let request = |_| ApiVersionsRequest {
@@ -251,13 +368,18 @@ impl Cluster {
             client_software_version: Str::from_static(env!("CARGO_PKG_VERSION")),
             ..ApiVersionsRequest::default()
         };
-        let versions = self.ask_any(request).await?;
+        let versions = connection.ask(request).await?;
         check("the versions", versions.error_code, None)?;
-        let nodes = cluster.brokers.into_iter().map(|node| NodeDetail {
-            id: node.broker_id,
-            address: format!("{}:{}", node.host, node.port),
-            rack: node.rack.map(String::from),
-        });
+        let nodes = |is_fenced: bool| {
+            let brokers = cluster.brokers.iter();
+            let chosen = brokers.filter(|node| node.is_fenced == is_fenced);
+            let nodes = chosen.map(|node| NodeDetail {
+                id: node.broker_id,
+                address: format!("{}:{}", node.host, node.port),
+                rack: node.rack.clone().map(String::from),
+            });
+            nodes.collect()
+        };
         let level = |name: &str| {
             let finalized = versions.finalized_features.iter();
             let mut finalized = finalized.filter(|feature| feature.name.as_str() == name);
@@ -275,7 +397,9 @@ impl Cluster {
         Ok(ClusterDetail {
             id: cluster.cluster_id.to_string(),
             controller: cluster.controller_id,
-            nodes: nodes.collect(),
+            nodes: nodes(false),
+            fenced: nodes(true),
+            quorum: None,
             features: features.collect(),
             apis: versions.api_keys.len(),
         })

@@ -1,6 +1,7 @@
 //! The coordinator of a group or of a transactional id: finds it, and finds it again after it has moved.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use mainstem_protocol::messages::FindCoordinatorRequest;
 use mainstem_protocol::{ErrorCode, Request, Str};
@@ -67,16 +68,24 @@ impl Coordinator {
                 found
             }
         };
-        let connections = match &self.connections {
+        let connections = self.connections();
+        let broker = (connections, address.as_str());
+        let connecting = connections.to(&address);
+        let connection = self
+            .cluster
+            .unless_fenced(broker, Duration::ZERO, connecting);
+        connection.await.inspect_err(|_| self.forget())
+    }
+
+    fn connections(&self) -> &Connections {
+        match &self.connections {
             Some(connections) => connections,
             None => self.cluster.shared_connections(),
-        };
-        let connection = connections.to(&address).await;
-        connection.inspect_err(|_| self.forget())
+        }
     }
 
     async fn find(&self) -> Result<String, ClientError> {
-        let request = |_| FindCoordinatorRequest {
+        let request = FindCoordinatorRequest {
             key: self.key.clone(),
             key_type: self.key_type as i8,
             ..FindCoordinatorRequest::default()
@@ -85,6 +94,7 @@ impl Coordinator {
         match ErrorCode::from_code(found.error_code) {
             ErrorCode::None => Ok(format!("{}:{}", found.host, found.port)),
             code => {
+                self.cluster.doubt();
                 let message = found.error_message.as_deref();
                 Err(ClientError::refused(self.name(), code, message))
             }
@@ -94,6 +104,24 @@ impl Coordinator {
     /// Finds the coordinator again for the next request.
     pub(crate) fn forget(&self) {
         *self.known() = None;
+        self.cluster.doubt();
+    }
+
+    /// Sends one request, and returns the response with the coordinator's address. The caller checks its error code.
+    pub(crate) async fn exchange<R: Request>(
+        &self,
+        terms: Terms,
+        fill: impl FnOnce(i16) -> R,
+    ) -> Result<(R::Response, Arc<str>), ClientError> {
+        let connection = self.connection().await?;
+        let broker = (self.connections(), &*connection.address);
+        let asked = connection.ask_on(terms, fill);
+        let response = self
+            .cluster
+            .unless_fenced(broker, Duration::ZERO, asked)
+            .await;
+        let response = response.inspect_err(|_| self.forget())?;
+        Ok((response, connection.address.clone()))
     }
 
     /// Asks once. `code` extracts the error code of a response. An error that says that the coordinator has moved makes the next request
@@ -104,15 +132,15 @@ impl Coordinator {
         fill: impl FnOnce(i16) -> R,
         code: impl FnOnce(&R::Response) -> i16,
     ) -> Result<R::Response, ClientError> {
-        let connection = self.connection().await?;
-        let response = connection.ask_on(terms, fill).await;
-        let response = response.inspect_err(|_| self.forget())?;
+        let (response, _) = self.exchange(terms, fill).await?;
         match ErrorCode::from_code(code(&response)) {
             ErrorCode::None => Ok(response),
             code => {
                 if matches!(
                     code,
-                    ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable
+                    ErrorCode::NotCoordinator
+                        | ErrorCode::CoordinatorNotAvailable
+                        | ErrorCode::RequestTimedOut
                 ) {
                     self.forget();
                 }

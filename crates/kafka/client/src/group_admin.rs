@@ -2,7 +2,7 @@
 //!
 //! Invariant: if a coordinator is loading or has moved, the request is retried until its timeout.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
 use mainstem_protocol::messages::describe_groups_response::DescribedGroupMember;
@@ -18,6 +18,7 @@ use mainstem_protocol::{ErrorCode, Request, Str};
 
 use crate::admin::check;
 use crate::cluster::retry;
+use crate::connection::Terms;
 use crate::coordinator::{Coordinator, KeyType};
 use crate::{ClientError, Cluster, GroupIdentity};
 
@@ -90,8 +91,9 @@ impl Cluster {
         let attempt = || async {
             let mut groups = Vec::new();
             for broker in self.broker_ids().await? {
-                let connection = self.broker(broker).await?;
-                let response = connection.ask(|_| ListGroupsRequest::default()).await?;
+                let response = self
+                    .ask_broker(broker, ListGroupsRequest::default())
+                    .await?;
                 check("groups", response.error_code, None)?;
                 groups.extend(response.groups.into_iter().map(|group| GroupListing {
                     group: group.group_id.to_string(),
@@ -100,6 +102,9 @@ impl Cluster {
                     kind: group.group_type.to_string(),
                 }));
             }
+            // A group that moves between two requests is listed twice.
+            let mut names = HashSet::new();
+            groups.retain(|group: &GroupListing| names.insert(group.group.clone()));
             Ok(groups)
         };
         retry(self.deadline(), attempt).await
@@ -119,15 +124,13 @@ impl Cluster {
     ) -> Result<(R::Response, String), ClientError> {
         let coordinator = self.group(group);
         let attempt = || async {
-            let connection = coordinator.connection().await?;
-            let response = connection.ask(&request).await;
-            let response = response.inspect_err(|_| coordinator.forget())?;
+            let (response, address) = coordinator.exchange(Terms::default(), &request).await?;
             let refusal = ErrorCode::from_code(code(&response));
             if refusal.is_retriable() {
                 coordinator.forget();
                 return Err(ClientError::refused(coordinator.name(), refusal, None));
             }
-            Ok((response, connection.address.to_string()))
+            Ok((response, address.to_string()))
         };
         retry(self.deadline(), attempt).await
     }

@@ -5,6 +5,9 @@
 //! can share all of them that can be cloned, and the caller of any function may stop waiting at any point.
 //!
 //! It works with Mainstem and Apache Kafka, and knows the insides of neither. Topics are created only on request.
+//!
+//! With several brokers, it follows leaders and coordinators as they move. A broker that stops responding costs about as long as the
+//! cluster takes to fence it, not a request's timeout.
 
 #![warn(missing_docs)]
 
@@ -25,6 +28,7 @@ mod log_dirs;
 mod membership;
 mod offsets;
 mod options;
+mod pauses;
 mod pool;
 mod producer;
 mod quota_admin;
@@ -43,7 +47,9 @@ pub mod when;
 pub use admin::{ConfigChange, NewTopic, PartitionDetail, TopicDetail};
 pub use assign::RangeAssignor;
 pub use cluster::Cluster;
-pub use cluster_admin::{ClusterDetail, ConfigEntry, ConfigTarget, FeatureDetail, NodeDetail};
+pub use cluster_admin::{
+    ClusterDetail, ConfigEntry, ConfigTarget, FeatureDetail, NodeDetail, QuorumDetail,
+};
 pub use consumer::{Consumer, ConsumerOptions, Isolation, ReadError, Record, Start, Unread};
 pub use error::ClientError;
 pub use group_admin::{GroupDetail, GroupListing, Member};

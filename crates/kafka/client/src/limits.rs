@@ -18,6 +18,32 @@ pub const READ_STEP_BYTES: usize = 256 * 1024;
 pub const UNPACK_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// First and longest delay between attempts.
 pub const BACKOFF: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+/// The longest delay of the first attempts. A new leader is elected within about a second, and longer delays would add to that.
+pub const FAILOVER_BACKOFF: Duration = Duration::from_millis(200);
+/// Attempts with that delay. They take about three seconds.
+pub const FAILOVER_ATTEMPTS: u32 = 16;
+/// How long a change of metadata is retried while the cluster elects a controller.
+pub const CONTROLLER_WAIT: Duration = Duration::from_secs(5);
+/// How long a broker may take to accept a connection before the next one is tried too.
+pub const CONNECT_STAGGER: Duration = Duration::from_millis(250);
+/// The same with a login. It is longer because attempts that overlap would repeat a wrong password.
+pub const LOGIN_STAGGER: Duration = Duration::from_secs(2);
+/// How long a broker may take for a request that any broker serves, before another one is asked too.
+pub const SECOND_OPINION_AFTER: Duration = Duration::from_secs(1);
+/// How late a response may be before the client checks whether its broker is fenced, and the time between two checks.
+pub const FENCE_CHECK: Duration = Duration::from_millis(500);
+/// The most that a parked Fetch adds to that time.
+pub const FENCE_CHECK_PARKED: Duration = Duration::from_secs(5);
+/// If errors at leaders last for so long, metadata is fetched from the next broker.
+pub const SOURCE_DOUBT: Duration = Duration::from_millis(500);
+/// Errors that are further apart than this have different causes.
+pub const SOURCE_DOUBT_GAP: Duration = Duration::from_secs(2);
+/// How long one broker's metadata may lag behind another's, for example after a topic was created.
+pub const METADATA_LAG: Duration = Duration::from_secs(2);
+/// How long a topic's metadata wins over a response with lower leader epochs. Epochs do go back if a cluster is restored.
+pub const EPOCH_MEMORY: Duration = Duration::from_secs(10);
+/// Other brokers that are asked before a topic counts as missing.
+pub const WITNESSES_MAX: usize = 4;
 /// First and longest delay while the previous transaction ends, which takes a few milliseconds.
 pub const TRANSACTION_BACKOFF: (Duration, Duration) =
     (Duration::from_millis(2), Duration::from_millis(100));

@@ -1,6 +1,6 @@
 //! What logs take on disk.
 //!
-//! Each broker reports only its own replicas, so the client asks all of them.
+//! Each broker reports only its own replicas, so the client asks all of them. It leaves out a broker that has died and isn't fenced yet.
 
 use std::collections::BTreeMap;
 
@@ -39,11 +39,18 @@ impl Cluster {
     /// The sizes of partitions and disks.
     pub async fn log_usage(&self) -> Result<LogUsage, ClientError> {
         let mut usage = LogUsage::default();
-        for id in self.broker_ids().await? {
-            let broker = self.broker(id).await?;
-            let described = broker
-                .ask(|_| DescribeLogDirsRequest { topics: None })
-                .await?;
+        let ids = self.broker_ids().await?;
+        let mut left = ids.len();
+        for id in ids {
+            let request = DescribeLogDirsRequest { topics: None };
+            let described = match self.ask_broker(id, request).await {
+                Err(error) if error.is_retriable() && left > 1 => {
+                    tracing::debug!(%error, "a broker doesn't report its log directories");
+                    left -= 1;
+                    continue;
+                }
+                described => described?,
+            };
             let what = format!("log directories of broker {id}");
             check(&what, described.error_code, None)?;
             for dir in described.results {

@@ -10,7 +10,6 @@ use mainstem_protocol::{ErrorCode, Str};
 
 use crate::admin::check;
 use crate::cluster::retry;
-use crate::connection::Connection;
 use crate::{ClientError, Cluster, TopicDetail};
 
 /// Which offset.
@@ -35,9 +34,9 @@ impl Cluster {
         spec: OffsetSpec,
     ) -> Result<Option<(i64, i64)>, ClientError> {
         let attempt = || async {
-            let connection = self.leader_connection(topic, partition).await?;
+            let leader = self.leader(topic, partition).await?;
             let place = (Str::from(topic), partition);
-            let mut found = self.list_offsets(&connection, &[place], spec).await?;
+            let mut found = self.list_offsets(leader, &[place], spec).await?;
             let found = found.pop().ok_or_else(|| {
                 let what = format!("{topic}-{partition}");
                 ClientError::refused(what, ErrorCode::UnknownServerError, None)
@@ -63,10 +62,7 @@ impl Cluster {
             let mut offsets = BTreeMap::new();
             for (leader, mut wanted) in by_leader {
                 wanted.sort();
-                let connection = self.broker(leader).await.inspect_err(|_| {
-                    wanted.iter().for_each(|(topic, _)| self.forget(topic));
-                })?;
-                let found = self.list_offsets(&connection, &wanted, spec).await?;
+                let found = self.list_offsets(leader, &wanted, spec).await?;
                 let found = found.into_iter().filter(|(_, offset, _)| *offset >= 0);
                 offsets.extend(found.map(|(place, offset, _)| (place, offset)));
             }
@@ -93,12 +89,7 @@ impl Cluster {
         }
         let (mut offsets, mut failure) = (BTreeMap::new(), None);
         for (&leader, places) in by_leader.range(0..) {
-            let response = async {
-                self.broker(leader)
-                    .await?
-                    .ask(|_| request(places, spec))
-                    .await
-            };
+            let response = self.ask_broker(leader, request(places, spec));
             let Ok(response) = response.await.map_err(|error| failure = Some(error)) else {
                 continue;
             };
@@ -121,15 +112,19 @@ impl Cluster {
     /// One ListOffsets request; `places` stand in the order of their topics. Offset -1 where there is none.
     async fn list_offsets(
         &self,
-        connection: &Connection,
+        leader: i32,
         places: &[(Str, i32)],
         spec: OffsetSpec,
     ) -> Result<Vec<((Str, i32), i64, i64)>, ClientError> {
         let forget = |_: &ClientError| places.iter().for_each(|(topic, _)| self.forget(topic));
-        let response = connection
-            .ask(|_| request(places, spec))
-            .await
-            .inspect_err(forget)?;
+        let mut request = request(places, spec);
+        for topic in &mut request.topics {
+            for wanted in &mut topic.partitions {
+                wanted.current_leader_epoch =
+                    self.leader_epoch(&topic.name, wanted.partition_index);
+            }
+        }
+        let response = self.ask_broker(leader, request).await.inspect_err(forget)?;
         let mut offsets = Vec::with_capacity(places.len());
         for topic in response.topics {
             let name = topic.name.detached();

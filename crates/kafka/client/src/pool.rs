@@ -66,6 +66,13 @@ impl Connections {
         open.next()
     }
 
+    /// The connection to an address, if it is open already.
+    pub(crate) fn open_to(&self, address: &str) -> Option<Connection> {
+        let slot = lock(&self.slots).get(address)?.clone();
+        let connection = slot.try_lock().ok()?.connection.clone();
+        connection.filter(Connection::is_usable)
+    }
+
     /// The connection to an address, opened if necessary. If the caller stops waiting, the next one gets what was opened for it.
     pub(crate) async fn to(&self, address: &str) -> Result<Connection, ClientError> {
         let address: Arc<str> = address.into();

@@ -26,7 +26,7 @@ pub struct Quota {
 impl Cluster {
     /// All quotas, in the order of entities and keys.
     pub async fn quotas(&self) -> Result<Vec<Quota>, ClientError> {
-        let request = |_| DescribeClientQuotasRequest::default();
+        let request = DescribeClientQuotasRequest::default();
         let response = self.ask_any(request).await?;
         check(
             "quotas",
@@ -68,11 +68,14 @@ impl Cluster {
             entity: entity.collect(),
             ops: ops.collect(),
         };
-        let request = |_| AlterClientQuotasRequest {
+        let request = AlterClientQuotasRequest {
             entries: vec![entry],
             validate_only: false,
         };
-        let response = self.controller().await?.ask(request).await?;
+        let asked = self.ask_controller(request, |response| {
+            response.entries.first().map_or(0, |one| one.error_code)
+        });
+        let (response, _) = asked.await?;
         let mut results = response.entries.iter();
         results.try_for_each(|one| check("quotas", one.error_code, one.error_message.as_ref()))
     }

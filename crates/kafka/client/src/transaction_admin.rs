@@ -2,7 +2,7 @@
 //!
 //! Invariant: if a coordinator or leader has moved, the request is retried until its timeout.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use mainstem_protocol::messages::describe_producers_request::TopicRequest;
@@ -127,7 +127,7 @@ impl Cluster {
         &self,
         filter: &TransactionFilter,
     ) -> Result<Vec<TransactionListing>, ClientError> {
-        let request = |_| ListTransactionsRequest {
+        let request = ListTransactionsRequest {
             state_filters: filter.states.iter().map(Str::from).collect(),
             producer_id_filters: filter.producer_ids.clone(),
             duration_filter: filter.longer_than_ms.unwrap_or(-1),
@@ -136,17 +136,20 @@ impl Cluster {
         let attempt = || async {
             let mut found = Vec::new();
             for broker in self.broker_ids().await? {
-                let connection = self.broker(broker).await?;
-                let response = connection.ask(request).await?;
+                let address = self.address(broker)?;
+                let response = self.ask_broker(broker, request.clone()).await?;
                 check("transactions", response.error_code, None)?;
                 let states = response.transaction_states.into_iter();
                 found.extend(states.map(|state| TransactionListing {
                     id: state.transactional_id.to_string(),
                     producer_id: state.producer_id,
                     state: state.transaction_state.to_string(),
-                    coordinator: connection.address.to_string(),
+                    coordinator: address.clone(),
                 }));
             }
+            // An id that moves between two requests is listed twice.
+            let mut ids = HashSet::new();
+            found.retain(|listing: &TransactionListing| ids.insert(listing.id.clone()));
             Ok(found)
         };
         retry(self.deadline(), attempt).await
@@ -223,10 +226,10 @@ impl Cluster {
                     name,
                     partition_indexes,
                 });
-            let request = |_| DescribeProducersRequest {
+            let request = DescribeProducersRequest {
                 topics: topics.collect(),
             };
-            let response = self.broker(leader).await?.ask(request).await?;
+            let response = self.ask_broker(leader, request).await?;
             for topic in response.topics {
                 let name = topic.name.detached();
                 for found in topic.partitions {
@@ -266,8 +269,7 @@ impl Cluster {
             markers: vec![marker.clone()],
         };
         let attempt = || async {
-            let connection = self.leader_connection(topic, *partition).await?;
-            let response = connection.ask(request).await?;
+            let response = self.ask_leader(topic, *partition, request).await?;
             let markers = response.markers.into_iter();
             let topics = markers.flat_map(|marker| marker.topics);
             let mut results = topics.flat_map(|topic| topic.partitions);

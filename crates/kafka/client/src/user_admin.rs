@@ -43,7 +43,7 @@ impl Cluster {
         &self,
         users: Option<Vec<UserName>>,
     ) -> Result<Vec<UserDetail>, ClientError> {
-        let request = |_| DescribeUserScramCredentialsRequest { users };
+        let request = DescribeUserScramCredentialsRequest { users };
         let response = self.ask_any(request).await?;
         check(
             "users",

@@ -161,12 +161,9 @@ fn start(
         in_flight.topics.insert(topic.clone());
         let shared = shared.clone();
         requests.spawn(async move {
-            let mut found = Vec::with_capacity(wants.len());
-            for want in wants {
-                let leader = shared.cluster.leader(&topic, want.place.1).await;
-                found.push((want, leader));
-            }
-            Done::Routed(topic, found)
+            let partitions: Vec<i32> = wants.iter().map(|want| want.place.1).collect();
+            let leaders = shared.cluster.leaders(&topic, &partitions).await;
+            Done::Routed(topic, wants.into_iter().zip(leaders).collect())
         });
     }
 }
@@ -200,7 +197,12 @@ async fn fetch(
 ) -> Result<FetchResponse, ClientError> {
     let options = &shared.options;
     let address = shared.cluster.address(leader)?;
-    let connection = shared.connections.to(&address).await?;
+    let broker = (&*shared.connections, address.as_str());
+    let connecting = shared.connections.to(&address);
+    let connection = shared
+        .cluster
+        .unless_fenced(broker, Duration::ZERO, connecting);
+    let connection = connection.await?;
     let mut topics: Vec<FetchTopic> = Vec::new();
     for want in wants {
         let (topic, partition) = &want.place;
@@ -213,6 +215,7 @@ async fn fetch(
         if let Some(last) = topics.last_mut() {
             last.partitions.push(FetchPartition {
                 partition: *partition,
+                current_leader_epoch: shared.cluster.leader_epoch(topic, *partition),
                 fetch_offset: want.offset,
                 partition_max_bytes: options.partition_max_bytes,
                 ..FetchPartition::default()
@@ -232,7 +235,8 @@ async fn fetch(
         longer: wait,
         ..Terms::default()
     };
-    let response = connection.ask_on(terms, request).await?;
+    let asked = connection.ask_on(terms, request);
+    let response = shared.cluster.unless_fenced(broker, wait, asked).await?;
     match ErrorCode::from_code(response.error_code) {
         ErrorCode::None => Ok(response),
         code => Err(ClientError::refused("fetch", code, None)),

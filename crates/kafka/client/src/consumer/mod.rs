@@ -20,7 +20,7 @@ use mainstem_protocol::Str;
 use mainstem_stdx::lock;
 use tokio::sync::Notify;
 
-use crate::limits::{POLL_BYTES, UNPACK_BYTES_MAX};
+use crate::limits::{METADATA_LAG, POLL_BYTES, UNPACK_BYTES_MAX};
 use crate::pool::Connections;
 use crate::{ClientError, Cluster, OffsetSpec};
 use boundary::Boundary;
@@ -162,11 +162,15 @@ impl Drop for Consumer {
 impl Consumer {
     /// A consumer without partitions.
     pub fn new(cluster: &Cluster, options: ConsumerOptions) -> Self {
+        let mut state = State::new(options, cluster.timeout());
+        if !cluster.is_lone() {
+            state.metadata_lag = METADATA_LAG;
+        }
         let shared = Arc::new(Shared {
             cluster: cluster.clone(),
             connections: cluster.own_connections(),
             options,
-            state: Mutex::new(State::new(options, cluster.timeout())),
+            state: Mutex::new(state),
             closed: AtomicBool::new(false),
             wanted: Notify::new(),
             arrived: Notify::new(),

@@ -55,7 +55,13 @@ impl Cluster {
                 break;
             }
             let look = oldest.map_or(PEEK_BYTES, |_| LAG_COUNT_BYTES - bytes);
-            let data = self.peek(&place, next, isolation, look).await?;
+            let data = match self.peek(&place, next, isolation, look).await {
+                // The known leader may be stale. The second attempt looks for it again.
+                Err(error) if error.is_retriable() && !self.is_lone() => {
+                    self.peek(&place, next, isolation, look).await?
+                }
+                data => data?,
+            };
             let batches = data.records.and_then(RecordBatches::into_memory);
             let mut chunk = Chunk::new(
                 place.clone(),
@@ -98,28 +104,25 @@ impl Cluster {
         bytes: usize,
     ) -> Result<PartitionData, ClientError> {
         let max_bytes = i32::try_from(bytes).unwrap_or(i32::MAX);
-        let wanted = FetchPartition {
+        let wanted = |current_leader_epoch| FetchPartition {
+            current_leader_epoch,
             partition: *partition,
             fetch_offset: offset,
             partition_max_bytes: max_bytes,
             ..FetchPartition::default()
         };
-        let request = |_| FetchRequest {
+        let request = |leader_epoch| FetchRequest {
             max_bytes,
             isolation_level: isolation as i8,
             session_epoch: -1,
             topics: vec![FetchTopic {
                 topic: topic.clone(),
-                partitions: vec![wanted],
+                partitions: vec![wanted(leader_epoch)],
                 ..FetchTopic::default()
             }],
             ..FetchRequest::default()
         };
-        let response = self
-            .leader_connection(topic, *partition)
-            .await?
-            .ask(request)
-            .await?;
+        let response = self.ask_leader(topic, *partition, request).await?;
         let what = format!("{topic}-{partition}");
         check(&what, response.error_code, None)?;
         let data = response

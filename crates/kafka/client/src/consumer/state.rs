@@ -3,7 +3,8 @@
 //! Pure: no I/O and no clock. Invariants:
 //! - A partition is fetched only while it has few chunks in the queue, and while the queue has room. Chunks of paused partitions take no
 //!   room, because nobody can make room by taking them.
-//! - A response that belongs to an earlier assignment or seek is dropped.
+//! - A response that belongs to an earlier assignment or seek is dropped. So is the second response for one offset: after an election,
+//!   the old leader and the new one may both have a Fetch in flight.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -12,12 +13,12 @@ use bytes::Bytes;
 use mainstem_protocol::batch::{BatchError, batches};
 use mainstem_protocol::messages::fetch_response::PartitionData;
 use mainstem_protocol::{ErrorCode, RecordBatches};
-use mainstem_stdx::Backoff;
 
 use super::chunk::Chunk;
 use super::{ConsumerOptions, Place, ReadError};
 use crate::ClientError;
-use crate::limits::{BACKOFF, CHUNKS_QUEUED};
+use crate::limits::CHUNKS_QUEUED;
+use crate::pauses::Pauses;
 
 /// A partition to fetch, and from where.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +50,7 @@ struct Partition {
     /// Chunks in the queue.
     queued: usize,
     retry_at: Option<Instant>,
-    backoff: Backoff,
+    backoff: Pauses,
     failing_since: Option<Instant>,
     /// For the caller. It stays until the caller seeks if the consumer can't go on by itself.
     error: Option<ReadError>,
@@ -62,6 +63,8 @@ pub(super) struct State {
     options: ConsumerOptions,
     /// How long to keep trying before the caller is told.
     patience: Duration,
+    /// The same for an unknown topic. A leader may learn of a new topic later than the consumer does.
+    pub(super) metadata_lag: Duration,
     partitions: BTreeMap<Place, Partition>,
     queue: VecDeque<Chunk>,
     versions: u64,
@@ -82,6 +85,7 @@ impl State {
         Self {
             options,
             patience,
+            metadata_lag: Duration::ZERO,
             partitions: BTreeMap::new(),
             queue: VecDeque::new(),
             versions: 0,
@@ -100,7 +104,7 @@ impl State {
             is_paused,
             queued: 0,
             retry_at: None,
-            backoff: Backoff::new(BACKOFF.0, BACKOFF.1),
+            backoff: Pauses::new(),
             failing_since: None,
             error: None,
             is_reported: false,
@@ -167,7 +171,7 @@ impl State {
 
     fn current(&mut self, want: &Want) -> Option<&mut Partition> {
         let partition = self.partitions.get_mut(&want.place)?;
-        (partition.version == want.version).then_some(partition)
+        (partition.version == want.version && partition.next == want.offset).then_some(partition)
     }
 
     /// Takes the response for a partition. Returns true if its offset has to be reset.
@@ -204,7 +208,7 @@ impl State {
             }
         }
         partition.failing_since = None;
-        partition.backoff.reset();
+        partition.backoff = Pauses::new();
         partition.error = None;
         let bytes = data.records.and_then(RecordBatches::into_memory);
         let Some(bytes) = bytes.filter(|bytes| !bytes.is_empty()) else {
@@ -237,22 +241,24 @@ impl State {
         self.queue.push_back(chunk);
     }
 
-    /// A request for a partition failed. The caller is told at once if trying again is of no use or the topic is unknown, and otherwise
-    /// after a while.
+    /// A request for a partition failed. The caller is told at once if trying again is of no use, soon if the topic is unknown, and
+    /// otherwise after a while.
     pub(super) fn failed(
         &mut self,
         want: &Want,
         error: ClientError,
         (now, chance): (Instant, u64),
     ) {
-        let patience = self.patience;
+        let patience = match error.code() {
+            Some(ErrorCode::UnknownTopicOrPartition) => self.metadata_lag,
+            _ => self.patience,
+        };
         let Some(partition) = self.current(want) else {
             return;
         };
         partition.retry_at = Some(now + partition.backoff.next(chance));
         let since = *partition.failing_since.get_or_insert(now);
-        let is_unknown = error.code() == Some(ErrorCode::UnknownTopicOrPartition);
-        if !error.is_retriable() || is_unknown || now - since >= patience {
+        if !error.is_retriable() || now - since >= patience {
             partition.failing_since = None;
             partition.fail(ReadError::Request(error));
         }

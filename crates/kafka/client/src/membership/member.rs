@@ -7,17 +7,19 @@ use mainstem_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use mainstem_protocol::messages::leave_group_request::MemberIdentity;
 use mainstem_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use mainstem_protocol::messages::{
-    HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
+    HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
+    SyncGroupRequest,
 };
 use mainstem_protocol::{ErrorCode, Str};
-use mainstem_stdx::{Backoff, lock};
+use mainstem_stdx::lock;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{Assignor, GroupError, GroupEvent, GroupIdentity, GroupMember, MemberOptions, Shared};
-use crate::cluster::chance;
+use crate::cluster::{chance, retry};
 use crate::connection::Terms;
 use crate::coordinator::{Coordinator, KeyType};
-use crate::limits::{BACKOFF, LEAVE_WAIT};
+use crate::limits::LEAVE_WAIT;
+use crate::pauses::Pauses;
 use crate::{ClientError, Cluster};
 
 type Events = mpsc::Sender<Result<GroupEvent, GroupError>>;
@@ -108,7 +110,7 @@ impl Member {
 
     /// Joins until it succeeds. Tells the caller now and then why it doesn't.
     async fn join(&mut self) -> Result<GroupEvent, GroupError> {
-        let mut backoff = Backoff::new(BACKOFF.0, BACKOFF.1);
+        let mut backoff = Pauses::new();
         let mut since = Instant::now();
         loop {
             let error = match self.try_join().await {
@@ -224,10 +226,13 @@ impl Member {
 
     /// Sends heartbeats until the generation ends.
     async fn stay(&self) -> GroupEvent {
-        let mut heard = Instant::now();
+        let (mut heard, mut pauses) = (Instant::now(), Pauses::new());
+        let mut pause = self.options.heartbeat;
         loop {
-            tokio::time::sleep(self.options.heartbeat).await;
-            match self.beat().await {
+            tokio::time::sleep(pause).await;
+            let beat = self.beat().await;
+            pause = self.pause_after(&beat, &mut pauses);
+            match beat {
                 Ok(()) => heard = Instant::now(),
                 Err(error) if error.code() == Some(ErrorCode::RebalanceInProgress) => {
                     return GroupEvent::Revoked;
@@ -259,10 +264,20 @@ impl Member {
 
     /// Sends heartbeats while the caller finishes its work.
     async fn beat_on(&self) {
+        let mut pauses = Pauses::new();
         loop {
-            let _ = self.beat().await; // the next join finds out what is wrong
-            tokio::time::sleep(self.options.heartbeat).await;
+            let beat = self.beat().await; // the next join finds out what is wrong
+            tokio::time::sleep(self.pause_after(&beat, &mut pauses)).await;
         }
+    }
+
+    /// The time until the next heartbeat. Finding a new coordinator takes several attempts, and the session runs meanwhile.
+    fn pause_after(&self, beat: &Result<(), ClientError>, pauses: &mut Pauses) -> Duration {
+        if beat.as_ref().is_err_and(ClientError::is_retriable) {
+            return pauses.next(chance()).min(self.options.heartbeat);
+        }
+        *pauses = Pauses::new();
+        self.options.heartbeat
     }
 
     async fn beat(&self) -> Result<(), ClientError> {
@@ -288,9 +303,9 @@ impl Member {
         }
         let group = Str::from(&self.options.group);
         let quick = Coordinator::new(&self.cluster, None, (KeyType::Group, group.clone()));
-        let request = |version| {
+        let request = |version: i16| {
             let mut request = LeaveGroupRequest {
-                group_id: group,
+                group_id: group.clone(),
                 ..LeaveGroupRequest::default()
             };
             if version >= 3 {
@@ -303,8 +318,16 @@ impl Member {
             }
             request
         };
-        let left = quick.ask(Terms::default(), request, |left| left.error_code);
-        match left.await {
+        // A lone broker that is down has no successor to wait for.
+        let patience = match self.cluster.is_lone() {
+            true => Duration::ZERO,
+            false => LEAVE_WAIT,
+        };
+        let attempt = || async {
+            let code = |left: &LeaveGroupResponse| left.error_code;
+            quick.ask(Terms::default(), &request, code).await
+        };
+        match retry(Instant::now() + patience, attempt).await {
             Err(error) if error.code() != Some(ErrorCode::UnknownMemberId) => Err(error),
             _ => Ok(()),
         }

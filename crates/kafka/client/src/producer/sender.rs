@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use mainstem_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use mainstem_protocol::messages::produce_response::PartitionProduceResponse;
@@ -99,7 +99,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
 /// A new producer id. Fails once batches have waited too long for it.
 async fn new_identity(shared: &Shared) -> Result<Identity, ClientError> {
     let ask = || async {
-        let request = |_| InitProducerIdRequest {
+        let request = InitProducerIdRequest {
             transactional_id: None,
             transaction_timeout_ms: 60_000,
             ..InitProducerIdRequest::default()
@@ -110,7 +110,11 @@ async fn new_identity(shared: &Shared) -> Result<Identity, ClientError> {
                 id: given.producer_id,
                 epoch: given.producer_epoch,
             }),
-            code => Err(ClientError::refused("producer id", code, None)),
+            code => {
+                // A broker that reaches no controller runs out of ids.
+                shared.cluster.doubt();
+                Err(ClientError::refused("producer id", code, None))
+            }
         }
     };
     retry(Instant::now() + shared.options.delivery_timeout, ask).await
@@ -138,16 +142,18 @@ fn send(shared: &Arc<Shared>, batches: Batches, requests: &mut JoinSet<Done>) {
     for (leader, (_, batches)) in by_leader {
         requests.spawn(produce(shared.clone(), leader, batches));
     }
-    for batches in by_topic.into_values() {
-        requests.spawn(route(shared.clone(), batches));
+    for (topic, batches) in by_topic {
+        requests.spawn(route(shared.clone(), topic, batches));
     }
 }
 
 /// Looks for the leaders of a topic's partitions.
-async fn route(shared: Arc<Shared>, batches: Batches) -> Done {
+async fn route(shared: Arc<Shared>, topic: Str, batches: Batches) -> Done {
+    let partitions: Vec<i32> = batches.iter().map(|(place, _)| place.1).collect();
+    let leaders = shared.cluster.leaders(&topic, &partitions).await;
     let mut attempts = Vec::with_capacity(batches.len());
-    for (place, batch) in batches {
-        let attempt = match shared.cluster.leader(&place.0, place.1).await {
+    for ((place, batch), leader) in batches.into_iter().zip(leaders) {
+        let attempt = match leader {
             Ok(_) => Attempt::Routed,
             Err(error) => Attempt::Unsent(error),
         };
@@ -175,8 +181,10 @@ async fn produce(shared: Arc<Shared>, leader: i32, mut batches: Batches) -> Done
     }
     let sent = match connect(&shared, leader).await {
         Ok(connection) => {
-            let response = request(&shared, &connection, &batches).await;
-            response.map_err(Attempt::Failed)
+            let broker = (&*shared.connections, &*connection.address);
+            let asked = request(&shared, &connection, &batches);
+            let response = shared.cluster.unless_fenced(broker, Duration::ZERO, asked);
+            response.await.map_err(Attempt::Failed)
         }
         Err(error) => Err(Attempt::Unsent(error)),
     };
@@ -212,7 +220,12 @@ async fn produce(shared: Arc<Shared>, leader: i32, mut batches: Batches) -> Done
 
 async fn connect(shared: &Shared, leader: i32) -> Result<Connection, ClientError> {
     let address = shared.cluster.address(leader)?;
-    shared.connections.to(&address).await
+    let broker = (&*shared.connections, address.as_str());
+    let connecting = shared.connections.to(&address);
+    shared
+        .cluster
+        .unless_fenced(broker, Duration::ZERO, connecting)
+        .await
 }
 
 /// One Produce request. Without acknowledgement, the response is empty.

@@ -17,6 +17,7 @@ use mainstem_protocol::Str;
 use mainstem_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use mainstem_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
+use crate::cluster::retry;
 use crate::connection::Terms;
 use crate::coordinator::{Coordinator, KeyType};
 use crate::pool::Connections;
@@ -116,7 +117,8 @@ impl TransactionalWriter {
             cluster.deadline(),
         );
         let identity = identity.await?;
-        let is_v2 = coordinator.connection().await?.has_transactions_v2();
+        let connection = retry(cluster.deadline(), || coordinator.connection()).await?;
+        let is_v2 = connection.has_transactions_v2();
         let producer_options = ProducerOptions {
             acks: -1,
             idempotent: true,

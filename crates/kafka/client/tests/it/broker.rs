@@ -94,12 +94,19 @@ pub(crate) struct Broker {
 impl Broker {
     /// Listens; `script` sees each request first.
     pub(crate) async fn start(script: impl FnMut(&Asked) -> Reply + Send + 'static) -> Self {
+        Self::start_on(Arc::default(), script).await
+    }
+
+    /// Brokers that share what they store act like replicas that are always in sync.
+    pub(crate) async fn start_on(
+        stored: Arc<Stored>,
+        script: impl FnMut(&Asked) -> Reply + Send + 'static,
+    ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let connections = Arc::new(AtomicUsize::new(0));
         let count = connections.clone();
         let script: Script = Arc::new(Mutex::new(script));
-        let stored = Arc::new(Stored::default());
         let node = Node {
             port,
             script,

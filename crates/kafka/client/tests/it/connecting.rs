@@ -180,6 +180,6 @@ async fn tasks_share_a_failed_attempt_to_connect() {
         let error = asked.unwrap().unwrap_err();
         assert!(matches!(error, ClientError::Timeout { .. }), "{error}");
     }
-    // Each task tries the address that the broker gave, and then the one that the user gave.
-    assert_eq!(broker.connections() - before, 2);
+    // The broker and the user gave the same address, so it is tried once.
+    assert_eq!(broker.connections() - before, 1);
 }

@@ -6,6 +6,7 @@ mod broker;
 mod cancelling;
 mod connecting;
 mod consuming;
+mod failover;
 mod group;
 mod log;
 mod membership;

@@ -28,7 +28,7 @@ fn sent(asked: &Asked) -> Vec<BatchHeader> {
 }
 
 /// Refuses all partitions of a request.
-fn refuse(asked: &Asked, code: ErrorCode) -> Reply {
+pub(crate) fn refuse(asked: &Asked, code: ErrorCode) -> Reply {
     let request: ProduceRequest = asked.request();
     let topics = request.topic_data.into_iter().map(|topic| {
         let partitions = topic.partition_data.iter();

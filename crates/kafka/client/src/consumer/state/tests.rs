@@ -80,3 +80,31 @@ fn a_reset_that_does_not_help_is_repeated_less_and_less_often() {
     }
     assert!(waits.is_sorted_by(|one, next| one < next), "{waits:?}");
 }
+
+#[test]
+fn records_come_once_if_two_leaders_respond() {
+    let mut state = State::new(ConsumerOptions::default(), Duration::ZERO);
+    state.seek(&place(0), 0);
+    assert!(matches!(state.take(true), Taken::Nothing));
+    let want = state.plan(Instant::now()).wants.remove(0);
+    fetch(&mut state, &want);
+    fetch(&mut state, &want);
+    assert!(matches!(state.take(true), Taken::Chunk(_)));
+    assert!(matches!(state.take(true), Taken::Nothing));
+}
+
+#[test]
+fn a_topic_is_unknown_only_after_brokers_had_time_to_learn_of_it() {
+    let lag = Duration::from_secs(2);
+    let mut state = State::new(ConsumerOptions::default(), 10 * lag);
+    state.metadata_lag = lag;
+    state.seek(&place(0), 0);
+    assert!(matches!(state.take(true), Taken::Nothing));
+    let now = Instant::now();
+    let want = state.plan(now).wants.remove(0);
+    let unknown = ClientError::refused("t-0", ErrorCode::UnknownTopicOrPartition, None);
+    state.failed(&want, unknown.clone(), (now, 0));
+    assert!(matches!(state.take(true), Taken::Nothing));
+    state.failed(&want, unknown, (now + lag, 0));
+    assert!(matches!(state.take(true), Taken::Error(_)));
+}

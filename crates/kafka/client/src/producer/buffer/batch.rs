@@ -5,12 +5,11 @@ use std::time::Instant;
 use bytes::Bytes;
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
-use mainstem_stdx::Backoff;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Identity, Place};
 use crate::ClientError;
-use crate::limits::{BACKOFF, TRANSACTION_BACKOFF};
+use crate::pauses::Pauses;
 use crate::producer::delivery::Promise;
 use crate::producer::{ProducerOptions, SendError};
 
@@ -29,16 +28,14 @@ pub(in crate::producer) struct Batch {
     pub(super) cause: Option<ClientError>,
     /// True if an attempt may have been successful.
     pub(super) in_doubt: bool,
-    pub(super) backoff: Backoff,
+    pub(super) backoff: Pauses,
 }
 
 impl Batch {
     pub(super) fn new(room: OwnedSemaphorePermit, now: Instant, is_transactional: bool) -> Self {
-        // A transaction may have to wait a moment for the markers of the previous one.
-        let backoff = if is_transactional {
-            TRANSACTION_BACKOFF
-        } else {
-            BACKOFF
+        let backoff = match is_transactional {
+            true => Pauses::in_transaction(),
+            false => Pauses::new(),
         };
         Self {
             builder: BatchBuilder::new(BatchOptions::default()),
@@ -49,7 +46,7 @@ impl Batch {
             bytes: None,
             cause: None,
             in_doubt: false,
-            backoff: Backoff::new(backoff.0, backoff.1),
+            backoff,
         }
     }
 
