@@ -1,0 +1,201 @@
+//! The controller of one term. It starts once the leader has applied its first entry, and is active once its LeaderChange is
+//! committed. All of it is dropped when the term is lost.
+
+use mainstem_metadata::control::{Decision, Sessions, alter_partition, grant_producer_ids};
+use mainstem_metadata::stream::leader_change;
+use mainstem_protocol::batch::{ControlKind, control_batch};
+use mainstem_protocol::messages::{BrokerRegistrationRequest, VotersRecord};
+use mainstem_protocol::records::encode_plain;
+use mainstem_protocol::{ErrorCode, Message};
+
+use crate::describe::describe;
+use crate::draft::{Draft, Waiter};
+use crate::fault::Fault;
+use crate::interface::{Effect, Step};
+use crate::observers::{Observers, fetch_snapshot};
+use crate::requests::{Caller, Request};
+use crate::roster::{Applicant, JoinError, Seat};
+use crate::voter::Voter;
+
+pub(crate) struct Controller {
+    epoch: i32,
+    draft: Draft,
+    sessions: Sessions,
+    observers: Observers,
+}
+
+impl Controller {
+    pub(crate) fn start(voter: &mut Voter, now_ms: i64) -> Result<Self, Fault> {
+        let (epoch, ticks) = (voter.epoch(), voter.options.sessions);
+        let mut draft = Draft::new(&voter.committed, epoch);
+        let voters = Vec::from_iter(draft.roster.voters.iter().map(|seat| seat.node_id));
+        let leader_id = voter.leader().map_or(-1, |seat| seat.node_id);
+        let change = leader_change(draft.next_batch(), now_ms, leader_id, &voters);
+        draft.add_control(change.map_err(Fault::encode)?);
+        let mut sessions = Sessions::new(&draft.image, ticks);
+        if let Some((node_id, silence)) = voter.take_predecessor() {
+            // Its session counts from its last message. If it is alive after all, it needs a moment to find this node.
+            let silence = u32::try_from(silence).unwrap_or(u32::MAX);
+            let left = ticks.session.saturating_sub(silence);
+            sessions.shorten(node_id, left.max(ticks.after_close));
+        }
+        Ok(Self {
+            epoch,
+            draft,
+            sessions,
+            observers: Observers::default(),
+        })
+    }
+
+    pub(crate) fn is_current(&self, voter: &Voter) -> bool {
+        voter.leads() && voter.epoch() == self.epoch
+    }
+
+    pub(crate) fn is_active(&self, voter: &Voter) -> bool {
+        self.is_current(voter) && voter.committed.fold.image.at.epoch == self.epoch
+    }
+
+    pub(crate) fn tick(&mut self, voter: &Voter) -> Result<(), Fault> {
+        self.observers.expire(voter.ticks);
+        let records = self.sessions.tick(&self.draft.image);
+        let added = self.draft.add_many(&records);
+        added.map_err(|code| Fault::encode(code.name()))
+    }
+
+    pub(crate) fn on_closed(&mut self, connection: u64) {
+        self.sessions.on_closed(connection);
+        self.observers.on_closed(connection);
+    }
+
+    pub(crate) fn change(&mut self, step: Step, out: &mut Vec<Effect>) {
+        let (records, reply) = step(&self.draft.image);
+        if self.draft.is_full() {
+            return reply(Err(ErrorCode::RequestTimedOut));
+        }
+        let result = self.draft.add(&records);
+        self.draft.wait(Waiter::Change(reply, result), out);
+    }
+
+    pub(crate) fn join(
+        &mut self,
+        voter: &Voter,
+        connection: u64,
+        applicant: Applicant,
+        out: &mut Vec<Effect>,
+    ) {
+        if self.draft.is_full() {
+            let result = Err(JoinError::NotController);
+            return out.push(Effect::Joined { connection, result });
+        }
+        // A node at the same address is gone, even if its session isn't over yet.
+        let address = applicant.address.clone();
+        let is_running = |seat: &Seat| {
+            seat.directory == voter.options.directory
+                || (seat.address != address && self.sessions.is_connected(seat.node_id))
+        };
+        let is_registered = |id| self.draft.image.broker(id).is_some();
+        let mut roster = self.draft.roster.clone();
+        let result = roster.join(applicant, is_running, is_registered);
+        self.draft.set_roster(roster);
+        self.draft.wait(Waiter::Join(connection, result), out);
+    }
+
+    pub(crate) fn request(
+        &mut self,
+        voter: &Voter,
+        (caller, request): (Caller, Request),
+        now_ms: i64,
+        out: &mut Vec<Effect>,
+    ) {
+        let image = &self.draft.image;
+        match request {
+            Request::Fetch(request) => {
+                out.extend(self.observers.fetch(voter, caller, &request, now_ms));
+            }
+            Request::FetchSnapshot(request) => out.push(fetch_snapshot(voter, caller, &request)),
+            Request::DescribeQuorum(request) => {
+                let response = describe(voter, &self.observers, (&request, caller.version), now_ms);
+                out.push(caller.respond(&response));
+            }
+            Request::Heartbeat(request) => {
+                let decision = self.sessions.heartbeat(image, &request, caller.connection);
+                match decision.records.is_empty() {
+                    true => out.push(caller.respond(&decision.response)),
+                    false => self.commit(caller, &decision, out),
+                }
+            }
+            _ if self.draft.is_full() => out.push(caller.refuse(ErrorCode::RequestTimedOut)),
+            Request::Register(request) => self.register(voter, caller, &request, out),
+            Request::AlterPartition(request) => {
+                self.commit(caller, &alter_partition(image, &request), out);
+            }
+            Request::AllocateProducerIds(request) => {
+                self.commit(caller, &grant_producer_ids(image, &request), out);
+            }
+        }
+    }
+
+    fn register(
+        &mut self,
+        voter: &Voter,
+        caller: Caller,
+        request: &BrokerRegistrationRequest,
+        out: &mut Vec<Effect>,
+    ) {
+        // A late request from before a wipe would end the registration of the new directory.
+        let retired = &self.draft.roster.retired;
+        if request.log_dirs.iter().any(|dir| retired.contains(dir)) {
+            let refusal = caller.refuse(ErrorCode::InvalidRegistration);
+            return self.draft.wait(Waiter::Request(caller, refusal), out);
+        }
+        let (image, cluster_id) = (&self.draft.image, &voter.options.cluster_id);
+        let decision = (self.sessions).register(image, cluster_id, request, caller.connection);
+        self.commit(caller, &decision, out);
+    }
+
+    fn commit(&mut self, caller: Caller, decision: &Decision<impl Message>, out: &mut Vec<Effect>) {
+        let response = match self.draft.add_many(&decision.records) {
+            Ok(()) => caller.respond(&decision.response),
+            Err(code) => caller.refuse(code),
+        };
+        self.draft.wait(Waiter::Request(caller, response), out);
+    }
+
+    /// Replies to what is committed.
+    pub(crate) fn settle(&mut self, voter: &Voter, out: &mut Vec<Effect>) {
+        self.draft.settle(&voter.committed, out);
+        self.observers.answer(voter, out);
+    }
+
+    /// Takes the next step towards the wanted voters, and proposes the next entry.
+    pub(crate) fn propose(&mut self, voter: &mut Voter, now_ms: i64) -> Result<(), Fault> {
+        if !self.draft.is_changing_quorum() {
+            self.reconcile(voter, now_ms)?;
+        }
+        self.draft.propose(voter, now_ms)
+    }
+
+    fn reconcile(&mut self, voter: &mut Voter, now_ms: i64) -> Result<(), Fault> {
+        let (roster, own) = (&self.draft.roster, voter.options.directory);
+        let voters = roster.listed_voters().voters;
+        if voters != voter.committed.fold.quorum.voters {
+            // This entry also carries the commit index of the change to the followers' disks.
+            let value = encode_plain(&VotersRecord { version: 0, voters }, 0);
+            let value = value.map_err(Fault::encode)?;
+            let options = self.draft.next_batch();
+            let batch = control_batch(options, ControlKind::KraftVoters, now_ms, &value);
+            self.draft.add_control(batch.map_err(Fault::encode)?);
+        } else if let Some(next) = roster.next(own, |learner| voter.is_caught_up(learner)) {
+            self.draft.set_roster(next);
+        } else if roster.seat(own).is_none() && voter.may_propose() {
+            // The library would go on leading after its own removal.
+            voter.hand_over();
+        }
+        Ok(())
+    }
+
+    pub(crate) fn resign(self, voter: &Voter, out: &mut Vec<Effect>) {
+        self.draft.abandon(out);
+        self.observers.redirect_all(voter, out);
+    }
+}

@@ -1,0 +1,156 @@
+//! One node's part in the quorum: its voter, and the controller while it leads.
+
+use bytes::Bytes;
+use mainstem_metadata::MetadataImage;
+use mainstem_protocol::ErrorCode;
+
+use crate::controller::Controller;
+use crate::fault::Fault;
+use crate::interface::{Effect, Input, Options, Status};
+use crate::observers::leader;
+use crate::requests;
+use crate::roster::{Applicant, JoinError, Seat};
+use crate::store::Stored;
+use crate::voter::Voter;
+
+pub struct Quorum {
+    voter: Voter,
+    /// It may outlive its term until the next [`Self::effects`].
+    controller: Option<Controller>,
+    out: Vec<Effect>,
+}
+
+impl std::fmt::Debug for Quorum {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Quorum").field(&self.status()).finish()
+    }
+}
+
+impl Quorum {
+    /// Call [`Self::effects`] next: it applies the stored entries that are committed.
+    pub fn new(options: Options, stored: Stored) -> Result<Self, Fault> {
+        Ok(Self {
+            voter: Voter::new(options, stored)?,
+            controller: None,
+            out: Vec::new(),
+        })
+    }
+
+    /// Replaces [`crate::limits::SNAPSHOT_ENTRIES`].
+    pub fn set_snapshot_entries(&mut self, entries: u64) {
+        self.voter.snapshot_entries = entries.max(1);
+    }
+
+    pub fn handle(&mut self, input: Input, now_ms: i64) -> Result<(), Fault> {
+        let (voter, out) = (&mut self.voter, &mut self.out);
+        let active = self.controller.as_mut().filter(|it| it.is_active(voter));
+        match input {
+            Input::Tick => {
+                active.map_or(Ok(()), |controller| controller.tick(voter))?;
+                voter.tick();
+            }
+            Input::Message { from, bytes } => voter.receive(from, bytes, now_ms)?,
+            Input::PeerClosed { directory } => voter.on_peer_closed(directory),
+            Input::Written(written) => voter.on_written(written, out),
+            Input::HandOver => voter.hand_over(),
+            Input::Request { connection, frame } => self.request(connection, frame, now_ms),
+            Input::Closed { connection } => {
+                if let Some(controller) = &mut self.controller {
+                    controller.on_closed(connection);
+                }
+            }
+            Input::Join {
+                connection,
+                address,
+                directory,
+                node_id,
+            } => {
+                let applicant = Applicant {
+                    address,
+                    directory,
+                    node_id,
+                };
+                let result = Err(JoinError::NotController);
+                match active {
+                    Some(controller) => controller.join(voter, connection, applicant, out),
+                    None => out.push(Effect::Joined { connection, result }),
+                }
+            }
+            Input::Change(step) => match active {
+                Some(controller) => controller.change(step, out),
+                None => {
+                    let (_, reply) = step(&voter.committed.fold.image);
+                    reply(Err(ErrorCode::NotController));
+                }
+            },
+        }
+        Ok(())
+    }
+
+    fn request(&mut self, connection: u64, frame: Bytes, now_ms: i64) {
+        let (voter, out) = (&self.voter, &mut self.out);
+        let active = self.controller.as_mut().filter(|it| it.is_active(voter));
+        match (requests::decode(connection, frame), active) {
+            (None, _) => out.push(Effect::Close { connection }),
+            (Some((caller, _)), None) => out.push(caller.redirect(leader(voter))),
+            (Some(request), Some(controller)) => controller.request(voter, request, now_ms, out),
+        }
+    }
+
+    /// Proposes the draft, applies what is committed, and returns what the driver must do. Call it after a burst of inputs.
+    pub fn effects(&mut self, now_ms: i64) -> Result<Vec<Effect>, Fault> {
+        while self.voter.advance(&mut self.out)? {}
+        loop {
+            self.lead(now_ms)?;
+            if !self.voter.advance(&mut self.out)? {
+                return Ok(std::mem::take(&mut self.out));
+            }
+        }
+    }
+
+    fn lead(&mut self, now_ms: i64) -> Result<(), Fault> {
+        let (voter, out) = (&mut self.voter, &mut self.out);
+        if let Some(controller) = &mut self.controller {
+            controller.settle(voter, out);
+        }
+        if let Some(deposed) = self.controller.take_if(|it| !it.is_current(voter)) {
+            deposed.resign(voter, out);
+        }
+        if self.controller.is_none() && voter.may_decide() {
+            self.controller = Some(Controller::start(voter, now_ms)?);
+        }
+        match &mut self.controller {
+            Some(controller) => controller.propose(voter, now_ms),
+            None => Ok(()),
+        }
+    }
+
+    /// Notes the address of a peer that has said Hello, so that a node with an empty store can answer the leader. The node id may be -1.
+    pub fn learn(&mut self, seat: Seat) {
+        if seat.directory != self.voter.options.directory {
+            self.voter.learn(seat);
+        }
+    }
+
+    /// The image that this node's voter has applied.
+    pub fn image(&self) -> &MetadataImage {
+        &self.voter.committed.fold.image
+    }
+
+    /// The applied batches that are in memory, from the one that holds `offset` on.
+    pub fn batches_from(&self, offset: i64) -> Bytes {
+        self.voter.committed.read(offset, usize::MAX)
+    }
+
+    pub fn status(&self) -> Status {
+        let (voter, roster) = (&self.voter, &self.voter.committed.roster);
+        Status {
+            leader: voter.leader().cloned(),
+            epoch: voter.epoch(),
+            is_active: (self.controller.as_ref()).is_some_and(|it| it.is_active(voter)),
+            seats: roster.seats.clone(),
+            voters: roster.voters.iter().map(|seat| seat.node_id).collect(),
+            high_watermark: voter.committed.end(),
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! The roster: which directory has which node id and address, and which of them vote.
+//!
+//! Invariant: two consecutive rosters differ in the role of at most one directory, so that their majorities overlap.
+
+use mainstem_metadata::stream::Voters;
+use mainstem_protocol::messages::voters_record::{Endpoint, KRaftVersionFeature, Voter};
+use mainstem_protocol::{Str, Uuid};
+use mainstem_stdx::Dice;
+use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfState};
+
+use crate::limits::{ADDRESS_BYTES_MAX, RETIRED_MAX, SEATS_MAX};
+
+/// The name of the listener between nodes.
+pub(crate) const LISTENER: Str = Str::from_static("CLUSTER");
+/// The level of `kraft.version` with which the log lists the voters (KIP-853).
+const KRAFT_VERSION: i16 = 1;
+
+/// A node of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Seat {
+    pub node_id: i32,
+    pub directory: Uuid,
+    /// `host:port` of its cluster listener.
+    pub address: String,
+}
+
+impl Seat {
+    pub(crate) fn raft_id(&self) -> u64 {
+        raft_id(self.directory)
+    }
+
+    /// The host is without the brackets of an IPv6 address.
+    pub(crate) fn host_and_port(&self) -> (Str, u16) {
+        let (host, port) = self.address.rsplit_once(':').unwrap_or((&self.address, ""));
+        let host = host.trim_start_matches('[').trim_end_matches(']');
+        (host.into(), port.parse().unwrap_or(0))
+    }
+}
+
+/// Never 0, which means "nobody" in Raft.
+pub(crate) fn raft_id(directory: Uuid) -> u64 {
+    let whole = u128::from_be_bytes(directory.0);
+    let (high, low) = ((whole >> 64) as u64, whole as u64);
+    Dice::new(Dice::new(high).bits() ^ low).bits().max(1)
+}
+
+/// Why a node gets no seat. Only the first is worth a retry.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum JoinError {
+    #[error("this node is not the active controller")]
+    NotController,
+    #[error("this data directory belongs to node {seated}, so it can't be node {wanted}")]
+    OtherId { seated: i32, wanted: i32 },
+    #[error("node {node_id} is running at {address}; choose another node id or address")]
+    InUse { node_id: i32, address: String },
+    #[error(
+        "another data directory has taken the place of this one; empty it and start the node again"
+    )]
+    Replaced,
+    #[error("the node id is negative, or the address is longer than {ADDRESS_BYTES_MAX} bytes")]
+    Invalid,
+    #[error("the cluster already has {SEATS_MAX} nodes")]
+    Full,
+}
+
+/// A node that asks for a seat.
+#[derive(Debug)]
+pub(crate) struct Applicant {
+    pub(crate) address: String,
+    pub(crate) directory: Uuid,
+    pub(crate) node_id: Option<i32>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Roster {
+    pub(crate) voters_wanted: usize,
+    /// Sorted by node id.
+    pub(crate) seats: Vec<Seat>,
+    /// A voter or learner whose disk was wiped has no seat, and stays here until the leader has removed it.
+    pub(crate) voters: Vec<Seat>,
+    pub(crate) learners: Vec<Seat>,
+    /// Directories that lost their seat, oldest first. A late request of one must not take the seat back.
+    pub(crate) retired: Vec<Uuid>,
+}
+
+impl Roster {
+    /// Voters and learners.
+    pub(crate) fn members(&self) -> impl Iterator<Item = &Seat> {
+        self.voters.iter().chain(&self.learners)
+    }
+
+    pub(crate) fn member(&self, id: u64) -> Option<&Seat> {
+        self.members().find(|member| member.raft_id() == id)
+    }
+
+    pub(crate) fn seat(&self, directory: Uuid) -> Option<&Seat> {
+        self.seats.iter().find(|seat| seat.directory == directory)
+    }
+
+    pub(crate) fn conf_state(&self) -> ConfState {
+        ConfState {
+            voters: self.voters.iter().map(Seat::raft_id).collect(),
+            learners: self.learners.iter().map(Seat::raft_id).collect(),
+            ..ConfState::default()
+        }
+    }
+
+    /// The voters as the metadata log lists them.
+    pub(crate) fn listed_voters(&self) -> Voters {
+        let voters = self.voters.iter().map(|seat| {
+            let (host, port) = seat.host_and_port();
+            let name = LISTENER;
+            Voter {
+                voter_id: seat.node_id,
+                voter_directory_id: seat.directory,
+                endpoints: vec![Endpoint { name, host, port }],
+                k_raft_version_feature: KRaftVersionFeature {
+                    min_supported_version: 0,
+                    max_supported_version: KRAFT_VERSION,
+                },
+            }
+        });
+        Voters {
+            kraft_version: KRAFT_VERSION,
+            voters: voters.collect(),
+        }
+    }
+
+    /// The changes of Raft's members from this roster to the next.
+    pub(crate) fn changes_to(&self, next: &Self) -> Vec<ConfChangeSingle> {
+        let (old, new) = (self.conf_state(), next.conf_state());
+        let added = |old: &[u64], new: &[u64], kind| {
+            let ids = new.iter().filter(|id| !old.contains(id));
+            Vec::from_iter(ids.map(|id| raft_change(*id, kind)))
+        };
+        let mut changes = added(&old.voters, &new.voters, ConfChangeType::AddNode);
+        let learner = ConfChangeType::AddLearnerNode;
+        changes.extend(added(&old.learners, &new.learners, learner));
+        let removed = self.members().map(Seat::raft_id);
+        let removed = removed.filter(|id| next.member(*id).is_none());
+        changes.extend(removed.map(|id| raft_change(id, ConfChangeType::RemoveNode)));
+        changes
+    }
+
+    /// Seats a node, and returns its id. `is_running` protects a seat from being replaced. `is_registered` names further ids in use.
+    pub(crate) fn join(
+        &mut self,
+        applicant: Applicant,
+        is_running: impl Fn(&Seat) -> bool,
+        is_registered: impl Fn(i32) -> bool,
+    ) -> Result<i32, JoinError> {
+        let Applicant {
+            address,
+            directory,
+            node_id,
+        } = applicant;
+        if address.len() > ADDRESS_BYTES_MAX || node_id.is_some_and(|id| id < 0) {
+            return Err(JoinError::Invalid);
+        }
+        if self.retired.contains(&directory) {
+            return Err(JoinError::Replaced);
+        }
+        if let Some(seated) = self.seat(directory).map(|seat| seat.node_id) {
+            if let Some(wanted) = node_id.filter(|wanted| *wanted != seated) {
+                return Err(JoinError::OtherId { seated, wanted });
+            }
+            let all = (self.seats.iter_mut()).chain(&mut self.voters);
+            let all = all.chain(&mut self.learners);
+            for seat in all.filter(|seat| seat.directory == directory) {
+                seat.address.clone_from(&address);
+            }
+            return Ok(seated);
+        }
+        let is_replaced = |seat: &Seat| seat.address == address || Some(seat.node_id) == node_id;
+        let (replaced, mut seats): (Vec<_>, Vec<_>) =
+            self.seats.iter().cloned().partition(is_replaced);
+        if let Some(seat) = replaced.iter().find(|seat| is_running(seat)) {
+            let (node_id, address) = (seat.node_id, seat.address.clone());
+            return Err(JoinError::InUse { node_id, address });
+        }
+        let is_free = |id: &i32| !is_registered(*id) && seats.iter().all(|it| it.node_id != *id);
+        let node_id = node_id
+            .or(replaced.first().map(|seat| seat.node_id))
+            .or_else(|| (1..i32::MAX).find(is_free))
+            .filter(|_| seats.len() < SEATS_MAX)
+            .ok_or(JoinError::Full)?;
+        seats.push(Seat {
+            node_id,
+            directory,
+            address,
+        });
+        seats.sort_by_key(|seat| seat.node_id);
+        self.seats = seats;
+        self.retired.extend(replaced.iter().map(|it| it.directory));
+        let excess = self.retired.len().saturating_sub(RETIRED_MAX);
+        self.retired.drain(..excess);
+        Ok(node_id)
+    }
+
+    /// The next step towards the wanted voters: remove a wiped member, add a learner, or promote one. The leader never removes itself.
+    pub(crate) fn next(&self, leader: Uuid, is_caught_up: impl Fn(&Seat) -> bool) -> Option<Self> {
+        let is_wiped = |it: &&Seat| it.directory != leader && self.seat(it.directory).is_none();
+        if let Some(wiped) = self.members().find(is_wiped) {
+            let mut next = self.clone();
+            next.voters.retain(|voter| voter != wiped);
+            next.learners.retain(|learner| learner != wiped);
+            return Some(next);
+        }
+        if self.members().count() < self.voters_wanted {
+            let is_outside = |seat: &&Seat| self.member(seat.raft_id()).is_none();
+            if let Some(seat) = self.seats.iter().find(is_outside) {
+                let mut next = self.clone();
+                next.learners.push(seat.clone());
+                return Some(next);
+            }
+        }
+        let position = self.learners.iter().position(is_caught_up)?;
+        let mut next = self.clone();
+        next.voters.push(next.learners.remove(position));
+        next.voters.sort_by_key(|voter| voter.node_id);
+        Some(next)
+    }
+}
+
+fn raft_change(node_id: u64, change_type: ConfChangeType) -> ConfChangeSingle {
+    ConfChangeSingle {
+        change_type,
+        node_id,
+        ..ConfChangeSingle::default()
+    }
+}

@@ -1,0 +1,50 @@
+//! What a follower asks for, and how it repairs a log that differs from its leader's (KIP-101, KIP-279, KIP-595).
+
+use crate::{Ends, EpochEnd};
+
+/// A follower's Fetch of one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fetch {
+    pub leader_epoch: i32,
+    /// The follower has everything below it safely.
+    pub offset: i64,
+    /// The epoch of the follower's last batch.
+    pub last_epoch: Option<i32>,
+}
+
+/// A change of the follower's log, before it fetches again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Repair {
+    TruncateTo(i64),
+    /// Empty the log, and continue at this offset.
+    RestartAt(i64),
+}
+
+impl Repair {
+    /// After a response with a diverging epoch. `own` is the follower's largest epoch up to the leader's.
+    ///
+    /// Example: the leader's epoch 3 ends at 120. The follower lacks it, and its epoch 2 ends at 90. It truncates to 90, and asks again.
+    pub fn of_divergence(leaders: EpochEnd, own: Option<EpochEnd>, ends: &Ends) -> Self {
+        let shared = match own {
+            Some(own) if own.epoch < leaders.epoch => own.end,
+            Some(own) => own.end.min(leaders.end),
+            None => leaders.end,
+        };
+        Self::cut(shared.min(ends.log_end), ends)
+    }
+
+    /// After OFFSET_OUT_OF_RANGE, with the leader's offsets. `None` if the offset is in range by now.
+    pub fn of_range(leaders: std::ops::Range<i64>, ends: &Ends) -> Option<Self> {
+        if leaders.end < ends.log_end {
+            return Some(Self::cut(leaders.end, ends));
+        }
+        (leaders.start > ends.log_end).then_some(Self::RestartAt(leaders.start))
+    }
+
+    fn cut(offset: i64, ends: &Ends) -> Self {
+        match offset < ends.log_start {
+            true => Self::RestartAt(offset),
+            false => Self::TruncateTo(offset),
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! A broker's connection to the node that it takes for the controller. It has one request in flight.
+
+use bytes::Bytes;
+use mainstem_protocol::frame::{decode_response_header, encode_request};
+use mainstem_protocol::{Decoder, Message, Request};
+
+use crate::history::Stop;
+use crate::limits::CALL_MS_MAX;
+use crate::schedule::{Host, Packet, Schedule};
+
+#[derive(Debug)]
+pub(crate) struct Line {
+    client: Host,
+    server: Host,
+    pub(crate) connection: u64,
+    correlation_id: i32,
+    deadline_ms: Option<i64>,
+}
+
+impl Line {
+    pub(crate) fn new(client: Host, server: Host, schedule: &mut Schedule) -> Self {
+        Self {
+            client,
+            server,
+            connection: schedule.connect(client),
+            correlation_id: 0,
+            deadline_ms: None,
+        }
+    }
+
+    /// True if a request may be sent. A line that has timed out, or leads to another node than `server`, reconnects first.
+    pub(crate) fn is_free(&mut self, server: Host, schedule: &mut Schedule) -> bool {
+        if self.is_late(schedule) || self.server != server {
+            self.close(schedule);
+            *self = Self::new(self.client, server, schedule);
+        }
+        self.deadline_ms.is_none()
+    }
+
+    pub(crate) fn is_late(&self, schedule: &Schedule) -> bool {
+        self.deadline_ms.is_some_and(|it| it <= schedule.now_ms)
+    }
+
+    pub(crate) fn close(&self, schedule: &mut Schedule) {
+        schedule.send(self.client, self.server, Packet::Closed(self.connection));
+    }
+
+    pub(crate) fn send(&mut self, packet: Packet, schedule: &mut Schedule) {
+        self.deadline_ms = Some(schedule.now_ms + CALL_MS_MAX);
+        schedule.send(self.client, self.server, packet);
+    }
+
+    pub(crate) fn call<R: Request>(&mut self, request: &R, schedule: &mut Schedule) {
+        self.correlation_id += 1;
+        let frame = encode_request(R::MAX_VERSION, self.correlation_id, None, request);
+        let frame = frame
+            .expect("the simulation's requests are valid")
+            .to_bytes();
+        self.send(Packet::Request(self.connection, frame.slice(4..)), schedule);
+    }
+
+    /// Frees the line. Returns false if nothing was in flight.
+    pub(crate) fn finish(&mut self) -> bool {
+        self.deadline_ms.take().is_some()
+    }
+
+    /// `None` for a response that is repeated or late.
+    pub(crate) fn response<R: Request>(
+        &mut self,
+        frame: &Bytes,
+    ) -> Result<Option<R::Response>, Stop> {
+        let header = decode_response_header(R::KEY, R::MAX_VERSION, Decoder::new(frame.slice(4..)));
+        let (correlation_id, mut body) = header.map_err(Stop::violation)?;
+        if correlation_id != self.correlation_id || !self.finish() {
+            return Ok(None);
+        }
+        let response = R::Response::decode(&mut body, R::MAX_VERSION);
+        response.map(Some).map_err(Stop::violation)
+    }
+}

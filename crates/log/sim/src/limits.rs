@@ -1,0 +1,22 @@
+//! The sizes and times of a run. Times are simulated milliseconds.
+
+pub(crate) const NODES_MAX: usize = 5;
+pub(crate) const TOPIC: &str = "orders";
+pub(crate) const PARTITIONS: i32 = 3;
+pub(crate) const REPLICAS: usize = 3;
+pub(crate) const MIN_ISR: usize = 2;
+pub(crate) const CLUSTER_ID: &str = "simulated";
+
+pub(crate) const TICK_MS: i64 = 50;
+pub(crate) const FAULTS_MS: i64 = 25_000;
+/// How long the cluster may take to heal, and then to become equal.
+pub(crate) const HEALING_MS_MAX: i64 = 30_000;
+pub(crate) const HEARTBEAT_MS: i64 = 250;
+pub(crate) const OBSERVER_WAIT_MS: i32 = 500;
+pub(crate) const CALL_MS_MAX: i64 = 800;
+/// A follower with nothing to fetch asks again after this time, and repeats a lost Fetch after twice that.
+pub(crate) const IDLE_FETCH_MS: i64 = 150;
+/// The replicas' clock runs this much faster, so that a follower that lags leaves the ISR within 1.5 s.
+pub(crate) const REPLICA_CLOCK: i64 = 20;
+/// Small, so that a snapshot takes several requests.
+pub(crate) const FETCH_BYTES: i32 = 700;

@@ -1,0 +1,435 @@
+//! A node's broker: it joins, observes the metadata log, registers, sends heartbeats, and asks for changes of its ISRs.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use mainstem_metadata::METADATA_TOPIC;
+use mainstem_metadata::control::{Registration, registration_request};
+use mainstem_metadata::stream::{Fold, SnapshotId};
+use mainstem_protocol::batch::batches;
+use mainstem_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
+use mainstem_protocol::messages::{
+    AllocateProducerIdsRequest, AlterPartitionRequest, BrokerHeartbeatRequest,
+    BrokerRegistrationRequest, FetchRequest, FetchSnapshotRequest, alter_partition_request,
+    fetch_snapshot_request,
+};
+use mainstem_protocol::{ErrorCode, RecordBatches, Str, Uuid};
+use mainstem_quorum::JoinError;
+use mainstem_replication::{Altered, Proposal};
+
+use crate::calls::Line;
+use crate::history::{History, Stop, ensure};
+use crate::limits::{CLUSTER_ID, FETCH_BYTES, HEARTBEAT_MS, NODES_MAX, OBSERVER_WAIT_MS, TOPIC};
+use crate::replicas::Local;
+use crate::schedule::{Host, Packet, Schedule};
+
+/// What a broker keeps in its small files. They are lost only with the whole disk.
+#[derive(Clone, Debug)]
+pub(crate) struct Identity {
+    pub(crate) directory: Uuid,
+    pub(crate) node_id: Option<i32>,
+    pub(crate) broker_epoch: Option<i64>,
+    pub(crate) high_watermarks: BTreeMap<i32, i64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    Joining,
+    CatchingUp,
+    Registering,
+    Serving,
+    Stopping,
+    /// The controller has said that it may stop.
+    Released,
+}
+
+#[derive(Debug)]
+pub(crate) struct Member {
+    host: Host,
+    pub(crate) identity: Identity,
+    pub(crate) incarnation: Uuid,
+    pub(crate) phase: Phase,
+    pub(crate) fold: Fold,
+    pub(crate) locals: BTreeMap<i32, Local>,
+    /// The node that it takes for the controller.
+    controller: Host,
+    observer: Line,
+    /// For Join, then registration, then heartbeats.
+    session: Line,
+    isr: Line,
+    producer_ids: Line,
+    download: Option<(SnapshotId, Vec<u8>)>,
+    proposals: Vec<(i32, Proposal)>,
+    next_heartbeat_ms: i64,
+}
+
+impl Member {
+    pub(crate) fn new(
+        host: Host,
+        identity: Identity,
+        locals: BTreeMap<i32, Local>,
+        schedule: &mut Schedule,
+    ) -> Self {
+        Self {
+            host,
+            identity,
+            incarnation: schedule.uuid(),
+            phase: Phase::Joining,
+            fold: Fold::default(),
+            locals,
+            controller: host,
+            observer: Line::new(host, host, schedule),
+            session: Line::new(host, host, schedule),
+            isr: Line::new(host, host, schedule),
+            producer_ids: Line::new(host, host, schedule),
+            download: None,
+            proposals: Vec::new(),
+            next_heartbeat_ms: 0,
+        }
+    }
+
+    pub(crate) fn id(&self) -> i32 {
+        self.identity.node_id.unwrap_or(-1)
+    }
+
+    /// Its id and epoch, once it is registered.
+    pub(crate) fn broker(&self) -> Option<(i32, i64)> {
+        let is_registered = matches!(
+            self.phase,
+            Phase::Serving | Phase::Stopping | Phase::Released
+        );
+        let epoch = self.identity.broker_epoch.filter(|_| is_registered)?;
+        Some((self.id(), epoch))
+    }
+
+    pub(crate) fn close(&self, schedule: &mut Schedule) {
+        self.observer.close(schedule);
+        self.session.close(schedule);
+    }
+
+    /// Sends the requests that are due. `leader` is where this node's voter sees the leader.
+    pub(crate) fn tick(&mut self, leader: Option<Host>, schedule: &mut Schedule) {
+        if self.session.is_late(schedule) || self.observer.is_late(schedule) {
+            self.try_another(schedule);
+        }
+        self.controller = leader.unwrap_or(self.controller);
+        if self.session.is_free(self.controller, schedule) {
+            self.keep_session(schedule);
+        }
+        self.observe(schedule);
+        let Some((broker_id, broker_epoch)) = self.broker() else {
+            return;
+        };
+        if self.isr.is_free(self.controller, schedule) {
+            self.alter_partitions((broker_id, broker_epoch), schedule);
+        }
+        if schedule.happens(40) && self.producer_ids.is_free(self.controller, schedule) {
+            let request = AllocateProducerIdsRequest {
+                broker_id,
+                broker_epoch,
+            };
+            self.producer_ids.call(&request, schedule);
+        }
+    }
+
+    fn try_another(&mut self, schedule: &mut Schedule) {
+        self.controller = schedule.pick(schedule.hosts.len().min(NODES_MAX));
+    }
+
+    fn keep_session(&mut self, schedule: &mut Schedule) {
+        let (directory, node_id) = (self.identity.directory, self.identity.node_id);
+        if let Some((broker_id, broker_epoch)) = self.broker() {
+            if schedule.now_ms >= self.next_heartbeat_ms {
+                let request = BrokerHeartbeatRequest {
+                    broker_id,
+                    broker_epoch,
+                    current_metadata_offset: self.fold.image.at.offset,
+                    want_fence: false,
+                    want_shut_down: self.phase != Phase::Serving,
+                    ..BrokerHeartbeatRequest::default()
+                };
+                self.session.call(&request, schedule);
+            }
+        } else if self.phase == Phase::Joining {
+            let join = Packet::Join(self.session.connection, directory, node_id);
+            self.session.send(join, schedule);
+        } else if self.phase == Phase::Registering {
+            let registration = Registration {
+                node_id: self.id(),
+                incarnation: self.incarnation,
+                endpoints: Vec::new(),
+                directory,
+                rack: None,
+            };
+            let (cluster_id, previous) = (CLUSTER_ID.into(), self.identity.broker_epoch);
+            let request = registration_request(&registration, &cluster_id, previous);
+            self.session.call(&request, schedule);
+        }
+    }
+
+    pub(crate) fn on_joined(
+        &mut self,
+        connection: u64,
+        result: Result<i32, JoinError>,
+        schedule: &mut Schedule,
+    ) -> Result<(), Stop> {
+        if connection != self.session.connection || self.phase != Phase::Joining {
+            return Ok(());
+        }
+        self.session.finish();
+        match result {
+            Err(JoinError::NotController) => self.try_another(schedule),
+            Err(error) => return Err(Stop::violation(error)),
+            Ok(id) => {
+                let is_own = *schedule.hosts.entry(id).or_insert(self.host) == self.host;
+                ensure!(is_own, "two hosts got the node id {id}");
+                (self.identity.node_id, self.phase) = (Some(id), Phase::CatchingUp);
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn on_response(
+        &mut self,
+        (connection, frame): (u64, &Bytes),
+        schedule: &mut Schedule,
+        history: &mut History,
+    ) -> Result<(), Stop> {
+        let code = if connection == self.observer.connection {
+            match self.download.is_some() {
+                true => self.on_snapshot_part(frame, history)?,
+                false => self.on_metadata(frame, history)?,
+            }
+        } else if connection == self.session.connection {
+            self.on_session(frame, schedule.now_ms)?
+        } else if connection == self.isr.connection {
+            self.on_altered(frame)?
+        } else if connection == self.producer_ids.connection {
+            let response = (self.producer_ids).response::<AllocateProducerIdsRequest>(frame)?;
+            if let Some(granted) = response.as_ref().filter(|it| it.error_code == 0) {
+                history.note_producer_ids(granted.producer_id_start)?;
+            }
+            response.map(|response| response.error_code)
+        } else {
+            None
+        };
+        match code.map(ErrorCode::from_code) {
+            None | Some(ErrorCode::DuplicateBrokerRegistration | ErrorCode::SnapshotNotFound) => {}
+            Some(ErrorCode::NotController) => self.try_another(schedule),
+            // A late registration of an earlier incarnation has replaced this one.
+            Some(ErrorCode::StaleBrokerEpoch) => return Err(Stop::Exit("its epoch is stale")),
+            Some(ErrorCode::None) if connection == self.observer.connection => {
+                let broker = (self.id(), self.incarnation);
+                for local in self.locals.values_mut() {
+                    local.follow(&self.fold.image, broker, schedule.now_ms, history)?;
+                }
+                self.observe(schedule);
+            }
+            Some(code) => ensure!(code == ErrorCode::None, "the controller answered {code:?}"),
+        }
+        Ok(())
+    }
+
+    fn on_session(&mut self, frame: &Bytes, now_ms: i64) -> Result<Option<i16>, Stop> {
+        if self.phase == Phase::Registering {
+            let response = self.session.response::<BrokerRegistrationRequest>(frame)?;
+            if let Some(done) = response.as_ref().filter(|it| it.error_code == 0) {
+                (self.identity.broker_epoch, self.phase) =
+                    (Some(done.broker_epoch), Phase::Serving);
+            }
+            return Ok(response.map(|response| response.error_code));
+        }
+        let response = self.session.response::<BrokerHeartbeatRequest>(frame)?;
+        if let Some(done) = response.as_ref().filter(|it| it.error_code == 0) {
+            self.next_heartbeat_ms = now_ms + HEARTBEAT_MS;
+            if done.should_shut_down {
+                self.phase = Phase::Released;
+            }
+        }
+        Ok(response.map(|response| response.error_code))
+    }
+
+    fn observe(&mut self, schedule: &mut Schedule) {
+        if self.phase == Phase::Joining || !self.observer.is_free(self.controller, schedule) {
+            return;
+        }
+        let at = self.fold.image.at;
+        if let Some((id, bytes)) = &self.download {
+            return self
+                .observer
+                .call(&snapshot_request(*id, bytes.len()), schedule);
+        }
+        let partition = FetchPartition {
+            current_leader_epoch: at.epoch,
+            fetch_offset: at.offset + 1,
+            last_fetched_epoch: at.epoch,
+            replica_directory_id: self.identity.directory,
+            ..FetchPartition::default()
+        };
+        let request = FetchRequest {
+            cluster_id: Some(CLUSTER_ID.into()),
+            replica_state: ReplicaState {
+                replica_id: self.id(),
+                replica_epoch: -1,
+            },
+            max_wait_ms: OBSERVER_WAIT_MS,
+            max_bytes: FETCH_BYTES,
+            topics: vec![FetchTopic {
+                topic_id: Uuid::METADATA_TOPIC,
+                partitions: vec![partition],
+                ..FetchTopic::default()
+            }],
+            ..FetchRequest::default()
+        };
+        self.observer.call(&request, schedule);
+    }
+
+    fn on_metadata(&mut self, frame: &Bytes, history: &mut History) -> Result<Option<i16>, Stop> {
+        let Some(mut response) = self.observer.response::<FetchRequest>(frame)? else {
+            return Ok(None);
+        };
+        let partition = response
+            .responses
+            .pop()
+            .and_then(|mut it| it.partitions.pop());
+        let Some(partition) = partition.filter(|_| response.error_code == 0) else {
+            return Ok(Some(response.error_code));
+        };
+        let (end, epoch) = (
+            partition.snapshot_id.end_offset,
+            partition.snapshot_id.epoch,
+        );
+        if end >= 0 {
+            ensure!(
+                end > self.fold.image.at.offset,
+                "a snapshot would take an observer back"
+            );
+            self.download = Some((SnapshotId { end, epoch }, Vec::new()));
+        }
+        for batch in batches(&in_memory(partition.records)) {
+            let (header, batch) = batch.map_err(Stop::violation)?;
+            history.check_metadata(&header, &batch)?;
+            self.fold.follow(&header, &batch).map_err(Stop::violation)?;
+        }
+        let is_caught_up = self.fold.image.at.offset + 1 >= partition.high_watermark;
+        if self.phase == Phase::CatchingUp && is_caught_up {
+            self.phase = Phase::Registering;
+            let old = self.fold.image.broker(self.id());
+            let old = old.filter(|old| old.directories.contains(&self.identity.directory));
+            history.has_missed_epoch |=
+                old.is_some_and(|old| Some(old.epoch) != self.identity.broker_epoch);
+        }
+        Ok(Some(partition.error_code))
+    }
+
+    fn on_snapshot_part(
+        &mut self,
+        frame: &Bytes,
+        history: &mut History,
+    ) -> Result<Option<i16>, Stop> {
+        let Some(mut response) = self.observer.response::<FetchSnapshotRequest>(frame)? else {
+            return Ok(None);
+        };
+        let part = response.topics.pop().and_then(|mut it| it.partitions.pop());
+        // The download continues at the next leader.
+        let Some(part) = part.filter(|_| response.error_code == 0) else {
+            return Ok(Some(response.error_code));
+        };
+        if let Some((id, mut bytes)) = self.download.take().filter(|_| part.error_code == 0) {
+            bytes.extend_from_slice(&in_memory(part.unaligned_records));
+            if i64::try_from(bytes.len()) == Ok(part.size) {
+                self.fold = Fold::default();
+                self.fold
+                    .snapshot(id, &bytes.into())
+                    .map_err(Stop::violation)?;
+                history.check_image(&self.fold.image)?;
+                history.snapshots += 1;
+            } else {
+                self.download = Some((id, bytes));
+            }
+        }
+        Ok(Some(part.error_code))
+    }
+
+    fn alter_partitions(&mut self, (broker_id, broker_epoch): (i32, i64), schedule: &mut Schedule) {
+        let pending = self.locals.iter();
+        let pending =
+            pending.filter_map(|(index, it)| Some((*index, it.replica.proposal()?.clone())));
+        self.proposals = pending.collect();
+        let topic = self.fold.image.topic(TOPIC);
+        let Some(topic) = topic.filter(|_| !self.proposals.is_empty()) else {
+            return;
+        };
+        let partitions = self.proposals.iter().map(|(index, proposal)| {
+            let members = proposal.isr.iter().map(|&(broker_id, broker_epoch)| {
+                alter_partition_request::BrokerState {
+                    broker_id,
+                    broker_epoch,
+                }
+            });
+            alter_partition_request::PartitionData {
+                partition_index: *index,
+                leader_epoch: proposal.leader_epoch,
+                partition_epoch: proposal.partition_epoch,
+                new_isr_with_epochs: members.collect(),
+                ..Default::default()
+            }
+        });
+        let request = AlterPartitionRequest {
+            broker_id,
+            broker_epoch,
+            topics: vec![alter_partition_request::TopicData {
+                topic_id: topic.id,
+                partitions: partitions.collect(),
+            }],
+        };
+        self.isr.call(&request, schedule);
+    }
+
+    fn on_altered(&mut self, frame: &Bytes) -> Result<Option<i16>, Stop> {
+        let Some(response) = self.isr.response::<AlterPartitionRequest>(frame)? else {
+            return Ok(None);
+        };
+        let results = response.topics.into_iter().flat_map(|it| it.partitions);
+        for (result, (index, sent)) in results.zip(&self.proposals) {
+            let altered = match ErrorCode::from_code(result.error_code) {
+                ErrorCode::None => Altered::Done {
+                    isr: result.isr,
+                    partition_epoch: result.partition_epoch,
+                },
+                code => Altered::Failed(code),
+            };
+            if let Some(local) = self.locals.get_mut(index) {
+                local.replica.on_altered(sent, &altered);
+            }
+        }
+        // A deposed controller may not know the broker's epoch yet. Only a heartbeat decides that.
+        let is_stale = response.error_code == ErrorCode::StaleBrokerEpoch.code();
+        Ok(Some(response.error_code).filter(|_| !is_stale))
+    }
+}
+
+fn snapshot_request(id: SnapshotId, position: usize) -> FetchSnapshotRequest {
+    let partition = fetch_snapshot_request::PartitionSnapshot {
+        snapshot_id: fetch_snapshot_request::SnapshotId {
+            end_offset: id.end,
+            epoch: id.epoch,
+        },
+        position: position as i64,
+        ..Default::default()
+    };
+    FetchSnapshotRequest {
+        max_bytes: FETCH_BYTES,
+        topics: vec![fetch_snapshot_request::TopicSnapshot {
+            name: Str::from_static(METADATA_TOPIC),
+            partitions: vec![partition],
+        }],
+        ..FetchSnapshotRequest::default()
+    }
+}
+
+fn in_memory(records: Option<RecordBatches>) -> Bytes {
+    records
+        .and_then(RecordBatches::into_memory)
+        .unwrap_or_default()
+}

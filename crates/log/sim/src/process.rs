@@ -1,0 +1,308 @@
+//! One run of a node, from its start to its death: the driver of its quorum, its store and its broker.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::path::Path;
+use std::sync::Arc;
+
+use mainstem_metadata::MetadataImage;
+use mainstem_metadata::control::{SessionTicks, TopicDefaults, create_topics};
+use mainstem_protocol::Uuid;
+use mainstem_protocol::messages::{CreateTopicsRequest, create_topics_request::CreatableTopic};
+use mainstem_quorum::{Effect, Input, Options, Quorum, Seat, Store, Write};
+use mainstem_storage::disk::Disk;
+
+use crate::history::{History, Stop};
+use crate::limits::{CLUSTER_ID, PARTITIONS, REPLICAS, TICK_MS, TOPIC};
+use crate::member::{Identity, Member, Phase};
+use crate::replicas::Local;
+use crate::schedule::{Event, Host, Packet, Schedule, Timer, address_of, client_of, host_at};
+
+pub(crate) const DATA_DIR: &str = "/data";
+const SESSIONS: SessionTicks = SessionTicks {
+    session: 30,
+    after_close: 6,
+    before_preferred: 40,
+};
+
+/// What all nodes share.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub(crate) schedule: Schedule,
+    pub(crate) history: History,
+    /// True while clients write.
+    pub(crate) has_load: bool,
+    pub(crate) snapshot_entries: u64,
+}
+
+#[derive(Debug)]
+pub(crate) struct Process {
+    host: Host,
+    pub(crate) run: u64,
+    pub(crate) quorum: Quorum,
+    pub(crate) member: Member,
+    store: Store,
+    writes: VecDeque<Write>,
+    /// The peers that have said Hello.
+    greeted: BTreeSet<Uuid>,
+    /// The history has seen the metadata below this offset.
+    checked: i64,
+    is_flush_due: bool,
+}
+
+impl Process {
+    pub(crate) fn start(
+        host: Host,
+        disk: Arc<dyn Disk>,
+        identity: Identity,
+        shared: &mut Shared,
+    ) -> Result<Self, Stop> {
+        let (data_dir, schedule) = (Path::new(DATA_DIR), &mut shared.schedule);
+        let (store, stored) = Store::open(disk.clone(), data_dir).map_err(Stop::disk)?;
+        let options = Options {
+            directory: identity.directory,
+            cluster_id: CLUSTER_ID.to_owned(),
+            seed: schedule.dice.bits(),
+            sessions: SESSIONS,
+        };
+        let mut quorum = Quorum::new(options, stored).map_err(Stop::violation)?;
+        quorum.set_snapshot_entries(shared.snapshot_entries);
+        let mut locals = BTreeMap::new();
+        for index in 0..PARTITIONS {
+            let stored = identity.high_watermarks.get(&index).copied().unwrap_or(0);
+            locals.insert(index, Local::open(disk.clone(), data_dir, index, stored)?);
+        }
+        let mut process = Self {
+            host,
+            run: schedule.number(),
+            quorum,
+            member: Member::new(host, identity, locals, schedule),
+            store,
+            writes: VecDeque::new(),
+            greeted: BTreeSet::new(),
+            checked: 0,
+            is_flush_due: false,
+        };
+        process.set(1, Timer::Tick, schedule);
+        shared.history.has_changed = true;
+        process.flush(shared)?;
+        Ok(process)
+    }
+
+    fn set(&self, delay_ms: i64, timer: Timer, schedule: &mut Schedule) {
+        let run = self.run;
+        schedule.after(delay_ms, self.host, Event::Timer { run, timer });
+    }
+
+    pub(crate) fn on_timer(&mut self, timer: Timer, shared: &mut Shared) -> Result<(), Stop> {
+        match timer {
+            Timer::Tick => self.tick(shared),
+            Timer::Flush => {
+                self.is_flush_due = false;
+                self.flush(shared)
+            }
+            Timer::Written => {
+                let write = self.writes.pop_front().expect("a write has set the timer");
+                let written = self.store.write(write).map_err(Stop::disk)?;
+                if !self.writes.is_empty() {
+                    self.set(shared.schedule.sync_ms(), timer, &mut shared.schedule);
+                }
+                self.tell(Input::Written(written), shared)
+            }
+            Timer::Synced(index) => {
+                let local = self.member.locals.get_mut(&index);
+                local.map_or(Ok(()), Local::finish_sync)?;
+                self.run_replica(index, shared)
+            }
+        }
+    }
+
+    pub(crate) fn on_packet(
+        &mut self,
+        from: Host,
+        packet: Packet,
+        shared: &mut Shared,
+    ) -> Result<(), Stop> {
+        let (schedule, history) = (&mut shared.schedule, &mut shared.history);
+        let input = match packet {
+            Packet::Raft(directory, bytes) => {
+                if self.greeted.insert(directory) {
+                    self.quorum.learn(Seat {
+                        node_id: -1,
+                        directory,
+                        address: address_of(from),
+                    });
+                }
+                let from = directory;
+                Input::Message { from, bytes }
+            }
+            Packet::PeerClosed(directory) => Input::PeerClosed { directory },
+            Packet::Request(connection, frame) => Input::Request { connection, frame },
+            Packet::Closed(connection) => Input::Closed { connection },
+            Packet::Join(connection, directory, node_id) => Input::Join {
+                connection,
+                address: address_of(from),
+                directory,
+                node_id,
+            },
+            Packet::Joined(connection, result) => {
+                return self.member.on_joined(connection, result, schedule);
+            }
+            Packet::Response(connection, frame) => {
+                return (self.member).on_response((connection, &frame), schedule, history);
+            }
+            Packet::Fetch(request) => {
+                if let Some(local) = self.member.locals.get_mut(&request.partition) {
+                    let fetched =
+                        local.serve(&request, &self.member.fold.image, schedule.now_ms)?;
+                    schedule.send(self.host, from, Packet::Fetched(request, fetched));
+                }
+                return self.run_replica(request.partition, shared);
+            }
+            Packet::Fetched(sent, fetched) => {
+                // A response can't outlive the connection of its request.
+                if self.member.broker() == Some((sent.follower, sent.broker_epoch))
+                    && let Some(local) = self.member.locals.get_mut(&sent.partition)
+                {
+                    local.on_fetched(&sent, fetched, schedule.now_ms, history)?;
+                }
+                return self.run_replica(sent.partition, shared);
+            }
+        };
+        self.tell(input, shared)
+    }
+
+    /// Passes an input to the quorum. Sometimes further inputs follow before its effects are taken.
+    pub(crate) fn tell(&mut self, input: Input, shared: &mut Shared) -> Result<(), Stop> {
+        let handled = self.quorum.handle(input, shared.schedule.now_ms);
+        handled.map_err(Stop::violation)?;
+        if !self.is_flush_due && shared.schedule.happens(8) {
+            self.is_flush_due = true;
+            self.set(
+                shared.schedule.below(15),
+                Timer::Flush,
+                &mut shared.schedule,
+            );
+        }
+        match self.is_flush_due {
+            true => Ok(()),
+            false => self.flush(shared),
+        }
+    }
+
+    fn flush(&mut self, shared: &mut Shared) -> Result<(), Stop> {
+        let (host, schedule) = (self.host, &mut shared.schedule);
+        let effects = self.quorum.effects(schedule.now_ms);
+        let effects = effects.map_err(Stop::violation)?;
+        let elections = shared.history.elections();
+        (shared.history).check_voter(&self.quorum, &mut self.checked)?;
+        if shared.history.elections() > elections {
+            schedule.note(
+                host,
+                format!("leads in epoch {}", self.quorum.status().epoch),
+            );
+        }
+        for news in shared.history.news.drain(..) {
+            schedule.note(host, news);
+        }
+        for effect in effects {
+            let (to, packet) = match effect {
+                Effect::Send { to, bytes } => {
+                    let from = self.member.identity.directory;
+                    (host_at(&to.address), Packet::Raft(from, bytes))
+                }
+                Effect::Respond { connection, frame } => {
+                    (client_of(connection), Packet::Response(connection, frame))
+                }
+                Effect::Joined { connection, result } => {
+                    (client_of(connection), Packet::Joined(connection, result))
+                }
+                Effect::Close { .. } => return Err(Stop::violation("a valid request was dropped")),
+                Effect::Write(write) => {
+                    if self.writes.is_empty() {
+                        self.set(schedule.sync_ms(), Timer::Written, schedule);
+                    }
+                    self.writes.push_back(write);
+                    continue;
+                }
+            };
+            schedule.send(host, to, packet);
+        }
+        Ok(())
+    }
+
+    fn tick(&mut self, shared: &mut Shared) -> Result<(), Stop> {
+        let schedule = &mut shared.schedule;
+        self.set(TICK_MS + schedule.below(3), Timer::Tick, schedule);
+        let status = self.quorum.status();
+        let leader = status.leader.map(|seat| host_at(&seat.address));
+        self.member.tick(leader, schedule);
+        self.tell(Input::Tick, shared)?;
+        if self.member.phase == Phase::Released {
+            self.tell(Input::HandOver, shared)?;
+            if !status.is_active || shared.schedule.happens(10) {
+                return Err(Stop::Exit("it has stopped politely"));
+            }
+        }
+        let one_in = if status.is_active { 4 } else { 60 };
+        if shared.has_load && shared.schedule.happens(one_in) {
+            for _ in 0..=shared.schedule.below(2) {
+                let change = match self.quorum.image().topic(TOPIC) {
+                    Some(_) => shared.history.change(shared.schedule.number()),
+                    None => create_topic(shared.schedule.uuid()),
+                };
+                self.tell(change, shared)?;
+            }
+        }
+        for index in 0..PARTITIONS {
+            if let Some(local) = self.member.locals.get_mut(&index) {
+                local.tick(&self.member.fold.image, shared.schedule.now_ms);
+                if shared.has_load && shared.schedule.happens(3) {
+                    local.produce(&mut shared.schedule)?;
+                }
+                if shared.schedule.happens(20) {
+                    let stored = &mut self.member.identity.high_watermarks;
+                    stored.insert(index, local.replica.high_watermark());
+                }
+            }
+            self.run_replica(index, shared)?;
+        }
+        Ok(())
+    }
+
+    /// Does what a replica's last input has made due.
+    fn run_replica(&mut self, index: i32, shared: &mut Shared) -> Result<(), Stop> {
+        let (broker, schedule) = (self.member.broker(), &mut shared.schedule);
+        let Some(local) = self.member.locals.get_mut(&index) else {
+            return Ok(());
+        };
+        local.advance(&mut shared.history)?;
+        if let Some(broker) = broker {
+            local.fetch_when_due(self.host, broker, schedule);
+        }
+        if local.start_sync() {
+            self.set(schedule.sync_ms(), Timer::Synced(index), schedule);
+        }
+        Ok(())
+    }
+}
+
+/// Creates the topic, once enough brokers are registered.
+fn create_topic(id: Uuid) -> Input {
+    Input::Change(Box::new(move |image: &MetadataImage| {
+        let request = CreateTopicsRequest {
+            topics: vec![CreatableTopic {
+                name: TOPIC.into(),
+                num_partitions: -1,
+                replication_factor: -1,
+                ..CreatableTopic::default()
+            }],
+            ..CreateTopicsRequest::default()
+        };
+        let defaults = TopicDefaults {
+            partitions: PARTITIONS,
+            replication_factor: REPLICAS as i16,
+        };
+        let decision = create_topics(image, &request, defaults, &mut || id, &|_| true);
+        (decision.records, Box::new(drop))
+    }))
+}

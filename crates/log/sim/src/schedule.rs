@@ -1,0 +1,208 @@
+//! The clock, the queue of events, and the network between the nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use mainstem_protocol::{ErrorCode, Uuid};
+use mainstem_quorum::JoinError;
+use mainstem_replication::{EpochEnd, Fetch};
+use mainstem_stdx::Dice;
+
+use crate::limits::NODES_MAX;
+
+/// The position of a node in the world. It isn't its node id.
+pub(crate) type Host = usize;
+
+#[derive(Clone, Debug)]
+pub(crate) enum Packet {
+    Raft(Uuid, Bytes),
+    PeerClosed(Uuid),
+    Request(u64, Bytes),
+    Response(u64, Bytes),
+    Closed(u64),
+    Join(u64, Uuid, Option<i32>),
+    Joined(u64, Result<i32, JoinError>),
+    Fetch(ReplicaFetch),
+    Fetched(ReplicaFetch, Fetched),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReplicaFetch {
+    pub(crate) partition: i32,
+    pub(crate) follower: i32,
+    pub(crate) broker_epoch: i64,
+    pub(crate) fetch: Fetch,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Fetched {
+    Batches { bytes: Bytes, high_watermark: i64 },
+    Diverging(EpochEnd),
+    OutOfRange { log_end: i64 },
+    Failed(ErrorCode),
+}
+
+/// Something that a process has set for itself. It is void once that process has ended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Timer {
+    Tick,
+    /// The store finishes its oldest write.
+    Written,
+    /// The sync of this partition ends.
+    Synced(i32),
+    /// Carry out the quorum's effects, after a burst of inputs.
+    Flush,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Event {
+    Packet { from: Host, packet: Packet },
+    Timer { run: u64, timer: Timer },
+    Start,
+}
+
+/// How unreliable the network and the disks are. Each number means "one in so many", and 0 means never.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Weather {
+    pub(crate) lost: u32,
+    pub(crate) repeated: u32,
+    pub(crate) late: u32,
+    pub(crate) slow_sync: u32,
+}
+
+#[derive(Debug)]
+pub(crate) struct Schedule {
+    pub(crate) now_ms: i64,
+    pub(crate) dice: Dice,
+    pub(crate) weather: Weather,
+    /// Links that drop everything, as (from, to).
+    pub(crate) cuts: BTreeSet<(Host, Host)>,
+    /// Where each node id runs.
+    pub(crate) hosts: BTreeMap<i32, Host>,
+    /// A hash of all events so far.
+    pub(crate) trace: u64,
+    pub(crate) notes: Vec<String>,
+    events: BTreeMap<(i64, u64), (Host, Event)>,
+    numbers: u64,
+}
+
+impl Schedule {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self {
+            now_ms: 0,
+            dice: Dice::new(seed),
+            weather: Weather::default(),
+            cuts: BTreeSet::new(),
+            hosts: BTreeMap::new(),
+            trace: 0,
+            notes: Vec::new(),
+            events: BTreeMap::new(),
+            numbers: 0,
+        }
+    }
+
+    /// A number that is never returned again.
+    pub(crate) fn number(&mut self) -> u64 {
+        self.numbers += 1;
+        self.numbers
+    }
+
+    pub(crate) fn uuid(&mut self) -> Uuid {
+        let bits = u128::from(self.dice.bits()) << 64 | u128::from(self.dice.bits());
+        Uuid::from_random(bits.to_be_bytes())
+    }
+
+    pub(crate) fn below(&mut self, limit: u32) -> i64 {
+        self.dice.below(limit).into()
+    }
+
+    pub(crate) fn pick(&mut self, count: usize) -> usize {
+        self.dice.bits() as usize % count
+    }
+
+    pub(crate) fn happens(&mut self, one_in: u32) -> bool {
+        one_in > 0 && self.dice.is_one_in(one_in)
+    }
+
+    pub(crate) fn note(&mut self, host: Host, what: impl std::fmt::Display) {
+        let note = format!("{:>6} host {host}: {what}", self.now_ms);
+        self.notes.push(note);
+    }
+
+    /// A new connection of a client. Its number names the client.
+    pub(crate) fn connect(&mut self, client: Host) -> u64 {
+        self.number() * NODES_MAX as u64 + client as u64
+    }
+
+    pub(crate) fn after(&mut self, delay_ms: i64, host: Host, event: Event) {
+        let key = (self.now_ms + delay_ms, self.number());
+        self.events.insert(key, (host, event));
+    }
+
+    pub(crate) fn sync_ms(&mut self) -> i64 {
+        match self.happens(self.weather.slow_sync) {
+            true => self.below(900),
+            false => 1 + self.below(12),
+        }
+    }
+
+    pub(crate) fn send(&mut self, from: Host, to: Host, packet: Packet) {
+        let weather = self.weather;
+        if self.cuts.contains(&(from, to)) || self.happens(weather.lost) {
+            return;
+        }
+        if self.happens(weather.repeated) {
+            let (delay, packet) = (self.below(1_500), packet.clone());
+            self.after(delay, to, Event::Packet { from, packet });
+        }
+        let delay = match self.happens(weather.late) {
+            true => self.below(1_500),
+            false => 1 + self.below(4),
+        };
+        self.after(delay, to, Event::Packet { from, packet });
+    }
+
+    /// Moves the clock to the next event, or to `until_ms` if that comes first.
+    pub(crate) fn next(&mut self, until_ms: i64) -> Option<(Host, Event)> {
+        let first = self.events.first_entry();
+        let Some(first) = first.filter(|first| first.key().0 < until_ms) else {
+            self.now_ms = until_ms;
+            return None;
+        };
+        let ((time, number), (host, event)) = first.remove_entry();
+        self.now_ms = time;
+        self.mix(
+            &[time.cast_unsigned(), number, host as u64]
+                .map(u64::to_le_bytes)
+                .concat(),
+        );
+        if let Event::Packet {
+            packet: Packet::Raft(_, bytes) | Packet::Response(_, bytes),
+            ..
+        } = &event
+        {
+            self.mix(bytes);
+        }
+        Some((host, event))
+    }
+
+    /// FNV-1a.
+    fn mix(&mut self, bytes: &[u8]) {
+        for byte in bytes {
+            self.trace = (self.trace ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+        }
+    }
+}
+
+pub(crate) fn client_of(connection: u64) -> Host {
+    connection as usize % NODES_MAX
+}
+
+pub(crate) fn address_of(host: Host) -> String {
+    format!("host:{host}")
+}
+
+pub(crate) fn host_at(address: &str) -> Host {
+    let port = address.strip_prefix("host:").and_then(|it| it.parse().ok());
+    port.expect("every address comes from `address_of`")
+}

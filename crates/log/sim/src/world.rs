@@ -1,0 +1,453 @@
+//! The machines of one run, and its phases.
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::sync::Arc;
+
+use mainstem_metadata::control::cluster_records;
+use mainstem_quorum::{Founding, Input, Seat, Status, Store};
+use mainstem_storage::disk::{Disk, MemDisk};
+
+use crate::faults::{self, Strike};
+use crate::history::{History, Stop, ensure};
+use crate::limits::{
+    CLUSTER_ID, FAULTS_MS, HEALING_MS_MAX, MIN_ISR, NODES_MAX, PARTITIONS, REPLICAS,
+};
+use crate::member::{Identity, Phase};
+use crate::process::{DATA_DIR, Process, Shared};
+use crate::schedule::{Event, Host, Packet, Schedule, Weather, address_of};
+
+/// What happened in a run that kept every invariant.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Report {
+    /// A hash of all events.
+    pub trace: u64,
+    pub steps: u64,
+    pub elections: u64,
+    /// Changes of the metadata that were acknowledged.
+    pub changes: u64,
+    /// Records that were committed.
+    pub records: u64,
+    /// Snapshots that observers fetched.
+    pub snapshots: u64,
+    /// Times that a replica cut its log.
+    pub truncations: u64,
+    pub power_cuts: u64,
+    pub wipes: u64,
+    /// True if a partition stayed offline, because the last replica that was known to be complete was wiped.
+    pub needs_operator: bool,
+}
+
+#[derive(Clone, Debug)]
+pub struct Failure {
+    pub seed: u64,
+    pub what: String,
+    /// The faults, elections and changes of partitions before it.
+    pub notes: Vec<String>,
+}
+
+/// Simulates one cluster.
+pub fn run(seed: u64) -> Result<Report, Failure> {
+    let mut world = World::new(seed);
+    let what = match catch_unwind(AssertUnwindSafe(|| world.run())) {
+        Ok(Ok(())) => return Ok(world.report()),
+        Ok(Err(stop)) => format!("{stop:?}"),
+        Err(_) => "a panic".to_owned(),
+    };
+    let Schedule { now_ms, notes, .. } = world.shared.schedule;
+    let what = format!("at {now_ms} ms: {what}");
+    Err(Failure { seed, what, notes })
+}
+
+#[derive(Debug)]
+struct Machine {
+    disk: MemDisk,
+    /// As the last process left it.
+    identity: Identity,
+    process: Option<Process>,
+    paused_until_ms: i64,
+    /// True if the disk is set to fail.
+    is_doomed: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Death {
+    Exit,
+    PowerCut,
+}
+
+#[derive(Debug)]
+struct World {
+    shared: Shared,
+    machines: Vec<Machine>,
+    voters: usize,
+    has_faults: bool,
+    report: Report,
+}
+
+impl World {
+    fn new(seed: u64) -> Self {
+        let mut schedule = Schedule::new(seed);
+        let count = [3, 3, 3, 4, NODES_MAX][schedule.pick(5)];
+        let machines = (0..count).map(|_| new_machine(&mut schedule)).collect();
+        Self {
+            shared: Shared {
+                snapshot_entries: [3, 10, 40, 1_000][schedule.pick(4)],
+                schedule,
+                history: History::default(),
+                has_load: true,
+            },
+            machines,
+            voters: 0,
+            has_faults: true,
+            report: Report::default(),
+        }
+    }
+
+    fn report(&self) -> Report {
+        let history = &self.shared.history;
+        let records = (0..PARTITIONS).map(|index| history.end_of(index));
+        Report {
+            trace: self.shared.schedule.trace,
+            elections: history.elections() as u64,
+            changes: history.changes,
+            records: records.sum::<i64>().cast_unsigned(),
+            snapshots: history.snapshots,
+            truncations: history.truncations,
+            ..self.report.clone()
+        }
+    }
+
+    fn run(&mut self) -> Result<(), Stop> {
+        self.found()?;
+        let strikes = faults::repertoire(&mut self.shared.schedule);
+        let pause_max = [600, 1_500, 3_000][self.shared.schedule.pick(3)];
+        while self.shared.schedule.now_ms < FAULTS_MS {
+            let pause = self.shared.schedule.below(pause_max);
+            self.pass(pause)?;
+            let strike = strikes[self.shared.schedule.pick(strikes.len())];
+            self.strike(strike);
+        }
+        self.calm();
+        self.wait_for("heal", |it| it.is_whole() || it.needs_operator())?;
+        if self.needs_operator() {
+            self.report.needs_operator = true;
+            return Ok(());
+        }
+        let before = (self.shared.history.changes, self.ends());
+        self.wait_for("accept writes", |world| {
+            let have_grown = before
+                .1
+                .iter()
+                .zip(world.ends())
+                .all(|(old, new)| new > *old);
+            have_grown && world.shared.history.changes > before.0
+        })?;
+        self.shared.has_load = false;
+        self.wait_for("become equal", |it| it.is_whole() && it.is_equal())
+    }
+
+    /// The first nodes are listed, and the others join later.
+    fn found(&mut self) -> Result<(), Stop> {
+        let schedule = &mut self.shared.schedule;
+        let count = self.machines.len();
+        let listed = if schedule.happens(3) { 3 } else { count };
+        self.voters = if listed == NODES_MAX { NODES_MAX } else { 3 };
+        let seats = (1..).zip(0..listed).map(|(node_id, host)| Seat {
+            node_id,
+            directory: self.machines[host].identity.directory,
+            address: address_of(host),
+        });
+        let founder = &self.machines[schedule.pick(listed)];
+        let founding = Founding {
+            cluster_id: CLUSTER_ID.to_owned(),
+            founder: founder.identity.directory,
+            seats: seats.collect(),
+            records: cluster_records(MIN_ISR),
+            now_ms: 0,
+        };
+        let disk: Arc<dyn Disk> = Arc::new(founder.disk.clone());
+        Store::found(&disk, Path::new(DATA_DIR), &founding).map_err(Stop::violation)?;
+        schedule.hosts = BTreeMap::from_iter((1..).zip(0..listed));
+        for host in 0..count {
+            let delay = schedule.below(if host < listed { 300 } else { 8_000 });
+            schedule.after(delay, host, Event::Start);
+        }
+        Ok(())
+    }
+
+    fn wait_for(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) -> Result<(), Stop> {
+        let deadline = self.shared.schedule.now_ms + HEALING_MS_MAX;
+        while !is_done(self) {
+            let is_in_time = self.shared.schedule.now_ms < deadline;
+            ensure!(is_in_time, "the cluster didn't {what}: {}", self.describe());
+            self.pass(100)?;
+        }
+        Ok(())
+    }
+
+    fn describe(&self) -> String {
+        let processes = self.processes().map(|Process { member, quorum, .. }| {
+            let Status {
+                epoch,
+                voters,
+                high_watermark,
+                ..
+            } = quorum.status();
+            let (id, phase) = (member.id(), member.phase);
+            format!(
+                "node {id} {phase:?}, epoch {epoch}, voters {voters:?}, offset {high_watermark}"
+            )
+        });
+        let states = self.shared.history.states();
+        let isrs = Vec::from_iter(states.map(|(_, state)| &state.isr));
+        format!("{}; ISRs {isrs:?}", Vec::from_iter(processes).join("; "))
+    }
+
+    fn pass(&mut self, duration_ms: i64) -> Result<(), Stop> {
+        let until_ms = self.shared.schedule.now_ms + duration_ms;
+        while let Some((host, event)) = self.shared.schedule.next(until_ms) {
+            self.report.steps += 1;
+            match self.step(host, event) {
+                Ok(()) => {}
+                Err(Stop::Disk(_)) if self.machines[host].is_doomed => {
+                    self.end(host, Death::PowerCut);
+                }
+                Err(Stop::Exit(why)) => {
+                    self.shared.schedule.note(host, format!("exits: {why}"));
+                    self.end(host, Death::Exit);
+                }
+                Err(Stop::Disk(what) | Stop::Violation(what)) => {
+                    return Err(Stop::Violation(format!("host {host}: {what}")));
+                }
+            }
+            if std::mem::take(&mut self.shared.history.has_changed) {
+                self.check_candidates()?;
+            }
+        }
+        Ok(())
+    }
+
+    fn step(&mut self, host: Host, event: Event) -> Result<(), Stop> {
+        let (machine, shared) = (&mut self.machines[host], &mut self.shared);
+        let pause = machine.paused_until_ms - shared.schedule.now_ms;
+        match (event, &mut machine.process) {
+            (event, Some(_)) if pause > 0 => shared.schedule.after(pause, host, event),
+            (Event::Start, None) => {
+                shared.schedule.note(host, "starts");
+                let (disk, identity) = (Arc::new(machine.disk.clone()), machine.identity.clone());
+                machine.process = Some(Process::start(host, disk, identity, shared)?);
+            }
+            (Event::Packet { from, packet }, Some(process)) => {
+                process.on_packet(from, packet, shared)?;
+            }
+            (Event::Timer { run, timer }, Some(process)) if run == process.run => {
+                process.on_timer(timer, shared)?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// A node that is down is checked when it starts.
+    fn check_candidates(&self) -> Result<(), Stop> {
+        for member in self.processes().map(|process| &process.member) {
+            let broker = (member.id(), member.identity.directory);
+            for (index, local) in &member.locals {
+                (self.shared.history).check_candidate(broker, *index, &local.log)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn processes(&self) -> impl Iterator<Item = &Process> {
+        self.machines.iter().filter_map(|it| it.process.as_ref())
+    }
+
+    fn ends(&self) -> Vec<i64> {
+        Vec::from_iter((0..PARTITIONS).map(|index| self.shared.history.end_of(index)))
+    }
+
+    /// Ends the process of a machine, if it has one, and plans the next.
+    fn end(&mut self, host: Host, death: Death) {
+        let count = self.machines.len();
+        let (machine, schedule) = (&mut self.machines[host], &mut self.shared.schedule);
+        if let Some(Process { member, .. }) = machine.process.take() {
+            if death == Death::Exit {
+                member.close(schedule);
+                for peer in 0..count {
+                    schedule.send(host, peer, Packet::PeerClosed(member.identity.directory));
+                }
+            }
+            machine.identity = member.identity;
+        }
+        if death == Death::PowerCut || machine.is_doomed {
+            schedule.note(host, "loses power");
+            machine.disk = machine.disk.crash(schedule.dice.bits());
+            self.report.power_cuts += 1;
+        }
+        machine.paused_until_ms = 0;
+        // Sometimes the power fails again during the recovery.
+        machine.is_doomed = self.has_faults && schedule.happens(10);
+        if machine.is_doomed {
+            doom(&machine.disk, schedule);
+        }
+        let down_max = [30, 600, 3_000][schedule.pick(3)];
+        let delay = schedule.below(down_max);
+        schedule.after(delay, host, Event::Start);
+    }
+
+    /// Half of all strikes hit the active controller.
+    fn victim(&mut self) -> Host {
+        let is_active =
+            |it: &Machine| (it.process.as_ref()).is_some_and(|it| it.quorum.status().is_active);
+        let (active, schedule) = (
+            self.machines.iter().position(is_active),
+            &mut self.shared.schedule,
+        );
+        let any = schedule.pick(self.machines.len());
+        active.filter(|_| schedule.happens(2)).unwrap_or(any)
+    }
+
+    fn strike(&mut self, strike: Strike) {
+        let (host, count) = (self.victim(), self.machines.len());
+        if strike == Strike::Wipe && !self.can_spare_a_disk() {
+            return;
+        }
+        let (machine, schedule) = (&mut self.machines[host], &mut self.shared.schedule);
+        schedule.note(host, format!("{strike:?}"));
+        match (strike, &mut machine.process) {
+            (Strike::Kill, _) => self.end(host, Death::Exit),
+            (Strike::PowerCut, _) => self.end(host, Death::PowerCut),
+            (Strike::PowerCutOfAll, _) => (0..count).for_each(|it| self.end(it, Death::PowerCut)),
+            (Strike::PowerCutSoon, _) if !machine.is_doomed => {
+                machine.is_doomed = true;
+                doom(&machine.disk, schedule);
+            }
+            (Strike::Wipe, _) => {
+                self.end(host, Death::PowerCut);
+                self.machines[host] = new_machine(&mut self.shared.schedule);
+                self.report.wipes += 1;
+            }
+            (Strike::Pause, _) => machine.paused_until_ms = schedule.now_ms + schedule.below(4_000),
+            (Strike::PoliteStop, Some(it)) if it.member.phase == Phase::Serving => {
+                it.member.phase = Phase::Stopping;
+            }
+            (Strike::HandOver, Some(process)) => {
+                let handled = process.quorum.handle(Input::HandOver, schedule.now_ms);
+                handled.expect("a hand-over can't fail");
+            }
+            (Strike::CutOneWay, _) => {
+                let peer = (host + 1 + schedule.pick(count - 1)) % count;
+                let link = [(host, peer), (peer, host)][schedule.pick(2)];
+                schedule.cuts.insert(link);
+            }
+            (Strike::Isolate, _) => {
+                let peers = (0..count).filter(|peer| *peer != host);
+                (schedule.cuts).extend(peers.flat_map(|peer| [(host, peer), (peer, host)]));
+            }
+            (Strike::FalseAlarm, _) => {
+                for peer in 0..count {
+                    schedule.send(host, peer, Packet::PeerClosed(machine.identity.directory));
+                }
+            }
+            (Strike::MendLinks, _) => schedule.cuts.clear(),
+            (Strike::ChangeWeather, _) => schedule.weather = faults::weather(schedule),
+            (Strike::PowerCutSoon | Strike::PoliteStop | Strike::HandOver, _) => {}
+        }
+    }
+
+    fn calm(&mut self) {
+        self.has_faults = false;
+        self.shared.schedule.note(0, "the faults end");
+        self.shared.schedule.cuts.clear();
+        self.shared.schedule.weather = Weather::default();
+        for host in 0..self.machines.len() {
+            if self.machines[host].is_doomed {
+                self.end(host, Death::PowerCut);
+            }
+        }
+    }
+
+    /// True if the last wipe is repaired, so that every entry and record has a copy on another disk.
+    fn can_spare_a_disk(&self) -> bool {
+        let history = &self.shared.history;
+        let directories = Vec::from_iter(self.machines.iter().map(|it| it.identity.directory));
+        let voters = &history.fold.quorum.voters;
+        let brokers = history.fold.image.brokers();
+        let registered = Vec::from_iter(brokers.flat_map(|broker| &broker.directories));
+        voters.len() == self.voters
+            && history.states().count() > 0
+            && (voters.iter()).all(|voter| directories.contains(&voter.voter_directory_id))
+            && directories.iter().all(|it| registered.contains(&it))
+            && (history.states()).all(|(_, it)| it.isr.len() + it.eligible_leaders.len() >= MIN_ISR)
+    }
+
+    /// One wipe alone never leads here: another replica must have left the ELR too.
+    fn needs_operator(&self) -> bool {
+        let history = &self.shared.history;
+        let has_no_candidate = history.states().any(|(_, it)| {
+            it.isr.len() + it.eligible_leaders.len() + it.last_eligible_leaders.len() == 0
+        });
+        has_no_candidate && history.has_missed_epoch && self.report.wipes > 0
+    }
+
+    /// True if all nodes serve, all voters vote, and all replicas are in sync.
+    fn is_whole(&self) -> bool {
+        let history = &self.shared.history;
+        let serves = |process: &&Process| {
+            let broker = history.fold.image.broker(process.member.id());
+            process.member.phase == Phase::Serving
+                && broker.is_some_and(|it| {
+                    it.is_active() && it.incarnation == process.member.incarnation
+                })
+        };
+        let in_sync = history.states().filter(|(_, it)| it.isr.len() == REPLICAS);
+        self.can_spare_a_disk()
+            && self.processes().filter(serves).count() == self.machines.len()
+            && self.processes().any(|it| it.quorum.status().is_active)
+            && in_sync.count() == PARTITIONS as usize
+    }
+
+    /// True if every observer, voter and replica has everything, and nothing else.
+    fn is_equal(&self) -> bool {
+        let history = &self.shared.history;
+        let at = history.fold.image.at;
+        let voters = self.processes().filter(|it| it.quorum.image().at == at);
+        voters.count() == self.voters
+            && self.processes().all(|Process { member, .. }| {
+                let mut own = history
+                    .states()
+                    .filter(|(_, it)| it.replicas.contains(&member.id()));
+                member.fold.image == history.fold.image
+                    && own.all(|(index, _)| {
+                        let (local, end) = (&member.locals[&index], history.end_of(index));
+                        local.log.log_end() == end && local.replica.high_watermark() == end
+                    })
+            })
+    }
+}
+
+fn new_machine(schedule: &mut Schedule) -> Machine {
+    let disk = MemDisk::new();
+    let created = disk.create_dir(Path::new(DATA_DIR));
+    let created = created.and_then(|()| disk.sync_dir(Path::new("/")));
+    created.expect("a new disk works");
+    Machine {
+        disk,
+        identity: Identity {
+            directory: schedule.uuid(),
+            node_id: None,
+            broker_epoch: None,
+            high_watermarks: BTreeMap::new(),
+        },
+        process: None,
+        paused_until_ms: 0,
+        is_doomed: false,
+    }
+}
+
+fn doom(disk: &MemDisk, schedule: &mut Schedule) {
+    disk.fail_from(disk.operations() + 1 + u64::from(schedule.dice.below(60)));
+}

@@ -1,0 +1,73 @@
+//! Runs the simulation. `MAINSTEM_SIM_SEEDS=COUNT` or `MAINSTEM_SIM_SEEDS=COUNT@FIRST` chooses other seeds.
+
+#![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
+
+use std::ops::Range;
+
+use mainstem_sim::{Report, run};
+
+const SEEDS: u64 = 90;
+/// The failures that are shown.
+const FAILURES_MAX: usize = 10;
+
+fn seeds() -> Range<u64> {
+    let Ok(text) = std::env::var("MAINSTEM_SIM_SEEDS") else {
+        return 0..SEEDS;
+    };
+    let (count, first) = text.split_once('@').unwrap_or((&text, "0"));
+    let first: u64 = first.parse().unwrap();
+    first..first + count.parse::<u64>().unwrap()
+}
+
+#[test]
+fn a_cluster_keeps_its_invariants_and_heals() {
+    let (mut reports, mut failures) = (Vec::new(), Vec::new());
+    for seed in seeds() {
+        match run(seed) {
+            Ok(report) => reports.push(report),
+            Err(failure) => failures.push(failure),
+        }
+        if failures.len() == FAILURES_MAX {
+            break;
+        }
+    }
+    if let Some(first) = failures.first() {
+        println!("{}", first.notes.join("\n"));
+        for failure in &failures {
+            println!(
+                "MAINSTEM_SIM_SEEDS=1@{} fails {}",
+                failure.seed, failure.what
+            );
+        }
+    }
+    assert!(failures.is_empty(), "{} seeds passed", reports.len());
+    let total = |name: &str, count: fn(&Report) -> u64| {
+        let total: u64 = reports.iter().map(count).sum();
+        println!("{total} {name}");
+        // A simulation in which nothing happens proves nothing.
+        assert!(
+            reports.len() < 50 || total * 10 > reports.len() as u64,
+            "too few {name}"
+        );
+    };
+    total("steps", |report| report.steps);
+    total("elections", |report| report.elections);
+    total("changes", |report| report.changes);
+    total("records", |report| report.records);
+    total("snapshots", |report| report.snapshots);
+    total("truncations", |report| report.truncations);
+    total("power cuts", |report| report.power_cuts);
+    total("wipes", |report| report.wipes);
+    let offline = reports.iter().filter(|it| it.needs_operator).count();
+    println!("{offline} runs left a partition to the operator");
+    assert!(offline <= 1 + reports.len() / 20);
+}
+
+#[test]
+fn a_seed_repeats_its_trace() {
+    let reports = Vec::from_iter((0..5).map(|seed| run(seed).ok()));
+    for (seed, report) in (0..).zip(&reports) {
+        assert_eq!(&run(seed).ok(), report);
+    }
+    assert_ne!(reports[0], reports[1]);
+}
