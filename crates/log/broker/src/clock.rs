@@ -1,6 +1,7 @@
 //! Reads the system's clock and random numbers. Nothing else in this crate reads the wall clock.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::sync::LazyLock;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Milliseconds since 1970.
 pub(crate) fn now_ms() -> i64 {
@@ -8,6 +9,12 @@ pub(crate) fn now_ms() -> i64 {
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+}
+
+/// Milliseconds since the first call. Setting the system's clock doesn't change them.
+pub(crate) fn uptime_ms() -> i64 {
+    static FIRST: LazyLock<Instant> = LazyLock::new(Instant::now);
+    i64::try_from(FIRST.elapsed().as_millis()).unwrap_or(i64::MAX)
 }
 
 /// The age of a record's timestamp: zero if it's in the future, `None` for -1, which means "no timestamp".

@@ -110,6 +110,16 @@ impl Connections {
         let ip = ip.to_canonical();
         let limits = self.limits.load();
         let limit = *limits.overrides.get(&ip).unwrap_or(&limits.max_per_ip);
+        self.enter_below(ip, limit)
+    }
+
+    /// Counts a connection of another node, which has no limit.
+    pub(crate) fn enter_as_node(self: &Arc<Self>, ip: IpAddr) -> OpenConnection {
+        let entered = self.enter_below(ip.to_canonical(), usize::MAX);
+        entered.expect("there are fewer descriptors than numbers")
+    }
+
+    fn enter_below(self: &Arc<Self>, ip: IpAddr, limit: usize) -> Option<OpenConnection> {
         let mut open = self.open();
         let of_ip = open.by_ip.entry(ip).or_default();
         if *of_ip >= limit {

@@ -9,7 +9,7 @@ use std::task::Poll;
 use mainstem_access::Caller;
 use mainstem_metadata::control::Decision;
 use mainstem_metadata::{Broker, MetadataImage};
-use mainstem_protocol::{ErrorCode, Str};
+use mainstem_protocol::{ErrorCode, Request, Str};
 use tokio::task::JoinSet;
 
 use crate::audit::Auditor;
@@ -19,6 +19,7 @@ use crate::listeners::OpenListener;
 use crate::logins::UsedCredential;
 use crate::metrics::{Account, CoreCounters};
 use crate::node::Node;
+use crate::node::forwarding::Sender;
 use crate::quota::Usage;
 use crate::response_budget::ResponseBudget;
 
@@ -65,7 +66,10 @@ impl RequestContext {
     }
 
     pub(crate) fn account(&self) -> Account {
-        Account::new(self.core, self.client_id())
+        match self.listener.is_cluster() {
+            true => Account::Nodes,
+            false => Account::new(self.core, self.client_id()),
+        }
     }
 
     /// `None` if there is no audit log.
@@ -73,11 +77,35 @@ impl RequestContext {
         self.node.audit.of(&self.caller)
     }
 
+    /// True if changes of the metadata must go to the active controller: this node is a member, and no node has forwarded the request.
+    pub(crate) fn must_forward(&self) -> bool {
+        self.node.peers.is_some() && !self.listener.is_cluster()
+    }
+
+    /// Sends a request to the active controller in the caller's name.
+    pub(crate) async fn forward<Q: Request>(
+        &self,
+        request: &Q,
+        version: i16,
+    ) -> Result<Q::Response, ErrorCode> {
+        let peers = self.node.peers.as_ref().ok_or(ErrorCode::NotController)?;
+        let sender = Sender {
+            caller: &self.caller,
+            client_id: self.client_id.clone(),
+            version,
+        };
+        self.node.forward(peers, sender, request).await
+    }
+
     /// Changes the metadata for the caller, and records that in the audit log.
     pub(crate) async fn change<R: Send + 'static>(
         &self,
         decide: impl FnOnce(&MetadataImage) -> Decision<R> + Send + 'static,
     ) -> Result<R, ErrorCode> {
+        if self.must_forward() {
+            // The request was forwarded in vain. It may have been carried out, so it isn't tried here again.
+            return Err(ErrorCode::RequestTimedOut);
+        }
         let author = self.node.authorizer.as_ref().map(|_| self.caller.clone());
         let decide = move |image: &MetadataImage| {
             let mut decision = decide(image);

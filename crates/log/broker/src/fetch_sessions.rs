@@ -13,6 +13,7 @@
 //! - There are at most `max.incremental.fetch.session.cache.slots` sessions. If all slots are taken, a session that was idle for two minutes is
 //!   evicted. If there is none, the client gets no session.
 //! - A session belongs to a principal. For others, its id is unknown.
+//! - Each follower has one more session, outside these limits. No client can evict it.
 //! - Partitions that had data move to the end of the order, so that none starves.
 
 use std::collections::{BTreeMap, HashMap};
@@ -41,6 +42,10 @@ pub(crate) struct Wanted {
     pub(crate) offset: i64,
     pub(crate) max_bytes: i32,
     pub(crate) current_leader_epoch: i32,
+    /// The epoch of a follower's last batch, or -1.
+    pub(crate) last_fetched_epoch: i32,
+    /// A follower's log start offset, or -1.
+    pub(crate) log_start: i64,
 }
 
 /// A partition in a session.
@@ -77,12 +82,30 @@ pub(crate) enum Opened {
     Session(Arc<Mutex<Session>>, bool),
 }
 
+impl Opened {
+    /// The partitions to read, and the session with its flag.
+    pub(crate) fn into_parts(self) -> (Vec<Wanted>, Option<OpenSession>) {
+        match self {
+            Self::Full(wanted) => (wanted, None),
+            Self::Session(session, incremental) => {
+                let wanted = lock(&session).wanted();
+                (wanted, Some((session, incremental)))
+            }
+        }
+    }
+}
+
+/// A session, and whether the response contains only changes.
+pub(crate) type OpenSession = (Arc<Mutex<Session>>, bool);
+
 type Sessions = HashMap<(Principal, i32), Arc<Mutex<Session>>>;
 
 #[derive(Debug)]
 pub(crate) struct FetchSessions {
     slots: usize,
     sessions: Mutex<Sessions>,
+    /// By the follower's node id.
+    replicas: Mutex<HashMap<i32, Arc<Mutex<Session>>>>,
     held: Arc<AtomicUsize>,
 }
 
@@ -107,6 +130,8 @@ pub(crate) fn named(version: i16, request: &FetchRequest) -> Vec<Wanted> {
                 max_bytes: partition.partition_max_bytes,
                 // Any negative leader epoch means that none is given, as in Apache Kafka.
                 current_leader_epoch: partition.current_leader_epoch.max(-1),
+                last_fetched_epoch: partition.last_fetched_epoch,
+                log_start: partition.log_start_offset,
             });
         }
     }
@@ -132,6 +157,7 @@ impl FetchSessions {
         Self {
             slots,
             sessions: Mutex::new(HashMap::new()),
+            replicas: Mutex::default(),
             held: Arc::default(),
         }
     }
@@ -196,6 +222,34 @@ impl FetchSessions {
         Ok(Opened::Session(session, true))
     }
 
+    /// Like [`Self::open`], for a follower. A new session replaces its previous one.
+    pub(crate) fn open_for_replica(
+        &self,
+        replica: i32,
+        version: i16,
+        request: &FetchRequest,
+    ) -> Result<Opened, SessionError> {
+        let mut replicas = lock(&self.replicas);
+        let known = replicas.get(&replica).cloned();
+        if request.session_epoch == FINAL_EPOCH {
+            return Ok(Opened::Full(each_once(named(version, request))));
+        }
+        if request.session_epoch == INITIAL_EPOCH {
+            let id = known
+                .and_then(|it| lock(&it).id.checked_add(1))
+                .unwrap_or(1);
+            let session = Session::new(id, version >= 13, named(version, request), Arc::default());
+            let session = Arc::new(Mutex::new(session));
+            replicas.insert(replica, session.clone());
+            return Ok(Opened::Session(session, false));
+        }
+        drop(replicas);
+        let session = known.filter(|it| lock(it).id == request.session_id);
+        let session = session.ok_or(SessionError(ErrorCode::FetchSessionIdNotFound))?;
+        lock(&session).update(version, request)?;
+        Ok(Opened::Session(session, true))
+    }
+
     /// Ends a session whose id the client never got.
     pub(crate) fn close(&self, owner: &Principal, id: i32) {
         let mut sessions = lock(&self.sessions);
@@ -246,6 +300,9 @@ impl Session {
     fn put(&mut self, wanted: Wanted) {
         let key = (wanted.topic.clone(), wanted.index);
         if let Some(member) = self.members.get_mut(&key) {
+            if member.wanted.current_leader_epoch != wanted.current_leader_epoch {
+                member.told = None;
+            }
             member.wanted = wanted;
             return;
         }

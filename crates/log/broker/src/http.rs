@@ -6,10 +6,13 @@
 //! With logins, `/metrics` needs DESCRIBE on the cluster. On loopback it needs a local `Host`, so that no web page can read it.
 //! The health checks need neither.
 
+mod cluster;
 mod kafka_names;
 mod lag;
 mod logs;
 mod metrics_page;
+mod remote_offsets;
+mod replicas;
 mod topics;
 
 use std::net::SocketAddr;

@@ -5,10 +5,12 @@
 //!   for work that would block the core.
 //! - The control runtime runs the group shards and HTTP.
 //! - The controller, the housekeeper, and those that sync and compact partitions are plain threads, because they block on the disk.
+//! - A member of a cluster has more, see `cluster`.
 
 mod audit;
 mod authorization;
 mod clock;
+mod cluster;
 mod compaction;
 pub mod config;
 mod connection_limits;
@@ -22,6 +24,7 @@ mod format;
 mod handlers;
 mod housekeeping;
 mod http;
+mod leaders;
 mod lifecycle;
 pub mod limits;
 mod listeners;
@@ -35,8 +38,10 @@ mod offload;
 mod pages;
 mod partition;
 mod partitions;
+mod peers;
 mod producer_ids;
 mod quota;
+mod replicas;
 mod response_budget;
 mod space;
 mod strangers;
@@ -45,9 +50,10 @@ mod threads;
 mod wakeups;
 mod warnings;
 
+pub use cluster::ClusterError;
 pub use config::{
-    Durability, Listener, ListenerError, NodeConfig, Properties, PropertyError,
-    STANDARD_AUTHORIZER, SecurityProtocol,
+    ClusterConfig, ClusterConfigError, Durability, Halt, Halted, Listener, ListenerError,
+    NodeConfig, Properties, PropertyError, STANDARD_AUTHORIZER, SecurityProtocol,
 };
 pub use contract::{Breach, CatchUp, ContractChecker, RecordCheck};
 pub use controller::{ImportError, ImportedSecurity};

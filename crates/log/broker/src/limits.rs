@@ -93,6 +93,10 @@ pub const DISK_LOOK_MIN: Duration = Duration::from_millis(100);
 pub const DISK_FULL_WARNING: Duration = Duration::from_secs(60);
 /// Threads that sync logs.
 pub const SYNC_THREADS: usize = 8;
+/// A member of a cluster gives up its partitions if a sync takes longer.
+pub const SYNC_STUCK_MS: i64 = 5_000;
+/// How long ListOffsets on a member of a cluster waits for earlier records to be committed.
+pub const LIST_OFFSETS_WAIT: Duration = Duration::from_millis(500);
 /// Commands that may wait for the controller.
 pub const CONTROLLER_MAILBOX: usize = 1_024;
 /// The maximum size of a metadata snapshot.
@@ -113,8 +117,28 @@ pub const SEARCHES_MAX: u32 = 8;
 pub const COLD_READS: usize = 16;
 /// Group shards that load at the same time, on blocking threads.
 pub const SHARD_LOADS: usize = 2;
+/// How long requests wait for a member's shard to load. After that they get COORDINATOR_LOAD_IN_PROGRESS.
+pub const SHARD_LOAD_WAIT: Duration = Duration::from_secs(1);
+/// How long a member's shard waits for a commit. Then it ends, and its clients retry.
+pub const SHARD_COMMIT_WAIT: Duration = Duration::from_secs(10);
+/// Pause before a loading shard waits again for the end of its log, while too few replicas are in sync.
+pub const SHARD_LOAD_RETRY: Duration = Duration::from_millis(100);
+/// How long a member waits for the commit of a marker before it writes the marker again.
+pub const MARKER_WAIT: Duration = Duration::from_secs(10);
+/// First pause before a member writes a marker again. It doubles each time, and a new image ends it.
+pub const MARKER_PAUSE_MIN: Duration = Duration::from_millis(10);
+/// Longest pause before a member writes a marker again.
+pub const MARKER_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// WriteTxnMarkers requests in flight to one node.
+pub const MARKER_REQUESTS_MAX: usize = 4;
+/// A WriteTxnMarkers request with this many partitions takes no further transaction.
+pub const MARKER_REQUEST_PARTITIONS: usize = 10_000;
+/// How long a batch waits for a transaction coordinator on another node. Then the producer must retry.
+pub const VERIFICATION_WAIT: Duration = Duration::from_secs(5);
 /// How long a batch waits for schemas, or for the commit of its dead letters. Then the producer must retry.
 pub const CONTRACT_WAIT: Duration = Duration::from_secs(10);
+/// Pause before dead letters are sent again, while their partition changes its leader.
+pub const LETTER_RETRY: Duration = Duration::from_millis(50);
 /// How long a blocking thread checks one batch against its contract.
 pub const CONTRACT_CHECK_MAX: Duration = Duration::from_secs(10);
 /// A batch with more bad records is rejected even if its contract diverts, because a dead letter is much larger than a tiny record.
@@ -218,6 +242,8 @@ pub const METRICS_TOPICS_MAX: usize = 10_000;
 pub const METRICS_PARTITIONS_MAX: usize = 10_000;
 /// Lags (of a group on a partition) that `/metrics` shows.
 pub const METRICS_LAGS_MAX: usize = 10_000;
+/// How long `/metrics` waits for the offsets of partitions that other nodes lead.
+pub const METRICS_OFFSETS_WAIT: Duration = Duration::from_secs(2);
 /// Bytes of batches in one look for the oldest unread record of a group.
 pub(crate) const LAG_LOOK_BYTES: usize = 4 << 10;
 /// Looks for one lag.

@@ -16,7 +16,7 @@ use mainstem_security::tls::{
 };
 use mainstem_web::Gate;
 
-use crate::config::{Listener, Properties, SaslSettings, SecurityProtocol};
+use crate::config::{CLUSTER_LISTENER, Listener, Properties, SaslSettings, SecurityProtocol};
 use crate::logins::Sasl;
 
 #[derive(Debug)]
@@ -46,6 +46,11 @@ impl OpenListener {
     /// Whether this is the listener for the node's own products.
     pub(crate) fn is_own(&self) -> bool {
         self.sasl.as_ref().is_some_and(|sasl| sasl.own.is_some())
+    }
+
+    /// Whether this is the listener for the other nodes of a cluster.
+    pub(crate) fn is_cluster(&self) -> bool {
+        self.config.name == CLUSTER_LISTENER
     }
 
     /// Whether a new connection is a stranger, because it must first finish a handshake or a login.

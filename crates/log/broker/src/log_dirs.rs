@@ -5,7 +5,7 @@
 //! - Renamed directories (`…-delete`) that remain after a crash are deleted.
 //! - A directory without a topic is renamed (`…-stray`) and kept, as in Apache Kafka. If only the metadata was lost, the records are still there.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,6 +30,8 @@ use crate::partitions::Partitions;
 pub(crate) const METADATA_DIR: &str = "__cluster_metadata-0";
 /// The file in the metadata log's directory that Apache Kafka keeps its quorum state in.
 pub(crate) const QUORUM_STATE: &str = "quorum-state";
+/// The folder of a voter's Raft log.
+const QUORUM_DIR: &str = "__mainstem_quorum-0";
 const DELETE_SUFFIX: &str = "-delete";
 const STRAY_SUFFIX: &str = "-stray";
 
@@ -45,7 +47,9 @@ pub(crate) struct LogDirs {
     recovery_points: BTreeMap<(String, i32), i64>,
     log_starts: BTreeMap<(String, i32), i64>,
     compacted: BTreeMap<(String, i32), i64>,
+    high_watermarks: BTreeMap<(String, i32), i64>,
     has_started: AtomicBool,
+    has_lost_data: AtomicBool,
     /// Held while checkpoints are written, because both the housekeeper and DeleteRecords write them.
     checkpointing: Mutex<()>,
     _lock: DirLock,
@@ -55,7 +59,7 @@ pub(crate) struct LogDirs {
 fn is_partition(entry: &Entry) -> bool {
     let index = entry.name.rsplit_once('-').map(|(_, index)| index);
     let numbered = index.is_some_and(|index| index.parse::<i32>().is_ok());
-    entry.is_dir && numbered && entry.name != METADATA_DIR
+    entry.is_dir && numbered && entry.name != METADATA_DIR && entry.name != QUORUM_DIR
 }
 
 /// Why the directory can't be used.
@@ -106,6 +110,14 @@ impl MaybeNoDescriptor for DataDirError {
     }
 }
 
+/// The log of a partition, as it was found.
+pub(crate) struct OpenedLog {
+    pub(crate) log: Log,
+    pub(crate) repair: Option<Repair>,
+    /// From the checkpoint, so it may be old.
+    pub(crate) high_watermark: i64,
+}
+
 type Offsets = BTreeMap<(String, i32), i64>;
 
 impl LogDirs {
@@ -152,6 +164,8 @@ impl LogDirs {
         let recovery_points = offsets(file::RECOVERY_POINTS)?;
         let log_starts = offsets(file::LOG_STARTS)?;
         let compacted = offsets(file::COMPACTED)?;
+        // Without this file, a replica only shows its records a little later.
+        let high_watermarks = offsets(file::HIGH_WATERMARKS).unwrap_or_default();
         // Take the mark last, so that a start that fails earlier leaves it in place.
         let clean_epoch = take_clean_mark(&*disk, dir)?;
         // A directory that was formatted but never used is also new.
@@ -166,7 +180,9 @@ impl LogDirs {
             recovery_points,
             log_starts,
             compacted,
+            high_watermarks,
             has_started: AtomicBool::new(false),
+            has_lost_data: AtomicBool::new(false),
             checkpointing: Mutex::new(()),
             _lock: lock,
         })
@@ -175,6 +191,25 @@ impl LogDirs {
     /// Called once all existing partitions are open. The state found at startup doesn't apply to logs that are opened later.
     pub(crate) fn note_started(&self) {
         self.has_started.store(true, Ordering::Release);
+    }
+
+    /// True if a log that the checkpoints know was missing at the start, or ended below its recovery point. The next checkpoint removes the
+    /// evidence, so store the consequence first.
+    pub(crate) fn has_lost_data(&self) -> bool {
+        self.has_lost_data.load(Ordering::Acquire)
+    }
+
+    /// True if the checkpoints at the start had the partition of a directory such as `orders-0`.
+    pub(crate) fn was_checkpointed(&self, directory: &str) -> bool {
+        let (topic, index) = directory.rsplit_once('-').unwrap_or_default();
+        let stored = |index| self.stored(&self.recovery_points, topic, index);
+        index.parse().ok().and_then(stored).is_some()
+    }
+
+    /// The offset that a checkpoint had at the start.
+    fn stored(&self, offsets: &Offsets, topic: &str, index: i32) -> Option<i64> {
+        let offset = offsets.get(&(topic.to_owned(), index)).copied();
+        offset.filter(|_| !self.has_started.load(Ordering::Acquire))
     }
 
     fn mode(&self, topic: &str, index: i32) -> OpenMode {
@@ -204,7 +239,7 @@ impl LogDirs {
         id: Uuid,
         index: i32,
         config: LogConfig,
-    ) -> Result<(Log, Option<Repair>), DataDirError> {
+    ) -> Result<OpenedLog, DataDirError> {
         let path = self.dir.join(format!("{topic}-{index}"));
         self.check_no_metadata(&path)?;
         let (exists, found) = patiently(|| self.look_at(&path))?;
@@ -232,7 +267,16 @@ impl LogDirs {
             patiently(|| ticket.sync()).map_err(|cause| DataDirError::Disk { path, cause })?;
             log.on_synced(&ticket);
         }
-        Ok((log, repair))
+        let recovery_point = self.stored(&self.recovery_points, topic, index);
+        if recovery_point.is_some_and(|point| !exists || (same && log.log_end() < point)) {
+            self.has_lost_data.store(true, Ordering::Release);
+        }
+        let high_watermark = self.stored(&self.high_watermarks, topic, index);
+        Ok(OpenedLog {
+            log,
+            repair,
+            high_watermark: high_watermark.filter(|_| same).unwrap_or(0),
+        })
     }
 
     /// Whether the directory of a partition exists, and the id of its topic. Any other error is returned, because only a missing directory may be
@@ -326,9 +370,9 @@ impl LogDirs {
         Ok(renamed)
     }
 
-    /// Rejects the directory of the metadata log, which no topic may use.
+    /// Rejects the directories of the metadata log and of the quorum, which no topic may use.
     fn check_no_metadata(&self, path: &Path) -> Result<(), DataDirError> {
-        if path != self.dir.join(METADATA_DIR) {
+        if path != self.dir.join(METADATA_DIR) && path != self.dir.join(QUORUM_DIR) {
             return Ok(());
         }
         let path = path.to_owned();
@@ -347,11 +391,11 @@ impl LogDirs {
     }
 
     /// Moves directories aside that belong to no partition in `wanted` (names such as `orders-0`). Removes what is left of deletions: renamed
-    /// directories, and those of deleted topics that a crash left in place.
+    /// directories, and those for whose name and topic id `is_removed` holds.
     pub(crate) fn clear_strays(
         &self,
         wanted: impl Fn(&str) -> bool,
-        removed_topics: &BTreeSet<Uuid>,
+        is_removed: impl Fn(&str, Uuid) -> bool,
     ) -> Result<(), DataDirError> {
         for entry in self.entries()?.into_iter().filter(|entry| entry.is_dir) {
             let path = self.dir.join(&entry.name);
@@ -363,7 +407,7 @@ impl LogDirs {
                     .map_err(|cause| DataDirError::Disk { path, cause })?;
             } else if is_partition && !wanted(&entry.name) {
                 let id = read_partition_metadata(&*self.disk, &path).ok().flatten();
-                if id.is_some_and(|id| removed_topics.contains(&id)) {
+                if id.is_some_and(|id| is_removed(&entry.name, id)) {
                     self.doom(&path)?;
                     continue;
                 }

@@ -3,6 +3,7 @@
 //! This module starts nothing. [`crate::lifecycle`] creates the node, and handlers reach it through [`crate::context::RequestContext`].
 
 mod dead_letters;
+pub(crate) mod forwarding;
 mod internal_topics;
 
 use std::collections::BTreeMap;
@@ -10,7 +11,8 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use mainstem_metadata::control::{BrokerConfigError, TopicDefaults, allocate_producer_ids};
-use mainstem_metadata::{ConfigResource, MetadataImage};
+use mainstem_metadata::{ConfigResource, MetadataImage, Topic};
+use mainstem_protocol::messages::AllocateProducerIdsRequest;
 use mainstem_protocol::{ErrorCode, Str};
 use tokio::sync::{SetOnce, watch};
 
@@ -24,14 +26,16 @@ use crate::controller::Controller;
 use crate::coordinators::{GroupCoordinator, TransactionCoordinator};
 use crate::fetch_sessions::FetchSessions;
 use crate::housekeeping::Housekeeping;
+use crate::leaders::Leaders;
 use crate::listeners::Listeners;
 use crate::log_dirs::LogDirs;
 use crate::logins::Passwords;
 use crate::memory::Memory;
 use crate::metrics::Metrics;
 use crate::offload::Offloads;
-use crate::partition::Partition;
+use crate::partition::Leadership;
 use crate::partitions::{Partitions, TopicKey};
+use crate::peers::Peers;
 use crate::producer_ids::ProducerIds;
 use crate::quota::Quotas;
 use crate::space::DiskSpace;
@@ -73,34 +77,58 @@ pub(crate) struct Node {
     pub(crate) audit: Arc<Audit>,
     pub(crate) quotas: Arc<Quotas>,
     pub(crate) metrics: Arc<Metrics>,
-    /// The epoch of this broker's registration.
+    /// `None` on a lone node.
+    pub(crate) peers: Option<Arc<Peers>>,
+    /// The epoch of a lone node's registration.
     pub(crate) broker_epoch: i64,
 }
 
 impl Node {
-    /// Finds a partition by the name or the id of its topic.
-    pub(crate) fn partition(
-        &self,
-        topic: &TopicKey,
-        index: i32,
-    ) -> Result<Arc<Partition>, ErrorCode> {
-        let (found, is_known) = match topic {
-            TopicKey::Name(name) => (self.partitions.by_name(name, index), true),
-            TopicKey::Id(id) => match self.partitions.by_id(*id, index) {
-                None => (None, self.metadata.load().topic_by_id(*id).is_some()),
-                found => (found, true),
-            },
-        };
-        found.ok_or(match is_known {
-            true => ErrorCode::UnknownTopicOrPartition,
-            false => ErrorCode::UnknownTopicId,
+    /// Finds a partition that this node leads, by the name or the id of its topic.
+    pub(crate) fn partition(&self, topic: &TopicKey, index: i32) -> Result<Leadership, ErrorCode> {
+        match topic {
+            TopicKey::Name(name) => self.led(name, index),
+            TopicKey::Id(id) => self.partitions.led_by_id(*id, index).ok_or_else(|| {
+                let image = self.metadata.load();
+                let topic = image.topic_by_id(*id);
+                topic.map_or(ErrorCode::UnknownTopicId, |it| self.why_not_led(it, index))
+            }),
+        }
+    }
+
+    /// Like [`Self::partition`], by name.
+    pub(crate) fn led(&self, topic: &str, index: i32) -> Result<Leadership, ErrorCode> {
+        self.partitions.led(topic, index).ok_or_else(|| {
+            let image = self.metadata.load();
+            let unknown = ErrorCode::UnknownTopicOrPartition;
+            let topic = image.topic(topic);
+            topic.map_or(unknown, |it| self.why_not_led(it, index))
         })
+    }
+
+    fn why_not_led(&self, topic: &Topic, index: i32) -> ErrorCode {
+        let is_open = self.partitions.by_id(topic.id, index).is_some();
+        match topic.partition(index) {
+            Some(state) if is_open || state.leader != self.node_id => {
+                ErrorCode::NotLeaderOrFollower
+            }
+            // The log may still wait for disk space.
+            Some(_) | None => ErrorCode::UnknownTopicOrPartition,
+        }
+    }
+
+    /// The way to the partitions that other nodes lead. `None` on a lone node.
+    pub(crate) fn leaders(&self) -> Option<Leaders> {
+        Leaders::of(self.peers.as_ref(), &self.metadata, &self.published)
     }
 
     /// Makes sure that there are spare producer ids.
     pub(crate) async fn prepare_producer_ids(&self) -> Result<(), ErrorCode> {
         let (id, epoch) = (self.node_id, self.broker_epoch);
         let allocate = async || {
+            if let Some(peers) = &self.peers {
+                return request_producer_ids(peers).await;
+            }
             let decide = move |image: &MetadataImage| allocate_producer_ids(image, id, epoch);
             self.controller.change(decide).await
         };
@@ -152,5 +180,21 @@ impl Node {
     /// The properties, including changes made while the node runs.
     pub(crate) fn effective(&self, image: &MetadataImage) -> Properties {
         effective(&self.config.properties, image, self.node_id)
+    }
+}
+
+/// Asks the active controller for a block. Returns its first id, and the first id after it.
+async fn request_producer_ids(peers: &Peers) -> Result<(i64, i64), ErrorCode> {
+    let request = AllocateProducerIdsRequest {
+        broker_id: peers.node_id,
+        broker_epoch: peers.broker_epoch(),
+    };
+    match peers.ask_controller(&request, 0).await {
+        Ok(block) if block.error_code == 0 => Ok((
+            block.producer_id_start,
+            block.producer_id_start + i64::from(block.producer_id_len),
+        )),
+        // Every client retries this error.
+        Ok(_) | Err(_) => Err(ErrorCode::CoordinatorLoadInProgress),
     }
 }

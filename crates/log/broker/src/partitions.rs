@@ -1,13 +1,15 @@
-//! The partitions of this node, by topic name and by topic id.
+//! The replicas on this node, by topic name and by topic id.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
 use imbl::HashMap;
 use mainstem_protocol::{Str, Uuid};
 use mainstem_stdx::lock;
+use tokio::sync::Notify;
 
-use crate::partition::Partition;
+use crate::partition::{Leadership, Partition, PartitionId};
 
 /// How a client identifies a topic in Produce and Fetch: by name up to version 12, by id from version 13 on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -16,7 +18,7 @@ pub(crate) enum TopicKey {
     Id(Uuid),
 }
 
-/// The partitions of a topic, indexed from 0 without gaps.
+/// The replicas of a topic that are on this node, sorted by index.
 type TopicPartitions = Arc<[Arc<Partition>]>;
 
 #[derive(Clone, Debug, Default)]
@@ -30,19 +32,38 @@ struct Tables {
 pub(crate) struct Partitions {
     tables: ArcSwap<Tables>,
     writer: Mutex<()>,
+    /// Notified when a replica gets another leader, or leaves.
+    pub(crate) roles_changed: Notify,
+    /// The leaders that want to change their ISR.
+    proposing: Mutex<BTreeMap<PartitionId, Arc<Partition>>>,
+    proposed: Notify,
 }
 
-fn at(partitions: Option<&TopicPartitions>, index: i32) -> Option<Arc<Partition>> {
-    partitions?.get(usize::try_from(index).ok()?).cloned()
+fn at(partitions: Option<&TopicPartitions>, index: i32) -> Option<&Arc<Partition>> {
+    let partitions = partitions?;
+    let dense = partitions.get(usize::try_from(index).ok()?);
+    dense.filter(|it| it.index == index).or_else(|| {
+        let place = partitions.binary_search_by_key(&index, |it| it.index);
+        partitions.get(place.ok()?)
+    })
 }
 
 impl Partitions {
     pub(crate) fn by_name(&self, topic: &str, index: i32) -> Option<Arc<Partition>> {
-        at(self.tables.load().by_name.get(topic), index)
+        at(self.tables.load().by_name.get(topic), index).cloned()
+    }
+
+    /// `None` unless this node leads the partition.
+    pub(crate) fn led(&self, topic: &str, index: i32) -> Option<Leadership> {
+        at(self.tables.load().by_name.get(topic), index)?.leadership()
     }
 
     pub(crate) fn by_id(&self, topic: Uuid, index: i32) -> Option<Arc<Partition>> {
-        at(self.tables.load().by_id.get(&topic), index)
+        at(self.tables.load().by_id.get(&topic), index).cloned()
+    }
+
+    pub(crate) fn led_by_id(&self, topic: Uuid, index: i32) -> Option<Leadership> {
+        at(self.tables.load().by_id.get(&topic), index)?.leadership()
     }
 
     pub(crate) fn of_topic(&self, topic: Uuid) -> TopicPartitions {
@@ -64,6 +85,22 @@ impl Partitions {
             .collect()
     }
 
+    /// Queues a leader's change of its ISR for the controller.
+    pub(crate) fn propose(&self, partition: &Arc<Partition>) {
+        lock(&self.proposing).insert(partition.id(), partition.clone());
+        self.proposed.notify_one();
+    }
+
+    /// Waits for queued leaders, and takes up to `most` of them.
+    pub(crate) async fn proposing(&self, most: usize) -> Vec<Arc<Partition>> {
+        while lock(&self.proposing).is_empty() {
+            self.proposed.notified().await;
+        }
+        let mut queued = lock(&self.proposing);
+        let taken = std::iter::from_fn(|| queued.pop_first()).take(most);
+        taken.map(|(_, partition)| partition).collect()
+    }
+
     /// Adds or replaces the partitions of a topic.
     pub(crate) fn put(&self, name: &Str, id: Uuid, partitions: Vec<Arc<Partition>>) {
         let _writer = lock(&self.writer);
@@ -80,12 +117,8 @@ impl Partitions {
         let mut tables = Tables::clone(&self.tables.load());
         let gone = tables.by_id.remove(&id).unwrap_or_default();
         // A new topic with the same name has another id and must stay.
-        if tables
-            .by_name
-            .get(name)
-            .and_then(|there| there.first())
-            .is_some_and(|there| there.topic_id == id)
-        {
+        let there = tables.by_name.get(name).and_then(|there| there.first());
+        if there.is_none_or(|there| there.topic_id == id) {
             tables.by_name.remove(name);
         }
         self.tables.store(Arc::new(tables));

@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Instant;
@@ -19,8 +19,9 @@ use mainstem_stdx::lock;
 use mainstem_storage::SyncTicket;
 use tokio::sync::Notify;
 
+use crate::clock::uptime_ms;
 use crate::descriptors::MaybeNoDescriptor;
-use crate::limits::{DESCRIPTOR_RETRY, SYNC_THREADS, UNDURABLE_BYTES_MAX};
+use crate::limits::{DESCRIPTOR_RETRY, SYNC_STUCK_MS, SYNC_THREADS, UNDURABLE_BYTES_MAX};
 use crate::metrics::Histogram;
 use crate::wakeups::Wakeups;
 use crate::warnings::Warnings;
@@ -40,6 +41,9 @@ pub(crate) trait Syncable: Debug + Send + Sync {
     fn end_sync(&self, ticket: &SyncTicket, result: std::io::Result<()>) -> bool;
 }
 
+/// The start time of a thread that isn't syncing.
+const IDLE: i64 = i64::MAX;
+
 /// A partition to sync. If its sync couldn't start, the ticket is kept for the retry.
 type Due = (Arc<dyn Syncable>, Option<SyncTicket>);
 
@@ -56,6 +60,9 @@ pub(crate) struct SyncQueue {
     stopping: AtomicBool,
     undurable_bytes: AtomicU64,
     room: Notify,
+    /// When each thread began its sync.
+    began_ms: [AtomicI64; SYNC_THREADS],
+    has_failure: AtomicBool,
 }
 
 impl SyncQueue {
@@ -69,7 +76,21 @@ impl SyncQueue {
             stopping: AtomicBool::new(false),
             undurable_bytes: AtomicU64::new(0),
             room: Notify::new(),
+            began_ms: std::array::from_fn(|_| AtomicI64::new(IDLE)),
+            has_failure: AtomicBool::new(false),
         }
+    }
+
+    /// True while a sync hangs, and from the failure of a log until the node restarts. It takes no lock.
+    pub(crate) fn is_stuck(&self) -> bool {
+        let limit = uptime_ms() - SYNC_STUCK_MS;
+        let hangs = |began: &AtomicI64| began.load(Ordering::Relaxed) < limit;
+        self.has_failure.load(Ordering::Relaxed) || self.began_ms.iter().any(hangs)
+    }
+
+    /// Records that a log is offline.
+    pub(crate) fn note_failure(&self) {
+        self.has_failure.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn push(&self, partition: Arc<dyn Syncable>) {
@@ -139,18 +160,20 @@ pub(crate) fn start(queue: &Arc<SyncQueue>) -> std::io::Result<Vec<JoinHandle<()
             let queue = queue.clone();
             std::thread::Builder::new()
                 .name(format!("sync-{at}"))
-                .spawn(move || run(&queue))
+                .spawn(move || run(&queue, &queue.began_ms[at]))
         })
         .collect()
 }
 
-fn run(queue: &SyncQueue) {
+fn run(queue: &SyncQueue, began_ms: &AtomicI64) {
     while let Some((partition, tried)) = queue.pop() {
         let Some(ticket) = tried.or_else(|| partition.begin_sync()) else {
             continue;
         };
         let began = Instant::now();
+        began_ms.store(uptime_ms(), Ordering::Relaxed);
         let result = partition.sync(&ticket);
+        began_ms.store(IDLE, Ordering::Relaxed);
         if let Err(error) = &result
             && error.is_no_descriptor()
             && !queue.stopping.load(Ordering::Acquire)

@@ -20,19 +20,24 @@ pub(crate) fn core_count() -> usize {
 pub(crate) struct Core {
     pub(crate) handle: Handle,
     stop: Arc<Notify>,
-    thread: JoinHandle<()>,
+    thread: Option<JoinHandle<()>>,
 }
 
 impl Core {
     /// Starts the thread, and the task that completes its waits (see [`Wakeups`]).
     pub(crate) fn start(name: String, wakeups: &Arc<Wakeups>, id: RuntimeId) -> io::Result<Self> {
+        let (core, wakeups) = (Self::plain(name)?, wakeups.clone());
+        core.handle.spawn(async move { wakeups.serve(id).await });
+        Ok(core)
+    }
+
+    /// Starts a thread that has no list of waits.
+    pub(crate) fn plain(name: String) -> io::Result<Self> {
         let runtime: Runtime = Builder::new_current_thread()
             .enable_all()
             .thread_stack_size(BLOCKING_STACK_BYTES)
             .build()?;
         let handle = runtime.handle().clone();
-        let wakeups = wakeups.clone();
-        handle.spawn(async move { wakeups.serve(id).await });
         let stop = Arc::new(Notify::new());
         let stopped = stop.clone();
         let thread = spawn(&name, move || {
@@ -42,14 +47,19 @@ impl Core {
         Ok(Self {
             handle,
             stop,
-            thread,
+            thread: Some(thread),
         })
     }
 
     /// Ends the thread and all of its tasks.
-    pub(crate) fn stop(self) {
+    pub(crate) fn stop(mut self) {
+        self.end();
+    }
+
+    /// Like [`Self::stop`], for an owner that is being dropped.
+    pub(crate) fn end(&mut self) {
         self.stop.notify_one();
-        let _ = self.thread.join();
+        let _ = self.thread.take().map(JoinHandle::join);
     }
 }
 

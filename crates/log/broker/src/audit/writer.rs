@@ -121,7 +121,7 @@ impl AuditWriter {
     }
 
     fn append(&self, lane: Lane, entries: &[Entry]) -> Result<(), WriteError> {
-        let partition = self.partitions.by_name(AUDIT_TOPIC, lane as i32);
+        let partition = self.partitions.led(AUDIT_TOPIC, lane as i32);
         let partition = partition.ok_or(WriteError::NotOpen)?;
         let mut batch = BatchBuilder::new(BatchOptions::default());
         for entry in entries {

@@ -1,6 +1,6 @@
 //! The listeners of a node, from `listeners`, `advertised.listeners` and `listener.security.protocol.map`.
 //!
-//! A controller's listener isn't served. Only other nodes would use it, and there are none yet.
+//! A controller's listener isn't served. The nodes of a cluster use the cluster listener.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -10,6 +10,8 @@ use mainstem_security::tls::ClientAuth;
 use super::properties::LISTENER_PREFIX;
 use super::{Properties, PropertyError};
 
+/// The name of the listener for other nodes. Listeners for clients have names in upper case.
+pub(crate) const CLUSTER_LISTENER: &str = "cluster";
 /// Used without `listeners`. Apache Kafka would listen on all addresses.
 const DEFAULT: &str = "PLAINTEXT://127.0.0.1:9092";
 const LISTENERS: &str = "listeners";
@@ -73,6 +75,17 @@ pub struct Listener {
 }
 
 impl Listener {
+    pub(crate) fn of_cluster((host, port): (String, u16)) -> Self {
+        Self {
+            name: CLUSTER_LISTENER.to_owned(),
+            protocol: SecurityProtocol::Plaintext,
+            host,
+            port,
+            advertised: None,
+            client_auth: ClientAuth::None,
+        }
+    }
+
     /// Whether a client can be somebody other than `User:ANONYMOUS`.
     pub fn has_logins(&self) -> bool {
         self.protocol.has_sasl() || self.client_auth != ClientAuth::None
@@ -98,9 +111,13 @@ impl fmt::Display for Listener {
 }
 
 pub(crate) fn listener_text(name: &str, host: &str, port: u16) -> String {
+    format!("{name}://{}", address_text(host, port))
+}
+
+pub(crate) fn address_text(host: &str, port: u16) -> String {
     match host.contains(':') {
-        true => format!("{name}://[{host}]:{port}"),
-        false => format!("{name}://{host}:{port}"),
+        true => format!("[{host}]:{port}"),
+        false => format!("{host}:{port}"),
     }
 }
 

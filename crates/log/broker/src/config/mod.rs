@@ -2,6 +2,7 @@
 
 mod authorizer;
 mod changing;
+mod cluster;
 mod dynamic;
 mod listeners;
 mod properties;
@@ -25,8 +26,9 @@ use crate::pages::Pages;
 pub(crate) use authorizer::POLICY_PROPERTIES;
 pub use authorizer::STANDARD_AUTHORIZER;
 pub(crate) use changing::{check_change, warn_of_idle_values};
+pub use cluster::{ClusterConfig, ClusterConfigError, Halt, Halted};
 pub(crate) use dynamic::{changed_source, dynamic_configs, effective, note_endpoints};
-pub(crate) use listeners::listener_text;
+pub(crate) use listeners::{CLUSTER_LISTENER, address_text, listener_text};
 pub use listeners::{Listener, ListenerError, SecurityProtocol};
 pub(crate) use properties::definition;
 pub use properties::{Properties, PropertyError};
@@ -55,6 +57,8 @@ pub struct NodeConfig {
     pub http: Option<SocketAddr>,
     /// Start without HTTP if its port is taken.
     pub http_optional: bool,
+    /// `None` for a lone node.
+    pub cluster: Option<ClusterConfig>,
     /// Pages of other parts of the binary.
     pub pages: Pages,
     /// All other settings, under Kafka's names.
@@ -81,6 +85,7 @@ impl NodeConfig {
             disk: None,
             http: None,
             http_optional: false,
+            cluster: None,
             pages: Pages::default(),
             properties: Properties::default(),
         }

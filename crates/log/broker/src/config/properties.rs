@@ -239,12 +239,11 @@ impl Properties {
             .chain(idle)
             .chain(ignored)
             .chain(listeners::unknown_prefixes(self))
-            .chain(self.missing_replicas())
             .collect()
     }
 
     /// The file of a cluster asks for three replicas. Its clients would then wait for a coordinator without an error.
-    fn missing_replicas(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn missing_replicas(&self) -> impl Iterator<Item = String> {
         let factors = [
             ("default.replication.factor", "new topics"),
             ("offsets.topic.replication.factor", "consumer groups"),

@@ -112,7 +112,7 @@ fn unsupported_settings_that_would_be_dangerous_to_ignore_are_rejected() {
     check(
         &["controller.quorum.voters=1@a:1,2@b:1"],
         Some(
-            "controller.quorum.voters = 1@a:1,2@b:1: this is node 1, and clusters of several nodes aren't supported yet",
+            "controller.quorum.voters = 1@a:1,2@b:1: this is node 1, and it can't join Apache Kafka's quorum; for a cluster, use --cluster",
         ),
     );
     check(

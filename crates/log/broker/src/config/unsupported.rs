@@ -58,8 +58,9 @@ pub(super) fn refuse(properties: &Properties) -> Result<(), PropertyError> {
     for voter in words("controller.quorum.voters") {
         let id = voter.split('@').next().unwrap_or_default();
         if id != own {
-            let why =
-                format!("this is node {own}, and clusters of several nodes aren't supported yet");
+            let why = format!(
+                "this is node {own}, and it can't join Apache Kafka's quorum; for a cluster, use --cluster"
+            );
             return refuse("controller.quorum.voters", why);
         }
     }

@@ -1,6 +1,6 @@
 //! Applies a changed metadata image to the node. The order of the steps in [`Applier::apply`] matters.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -8,6 +8,7 @@ use arc_swap::ArcSwap;
 use mainstem_metadata::config::Contract;
 use mainstem_metadata::{Changed, ConfigResource, MetadataImage, Topic};
 use mainstem_protocol::Uuid;
+use mainstem_replication::Assignment;
 use mainstem_storage::Repair;
 
 use crate::config::{Properties, effective, log_config, warn_of_idle_values};
@@ -16,7 +17,7 @@ use crate::coordinators::{GroupCoordinator, TransactionCoordinator};
 use crate::housekeeping::Housekeeping;
 use crate::listeners::Listeners;
 use crate::log_dirs::{DataDirError, LogDirs};
-use crate::partition::Partition;
+use crate::partition::{Partition, Start};
 use crate::partitions::Partitions;
 use crate::quota::Quotas;
 use crate::sync::SyncQueue;
@@ -25,6 +26,8 @@ use crate::sync::SyncQueue;
 #[derive(Debug)]
 pub(crate) struct Applier {
     pub(crate) node_id: i32,
+    /// `None` on a lone node, which leads every partition.
+    pub(crate) incarnation: Option<Uuid>,
     /// The properties that the node was started with.
     pub(crate) properties: Properties,
     /// The published image. Only [`Self::apply`] replaces it.
@@ -42,12 +45,14 @@ pub(crate) struct Applier {
 }
 
 /// The disk is full.
-pub(super) struct NoRoom;
+pub(crate) struct NoRoom;
 
 impl Applier {
-    /// Makes the node follow the image: removes deleted topics, opens new partitions, changes settings, and then publishes the image. So a topic is
-    /// ready to use once it's visible. Returns the topics with partitions that wait for disk space.
-    pub(super) fn apply(&self, image: &MetadataImage, changed: &Changed) -> Vec<Uuid> {
+    /// Makes the node follow the image: removes deleted topics, opens new partitions, changes settings, assigns roles, and then publishes the
+    /// image. So a topic is ready to use once it's visible.
+    ///
+    /// Returns the topics with partitions that wait for disk space.
+    pub(crate) fn apply(&self, image: &MetadataImage, changed: &Changed) -> Vec<Uuid> {
         let before = self.metadata.load_full();
         let removed = changed.removed_topics.iter();
         let removed = removed.filter_map(|id| before.topic_by_id(*id));
@@ -55,14 +60,22 @@ impl Applier {
         for id in &changed.removed_topics {
             self.remove_topic(&before, *id);
         }
-        if !changed.removed_topics.is_empty()
+        let mut has_removed = !changed.removed_topics.is_empty();
+        for topic in changed
+            .topics
+            .iter()
+            .filter_map(|id| image.topic_by_id(*id))
+        {
+            has_removed |= self.remove_departed(topic);
+        }
+        if has_removed
             && let Err(error) = self.log_dirs.checkpoint(&self.partitions, &self.metadata)
         {
             // Checkpoints contain topic names. An entry of a deleted topic must not be used for a new topic with the same name.
             tracing::warn!(%error, "can't remove a deleted topic from the checkpoints");
         }
         let topics = changed.topics.iter().copied();
-        let unopened = topics.filter(|id| self.open_topic(image, *id).is_err());
+        let unopened = topics.filter(|id| self.open_logs(image, *id).is_err());
         let unopened = unopened.collect();
         for resource in &changed.configs {
             self.configure(image, resource);
@@ -70,8 +83,12 @@ impl Applier {
         if changed.quotas {
             self.quotas.configure(image);
         }
+        let affected = self.affected_topics(image, changed);
+        let has_new_roles = self.assign_roles(image, &affected);
         self.metadata.store(Arc::new(image.clone()));
         self.published.send_replace(());
+        // This follows the publication, because fetchers and the Fetch of a follower read the published image.
+        self.resume_replication(image, &affected, has_new_roles || has_removed);
         if changed
             .configs
             .iter()
@@ -81,6 +98,8 @@ impl Applier {
             self.listeners.reload(|| self.effective(image));
             warn_of_idle_values(Some(&before), image, self.node_id);
         }
+        self.groups.follow();
+        self.transactions.follow();
         self.groups.topics_removed(&changed.removed_topics, &names);
         if changed.features {
             self.transactions.level_changed(image);
@@ -89,7 +108,71 @@ impl Applier {
     }
 
     /// Opens the partitions of a topic that aren't open yet. Does nothing if the topic was deleted.
-    pub(super) fn open_topic(&self, image: &MetadataImage, id: Uuid) -> Result<(), NoRoom> {
+    pub(crate) fn open_topic(&self, image: &MetadataImage, id: Uuid) -> Result<(), NoRoom> {
+        self.open_logs(image, id)?;
+        let topics = BTreeSet::from([id]);
+        let has_new_roles = self.assign_roles(image, &topics);
+        self.resume_replication(image, &topics, has_new_roles);
+        Ok(())
+    }
+
+    /// The topics whose roles may have changed. Roles also depend on the brokers, and on `min.insync.replicas`.
+    fn affected_topics(&self, image: &MetadataImage, changed: &Changed) -> BTreeSet<Uuid> {
+        if self.incarnation.is_none() {
+            return BTreeSet::new();
+        }
+        let mut configs = changed.configs.iter();
+        if !changed.brokers.is_empty()
+            || configs.any(|it| it.resource_type == ConfigResource::BROKER)
+        {
+            return image.topics().map(|topic| topic.id).collect();
+        }
+        let configured = changed
+            .configs
+            .iter()
+            .filter_map(|it| image.topic(&it.name));
+        configured
+            .map(|topic| topic.id)
+            .chain(changed.topics.iter().copied())
+            .collect()
+    }
+
+    /// Returns true if a replica has a new leader, or a new leader epoch.
+    fn assign_roles(&self, image: &MetadataImage, topics: &BTreeSet<Uuid>) -> bool {
+        let Some(incarnation) = self.incarnation else {
+            return false;
+        };
+        let mut has_changed = false;
+        for topic in topics.iter().filter_map(|id| image.topic_by_id(*id)) {
+            for partition in self.partitions.of_topic(topic.id).iter() {
+                let assignment =
+                    Assignment::of(image, (topic, partition.index), (self.node_id, incarnation));
+                has_changed |= partition.assign(self.node_id, assignment.as_ref(), image);
+            }
+        }
+        has_changed
+    }
+
+    /// Tells the fetchers about new roles, and lets leaders review their ISRs.
+    fn resume_replication(
+        &self,
+        image: &MetadataImage,
+        topics: &BTreeSet<Uuid>,
+        has_new_roles: bool,
+    ) {
+        if has_new_roles {
+            self.partitions.roles_changed.notify_one();
+        }
+        for id in topics {
+            for partition in self.partitions.of_topic(*id).iter() {
+                if partition.review_isr(image) {
+                    self.partitions.propose(partition);
+                }
+            }
+        }
+    }
+
+    fn open_logs(&self, image: &MetadataImage, id: Uuid) -> Result<(), NoRoom> {
         let Some(topic) = image.topic_by_id(id) else {
             return Ok(());
         };
@@ -102,6 +185,7 @@ impl Applier {
             }
             Err(error) => {
                 tracing::error!(topic = %topic.name, %error, "can't open a new partition");
+                self.sync.note_failure();
                 Ok(())
             }
             Ok(_) => Ok(()),
@@ -114,35 +198,52 @@ impl Applier {
         image: &MetadataImage,
         topic: &Topic,
     ) -> Result<Vec<Repair>, DataDirError> {
-        let mut open: BTreeMap<i32, Arc<Partition>> = self
-            .partitions
-            .of_topic(topic.id)
-            .iter()
-            .map(|partition| (partition.index, partition.clone()))
+        let is_open = |index: &i32| self.partitions.by_id(topic.id, *index).is_some();
+        let missing: Vec<_> = self
+            .placed_here(topic)
+            .filter(|index| !is_open(index))
             .collect();
+        if missing.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut open = self.partitions.of_topic(topic.id).to_vec();
         let own = image.config(&ConfigResource::topic(&topic.name));
         let config = log_config(&self.effective(image), own.map(|own| &**own));
         let contract = own.and_then(|own| Contract::of(&topic.name, own).map(Arc::new));
         let mut repairs = Vec::new();
-        for (index, state) in (0..).zip(&topic.partitions) {
-            if open.contains_key(&index) {
-                continue;
-            }
-            let (mut log, repair) =
+        for index in missing {
+            let opened =
                 self.log_dirs
                     .open_partition(&topic.name, topic.id, index, config.clone())?;
-            repairs.extend(repair);
-            log.begin_epoch(state.leader_epoch);
+            repairs.extend(opened.repair);
+            let start = match self.incarnation {
+                Some(_) => Start::Idle {
+                    high_watermark: opened.high_watermark,
+                },
+                None => Start::Alone {
+                    leader_epoch: topic.partition(index).map_or(0, |it| it.leader_epoch),
+                },
+            };
             let name = (topic.name.clone(), topic.id, index);
             let durability = self.properties.durability();
-            let partition =
-                Partition::new(name, state.leader_epoch, log, durability, self.sync.clone());
+            let partition = Partition::new(name, start, opened.log, durability, self.sync.clone());
             partition.set_contract(contract.clone());
-            open.insert(index, Arc::new(partition));
+            open.push(Arc::new(partition));
         }
-        self.partitions
-            .put(&topic.name, topic.id, open.into_values().collect());
+        open.sort_by_key(|partition| partition.index);
+        self.partitions.put(&topic.name, topic.id, open);
         Ok(repairs)
+    }
+
+    /// The partitions of a topic that have a replica on this node.
+    pub(crate) fn placed_here(&self, topic: &Topic) -> impl Iterator<Item = i32> {
+        let indexes = (0..).take(topic.partitions.len());
+        indexes.filter(|index| self.is_here(topic, *index))
+    }
+
+    fn is_here(&self, topic: &Topic, index: i32) -> bool {
+        let state = topic.partition(index);
+        self.incarnation.is_none() || state.is_some_and(|it| it.replicas.contains(&self.node_id))
     }
 
     /// The properties, including changes made while the node runs.
@@ -154,7 +255,26 @@ impl Applier {
         let Some(topic) = before.topic_by_id(id) else {
             return;
         };
-        for partition in self.partitions.take(&topic.name, id).iter() {
+        self.delete_logs(&self.partitions.take(&topic.name, id));
+    }
+
+    /// Deletes the replicas that the image has taken from this node. Returns true if there were any.
+    fn remove_departed(&self, topic: &Topic) -> bool {
+        let open = self.partitions.of_topic(topic.id);
+        let (kept, departed): (Vec<_>, Vec<_>) = open
+            .iter()
+            .cloned()
+            .partition(|it| self.is_here(topic, it.index));
+        if !departed.is_empty() {
+            self.partitions.put(&topic.name, topic.id, kept);
+            self.delete_logs(&departed);
+        }
+        !departed.is_empty()
+    }
+
+    /// Every replica leaves this node through here.
+    fn delete_logs(&self, partitions: &[Arc<Partition>]) {
+        for partition in partitions {
             partition.remove();
             let path = self
                 .log_dirs

@@ -11,12 +11,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use mainstem_metadata::stream::SnapshotId;
 use mainstem_protocol::batch::BatchHeader;
 use mainstem_protocol::messages::MetadataRecord;
 
 use super::metadata_log::MetadataLogError;
 use super::replay::Replayed;
-use super::snapshots::SnapshotId;
 use crate::limits::IMPORTED_FILE_BYTES_MAX;
 use crate::log_dirs::METADATA_DIR;
 
@@ -60,8 +60,8 @@ impl ImportedSecurity {
         let inner = dir.join(METADATA_DIR);
         let dir = if inner.is_dir() { &inner } else { dir };
         let (mut replayed, torn_bytes) = replay_folder(dir)?;
-        replayed.roll_back();
-        if replayed.image.feature("metadata.version") == 0 {
+        replayed.fold.roll_back();
+        if replayed.fold.image.feature("metadata.version") == 0 {
             let dir = dir.to_owned();
             return Err(ImportError::NoMetadata { dir });
         }
@@ -69,7 +69,7 @@ impl ImportedSecurity {
             torn_bytes,
             ..Self::default()
         };
-        for record in replayed.image.records() {
+        for record in replayed.fold.image.records() {
             match record {
                 MetadataRecord::UserScramCredential(_) => imported.credentials += 1,
                 MetadataRecord::AccessControlEntry(_) => imported.acls += 1,
@@ -133,7 +133,7 @@ fn replay_segment(
         if header.base_offset > *next || header.next_offset() <= *next {
             return Err(MetadataLogError::Missing { offset: *next });
         }
-        replayed.batch(&header, &batch, first)?;
+        replayed.fold.batch(&header, &batch, first)?;
         *next = header.next_offset();
     }
     // A damaged length looks like a torn end. The difference is that a batch follows.

@@ -16,29 +16,26 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use mainstem_metadata::control::{StoredLevelError, first_levels, written_version};
+use mainstem_metadata::control::{StoredLevelError, first_levels};
+use mainstem_metadata::stream::{
+    Fold, RECORDS_PER_BATCH, SnapshotId, StreamError, Voters, encode_records, leader_change,
+    record_batch,
+};
 use mainstem_metadata::{ApplyError, MetadataImage, OffsetAndEpoch};
-use mainstem_protocol::batch::{
-    BatchBuilder, BatchError, BatchOptions, ControlKind, control_batch,
-};
-use mainstem_protocol::messages::{
-    AbortTransactionRecord, LeaderChangeMessage, MetadataRecord, leader_change_message,
-};
+use mainstem_protocol::batch::{BatchError, BatchOptions};
+use mainstem_protocol::messages::{AbortTransactionRecord, MetadataRecord};
 use mainstem_protocol::{DecodeError, EncodeError, Str, Uuid};
 use mainstem_storage::disk::{Disk, read_small, write_small};
 use mainstem_storage::{
     AppendError, Failure, Invalid, Log, LogError, ReadError, validate_internal,
 };
 
-use super::replay::{Quorum, Replayed, replay};
-use super::snapshots::{self, SnapshotId};
+use super::replay::{Replayed, replay};
+use super::snapshots;
 use super::upkeep::{SnapshotLimits, Snapshots};
 use crate::clock::now_ms;
 use crate::descriptors::patiently;
-use crate::log_dirs::QUORUM_STATE;
-
-/// Records per batch when many are written. Apache Kafka's controller has about the same limit.
-pub(super) const RECORDS_PER_BATCH: usize = 1_000;
+use crate::log_dirs::{METADATA_DIR, QUORUM_STATE};
 
 /// Why the metadata log cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -73,7 +70,7 @@ pub enum MetadataLogError {
     },
     /// Other nodes vote on this log.
     #[error(
-        "metadata log in __cluster_metadata-0: node {id} is also a voter, but this version supports only one node"
+        "metadata log in __cluster_metadata-0: node {id} is also a voter, but a lone node must be the only one"
     )]
     OtherVoter {
         /// One of them.
@@ -94,6 +91,19 @@ pub enum MetadataLogError {
     /// A file next to the log can't be read or written.
     #[error("metadata log in __cluster_metadata-0: {0}")]
     Disk(#[from] std::io::Error),
+}
+
+impl From<StreamError> for MetadataLogError {
+    fn from(error: StreamError) -> Self {
+        match error {
+            StreamError::Batch(cause) => Self::Batch(cause),
+            StreamError::Record { offset, cause } => Self::Record { offset, cause },
+            StreamError::Apply { offset, cause } => Self::Apply { offset, cause },
+            StreamError::Missing { offset } => Self::Missing { offset },
+            StreamError::Encode(cause) => Self::Encode(cause),
+            StreamError::Unfinished => Self::Disk(std::io::Error::other(error)),
+        }
+    }
 }
 
 impl MetadataLogError {
@@ -120,7 +130,7 @@ pub(crate) struct MetadataLog {
     pub(super) log: Log,
     pub(super) disk: Arc<dyn Disk>,
     epoch: i32,
-    pub(super) quorum: Quorum,
+    pub(super) quorum: Voters,
     pub(super) snapshots: Snapshots,
     /// When the last record was appended.
     pub(super) last_ms: i64,
@@ -140,17 +150,20 @@ impl MetadataLog {
     ) -> Result<(Self, MetadataImage), MetadataLogError> {
         let dir = log.dir().to_owned();
         let mut replayed = replay(&log, &*disk)?;
-        let within_transaction = replayed.roll_back();
+        let within_transaction = replayed.fold.roll_back();
         replayed.check_levels()?;
         let Replayed {
-            mut image,
-            changed,
+            fold:
+                Fold {
+                    mut image,
+                    changed,
+                    quorum,
+                    ..
+                },
             last_epoch,
-            quorum,
             first_records,
             bytes_since_snapshot,
             last_ms,
-            ..
         } = replayed;
         let stored = stored_state(&*disk, &dir)?;
         let mut voters = stored.voters.iter().copied();
@@ -176,7 +189,12 @@ impl MetadataLog {
             removed_topics: changed.removed_topics,
             first_records,
         };
-        this.append_batch(leader_change(node_id, epoch)?)?;
+        this.append_batch(leader_change(
+            this.options(),
+            now_ms(),
+            node_id,
+            &[node_id],
+        )?)?;
         if within_transaction {
             // Otherwise the next records would belong to the unfinished transaction.
             let reason = Some(Str::from_static("Its controller stopped"));
@@ -201,7 +219,7 @@ impl MetadataLog {
 
     /// Appends records as one batch. Returns the offset and epoch of the last one.
     fn append(&mut self, records: &[MetadataRecord]) -> Result<OffsetAndEpoch, MetadataLogError> {
-        self.append_values(&encode(records)?)
+        self.append_values(&encode_records(records)?)
     }
 
     /// Appends encoded records as one batch. Returns the offset and epoch of the last one.
@@ -209,15 +227,14 @@ impl MetadataLog {
         &mut self,
         values: &[Bytes],
     ) -> Result<OffsetAndEpoch, MetadataLogError> {
-        let mut builder = BatchBuilder::new(BatchOptions {
+        self.append_batch(record_batch(self.options(), now_ms(), values)?)
+    }
+
+    fn options(&self) -> BatchOptions {
+        BatchOptions {
             leader_epoch: self.epoch,
             ..BatchOptions::default()
-        });
-        let now_ms = now_ms();
-        for value in values {
-            builder.append(now_ms, None, Some(value), &[]);
         }
-        self.append_batch(builder.build()?)
     }
 
     /// Appends any number of records. They may be split into several batches, so they must not depend on being applied together. Returns the offset
@@ -261,39 +278,7 @@ impl MetadataLog {
     }
 }
 
-/// Encodes the values of records. Fails if any of them can't be encoded.
-pub(crate) fn encode(records: &[MetadataRecord]) -> Result<Vec<Bytes>, EncodeError> {
-    let values = records.iter();
-    let values = values.map(|record| record.encode_value(written_version(record)));
-    values.collect()
-}
-
-/// The batch that starts an epoch. It always has version 0, whatever the quorum's version, as in Apache Kafka.
-fn leader_change(node_id: i32, epoch: i32) -> Result<Bytes, MetadataLogError> {
-    let voter = leader_change_message::Voter {
-        voter_id: node_id,
-        ..Default::default()
-    };
-    let message = LeaderChangeMessage {
-        version: 0,
-        leader_id: node_id,
-        voters: vec![voter.clone()],
-        granting_voters: vec![voter],
-    };
-    let value = mainstem_protocol::records::encode_plain(&message, 0)?;
-    let options = BatchOptions {
-        leader_epoch: epoch,
-        ..BatchOptions::default()
-    };
-    Ok(control_batch(
-        options,
-        ControlKind::LeaderChange,
-        now_ms(),
-        &value,
-    )?)
-}
-
-fn quorum_state(quorum: &Quorum, node_id: i32, epoch: i32) -> String {
+fn quorum_state(quorum: &Voters, node_id: i32, epoch: i32) -> String {
     if quorum.kraft_version > 0 {
         let nobody = Uuid::ZERO;
         return format!(
@@ -340,13 +325,25 @@ fn stored_state(disk: &dyn Disk, dir: &Path) -> Result<StoredState, MetadataLogE
     })
 }
 
+/// Makes every program that knows no clusters refuse a member's directory. It finds voters that it can't be.
+pub(crate) fn mark_as_replicated(disk: &dyn Disk, data_dir: &Path) -> Result<(), MetadataLogError> {
+    let dir = data_dir.join(METADATA_DIR);
+    let state = r#"{"leaderId":-1,"leaderEpoch":0,"votedId":-1,"currentVoters":[{"voterId":1},{"voterId":2},{"voterId":3}],"data_version":0}"#;
+    if read_small(disk, &dir.join(QUORUM_STATE))?.is_none() {
+        disk.create_dir(&dir)?;
+        write_small(disk, &dir.join(QUORUM_STATE), state.as_bytes())?;
+        disk.sync_dir(data_dir)?;
+    }
+    Ok(())
+}
+
 /// Writes the same as `kafka-storage format`: a snapshot with the first records of the new cluster (KIP-1170).
 pub(crate) fn write_first_snapshot(
     disk: &dyn Disk,
     dir: &Path,
     records: &[MetadataRecord],
 ) -> Result<(), MetadataLogError> {
-    let nobody = Quorum::default();
+    let nobody = Voters::default();
     snapshots::write(disk, dir, SnapshotId::FIRST, 0, &nobody, records)?;
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The controller: the only thread that changes metadata.
+//! The controller of a lone node: the only thread that changes metadata. A member has the quorum's instead.
 //!
 //! A command goes through these steps: decide (a function in `mainstem_metadata::control`) → append to `__cluster_metadata-0` and sync → start and
 //! stop partitions → publish the image → respond.
@@ -25,17 +25,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use mainstem_metadata::control::Decision;
+use mainstem_metadata::stream::{RECORDS_PER_BATCH, encode_records};
 use mainstem_metadata::{ApplyError, Changed, MetadataImage};
 use mainstem_protocol::messages::MetadataRecord;
 use mainstem_protocol::{ErrorCode, Uuid};
+use mainstem_quorum::{Reply, Step};
 use tokio::sync::oneshot;
 
 pub(crate) use applying::Applier;
 pub use import::{ImportError, ImportedSecurity};
-pub(crate) use metadata_log::{MetadataLog, MetadataLogError, write_first_snapshot};
+pub(crate) use metadata_log::{
+    MetadataLog, MetadataLogError, mark_as_replicated, write_first_snapshot,
+};
 pub(crate) use upkeep::SnapshotLimits;
-
-use metadata_log::{RECORDS_PER_BATCH, encode};
 
 use crate::audit::Auditor;
 use crate::limits::{CHECKPOINT, CONTROLLER_MAILBOX, DISK_LOOK};
@@ -43,18 +45,26 @@ use crate::limits::{CHECKPOINT, CONTROLLER_MAILBOX, DISK_LOOK};
 /// The maximum number of commands that share one sync.
 const COMMANDS_PER_SYNC: usize = 64;
 
-type Reply = Box<dyn FnOnce(Result<(), ErrorCode>) + Send>;
-type Step = Box<dyn FnOnce(&MetadataImage) -> (Vec<MetadataRecord>, Reply) + Send>;
-
 enum Command {
     Change(Step),
     Stop,
 }
 
-/// Sends commands to the controller's thread.
-#[derive(Clone, Debug)]
-pub(crate) struct Controller {
-    commands: SyncSender<Command>,
+/// Sends decisions to the thread that makes them.
+#[derive(Clone)]
+pub(crate) struct Controller(Decider);
+
+#[derive(Clone)]
+enum Decider {
+    Alone(SyncSender<Command>),
+    /// A member's voter.
+    Quorum(std::sync::Arc<dyn Fn(Step) + Send + Sync>),
+}
+
+impl std::fmt::Debug for Controller {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Controller")
+    }
 }
 
 impl std::fmt::Debug for Command {
@@ -85,10 +95,14 @@ impl Mailbox {
 
 pub(crate) fn mailbox() -> (Controller, Mailbox) {
     let (commands, receiver) = sync_channel(CONTROLLER_MAILBOX);
-    (Controller { commands }, Mailbox(receiver))
+    (Controller(Decider::Alone(commands)), Mailbox(receiver))
 }
 
 impl Controller {
+    pub(crate) fn of_quorum(decide: impl Fn(Step) + Send + Sync + 'static) -> Self {
+        Self(Decider::Quorum(std::sync::Arc::new(decide)))
+    }
+
     /// Calls `decide` on the current image. Returns its response once the records are committed and in effect.
     pub(crate) async fn change<R: Send + 'static>(
         &self,
@@ -115,16 +129,25 @@ impl Controller {
             });
             (records, reply)
         });
-        match self.commands.try_send(Command::Change(step)) {
+        let sent = match &self.0 {
+            Decider::Alone(commands) => commands.try_send(Command::Change(step)),
+            Decider::Quorum(decide) => {
+                decide(step);
+                Ok(())
+            }
+        };
+        match sent {
             Ok(()) => receiver.await.unwrap_or(Err(ErrorCode::NotController)),
             Err(TrySendError::Full(_)) => Err(ErrorCode::RequestTimedOut),
             Err(TrySendError::Disconnected(_)) => Err(ErrorCode::NotController),
         }
     }
 
-    /// Tells the thread to end.
+    /// Tells a lone node's thread to end.
     pub(crate) fn stop(&self) {
-        let _ = self.commands.send(Command::Stop);
+        if let Decider::Alone(commands) = &self.0 {
+            let _ = commands.send(Command::Stop);
+        }
     }
 }
 
@@ -208,7 +231,7 @@ impl Role {
         if self.failed {
             return Err(ErrorCode::KafkaStorageError);
         }
-        let values = encode(records).map_err(|error| {
+        let values = encode_records(records).map_err(|error| {
             tracing::warn!(%error, "rejected a change of the metadata");
             ErrorCode::UnknownServerError
         })?;

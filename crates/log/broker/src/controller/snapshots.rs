@@ -9,60 +9,19 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use mainstem_metadata::OffsetAndEpoch;
-use mainstem_metadata::control::written_version;
+use mainstem_metadata::stream::{SnapshotId, Voters, encode_snapshot};
 use mainstem_protocol::Message;
-use mainstem_protocol::batch::{
-    BatchBuilder, BatchOptions, ControlKind, batches, control_batch, control_kind, records,
-};
+use mainstem_protocol::batch::{ControlKind, batches, control_kind, records};
 use mainstem_protocol::codec::Decoder;
-use mainstem_protocol::messages::{
-    KRaftVersionRecord, MetadataRecord, SnapshotFooterRecord, SnapshotHeaderRecord, VotersRecord,
-};
-use mainstem_protocol::records::encode_plain;
+use mainstem_protocol::messages::{MetadataRecord, SnapshotHeaderRecord};
 use mainstem_storage::disk::{Disk, write_small};
 
-use super::metadata_log::{MetadataLogError, RECORDS_PER_BATCH};
-use super::replay::Quorum;
+use super::metadata_log::MetadataLogError;
 use crate::clock::now_ms;
 use crate::limits::SNAPSHOT_BYTES_MAX;
 
-const EXTENSION: &str = ".checkpoint";
 /// Enough bytes for the first batch of a snapshot.
 const HEADER_BYTES: usize = 1 << 10;
-
-/// The position of a snapshot in the log. `end` is the first offset that isn't in the snapshot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct SnapshotId {
-    pub(super) end: i64,
-    pub(super) epoch: i32,
-}
-
-impl SnapshotId {
-    /// The snapshot of a new cluster. It has the first records instead of an image.
-    pub(super) const FIRST: Self = Self { end: 0, epoch: 0 };
-
-    /// The snapshot of everything up to and including `last`.
-    pub(super) fn of(last: OffsetAndEpoch) -> Self {
-        Self {
-            end: last.offset + 1,
-            epoch: last.epoch,
-        }
-    }
-
-    pub(super) fn file_name(self) -> String {
-        format!("{:020}-{:010}{EXTENSION}", self.end, self.epoch)
-    }
-
-    pub(super) fn parse(name: &str) -> Option<Self> {
-        let (end, epoch) = name.strip_suffix(EXTENSION)?.split_once('-')?;
-        let id = Self {
-            end: end.parse().ok()?,
-            epoch: epoch.parse().ok()?,
-        };
-        (id.file_name() == name).then_some(id)
-    }
-}
 
 /// An existing snapshot.
 #[derive(Clone, Copy, Debug)]
@@ -159,10 +118,10 @@ pub(super) fn write(
     dir: &Path,
     id: SnapshotId,
     last_ms: i64,
-    quorum: &Quorum,
+    quorum: &Voters,
     records: &[MetadataRecord],
 ) -> Result<Stored, MetadataLogError> {
-    let bytes = encode(id, last_ms, quorum, records)?;
+    let bytes = encode_snapshot(id, last_ms, now_ms(), quorum, records)?;
     if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > SNAPSHOT_BYTES_MAX {
         // The next start couldn't read it, but the log would be cut because of it.
         return Err(MetadataLogError::Snapshot {
@@ -184,59 +143,4 @@ pub(super) fn remove(disk: &dyn Disk, dir: &Path, id: SnapshotId) -> Result<(), 
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.into()),
         _ => Ok(()),
     }
-}
-
-fn encode(
-    id: SnapshotId,
-    last_ms: i64,
-    quorum: &Quorum,
-    records: &[MetadataRecord],
-) -> Result<Vec<u8>, MetadataLogError> {
-    let now_ms = now_ms();
-    let options = |base_offset| BatchOptions {
-        base_offset,
-        leader_epoch: id.epoch,
-        ..BatchOptions::default()
-    };
-    let mut next = 0;
-    let mut bytes = Vec::new();
-    for (kind, value) in head(last_ms, quorum)? {
-        bytes.extend_from_slice(&control_batch(options(next), kind, now_ms, &value)?);
-        next += 1;
-    }
-    for some in records.chunks(RECORDS_PER_BATCH) {
-        let mut builder = BatchBuilder::new(options(next));
-        for record in some {
-            let value = record.encode_value(written_version(record))?;
-            builder.append(now_ms, None, Some(&value), &[]);
-            next += 1;
-        }
-        bytes.extend_from_slice(&builder.build()?);
-    }
-    let footer = encode_plain(&SnapshotFooterRecord { version: 0 }, 0)?;
-    let last = control_batch(options(next), ControlKind::SnapshotFooter, now_ms, &footer)?;
-    bytes.extend_from_slice(&last);
-    Ok(bytes)
-}
-
-/// The control records at the start of a snapshot: the header, and the voters if the log lists them.
-fn head(last_ms: i64, quorum: &Quorum) -> Result<Vec<(ControlKind, Bytes)>, MetadataLogError> {
-    let header = SnapshotHeaderRecord {
-        version: 0,
-        last_contained_log_timestamp: last_ms,
-    };
-    let mut head = vec![(ControlKind::SnapshotHeader, encode_plain(&header, 0)?)];
-    if quorum.kraft_version > 0 {
-        let version = KRaftVersionRecord {
-            version: 0,
-            k_raft_version: quorum.kraft_version,
-        };
-        let voters = VotersRecord {
-            version: 0,
-            voters: quorum.voters.clone(),
-        };
-        head.push((ControlKind::KraftVersion, encode_plain(&version, 0)?));
-        head.push((ControlKind::KraftVoters, encode_plain(&voters, 0)?));
-    }
-    Ok(head)
 }

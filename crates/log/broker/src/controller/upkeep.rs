@@ -5,9 +5,10 @@
 use std::time::{Duration, Instant};
 
 use mainstem_metadata::MetadataImage;
+use mainstem_metadata::stream::SnapshotId;
 
 use super::metadata_log::{MetadataLog, MetadataLogError};
-use super::snapshots::{self, SnapshotId, Stored};
+use super::snapshots::{self, Stored};
 use crate::clock::now_ms;
 use crate::config::Properties;
 use crate::limits::CHECKPOINT;

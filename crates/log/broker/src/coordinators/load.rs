@@ -8,8 +8,9 @@ use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::{BatchError, BatchHeader, batches, records};
 
 use super::Machine;
+use crate::limits::SHARD_LOAD_RETRY;
 use crate::offload::Offload;
-use crate::partition::{Partition, PartitionError};
+use crate::partition::{Leadership, PartitionError};
 
 /// Bytes read at a time while loading.
 const LOAD_BYTES: usize = 1 << 20;
@@ -19,6 +20,8 @@ const BATCH_BYTES_MAX: usize = 64 << 20;
 /// Why a shard cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum LoadError<E: std::error::Error> {
+    #[error("the leader epoch is over")]
+    Deposed,
     #[error(transparent)]
     Read(PartitionError),
     #[error("the end of the log can't be committed: {0}")]
@@ -31,18 +34,30 @@ pub(super) enum LoadError<E: std::error::Error> {
     Record { offset: i64, cause: E },
 }
 
+impl<E: std::error::Error> LoadError<E> {
+    fn of_read(error: PartitionError) -> Self {
+        match error.code() {
+            ErrorCode::NotLeaderOrFollower => Self::Deposed,
+            _ => Self::Read(error),
+        }
+    }
+}
+
 /// Replays the partition on a blocking thread, because the caller's thread also accepts connections.
 pub(super) async fn load<M: Machine>(
-    partition: &Arc<Partition>,
+    partition: &Leadership,
     threads: &Offload,
     settings: M::Settings,
 ) -> Result<Shard<M>, LoadError<M::RecordError>> {
-    let offsets = partition.offsets().map_err(LoadError::Read)?;
-    // An earlier shard may have appended records that aren't committed yet. They must be loaded too.
-    partition
-        .committed_on_control(offsets.log_end)
-        .await
-        .map_err(LoadError::Uncommitted)?;
+    let offsets = partition.offsets().map_err(LoadError::of_read)?;
+    // An earlier shard or leader may have appended records that aren't committed yet. They must be loaded too.
+    while let Err(code) = partition.committed_on_control(offsets.log_end).await {
+        match code {
+            ErrorCode::NotEnoughReplicasAfterAppend => tokio::time::sleep(SHARD_LOAD_RETRY).await,
+            ErrorCode::NotLeaderOrFollower => return Err(LoadError::Deposed),
+            code => return Err(LoadError::Uncommitted(code)),
+        }
+    }
     let partition = partition.clone();
     // Dropped with this future when the node stops. That ends the replay.
     let waits = Arc::new(());
@@ -55,7 +70,7 @@ pub(super) async fn load<M: Machine>(
 }
 
 fn replay<M: Machine>(
-    partition: &Partition,
+    partition: &Leadership,
     settings: M::Settings,
     mut from: i64,
     goes_on: impl Fn() -> bool,
@@ -64,7 +79,7 @@ fn replay<M: Machine>(
     while goes_on() {
         let (slice, _) = partition
             .read(from, LOAD_BYTES, true)
-            .map_err(LoadError::Read)?;
+            .map_err(LoadError::of_read)?;
         if slice.bytes.is_empty() {
             return Ok(shard);
         }

@@ -1,5 +1,9 @@
 //! Writes the markers of a transaction that has ended: a control batch in each of its partitions.
+//!
+//! A member appends to the partitions that it leads, and sends the other markers to their leaders. It repeats that by the newest image until each is
+//! committed, or until its shard ends.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -8,22 +12,38 @@ use mainstem_coordinator::transaction::{
 };
 use mainstem_metadata::MetadataImage;
 use mainstem_protocol::ErrorCode;
+use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{Commit, GroupCoordinator, OFFSETS_TOPIC};
-use crate::limits::TURN_ENTRIES;
+use super::marker_queues::MarkerQueues;
+use super::{Commit, GroupCoordinator, OFFSETS_TOPIC, ShardContext};
+use crate::leaders::partition_state;
+use crate::limits::{MARKER_PAUSE_MAX, MARKER_PAUSE_MIN, MARKER_WAIT, TURN_ENTRIES};
 use crate::partition::Marker;
 use crate::partitions::Partitions;
+
+type Results = Vec<(TopicPartition, MarkerResult)>;
 
 /// The parts of the node that take markers.
 #[derive(Clone, Debug)]
 pub(crate) struct MarkerWriter {
-    pub(crate) metadata: Arc<ArcSwap<MetadataImage>>,
-    pub(crate) partitions: Arc<Partitions>,
+    metadata: Arc<ArcSwap<MetadataImage>>,
+    partitions: Arc<Partitions>,
     /// Markers for committed offsets go through the shards of the groups, which have to apply them.
-    pub(crate) groups: Arc<GroupCoordinator>,
+    groups: Arc<GroupCoordinator>,
+    /// `None` on a lone node.
+    queues: Option<Arc<MarkerQueues>>,
 }
 
 impl MarkerWriter {
+    pub(super) fn new(context: &ShardContext, groups: Arc<GroupCoordinator>) -> Self {
+        Self {
+            metadata: context.metadata.clone(),
+            partitions: context.partitions.clone(),
+            groups,
+            queues: context.leaders.clone().map(MarkerQueues::new).map(Arc::new),
+        }
+    }
+
     /// Writes the markers, and waits until they are committed. Each partition has one result.
     pub(super) async fn write(&self, job: TransactionJob) -> TransactionInput {
         let TransactionJob::WriteMarkers {
@@ -42,12 +62,19 @@ impl MarkerWriter {
             is_commit: outcome == Outcome::Commit,
             transaction_version: version.level(),
         };
-        // Append to all partitions before the first wait, so that they share a sync.
-        let append = |partition| {
-            let appended = self.append(&partition, &marker);
-            (partition, appended)
+        let results = match &self.queues {
+            None => self.write_alone(partitions, marker).await,
+            Some(queues) => self.write_in_cluster(queues, partitions, marker).await,
         };
-        let appended = in_turns(partitions, append).await;
+        TransactionInput::MarkersWritten {
+            transactional_id,
+            attempt,
+            results,
+        }
+    }
+
+    async fn write_alone(&self, partitions: Vec<TopicPartition>, marker: Marker) -> Results {
+        let appended = self.append_all(partitions, &marker).await;
         let mut results = Vec::with_capacity(appended.len());
         for (partition, appended) in appended {
             let result = match settle(appended).await {
@@ -61,11 +88,95 @@ impl MarkerWriter {
             };
             results.push((partition, result));
         }
-        TransactionInput::MarkersWritten {
-            transactional_id,
-            attempt,
-            results,
+        results
+    }
+
+    /// Retries here, not in the shard, because a new image should end the pause.
+    async fn write_in_cluster(
+        &self,
+        queues: &MarkerQueues,
+        mut left: Vec<TopicPartition>,
+        marker: Marker,
+    ) -> Results {
+        let mut images = queues.leaders.published.subscribe();
+        let mut results = Vec::with_capacity(left.len());
+        let mut pause = MARKER_PAUSE_MIN;
+        loop {
+            images.mark_unchanged();
+            let tried = self.try_leaders(queues, std::mem::take(&mut left), marker);
+            for (partition, result) in tried.await {
+                match result {
+                    MarkerResult::Refused(ErrorCode::InvalidProducerEpoch) => {
+                        let skipped = self.skip_stale(&partition, &marker);
+                        results.push((partition, skipped));
+                    }
+                    MarkerResult::Refused(ErrorCode::TransactionCoordinatorFenced) => {
+                        // Most likely another node has taken over, and this shard is about to end.
+                        tracing::warn!(topic = %partition.0, partition = partition.1, producer_id = marker.producer_id, "a partition refused a marker, because it has one of a newer transaction coordinator");
+                        results.push((partition, result));
+                    }
+                    MarkerResult::Refused(_) => left.push(partition),
+                    _ => results.push((partition, result)),
+                }
+            }
+            if left.is_empty() {
+                return results;
+            }
+            let _ = timeout(pause, images.changed()).await;
+            pause = MARKER_PAUSE_MAX.min(2 * pause);
         }
+    }
+
+    /// Gives the marker to the present leader of each partition, once.
+    async fn try_leaders(
+        &self,
+        queues: &MarkerQueues,
+        partitions: Vec<TopicPartition>,
+        marker: Marker,
+    ) -> Results {
+        let deadline = Instant::now() + MARKER_WAIT;
+        let mut results = Vec::with_capacity(partitions.len());
+        let (mut here, mut elsewhere) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+        for partition in partitions {
+            match queues.leaders.elsewhere(&partition.0, partition.1) {
+                Some(leader) => elsewhere.entry(leader).or_default().push(partition),
+                None => here.push(partition),
+            }
+        }
+        let send = |(leader, led): (i32, Vec<_>)| (queues.send(leader, marker, led.clone()), led);
+        let sent: Vec<_> = elsewhere.into_iter().map(send).collect();
+        let unknown = MarkerResult::Refused(ErrorCode::RequestTimedOut);
+        for (partition, appended) in self.append_all(here, &marker).await {
+            let settled = timeout_at(deadline, settle(appended)).await;
+            results.push((partition, settled.unwrap_or(unknown)));
+        }
+        for (codes, led) in sent {
+            let codes = timeout_at(deadline, codes).await;
+            let codes = codes.ok().and_then(Result::ok).unwrap_or_default();
+            for partition in led {
+                let result = match codes.get(&partition) {
+                    Some(ErrorCode::None) => MarkerResult::Written,
+                    // This includes UNKNOWN_TOPIC_OR_PARTITION: the leader's image may be older than ours.
+                    Some(code) => MarkerResult::Refused(*code),
+                    None => unknown,
+                };
+                results.push((partition, result));
+            }
+        }
+        results
+    }
+
+    /// Appends to all partitions before the first wait, so that they share a sync.
+    async fn append_all(
+        &self,
+        partitions: Vec<TopicPartition>,
+        marker: &Marker,
+    ) -> Vec<(TopicPartition, Result<Commit, MarkerResult>)> {
+        let append = |partition| {
+            let appended = self.append(&partition, marker);
+            (partition, appended)
+        };
+        in_turns(partitions, append).await
     }
 
     /// Skips a partition in which the producer has a newer epoch than the transaction had.
@@ -77,7 +188,7 @@ impl MarkerWriter {
             producer_epoch: i16::MAX,
             ..*marker
         };
-        let found = self.partitions.by_name(topic, *index);
+        let found = self.partitions.led(topic, *index);
         let open = found.map(|found| found.coordinator_of_open_transaction(&any_epoch));
         if matches!(open, Some(Ok(Some(_)))) {
             tracing::warn!(%topic, partition = index, producer_id = marker.producer_id, "a partition has an open transaction that its coordinator didn't begin; it may hang");
@@ -87,11 +198,12 @@ impl MarkerWriter {
 
     /// Ends a transaction in a partition that knows a coordinator with a higher epoch.
     ///
-    /// This node is the only coordinator, so nobody has replaced it. But an administrator can write a marker with any coordinator epoch, and after
+    /// A lone node is the only coordinator, so nobody has replaced it. But an administrator can write a marker with any coordinator epoch, and after
     /// that the partition refuses ours. So the marker gets the epoch that the partition knows. Apache Kafka gives up, and the transaction stays in
-    /// `Prepare` (KAFKA-19999).
+    /// `Prepare` (KAFKA-19999). So does a member, because it can't tell that marker from one of its successor.
     async fn overrule(&self, partition: &TopicPartition, marker: Marker) -> MarkerResult {
-        let found = self.partitions.by_name(&partition.0, partition.1);
+        assert!(self.queues.is_none(), "a member may have been replaced");
+        let found = self.partitions.led(&partition.0, partition.1);
         let epoch = match found.map(|found| found.coordinator_of_open_transaction(&marker)) {
             Some(Ok(Some(epoch))) => epoch,
             Some(Ok(None)) => return MarkerResult::Ended,
@@ -110,10 +222,8 @@ impl MarkerWriter {
         (topic, index): &TopicPartition,
         marker: &Marker,
     ) -> Result<Commit, MarkerResult> {
-        let Some(partition) = self.partitions.by_name(topic, *index) else {
-            let image = self.metadata.load();
-            let count = image.topic(topic).map_or(0, |topic| topic.partitions.len());
-            let exists = usize::try_from(*index).is_ok_and(|index| index < count);
+        let Some(partition) = self.partitions.led(topic, *index) else {
+            let exists = partition_state(&self.metadata.load(), topic, *index).is_some();
             return Err(match exists {
                 true => MarkerResult::Refused(ErrorCode::NotLeaderOrFollower),
                 false => MarkerResult::Gone,

@@ -1,13 +1,18 @@
 //! Runs coordinators: one task for each partition of an internal topic that this node leads.
 //!
-//! A request goes to the mailbox of the shard that owns its key, and the shard's task sends the reply. While a shard loads, its requests wait in
-//! the mailbox. If an append fails, the shard ends, and the next request loads it again. Shards of transactions don't wait for a request: see
-//! `lifecycle`.
+//! A request goes to the mailbox of the shard that owns its key, and the shard's task sends the reply. While a shard loads, its requests wait; on a
+//! member, only for a short time. If an append fails, the shard ends, and the next request loads it again. Shards of transactions don't wait for a
+//! request: see `lifecycle`.
+//!
+//! Invariants:
+//! - A shard belongs to one leader epoch of its partition, which is its coordinator epoch. It can't append or commit in another.
+//! - A shard starts with an image that has its leader epoch. So that image has every topic that an earlier coordinator has seen, unless it was deleted.
 //!
 //! The driver is the same for every state machine. [`Machine`] is what a machine adds: its topic, its record format, and its jobs.
 
 mod groups;
 mod load;
+mod marker_queues;
 mod markers;
 mod shard;
 mod transactions;
@@ -25,17 +30,19 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use mainstem_coordinator::{Outcome, RequestId, StateMachine};
 use mainstem_metadata::MetadataImage;
-use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::{RecordRef, Records};
 use mainstem_protocol::hash::partition_of_coordinator;
+use mainstem_protocol::{ErrorCode, Uuid};
 use mainstem_stdx::lock;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::task::AbortHandle;
 
 use crate::config::Properties;
+use crate::leaders::{Leaders, partition_state};
 use crate::limits::{SHARD_LOADS, SHARD_MAILBOX};
 use crate::offload::Offload;
-use crate::partition::Conditions;
+use crate::partition::{Conditions, Leadership};
 use crate::partitions::Partitions;
 use crate::producer_ids::ProducerIds;
 
@@ -129,6 +136,26 @@ impl<M: Machine> Clone for Mailbox<M> {
     }
 }
 
+/// A shard that was started. Dropping it ends the task, so requests in the mailbox and parked replies get NOT_COORDINATOR.
+struct Started<M: Machine> {
+    mailbox: Mailbox<M>,
+    topic_id: Uuid,
+    leader_epoch: i32,
+    task: AbortHandle,
+}
+
+impl<M: Machine> Started<M> {
+    fn belongs_to(&self, partition: &Leadership) -> bool {
+        (self.topic_id, self.leader_epoch) == (partition.topic_id, partition.leader_epoch)
+    }
+}
+
+impl<M: Machine> Drop for Started<M> {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
 /// Sends inputs to a shard for as long as it runs. Doesn't keep it running.
 pub(crate) struct ShardInputs<M: Machine>(mpsc::WeakUnboundedSender<Message<M>>);
 
@@ -155,6 +182,8 @@ pub(crate) struct ShardContext {
     metadata: Arc<ArcSwap<MetadataImage>>,
     partitions: Arc<Partitions>,
     producer_ids: Arc<ProducerIds>,
+    /// `None` on a lone node.
+    leaders: Option<Leaders>,
 }
 
 impl ShardContext {
@@ -163,12 +192,14 @@ impl ShardContext {
         metadata: &Arc<ArcSwap<MetadataImage>>,
         partitions: &Arc<Partitions>,
         producer_ids: &Arc<ProducerIds>,
+        leaders: Option<Leaders>,
     ) -> Self {
         Self {
             control: control.clone(),
             metadata: metadata.clone(),
             partitions: partitions.clone(),
             producer_ids: producer_ids.clone(),
+            leaders,
         }
     }
 }
@@ -180,11 +211,7 @@ pub(crate) fn coordinators(
 ) -> (Arc<GroupCoordinator>, Arc<TransactionCoordinator>) {
     let settings = groups::group_settings(properties);
     let groups = Arc::new(Coordinator::new(context.clone(), settings, ()));
-    let markers = markers::MarkerWriter {
-        metadata: context.metadata.clone(),
-        partitions: context.partitions.clone(),
-        groups: groups.clone(),
-    };
+    let markers = markers::MarkerWriter::new(&context, groups.clone());
     let settings = transactions::transaction_settings(properties);
     let transactions = Arc::new(Coordinator::new(context, settings, markers));
     (groups, transactions)
@@ -196,7 +223,7 @@ pub(crate) struct Coordinator<M: Machine> {
     loading: Offload,
     settings: M::Settings,
     tools: M::Tools,
-    shards: Mutex<BTreeMap<i32, Mailbox<M>>>,
+    shards: Mutex<BTreeMap<i32, Started<M>>>,
 }
 
 impl<M: Machine> Debug for Coordinator<M> {
@@ -219,10 +246,24 @@ impl<M: Machine> Coordinator<M> {
     /// Starts the shards that aren't running, if they can write. Otherwise a shard would notice what is overdue only after its next request.
     pub(crate) fn start(&self) {
         for index in 0..self.partition_count() {
-            let partition = self.context.partitions.by_name(M::TOPIC, index);
+            let partition = self.context.partitions.led(M::TOPIC, index);
             if partition.is_some_and(|partition| partition.is_writable()) {
                 let _ = self.shard(index);
             }
+        }
+    }
+
+    /// Follows a new image, after the partitions have their roles. Ends the shards whose leader epoch is over.
+    ///
+    /// A member also loads the shards that it now leads, because their transactions must end even if no client asks.
+    pub(crate) fn follow(&self) {
+        let partitions = &self.context.partitions;
+        lock(&self.shards).retain(|index, shard| {
+            let led = partitions.led(M::TOPIC, *index);
+            led.is_some_and(|partition| shard.belongs_to(&partition))
+        });
+        if self.context.leaders.is_some() {
+            self.start();
         }
     }
 
@@ -234,16 +275,21 @@ impl<M: Machine> Coordinator<M> {
 
     fn shard(&self, index: i32) -> Result<Mailbox<M>, ErrorCode> {
         let mut shards = lock(&self.shards);
-        if let Some(shard) = shards
-            .get(&index)
-            .filter(|shard| !shard.messages.is_closed())
+        let partition = self.context.partitions.led(M::TOPIC, index);
+        let partition = partition.ok_or(ErrorCode::NotCoordinator)?;
+        if let Some(shard) = shards.get(&index)
+            && shard.belongs_to(&partition)
+            && !shard.mailbox.messages.is_closed()
         {
-            return Ok(shard.clone());
+            return Ok(shard.mailbox.clone());
         }
-        let partitions = &self.context.partitions;
-        let partition = partitions
-            .by_name(M::TOPIC, index)
-            .ok_or(ErrorCode::NotCoordinator)?;
+        let (topic_id, leader_epoch) = (partition.topic_id, partition.leader_epoch);
+        let image = self.context.metadata.load_full();
+        // A partition gets its role before the image is published. With the older image, the shard would take new topics for deleted ones.
+        if partition_state(&image, M::TOPIC, index).is_none_or(|it| it.leader_epoch < leader_epoch)
+        {
+            return Err(ErrorCode::CoordinatorLoadInProgress);
+        }
         // Bound: `room` admits requests, and each running job sends one result. The controller adds at most two inputs for each batch that
         // it has synced. They gather only while the shard loads.
         let (messages, receiver) = mpsc::unbounded_channel();
@@ -251,15 +297,22 @@ impl<M: Machine> Coordinator<M> {
             partition,
             loading: self.loading.clone(),
             settings: self.settings.clone(),
-            image: self.context.metadata.load_full(),
+            image,
+            is_member: self.context.leaders.is_some(),
             producer_ids: self.context.producer_ids.clone(),
             tools: self.tools.clone(),
             inputs: ShardInputs(messages.downgrade()),
         };
-        self.context.control.spawn(shard::run(start, receiver));
+        let task = self.context.control.spawn(shard::run(start, receiver));
         let room = Arc::new(Semaphore::new(SHARD_MAILBOX));
         let mailbox = Mailbox { messages, room };
-        shards.insert(index, mailbox.clone());
+        let started = Started {
+            mailbox: mailbox.clone(),
+            topic_id,
+            leader_epoch,
+            task: task.abort_handle(),
+        };
+        shards.insert(index, started);
         Ok(mailbox)
     }
 
@@ -314,14 +367,32 @@ impl<M: Machine> Coordinator<M> {
         }
     }
 
-    /// Sends a request to every shard.
+    /// The partitions that the image lets this node lead.
+    pub(crate) fn led_indexes(&self) -> Vec<i32> {
+        let all = 0..self.partition_count();
+        let Some(leaders) = &self.context.leaders else {
+            return all.collect();
+        };
+        let image = self.context.metadata.load();
+        let leader = |index| partition_state(&image, M::TOPIC, index).map(|state| state.leader);
+        all.filter(|index| leader(*index) == Some(leaders.peers.node_id))
+            .collect()
+    }
+
+    /// Sends a request to every shard that this node leads.
     pub(crate) async fn ask_all(
         &self,
         input: impl Fn(RequestId) -> M::Input + Clone + Send + 'static,
     ) -> Result<Vec<M::Reply>, ErrorCode> {
         let mut replies = Vec::new();
-        for index in 0..self.partition_count() {
-            replies.push(self.ask_shard(index, input.clone()).await?);
+        for index in self.led_indexes() {
+            replies.push(match self.ask_shard(index, input.clone()).await {
+                // The shard has just ended. The client has no key to find another coordinator for, so it must ask again.
+                Err(ErrorCode::NotCoordinator) if self.context.leaders.is_some() => {
+                    return Err(ErrorCode::CoordinatorLoadInProgress);
+                }
+                reply => reply?,
+            });
         }
         Ok(replies)
     }
@@ -333,7 +404,10 @@ impl<M: Machine> Coordinator<M> {
         let shards = lock(&self.shards);
         for shard in shards.values() {
             // A shard that has ended reads the metadata when it loads again.
-            let _ = shard.messages.send(Message::Tell(Box::new(input())));
+            let _ = shard
+                .mailbox
+                .messages
+                .send(Message::Tell(Box::new(input())));
         }
     }
 

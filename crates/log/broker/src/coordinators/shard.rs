@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,11 +15,12 @@ use mainstem_protocol::ErrorCode;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
-use super::load::load;
+use super::load::{LoadError, load};
 use super::{Commit, Machine, Message, ShardInputs};
 use crate::clock::{now_ms, random_bytes};
+use crate::limits::{SHARD_COMMIT_WAIT, SHARD_LOAD_WAIT};
 use crate::offload::Offload;
-use crate::partition::{Conditions, Lack, Partition};
+use crate::partition::{Conditions, Lack, Leadership};
 use crate::producer_ids::ProducerIds;
 
 /// With fewer waiting requests than this, those of disconnected clients aren't removed.
@@ -28,10 +30,12 @@ const IDLE: Duration = Duration::from_secs(3_600);
 
 /// What a shard's task needs to start.
 pub(super) struct Start<M: Machine> {
-    pub(super) partition: Arc<Partition>,
+    pub(super) partition: Leadership,
     pub(super) loading: Offload,
     pub(super) settings: M::Settings,
     pub(super) image: Arc<MetadataImage>,
+    /// A member's commits depend on other nodes, so its requests wait only for a limited time.
+    pub(super) is_member: bool,
     pub(super) producer_ids: Arc<ProducerIds>,
     pub(super) tools: M::Tools,
     pub(super) inputs: ShardInputs<M>,
@@ -39,7 +43,7 @@ pub(super) struct Start<M: Machine> {
 
 /// Appends the records of a machine to the shard's partition.
 struct Appender<'a, M> {
-    partition: &'a Arc<Partition>,
+    partition: &'a Leadership,
     conditions: Conditions,
     machine: PhantomData<M>,
 }
@@ -55,6 +59,13 @@ impl<M: Machine> RecordAppender<M::Record> for Appender<'_, M> {
         match partition.append_internal(batch, self.conditions) {
             Ok((appended, _)) => Ok(Offset(appended.last + 1)),
             Err(refusal) if refusal.lacks() == Some(Lack::Room) => Err(Unwritten::NoRoom.into()),
+            Err(refusal) if refusal.code() == ErrorCode::NotEnoughReplicas => {
+                // Apache Kafka returns the same code.
+                Err(Unwritten::Refused(ErrorCode::CoordinatorNotAvailable).into())
+            }
+            Err(refusal) if refusal.code() == ErrorCode::NotLeaderOrFollower => {
+                Err(LostLeadership.into())
+            }
             Err(refusal) => {
                 if let Some(code) = refusal.producer_code() {
                     return Err(Unwritten::Refused(code).into());
@@ -75,7 +86,8 @@ impl<M: Machine> RecordAppender<M::Record> for Appender<'_, M> {
 
 /// A shard, and the requests that wait for its replies.
 struct Driver<M: Machine> {
-    partition: Arc<Partition>,
+    partition: Leadership,
+    is_member: bool,
     shard: Shard<M>,
     producer_ids: Arc<ProducerIds>,
     tools: M::Tools,
@@ -90,14 +102,20 @@ struct Driver<M: Machine> {
     jobs: JoinSet<()>,
 }
 
-/// Runs until the mailbox is closed or an append fails.
+/// Runs until the mailbox is closed, an append fails, or the leader epoch is over.
 pub(super) async fn run<M: Machine>(
     start: Start<M>,
     mut mailbox: mpsc::UnboundedReceiver<Message<M>>,
 ) {
     let partition = start.partition;
-    let shard: Shard<M> = match load(&partition, &start.loading, start.settings).await {
+    let loading = load(&partition, &start.loading, start.settings);
+    let (loaded, early) = match start.is_member {
+        true => limit_waits(loading, &mut mailbox).await,
+        false => (loading.await, Vec::new()),
+    };
+    let shard: Shard<M> = match loaded {
         Ok(shard) => shard,
+        Err(LoadError::Deposed) => return,
         Err(error) => {
             tracing::error!(topic = M::TOPIC, partition = partition.index, %error, "can't load the {} of a partition", M::CONTENT);
             return;
@@ -109,6 +127,7 @@ pub(super) async fn run<M: Machine>(
     drop(start.image);
     let mut driver = Driver {
         partition,
+        is_member: start.is_member,
         shard,
         producer_ids: start.producer_ids,
         tools: start.tools,
@@ -119,12 +138,40 @@ pub(super) async fn run<M: Machine>(
         committed: None,
         jobs: JoinSet::new(),
     };
-    for input in first {
-        if driver.input(input).is_err() {
+    let first = first
+        .into_iter()
+        .map(|input| Message::Tell(Box::new(input)));
+    for message in first.chain(early) {
+        if driver.message(message).is_err() {
             return;
         }
     }
     while driver.turn(&mut mailbox).await.is_ok() {}
+}
+
+/// Waits for `loading`. If that takes long, it rejects requests, and returns the other messages that arrived meanwhile.
+///
+/// The end of the log isn't committed while too few replicas are in sync, which may last for hours.
+async fn limit_waits<M: Machine, T>(
+    loading: impl Future<Output = T>,
+    mailbox: &mut mpsc::UnboundedReceiver<Message<M>>,
+) -> (T, Vec<Message<M>>) {
+    let (mut loading, mut early) = (pin!(loading), Vec::new());
+    if let Ok(loaded) = tokio::time::timeout(SHARD_LOAD_WAIT, &mut loading).await {
+        return (loaded, early);
+    }
+    loop {
+        tokio::select! {
+            biased;
+            loaded = &mut loading => return (loaded, early),
+            Some(message) = mailbox.recv() => match message {
+                Message::Ask(_, _, reply, _) => {
+                    let _ = reply.send(Err(ErrorCode::CoordinatorLoadInProgress));
+                }
+                Message::Tell(_) => early.push(message),
+            },
+        }
+    }
 }
 
 /// The shard has ended: its mailbox is closed, or it can't write.
@@ -154,11 +201,7 @@ impl<M: Machine> Driver<M> {
         tokio::select! {
             message = mailbox.recv() => self.message(message.ok_or(Ended)?)?,
             committed = ready(&mut self.committed), if waits => {
-                committed.map_err(|code| {
-                    // These decisions will never be durable. End the task, so that no request waits forever.
-                    tracing::error!(topic = M::TOPIC, partition = self.partition.index, %code, "unloaded the {} of a partition", M::CONTENT);
-                    Ended
-                })?;
+                committed.map_err(|code| self.uncommitted(code))?;
                 self.committed = None;
                 self.release();
             }
@@ -175,6 +218,21 @@ impl<M: Machine> Driver<M> {
             }
         }
         Ok(())
+    }
+
+    /// The parked decisions may never be committed. The task ends, so that no request waits forever, and the next shard finds out.
+    fn uncommitted(&self, code: ErrorCode) -> Ended {
+        let partition = self.partition.index;
+        match code {
+            ErrorCode::NotLeaderOrFollower => {}
+            ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicasAfterAppend => {
+                tracing::warn!(topic = M::TOPIC, partition, %code, "the {} of a partition wait for its replicas", M::CONTENT);
+            }
+            _ => {
+                tracing::error!(topic = M::TOPIC, partition, %code, "unloaded the {} of a partition", M::CONTENT);
+            }
+        }
+        Ended
     }
 
     fn message(&mut self, message: Message<M>) -> Result<(), LostLeadership> {
@@ -230,7 +288,14 @@ impl<M: Machine> Driver<M> {
         if self.committed.is_none()
             && let Some(Offset(offset)) = self.shard.waits_for()
         {
-            self.committed = Some(Box::pin(self.partition.committed_on_control(offset)));
+            let committed = self.partition.committed_on_control(offset);
+            self.committed = Some(match self.is_member {
+                true => Box::pin(async {
+                    let in_time = tokio::time::timeout(SHARD_COMMIT_WAIT, committed).await;
+                    in_time.unwrap_or(Err(ErrorCode::RequestTimedOut))
+                }),
+                false => Box::pin(committed),
+            });
         }
         // Remove the requests of disconnected clients, each time the number of waiting requests has doubled.
         if self.waiting.len() >= self.look_at {

@@ -2,6 +2,8 @@
 //!
 //! Clients use versions 0 to 3, for one transaction. Brokers use later versions, for many.
 
+use std::time::Duration;
+
 use mainstem_access::Operation::{ClusterAction, Write};
 use mainstem_coordinator::transaction::{
     PartitionsRequest, Producer, TopicPartition, TransactionVersion,
@@ -107,11 +109,21 @@ async fn one(
                 ..BATCHES => TransactionVersion::V0,
                 BATCHES.. => TransactionVersion::V2,
             };
-            let code = add_partitions(cx, request, version, NO_WAIT).await;
+            let code = add_partitions(cx, request, version, wait(cx)).await;
             vec![code_before(2, cx.version, code); partitions.len()]
         }
     };
     by_topic(partitions, codes)
+}
+
+/// Another node waits for the end of the previous transaction as a Produce on this node does. That is faster than asking again.
+fn wait(cx: &RequestContext) -> Duration {
+    if !cx.listener.is_cluster() {
+        return NO_WAIT;
+    }
+    let properties = &cx.node.config.properties;
+    let millis = properties.number("add.partitions.to.txn.retry.backoff.max.ms");
+    Duration::from_millis(u64::try_from(millis).unwrap_or(0))
 }
 
 /// Checks that a partition exists, and that a client may write to it.

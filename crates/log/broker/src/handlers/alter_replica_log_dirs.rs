@@ -6,6 +6,7 @@ use mainstem_protocol::messages::alter_replica_log_dirs_response::{
 };
 use mainstem_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
 
+use super::describe_producers::is_elsewhere;
 use crate::context::{RequestContext, Staged};
 
 /// Memory for one topic and for one partition of the response.
@@ -31,10 +32,12 @@ pub(crate) async fn handle(
                 let partitions = topic.partitions.iter().map(|index| {
                     let code = if !here {
                         ErrorCode::LogDirNotFound
-                    } else if cx.node.partitions.by_name(&topic.name, *index).is_none() {
-                        ErrorCode::UnknownTopicOrPartition
-                    } else {
+                    } else if cx.node.partitions.by_name(&topic.name, *index).is_some() {
                         ErrorCode::None
+                    } else if is_elsewhere(&cx, &topic.name, *index) {
+                        ErrorCode::ReplicaNotAvailable
+                    } else {
+                        ErrorCode::UnknownTopicOrPartition
                     };
                     AlterReplicaLogDirPartitionResult {
                         partition_index: *index,

@@ -1,6 +1,6 @@
 //! ApiVersions (key 18): the supported versions of each API, and the levels of features (KIP-35, KIP-511, KIP-584, KIP-1242).
 
-use mainstem_metadata::control::SUPPORTED_FEATURES;
+use mainstem_metadata::control::supported_features;
 use mainstem_protocol::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
 };
@@ -74,9 +74,9 @@ pub(crate) async fn handle(
         ..ApiVersionsResponse::default()
     };
     if cx.version >= 3 {
+        let is_member = cx.node.peers.is_some();
         // Old clients can't read a lowest level of 0, so versions below 4 omit such features (KAFKA-17492).
-        let supported = SUPPORTED_FEATURES
-            .iter()
+        let supported = supported_features(is_member)
             .filter(|feature| cx.version >= 4 || feature.min > 0)
             .map(|feature| SupportedFeatureKey {
                 name: Str::from_static(feature.name),
@@ -87,7 +87,7 @@ pub(crate) async fn handle(
         response.finalized_features_epoch = image.at.offset;
         // The log may contain features that another system has set and this node doesn't support. They stay in the log, but clients must not rely on
         // them.
-        let served = |name: &str| SUPPORTED_FEATURES.iter().any(|row| row.name == name);
+        let served = |name: &str| supported_features(is_member).any(|row| row.name == name);
         let finalized = image
             .features()
             .filter(|(name, _)| served(name))

@@ -1,4 +1,5 @@
 //! DeleteRecords (key 21): moves the log start offset. The checkpoint is written before the response, so the change survives a crash.
+//! In a cluster, the response also waits until every active follower has stored the new offset.
 
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use mainstem_metadata::is_internal;
 use tokio::time::Instant;
 
 use crate::context::{RequestContext, Staged};
+use crate::partition::Leadership;
 
 /// Memory for one entry of the response, as a value and as bytes.
 const ENTRY_BYTES: usize = 64;
@@ -29,6 +31,7 @@ pub(crate) async fn handle(
         let mut topics = Vec::with_capacity(request.topics.len());
         let may_delete = cx.access.to(Delete);
         let mut has_allowed = false;
+        let mut moved = Vec::new();
         for topic in request.topics {
             let allowed = may_delete.topic(&topic.name);
             has_allowed |= allowed.is_ok();
@@ -42,7 +45,10 @@ pub(crate) async fn handle(
                     Err(code) => Err(code),
                 };
                 let (low_watermark, code) = match deleted {
-                    Ok(start) => (start, ErrorCode::None),
+                    Ok((partition, start)) => {
+                        moved.push((topics.len(), partitions.len(), partition));
+                        (start, ErrorCode::None)
+                    }
                     Err(code) => (-1, code),
                 };
                 partitions.push(DeleteRecordsPartitionResult {
@@ -62,11 +68,36 @@ pub(crate) async fn handle(
                 result.error_code = ErrorCode::KafkaStorageError.code();
             }
         }
+        cx.budget.pause();
+        for (topic_at, partition_at, partition) in moved {
+            wait_for_followers(
+                &cx,
+                &partition,
+                &mut topics[topic_at].partitions[partition_at],
+                deadline,
+            )
+            .await;
+        }
         DeleteRecordsResponse {
             topics,
             ..DeleteRecordsResponse::default()
         }
     })
+}
+
+async fn wait_for_followers(
+    cx: &RequestContext,
+    partition: &Leadership,
+    result: &mut DeleteRecordsPartitionResult,
+    deadline: Instant,
+) {
+    let deleted = partition.deleted_by_followers(result.low_watermark, &cx.node.metadata);
+    let code = match tokio::time::timeout_at(deadline, deleted).await {
+        Ok(Ok(())) => return,
+        Ok(Err(error)) => error.code(),
+        Err(_) => ErrorCode::RequestTimedOut,
+    };
+    (result.low_watermark, result.error_code) = (-1, code.code());
 }
 
 async fn checkpoint(cx: &RequestContext) -> std::io::Result<()> {
@@ -83,9 +114,8 @@ async fn delete(
     topic: &str,
     asked: &DeleteRecordsPartition,
     deadline: Instant,
-) -> Result<i64, ErrorCode> {
-    let partition = cx.node.partitions.by_name(topic, asked.partition_index);
-    let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+) -> Result<(Leadership, i64), ErrorCode> {
+    let partition = cx.node.led(topic, asked.partition_index)?;
     if is_internal(topic) {
         return Err(ErrorCode::InvalidTopicException);
     }
@@ -116,5 +146,5 @@ async fn delete(
             after: Some(after.to_string()),
         });
     }
-    Ok(after)
+    Ok((partition, after))
 }

@@ -5,6 +5,7 @@ use mainstem_protocol::messages::describe_cluster_response::DescribeClusterBroke
 use mainstem_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
+use super::metadata::controller_id;
 use crate::context::{RequestContext, Staged};
 
 /// The endpoint type of brokers. Controllers have another listener.
@@ -46,7 +47,7 @@ pub(crate) async fn handle(
         error_message: None,
         endpoint_type: BROKERS,
         cluster_id: cx.node.cluster_id.clone(),
-        controller_id: cx.node.node_id,
+        controller_id: controller_id(&cx, &image),
         brokers: brokers.collect(),
         cluster_authorized_operations: cx.access.operations(
             request.include_cluster_authorized_operations,

@@ -11,6 +11,7 @@ use mainstem_storage::ProducerEntry;
 
 use crate::authorization::{Check, denial_message};
 use crate::context::{RequestContext, Staged};
+use crate::leaders::partition_state;
 
 /// Memory for one partition of the response, and for each of its producers.
 const ENTRY_BYTES: usize = 256;
@@ -63,7 +64,11 @@ fn partition(
     if let Err(code) = may_read.topic(topic) {
         return refused(code, denial_message(code).as_deref());
     }
+    // Followers respond too, as in Apache Kafka.
     let Some(partition) = cx.node.partitions.by_name(topic, index) else {
+        if is_elsewhere(cx, topic, index) {
+            return refused(ErrorCode::NotLeaderOrFollower, None);
+        }
         let what = "This server does not host this topic-partition.";
         return refused(
             ErrorCode::UnknownTopicOrPartition,
@@ -79,6 +84,11 @@ fn partition(
         },
         Err(error) => refused(error.code(), Some(&error.to_string())),
     }
+}
+
+/// Whether the partition exists, although a member has no replica of it.
+pub(super) fn is_elsewhere(cx: &RequestContext, topic: &str, index: i32) -> bool {
+    cx.node.peers.is_some() && partition_state(&cx.node.metadata.load(), topic, index).is_some()
 }
 
 fn state(producer_id: i64, entry: &ProducerEntry) -> ProducerState {

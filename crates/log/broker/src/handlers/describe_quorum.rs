@@ -1,4 +1,4 @@
-//! DescribeQuorum (key 55): the only voter of the metadata log, which is this node (KIP-595, KIP-836, KIP-853).
+//! DescribeQuorum (key 55): the voters of the metadata log. A lone node is the only one (KIP-595, KIP-836, KIP-853).
 
 use mainstem_metadata::METADATA_TOPIC;
 use mainstem_protocol::messages::describe_quorum_response::{
@@ -23,6 +23,20 @@ pub(crate) async fn handle(
     let is_valid = matches!(request.topics.as_slice(), [topic]
         if topic.topic_name == *METADATA_TOPIC
             && matches!(topic.partitions.as_slice(), [asked] if asked.partition_index == 0));
+    if let Some(peers) = cx.node.peers.clone().filter(|_| is_valid) {
+        return Staged::pending(async move {
+            let described = peers.ask_controller(&request, cx.version).await;
+            described.unwrap_or_else(|code| DescribeQuorumResponse {
+                error_code: code.code(),
+                error_message: Some(Str::from_static(if cx.version >= WORDS {
+                    "This node reaches no majority of the voters."
+                } else {
+                    ""
+                })),
+                ..DescribeQuorumResponse::default()
+            })
+        });
+    }
     if is_valid {
         return Staged::Ready(described(&cx));
     }

@@ -13,8 +13,7 @@ use mainstem_protocol::messages::{
 };
 use mainstem_protocol::{ErrorCode, Str};
 
-use super::metadata::unknown_topic_code;
-use crate::authorization::Access;
+use super::metadata::{leader_and_offline, unknown_topic_code};
 use crate::context::{RequestContext, Staged};
 
 /// Memory for one topic of the response, besides its partitions.
@@ -36,7 +35,7 @@ pub(crate) async fn handle(
     Staged::pending(async move {
         // Only the number of existing partitions is limited. Unknown topics may all be in one response.
         match cx.budget.take_each(request.topics.len(), ENTRY_BYTES).await {
-            true => page(&cx.node.metadata.load(), &cx.access, &request, limit),
+            true => page(&cx, &cx.node.metadata.load(), &request, limit),
             false => DescribeTopicPartitionsResponse::default(),
         }
     })
@@ -45,12 +44,12 @@ pub(crate) async fn handle(
 /// Returns the partitions from the cursor on, at most `limit`. For example, with `limit` 4 and topics a (3 partitions) and b (5), it returns a-0,
 /// a-1, a-2, b-0 and the cursor b-1.
 fn page(
+    cx: &RequestContext,
     image: &MetadataImage,
-    access: &Access,
     request: &DescribeTopicPartitionsRequest,
     limit: usize,
 ) -> DescribeTopicPartitionsResponse {
-    let may_describe = access.to(Describe);
+    let may_describe = cx.access.to(Describe);
     let (from_topic, from_index) = match &request.cursor {
         Some(cursor) => match usize::try_from(cursor.partition_index) {
             Ok(index) => (cursor.topic_name.as_str(), index),
@@ -77,7 +76,7 @@ fn page(
     let mut response = DescribeTopicPartitionsResponse::default();
     let mut left = limit;
     for name in names {
-        let operations = access.operations(true, Resource::topic(name));
+        let operations = cx.access.operations(true, Resource::topic(name));
         if left == 0 {
             response.next_cursor = Some(cursor(name, 0));
             break;
@@ -91,7 +90,9 @@ fn page(
         } else {
             0
         };
-        let described = described(topic, from, left, operations);
+        let states = (0..).zip(&topic.partitions).skip(from).take(left);
+        let partitions = states.map(|(index, state)| partition(cx, image, index, state));
+        let described = described(topic, partitions.collect(), operations);
         let count = described.partitions.len();
         left -= count;
         response.topics.push(described);
@@ -144,27 +145,27 @@ fn unknown(name: &Str, operations: i32) -> DescribeTopicPartitionsResponseTopic 
 
 fn described(
     topic: &Topic,
-    from: usize,
-    limit: usize,
+    partitions: Vec<DescribeTopicPartitionsResponsePartition>,
     operations: i32,
 ) -> DescribeTopicPartitionsResponseTopic {
-    let partitions = (0..)
-        .zip(&topic.partitions)
-        .skip(from)
-        .take(limit)
-        .map(|(index, state)| partition(index, state));
     DescribeTopicPartitionsResponseTopic {
         error_code: 0,
         name: Some(topic.name.clone()),
         topic_id: topic.id,
         is_internal: topic.is_internal(),
-        partitions: partitions.collect(),
+        partitions,
         topic_authorized_operations: operations,
     }
 }
 
-fn partition(index: i32, state: &PartitionState) -> DescribeTopicPartitionsResponsePartition {
-    let code = if state.leader < 0 {
+fn partition(
+    cx: &RequestContext,
+    image: &MetadataImage,
+    index: i32,
+    state: &PartitionState,
+) -> DescribeTopicPartitionsResponsePartition {
+    let (leader_id, offline_replicas) = leader_and_offline(cx, image, state);
+    let code = if leader_id < 0 {
         ErrorCode::LeaderNotAvailable
     } else {
         ErrorCode::None
@@ -172,12 +173,12 @@ fn partition(index: i32, state: &PartitionState) -> DescribeTopicPartitionsRespo
     DescribeTopicPartitionsResponsePartition {
         error_code: code.code(),
         partition_index: index,
-        leader_id: state.leader,
+        leader_id,
         leader_epoch: state.leader_epoch,
         replica_nodes: state.replicas.clone(),
         isr_nodes: state.isr.clone(),
-        eligible_leader_replicas: Some(Vec::new()),
-        last_known_elr: Some(Vec::new()),
-        offline_replicas: Vec::new(),
+        eligible_leader_replicas: Some(state.eligible_leaders.clone()),
+        last_known_elr: Some(state.last_eligible_leaders.clone()),
+        offline_replicas,
     }
 }

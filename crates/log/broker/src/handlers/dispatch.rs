@@ -199,10 +199,31 @@ apis! {
             ReadShareGroupState WriteShareGroupState DeleteShareGroupState ReadShareGroupStateSummary;
         "streams groups are not supported yet": StreamsGroupHeartbeat StreamsGroupDescribe
             StreamsGroupTopologyDescriptionUpdate;
-        "a cluster has only one node so far": Vote BeginQuorumEpoch EndQuorumEpoch AlterPartition Envelope FetchSnapshot
-            BrokerRegistration BrokerHeartbeat UnregisterBroker AllocateProducerIds ControllerRegistration
-            AssignReplicasToDirs AddRaftVoter RemoveRaftVoter UpdateRaftVoter UnregisterController;
+        "only the cluster listener serves them, to other nodes": AlterPartition Envelope FetchSnapshot BrokerRegistration
+            BrokerHeartbeat AllocateProducerIds;
+        "the quorum has its own protocol and chooses its voters": Vote BeginQuorumEpoch EndQuorumEpoch ControllerRegistration
+            AddRaftVoter RemoveRaftVoter UpdateRaftVoter UnregisterController;
+        "a node has one directory": AssignReplicasToDirs;
+        "nodes can't be removed yet": UnregisterBroker;
     }
+}
+
+/// The APIs that change metadata. A member sends their requests to the active controller.
+pub(crate) const fn is_forwarded(api: ApiKey) -> bool {
+    matches!(
+        api,
+        ApiKey::CreateTopics
+            | ApiKey::DeleteTopics
+            | ApiKey::CreatePartitions
+            | ApiKey::ElectLeaders
+            | ApiKey::CreateAcls
+            | ApiKey::DeleteAcls
+            | ApiKey::AlterClientQuotas
+            | ApiKey::AlterUserScramCredentials
+            | ApiKey::UpdateFeatures
+            | ApiKey::AlterConfigs
+            | ApiKey::IncrementalAlterConfigs
+    )
 }
 
 /// All supported APIs with their versions, in the order of their keys.
@@ -279,12 +300,12 @@ async fn run<Q, F>(
     decoder: Decoder,
     charge: &mut Charge,
     permission: Permission<Q>,
-    handler: impl FnOnce(RequestContext, Q) -> F,
+    handler: impl FnOnce(RequestContext, Q) -> F + Send + 'static,
 ) -> Result<Staged<EncodedResponse>, RequestError>
 where
-    Q: Request,
+    Q: Request + Send + Sync + 'static,
     Q::Response: HasThrottleTime + Send + 'static,
-    F: Future<Output = Staged<Q::Response>>,
+    F: Future<Output = Staged<Q::Response>> + Send + 'static,
 {
     let began = Instant::now();
     let (api, version) = (Q::KEY, cx.version);
@@ -321,6 +342,9 @@ where
         Permission::Cluster(operation, denied) if cx.access.to(operation).cluster().is_err() => {
             Staged::Ready(denied(request, version))
         }
+        _ if const { is_forwarded(Q::KEY) } && cx.must_forward() => {
+            Staged::pending(forward(cx, request, handler))
+        }
         Permission::Open | Permission::Cluster(..) | Permission::Each => {
             measure(usage.as_deref(), pin!(handler(cx, request))).await
         }
@@ -347,6 +371,26 @@ where
         }
         Staged::Close => Staged::Close,
     })
+}
+
+/// Has the active controller handle a request. If there is none, the local handler puts that error into the form of its API.
+async fn forward<Q, F>(
+    cx: RequestContext,
+    request: Q,
+    handler: impl FnOnce(RequestContext, Q) -> F,
+) -> Q::Response
+where
+    Q: Request,
+    F: Future<Output = Staged<Q::Response>>,
+{
+    if let Ok(response) = cx.forward(&request, cx.version).await {
+        return response;
+    }
+    match handler(cx, request).await {
+        Staged::Ready(response) => response,
+        Staged::Pending(response) => response.await,
+        Staged::Silent | Staged::Close => unreachable!("only Produce has no response"),
+    }
 }
 
 #[cfg(test)]

@@ -9,6 +9,12 @@ pub(crate) async fn handle(
     cx: RequestContext,
     request: ElectLeadersRequest,
 ) -> Staged<ElectLeadersResponse> {
-    let image = cx.node.metadata.load();
-    Staged::Ready(elect_leaders(&image, &request))
+    Staged::pending(async move {
+        cx.budget.pause();
+        let decided = cx.change(move |image| elect_leaders(image, &request)).await;
+        decided.unwrap_or_else(|code| ElectLeadersResponse {
+            error_code: code.code(),
+            ..ElectLeadersResponse::default()
+        })
+    })
 }

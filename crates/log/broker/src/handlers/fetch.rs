@@ -5,24 +5,25 @@
 
 mod delivery;
 mod read;
+mod replica;
+mod response;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_access::Operation::ClusterAction;
 use mainstem_protocol::ErrorCode;
-use mainstem_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use mainstem_protocol::messages::{FetchRequest, FetchResponse};
 use mainstem_stdx::lock;
 use tokio::time::Instant;
 
 use crate::clock::random_bytes;
 use crate::context::{RequestContext, Staged};
-use crate::fetch_sessions::{Opened, Session, SessionError, Wanted, named};
-use crate::partition::{Isolation, Partition};
-use crate::partitions::TopicKey;
+use crate::fetch_sessions::{OpenSession, SessionError, Wanted, named};
+use crate::partition::{Isolation, Leadership};
 use crate::wakeups::FetchWait;
 use read::{Found, available, failed, find, read_all};
+use response::{build, failure, push};
 
 /// Memory for one partition of the response, besides its records.
 const ENTRY_BYTES: usize = 512;
@@ -31,7 +32,7 @@ const ENTRY_BYTES: usize = 512;
 struct Plan {
     cx: RequestContext,
     wanted: Vec<Wanted>,
-    session: Option<(Arc<Mutex<Session>>, bool)>,
+    session: Option<OpenSession>,
     min_bytes: usize,
     max_bytes: i32,
     isolation: Isolation,
@@ -40,6 +41,9 @@ struct Plan {
 pub(crate) async fn handle(cx: RequestContext, request: FetchRequest) -> Staged<FetchResponse> {
     let is_replica = request.replica_id >= 0 || request.replica_state.replica_id >= 0;
     let may_replicate = cx.access.to(ClusterAction);
+    if is_replica && cx.listener.is_cluster() {
+        return Box::pin(replica::handle(cx, request)).await;
+    }
     if is_replica {
         return Staged::Ready(match may_replicate.cluster() {
             Ok(()) => failure(ErrorCode::NotLeaderOrFollower),
@@ -53,11 +57,7 @@ pub(crate) async fn handle(cx: RequestContext, request: FetchRequest) -> Staged<
         &request,
         i32::from_be_bytes([a, b, c, d]),
     ) {
-        Ok(Opened::Full(wanted)) => (wanted, None),
-        Ok(Opened::Session(session, incremental)) => {
-            let wanted = lock(&session).wanted();
-            (wanted, Some((session, incremental)))
-        }
+        Ok(opened) => opened.into_parts(),
         Err(SessionError(code)) => return Staged::Ready(failure(code)),
     };
     // A parked request doesn't use this memory, so it isn't charged. But a request that would exceed the budget isn't started.
@@ -89,13 +89,6 @@ pub(crate) async fn handle(cx: RequestContext, request: FetchRequest) -> Staged<
         }
     }
     Staged::pending(plan.wait(wait))
-}
-
-fn failure(code: ErrorCode) -> FetchResponse {
-    FetchResponse {
-        error_code: code.code(),
-        ..FetchResponse::default()
-    }
 }
 
 /// The response to a client that claims to be a replica.
@@ -163,56 +156,29 @@ impl Plan {
     }
 
     /// Builds the response. An incremental session leaves out what didn't change.
-    fn respond(&self, found: Vec<Found>) -> FetchResponse {
+    fn respond(&self, mut found: Vec<Found>) -> FetchResponse {
         if let Some(usage) = &self.cx.usage {
             let records = found.iter().filter_map(|found| found.data.records.as_ref());
             if !usage.admit_fetch(records.map(|records| records.len()).sum()) {
                 return self.throttled();
             }
         }
-        let mut response = FetchResponse::default();
-        let mut session = self
-            .session
-            .as_ref()
-            .map(|(session, incremental)| (lock(session), *incremental));
-        if let Some((session, _)) = &session {
-            response.session_id = session.id();
-        }
-        for mut found in found {
+        for found in &mut found {
             if let Some(delivery) = &found.delivery {
                 delivery.count(&self.cx);
             }
             if self.isolation == Isolation::Committed {
                 found.data.aborted_transactions.get_or_insert_default();
             }
-            if let Some((session, incremental)) = &mut session {
-                let data = &found.data;
-                let has_data = data
-                    .records
-                    .as_ref()
-                    .is_some_and(|records| !records.is_empty());
-                let offsets = (data.log_start_offset, data.high_watermark);
-                let told = session.tell(
-                    &found.topic,
-                    data.partition_index,
-                    offsets,
-                    has_data,
-                    data.error_code != 0,
-                );
-                if *incremental && !told {
-                    continue;
-                }
-            }
-            push(&mut response, found.topic, found.data);
         }
-        response
+        build(&self.cx, self.session.as_ref(), found)
     }
 }
 
 /// Registers a fetch with its partitions until this is dropped, which also happens if the connection is lost.
 struct Waiting {
     fetch: Arc<FetchWait>,
-    partitions: Vec<Arc<Partition>>,
+    partitions: Vec<Leadership>,
     /// Partitions that didn't exist.
     missing: usize,
 }
@@ -235,23 +201,5 @@ impl Drop for Waiting {
         for partition in &self.partitions {
             partition.leave(&self.fetch);
         }
-    }
-}
-
-fn push(response: &mut FetchResponse, key: TopicKey, data: PartitionData) {
-    let is_same = response.responses.last().is_some_and(|last| match &key {
-        TopicKey::Name(name) => last.topic == *name,
-        TopicKey::Id(id) => last.topic_id == *id,
-    });
-    if !is_same {
-        let mut topic = FetchableTopicResponse::default();
-        match key {
-            TopicKey::Name(name) => topic.topic = name,
-            TopicKey::Id(id) => topic.topic_id = id,
-        }
-        response.responses.push(topic);
-    }
-    if let Some(last) = response.responses.last_mut() {
-        last.partitions.push(data);
     }
 }

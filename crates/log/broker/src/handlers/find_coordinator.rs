@@ -1,7 +1,9 @@
-//! FindCoordinator (key 10): the coordinator of a group or of a transactional id, which is always this node. It creates the coordinator's topic on
-//! demand.
+//! FindCoordinator (key 10): the coordinator of a group or of a transactional id, which is the leader of its partition. It creates the coordinator's
+//! topic on demand.
 
 use mainstem_access::Operation::{ClusterAction, Describe};
+use mainstem_metadata::MetadataImage;
+use mainstem_protocol::hash::partition_of_coordinator;
 use mainstem_protocol::messages::find_coordinator_response::Coordinator;
 use mainstem_protocol::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use mainstem_protocol::{ErrorCode, Str};
@@ -52,16 +54,16 @@ pub(crate) async fn handle(
             None => false,
         };
         let image = cx.node.metadata.load();
-        let endpoint = image
-            .broker(cx.node.node_id)
-            .and_then(|broker| cx.address_of(broker));
         let coordinators = keys.into_iter().map(|key| {
-            let found = match &endpoint {
-                _ if topic.is_none() => Err((
+            let found = match topic {
+                None => Err((
                     ErrorCode::InvalidRequest,
                     "only groups and transactions have a coordinator",
                 )),
-                Some(endpoint) if available => Ok(endpoint),
+                Some(topic) if available => leader(&cx, &image, topic, &key).ok_or((
+                    ErrorCode::CoordinatorNotAvailable,
+                    "the coordinator's partition has no leader",
+                )),
                 _ => Err((
                     ErrorCode::CoordinatorNotAvailable,
                     "can't create the coordinator's topic",
@@ -94,18 +96,33 @@ pub(crate) async fn handle(
     })
 }
 
+/// The id, host and port of a node.
+type Endpoint = (i32, Str, i32);
+
+/// The leader of the partition that stores `key`.
+fn leader(cx: &RequestContext, image: &MetadataImage, topic: &str, key: &str) -> Option<Endpoint> {
+    let topic = image.topic(topic)?;
+    let count = u32::try_from(topic.partitions.len())
+        .ok()
+        .filter(|count| *count > 0)?;
+    let state = topic.partition(partition_of_coordinator(key, count).cast_signed())?;
+    let broker = image.broker(state.leader).filter(|broker| !broker.fenced)?;
+    let (host, port) = cx.address_of(broker)?;
+    Some((broker.id, host, port))
+}
+
 /// The entry for one key: the endpoint of its coordinator, or the error with its message.
 fn coordinator(
     cx: &RequestContext,
     key: Str,
-    found: Result<&(Str, i32), (ErrorCode, &'static str)>,
+    found: Result<Endpoint, (ErrorCode, &'static str)>,
 ) -> Coordinator {
     match found {
-        Ok((host, port)) => Coordinator {
+        Ok((node_id, host, port)) => Coordinator {
             key,
-            node_id: cx.node.node_id,
-            host: host.clone(),
-            port: *port,
+            node_id,
+            host,
+            port,
             error_code: 0,
             // Apache Kafka's text for "no error", which depends on the version.
             error_message: Some(Str::from_static(if cx.version >= 4 { "" } else { "NONE" })),

@@ -1,7 +1,7 @@
 //! ListOffsets (key 2): the first offset, the last offset, or an offset by time.
 //!
 //! The end of a log is returned only after everything that was appended before the request is committed. So a client finds its records even if they
-//! were acknowledged with acks = 1.
+//! were acknowledged with acks = 1. In a cluster that wait is short, because a follower may be dead.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -18,8 +18,8 @@ use mainstem_protocol::{ErrorCode, Str};
 use mainstem_storage::{KeepSearching, TimestampedOffset};
 
 use crate::context::{RequestContext, Staged};
-use crate::limits::TIME_SEARCH_MAX;
-use crate::partition::{Isolation, Partition, PartitionError};
+use crate::limits::{LIST_OFFSETS_WAIT, TIME_SEARCH_MAX};
+use crate::partition::{Isolation, Leadership, Partition, PartitionError};
 
 /// Timestamps with a special meaning.
 const LATEST: i64 = -1;
@@ -31,6 +31,19 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 /// Memory for one partition of the response.
 const ENTRY_BYTES: usize = 128;
+
+/// The first version whose clients know OFFSET_NOT_AVAILABLE.
+const KNOWS_NOT_AVAILABLE: i16 = 5;
+
+/// What applies to every partition of a request.
+#[derive(Clone, Copy)]
+struct Reader {
+    isolation: Isolation,
+    /// A follower gets the log end.
+    is_replica: bool,
+    /// When a member of a cluster stops waiting for commits.
+    deadline: tokio::time::Instant,
+}
 
 /// The first version that supports a timestamp.
 fn first_version(timestamp: i64) -> i16 {
@@ -83,7 +96,11 @@ pub(crate) async fn handle(
 ) -> Staged<ListOffsetsResponse> {
     Staged::pending(async move {
         let mut response = ListOffsetsResponse::default();
-        let isolation = Isolation::from_level(request.isolation_level);
+        let reader = Reader {
+            isolation: Isolation::from_level(request.isolation_level),
+            is_replica: request.replica_id >= 0 && cx.listener.is_cluster(),
+            deadline: tokio::time::Instant::now() + LIST_OFFSETS_WAIT,
+        };
         let may_describe = cx.access.to(Describe);
         for (name, asked) in each_once(request.topics) {
             let denial = may_describe.topic(&name).err();
@@ -98,7 +115,7 @@ pub(crate) async fn handle(
                     (None, Some(asked)) if cx.version < first_version(asked.timestamp) => {
                         Err(ErrorCode::UnsupportedVersion)
                     }
-                    (None, Some(asked)) => find(&cx, &name, &asked, isolation).await,
+                    (None, Some(asked)) => find(&cx, &name, &asked, reader).await,
                 };
                 partitions.push(match found {
                     Ok(found) => ListOffsetsPartitionResponse {
@@ -131,7 +148,7 @@ fn refusal(partition_index: i32, code: ErrorCode) -> ListOffsetsPartitionRespons
 /// Searches records on a blocking thread. Whatever their headers claim, many batches may have to be decompressed.
 async fn search(
     cx: &RequestContext,
-    partition: Arc<Partition>,
+    partition: Leadership,
     search: impl FnOnce(
         &Partition,
         KeepSearching<'_>,
@@ -157,10 +174,9 @@ async fn find(
     cx: &RequestContext,
     topic: &str,
     asked: &ListOffsetsPartition,
-    isolation: Isolation,
+    reader: Reader,
 ) -> Result<(i64, i64, i32), ErrorCode> {
-    let partition = cx.node.partitions.by_name(topic, asked.partition_index);
-    let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let partition = cx.node.led(topic, asked.partition_index)?;
     partition.check_epoch(asked.current_leader_epoch)?;
     let offsets = || partition.offsets().map_err(|error| error.code());
     cx.budget.pause();
@@ -172,10 +188,31 @@ async fn find(
             return Ok((-1, start, epoch.unwrap_or(partition.leader_epoch)));
         }
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => return Ok(none),
-        _ => partition.committed(offsets()?.log_end, cx.core).await?,
+        LATEST if reader.is_replica => return Ok((-1, offsets()?.log_end, partition.leader_epoch)),
+        _ => {}
+    }
+    let committed = partition.committed(offsets()?.log_end, cx.core);
+    match cx.node.peers {
+        None => committed.await?,
+        Some(_) => _ = tokio::time::timeout_at(reader.deadline, committed).await,
+    }
+    let caught_up = partition.check_caught_up().map_err(|code| match code {
+        ErrorCode::OffsetNotAvailable if cx.version < KNOWS_NOT_AVAILABLE => {
+            ErrorCode::LeaderNotAvailable
+        }
+        code => code,
+    });
+    if asked.timestamp < 0 {
+        caught_up?;
     }
     let found = match asked.timestamp {
-        LATEST => return Ok((-1, isolation.end(&offsets()?), partition.leader_epoch)),
+        LATEST => {
+            return Ok((
+                -1,
+                reader.isolation.end(&offsets()?),
+                partition.leader_epoch,
+            ));
+        }
         MAX_TIMESTAMP => {
             let of_max = Partition::offset_of_max_timestamp;
             search(cx, partition.clone(), of_max).await?
@@ -188,9 +225,11 @@ async fn find(
         }
     };
     // Get the end now, because more records may have been committed during the search.
-    let end = isolation.end(&offsets()?);
+    let end = reader.isolation.end(&offsets()?);
     let seen = found.filter(|found| found.offset < end);
-    Ok(seen.map_or(none, |found| {
-        (found.timestamp, found.offset, found.leader_epoch)
-    }))
+    match seen {
+        Some(found) => Ok((found.timestamp, found.offset, found.leader_epoch)),
+        // The previous leader may have shown such a record.
+        None => caught_up.map(|()| none),
+    }
 }

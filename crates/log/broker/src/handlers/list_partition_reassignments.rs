@@ -1,4 +1,4 @@
-//! ListPartitionReassignments (key 46): there are none, because a cluster has only one node.
+//! ListPartitionReassignments (key 46): there are none, because replicas never move.
 
 use mainstem_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,

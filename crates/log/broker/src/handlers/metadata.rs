@@ -5,14 +5,16 @@ use std::collections::{HashMap, HashSet};
 use mainstem_access::Operation::{Create, Describe};
 use mainstem_access::Resource;
 use mainstem_metadata::control::{check_topic_name, create_topics};
-use mainstem_metadata::{AUDIT_TOPIC, METADATA_TOPIC, MetadataImage, Topic, is_internal};
+use mainstem_metadata::{
+    AUDIT_TOPIC, METADATA_TOPIC, MetadataImage, PartitionState, Topic, is_internal,
+};
 use mainstem_protocol::messages::create_topics_request::CreatableTopic;
 use mainstem_protocol::messages::metadata_request::MetadataRequestTopic;
 use mainstem_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use mainstem_protocol::messages::{CreateTopicsRequest, MetadataRequest, MetadataResponse};
-use mainstem_protocol::{ErrorCode, Str, Uuid};
+use mainstem_protocol::{ErrorCode, Message, Str, Uuid};
 
 use crate::authorization::{Check, NOT_REQUESTED};
 use crate::clock::random_uuid;
@@ -108,9 +110,15 @@ async fn create(cx: &RequestContext, names: Vec<Str>) -> HashMap<Str, ErrorCode>
         ..CreateTopicsRequest::default()
     };
     let quota = cx.mutation_quota(true);
-    let decided = cx
-        .change(move |image| create_topics(image, &request, defaults, &mut random_uuid, &quota))
-        .await;
+    let decide = |request| {
+        move |image: &MetadataImage| {
+            create_topics(image, &request, defaults, &mut random_uuid, &quota)
+        }
+    };
+    let decided = match cx.must_forward() {
+        true => cx.forward(&request, CreateTopicsRequest::MAX_VERSION).await,
+        false => cx.change(decide(request)).await,
+    };
     match decided {
         Ok(response) => {
             let failed = response.topics.into_iter().filter_map(|topic| {
@@ -153,7 +161,7 @@ async fn respond(
     let mut response = MetadataResponse {
         brokers: brokers.collect(),
         cluster_id: Some(cx.node.cluster_id.clone()),
-        controller_id: cx.node.node_id,
+        controller_id: controller_id(cx, &image),
         cluster_authorized_operations: cx.access.operations(
             request.include_cluster_authorized_operations,
             Resource::CLUSTER,
@@ -172,7 +180,7 @@ async fn respond(
         }
         let topic = match asked.name().map(|name| may_describe.topic(name)) {
             Some(Err(code)) => denied(asked.by, code),
-            _ => entry(cx, request, &asked, failed),
+            _ => entry(cx, &image, request, &asked, failed),
         };
         response.topics.push(topic);
     }
@@ -182,6 +190,7 @@ async fn respond(
 /// The entry for a topic that the caller may describe.
 fn entry(
     cx: &RequestContext,
+    image: &MetadataImage,
     request: &MetadataRequest,
     asked: &Asked<'_>,
     failed: &HashMap<Str, ErrorCode>,
@@ -189,7 +198,7 @@ fn entry(
     let is_requested = request.include_topic_authorized_operations;
     let operations = |name: &str| cx.access.operations(is_requested, Resource::topic(name));
     match (asked.topic, asked.by) {
-        (Some(topic), _) => described(topic, operations(&topic.name)),
+        (Some(topic), _) => described(cx, image, topic, operations(&topic.name)),
         (None, By::Id(id)) => MetadataResponseTopic {
             topic_id: id,
             // Before version 12, the name can't be null.
@@ -309,22 +318,63 @@ pub(super) fn unknown_topic_code(name: &str) -> ErrorCode {
     }
 }
 
-fn described(topic: &Topic, operations: i32) -> MetadataResponseTopic {
-    let partitions = (0..)
-        .zip(&topic.partitions)
-        .map(|(index, state)| MetadataResponsePartition {
-            error_code: if state.leader < 0 {
-                ErrorCode::LeaderNotAvailable.code()
-            } else {
-                0
-            },
+/// The node to which clients send requests for the controller. Any live one forwards them.
+pub(super) fn controller_id(cx: &RequestContext, image: &MetadataImage) -> i32 {
+    let own = image.broker(cx.node.node_id).into_iter();
+    let live = own.chain(image.brokers()).find(|broker| !broker.fenced);
+    live.map_or(-1, |broker| broker.id)
+}
+
+/// Whether a broker is registered, unfenced, and has the client's listener.
+fn is_online(cx: &RequestContext, image: &MetadataImage, node_id: i32) -> bool {
+    let listener = &cx.listener.endpoint.name;
+    let broker = image.broker(node_id).filter(|broker| !broker.fenced);
+    broker.is_some_and(|broker| {
+        broker.id == cx.node.node_id || broker.endpoints.iter().any(|it| it.name == *listener)
+    })
+}
+
+/// The leader that the client can reach, or -1, and the replicas that it can't reach.
+pub(super) fn leader_and_offline(
+    cx: &RequestContext,
+    image: &MetadataImage,
+    state: &PartitionState,
+) -> (i32, Vec<i32>) {
+    if cx.node.peers.is_none() {
+        return (state.leader, Vec::new());
+    }
+    let replicas = state.replicas.iter().copied();
+    let offline: Vec<_> = replicas.filter(|id| !is_online(cx, image, *id)).collect();
+    match offline.contains(&state.leader) {
+        true => (-1, offline),
+        false => (state.leader, offline),
+    }
+}
+
+fn described(
+    cx: &RequestContext,
+    image: &MetadataImage,
+    topic: &Topic,
+    operations: i32,
+) -> MetadataResponseTopic {
+    let partitions = (0..).zip(&topic.partitions).map(|(index, state)| {
+        let (leader_id, offline_replicas) = leader_and_offline(cx, image, state);
+        let is_alive = || image.broker(state.leader).is_some_and(|it| !it.fenced);
+        let code = match leader_id {
+            0.. => ErrorCode::None,
+            _ if cx.version >= 6 && is_alive() => ErrorCode::ListenerNotFound,
+            _ => ErrorCode::LeaderNotAvailable,
+        };
+        MetadataResponsePartition {
+            error_code: code.code(),
             partition_index: index,
-            leader_id: state.leader,
+            leader_id,
             leader_epoch: state.leader_epoch,
             replica_nodes: state.replicas.clone(),
             isr_nodes: state.isr.clone(),
-            offline_replicas: Vec::new(),
-        });
+            offline_replicas,
+        }
+    });
     MetadataResponseTopic {
         name: Some(topic.name.clone()),
         topic_id: topic.id,

@@ -38,6 +38,7 @@ mod heartbeat;
 mod incremental_alter_configs;
 mod init_producer_id;
 mod join_group;
+mod leader_hints;
 mod leave_group;
 mod list_config_resources;
 mod list_groups;
@@ -59,4 +60,4 @@ mod update_features;
 mod write_txn_markers;
 
 pub use dispatch::{ApiRange, api_ranges, not_served};
-pub(crate) use dispatch::{RequestError, dispatch};
+pub(crate) use dispatch::{RequestError, dispatch, is_forwarded};

@@ -54,8 +54,7 @@ fn find(
     topic: &str,
     asked: &OffsetForLeaderPartition,
 ) -> Result<Option<(i32, i64)>, ErrorCode> {
-    let partition = cx.node.partitions.by_name(topic, asked.partition);
-    let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let partition = cx.node.led(topic, asked.partition)?;
     partition.check_epoch(asked.current_leader_epoch)?;
     let end = partition.end_of_epoch(asked.leader_epoch);
     end.map_err(|error| error.code())

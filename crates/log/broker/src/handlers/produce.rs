@@ -8,7 +8,6 @@ mod enforcement;
 mod verification;
 
 use std::collections::HashSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_access::Operation::Write;
@@ -16,18 +15,20 @@ use mainstem_metadata::{AUDIT_TOPIC, is_internal};
 use mainstem_protocol::batch::says_transactional;
 use mainstem_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use mainstem_protocol::messages::produce_response::{
-    BatchIndexAndErrorMessage, PartitionProduceResponse, TopicProduceResponse,
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
+    TopicProduceResponse,
 };
 use mainstem_protocol::messages::{ProduceRequest, ProduceResponse};
 use mainstem_protocol::{ApiKey, ErrorCode, RecordBatches, Str};
 use mainstem_storage::Verification;
 
+use super::leader_hints::LeaderHints;
 use crate::authorization::denial_message;
 use crate::context::{RequestContext, Staged};
 use crate::contract::ContractError;
 use crate::limits::{RECORD_ERRORS_MAX, TURN_ENTRIES};
 use crate::metrics::Volume;
-use crate::partition::{Lack, Partition, PartitionError};
+use crate::partition::{Conditions, Lack, Leadership, PartitionError};
 use crate::partitions::TopicKey;
 use crate::space::DiskFull;
 use enforcement::append_checked;
@@ -37,7 +38,10 @@ use verification::{Unverified, verify};
 const ENTRY_BYTES: usize = 256;
 
 /// What stage two waits for: the positions of the topic and the partition in the response, the partition, and the offset to commit.
-type Waits = Vec<(usize, usize, Arc<Partition>, i64)>;
+type Waits = Vec<(usize, usize, Leadership, i64)>;
+
+/// The first version that names new leaders.
+const NAMES_LEADERS: i16 = 10;
 
 /// The client id of the admin client. It may write to internal topics, as in Apache Kafka.
 const ADMIN_CLIENT: &str = "__admin_client";
@@ -88,9 +92,10 @@ impl ProduceError {
     }
 
     /// Adds the log start offset. Apache Kafka leaves it out for the errors listed here.
-    fn of_partition(partition: &Partition, cause: PartitionError) -> Self {
+    fn of_partition(partition: &Leadership, cause: PartitionError) -> Self {
         let log_start = match cause.code() {
             ErrorCode::UnknownTopicOrPartition
+            | ErrorCode::NotLeaderOrFollower
             | ErrorCode::MessageTooLarge
             | ErrorCode::RecordListTooLarge
             | ErrorCode::CorruptMessage
@@ -137,7 +142,7 @@ impl Rules {
         cx: &RequestContext,
         topic: &TopicKey,
         data: &PartitionProduceData,
-    ) -> Result<Arc<Partition>, ProduceError> {
+    ) -> Result<Leadership, ProduceError> {
         if self.lacks_transactional_id {
             // One such batch rejects all batches of the request.
             return Err(ProduceError::NoTransactionalId);
@@ -162,7 +167,7 @@ impl Rules {
         if is_internal(&partition.topic) && !may_write_internal {
             return Err(ProduceError::InternalTopic);
         }
-        Ok(partition)
+        Ok(partition.with_acks(self.acks))
     }
 }
 
@@ -236,7 +241,7 @@ pub(crate) async fn handle(
             Staged::Close
         }
         0 => Staged::Silent,
-        _ if waits.is_empty() => Staged::Ready(response),
+        _ if waits.is_empty() => Staged::Ready(with_leaders(&cx, response)),
         _ => {
             let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
             Staged::pending(commit(cx, response, waits, timeout))
@@ -279,7 +284,7 @@ async fn append(
     topic: &TopicKey,
     data: PartitionProduceData,
     verification: Result<Verification, Unverified>,
-) -> Result<(Arc<Partition>, PartitionProduceResponse, i64), ProduceError> {
+) -> Result<(Leadership, PartitionProduceResponse, i64), ProduceError> {
     let verification = verification?;
     let partition = rules.partition(cx, topic, &data)?;
     let records = data.records.and_then(RecordBatches::into_memory);
@@ -288,6 +293,10 @@ async fn append(
     let space = &cx.node.space;
     space.take(bytes)?;
     let appended = match partition.contract() {
+        // Another node's dead letters. Like our own, they may exceed the topic's limits for size and age.
+        None if cx.listener.is_cluster() && !says_transactional(&records) => {
+            partition.append_internal(records, Conditions::default())
+        }
         None => {
             let unpacking = &cx.node.offloads.unpacking;
             partition
@@ -389,5 +398,35 @@ async fn commit(
             *entry = refused(entry.index, code, None);
         }
     }
+    with_leaders(&cx, response)
+}
+
+/// Names the leaders of the partitions that this node doesn't lead.
+fn with_leaders(cx: &RequestContext, mut response: ProduceResponse) -> ProduceResponse {
+    if cx.node.peers.is_none() || cx.version < NAMES_LEADERS {
+        return response;
+    }
+    let mut hints = LeaderHints::default();
+    for topic in &mut response.responses {
+        let key = match cx.version {
+            13.. => TopicKey::Id(topic.topic_id),
+            _ => TopicKey::Name(topic.name.clone()),
+        };
+        for entry in &mut topic.partition_responses {
+            if let Some(hint) = hints.find(cx, (&key, entry.index), entry.error_code) {
+                entry.current_leader = LeaderIdAndEpoch {
+                    leader_id: hint.leader,
+                    leader_epoch: hint.leader_epoch,
+                };
+            }
+        }
+    }
+    let endpoints = hints.0.into_iter().map(|(node_id, it)| NodeEndpoint {
+        node_id,
+        host: it.host,
+        port: it.port,
+        rack: it.rack,
+    });
+    response.node_endpoints = endpoints.collect();
     response
 }

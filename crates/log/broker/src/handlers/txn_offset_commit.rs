@@ -5,7 +5,7 @@
 
 use mainstem_access::Operation::{Read, Write};
 use mainstem_coordinator::group::CommitRequest;
-use mainstem_coordinator::transaction::{PartitionsRequest, Producer, TransactionVersion};
+use mainstem_coordinator::transaction::{PartitionsRequest, Producer};
 use mainstem_protocol::batch::NO_SEQUENCE;
 use mainstem_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -21,7 +21,7 @@ use mainstem_protocol::{ErrorCode, Str};
 use mainstem_storage::{TransactionStart, Verification};
 
 use super::offset_commit::{commit_existing, refusal};
-use super::transactions::{NO_WAIT, add_partitions, verify_partitions};
+use super::transactions::{Inclusion, NO_WAIT, include_partitions};
 use crate::context::{RequestContext, Staged};
 use crate::coordinators::OFFSETS_TOPIC;
 
@@ -104,7 +104,7 @@ async fn verify(
     producer: Producer,
     index: i32,
 ) -> Result<Verification, ErrorCode> {
-    let partition = cx.node.partitions.by_name(OFFSETS_TOPIC, index);
+    let partition = cx.node.partitions.led(OFFSETS_TOPIC, index);
     let partition = partition.ok_or(ErrorCode::NotCoordinator)?;
     let adds_partition = cx.version >= ADDS_PARTITION;
     let start = TransactionStart {
@@ -121,10 +121,11 @@ async fn verify(
             producer,
             partitions: vec![(Str::from_static(OFFSETS_TOPIC), index)],
         };
-        let codes = match adds_partition {
-            true => vec![add_partitions(cx, request, TransactionVersion::V2, NO_WAIT).await],
-            false => verify_partitions(cx, request).await,
+        let inclusion = match adds_partition {
+            true => Inclusion::Add { wait: NO_WAIT },
+            false => Inclusion::Verify,
         };
+        let codes = include_partitions(cx, request, inclusion).await;
         if let Some(code) = codes.into_iter().find(|code| code.is_error()) {
             return Err(code);
         }

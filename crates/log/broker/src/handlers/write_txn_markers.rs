@@ -61,8 +61,7 @@ fn append(
     topic: &str,
     index: i32,
 ) -> Result<Commit, ErrorCode> {
-    let partition = cx.node.partitions.by_name(topic, index);
-    let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let partition = cx.node.led(topic, index)?;
     if topic == AUDIT_TOPIC {
         return Err(ErrorCode::InvalidTopicException);
     }

@@ -1,40 +1,82 @@
 //! The names that dashboards for Apache Kafka expect: those of the JMX exporter, kafka_exporter and kafka-lag-exporter.
 //!
-//! Invariant: a name appears only if its value means what it means there. A cluster has one node so far, so that node is the controller, and the
-//! leader and only replica of every partition. The constants here follow from that.
+//! Invariant: a name appears only if its value means what it means there. Leaders, replicas and the ISR come from the image.
+
+use std::sync::Arc;
+
+use mainstem_metadata::MetadataImage;
 
 use super::lag::{GroupLag, Lag};
 use super::logs::LogState;
+use super::replicas::{Replicas, Totals};
 use super::topics::TopicTotals;
 use crate::metrics::Text;
+use crate::partition::Partition;
 
 /// Counts for the whole node.
 #[derive(Debug)]
 pub(super) struct Counts {
-    pub(super) topics: usize,
-    pub(super) partitions: usize,
-    pub(super) offline: usize,
+    /// Replicas on this node.
+    pub(super) replicas: usize,
+    /// Replicas whose write or sync has failed.
+    pub(super) failed: usize,
+    /// Partitions that this node leads.
+    pub(super) led: usize,
+    /// Those of them that haven't failed.
+    pub(super) online: Totals,
     pub(super) connections: usize,
+    pub(super) is_controller: bool,
+    pub(super) is_member: bool,
+}
+
+impl Counts {
+    /// The counts of a lone node without connections.
+    pub(super) fn of(image: &MetadataImage, partitions: &[Arc<Partition>], node_id: i32) -> Self {
+        let mut counts = Self {
+            replicas: partitions.len(),
+            failed: 0,
+            led: 0,
+            online: Totals::default(),
+            connections: 0,
+            is_controller: true,
+            is_member: false,
+        };
+        for partition in partitions {
+            let led = Replicas::of_led(image, partition, node_id);
+            counts.led += usize::from(led.is_some());
+            match led {
+                _ if !partition.is_writable() => counts.failed += 1,
+                Some(replicas) => counts.online.add(&replicas),
+                None => {}
+            }
+        }
+        counts
+    }
 }
 
 #[rustfmt::skip]
-pub(super) fn node(text: &mut Text, counts: &Counts) {
-    let online = counts.partitions - counts.offline;
+pub(super) fn node(text: &mut Text, counts: &Counts, image: &MetadataImage) {
+    let (online, all) = (&counts.online, Totals::of_cluster(image));
+    let brokers = image.brokers().filter(|broker| !broker.fenced).count();
+    let offline = all.offline + counts.led - online.partitions;
     for (name, help, value) in [
-        ("kafka_brokers", "Brokers in the cluster.", 1),
-        ("kafka_controller_kafkacontroller_activecontrollercount", "1 on the active controller.", 1),
-        ("kafka_controller_kafkacontroller_globaltopiccount", "Topics in the cluster.", counts.topics),
-        ("kafka_controller_kafkacontroller_globalpartitioncount", "Partitions in the cluster.", counts.partitions),
-        ("kafka_controller_kafkacontroller_offlinepartitionscount", "Partitions that are offline.", counts.offline),
-        ("kafka_server_replicamanager_partitioncount", "Replicas on this node.", counts.partitions),
-        ("kafka_server_replicamanager_leadercount", "Online partitions that this node leads.", online),
-        ("kafka_server_replicamanager_offlinereplicacount", "Replicas that are offline.", counts.offline),
-        ("kafka_server_replicamanager_underreplicatedpartitions", "Partitions with a replica outside the ISR.", 0),
-        ("kafka_server_replicamanager_underminisrpartitioncount", "Partitions whose ISR is too small for writes.", 0),
-        ("kafka_server_replicamanager_atminisrpartitioncount", "Partitions that can't lose a replica.", online),
+        ("kafka_brokers", "Brokers in the cluster.", brokers),
+        ("kafka_controller_kafkacontroller_activecontrollercount", "1 on the active controller.", counts.is_controller.into()),
+        ("kafka_controller_kafkacontroller_globaltopiccount", "Topics in the cluster.", image.topics().count()),
+        ("kafka_controller_kafkacontroller_globalpartitioncount", "Partitions in the cluster.", all.partitions),
+        ("kafka_controller_kafkacontroller_offlinepartitionscount", "Partitions that are offline.", offline),
+        ("kafka_server_replicamanager_partitioncount", "Replicas on this node.", counts.replicas),
+        ("kafka_server_replicamanager_leadercount", "Online partitions that this node leads.", online.partitions),
+        ("kafka_server_replicamanager_offlinereplicacount", "Replicas that are offline.", counts.failed),
+        ("kafka_server_replicamanager_underreplicatedpartitions", "Partitions with a replica outside the ISR.", online.under_replicated),
+        ("kafka_server_replicamanager_underminisrpartitioncount", "Partitions whose ISR is too small for writes.", online.under_min_isr),
+        ("kafka_server_replicamanager_atminisrpartitioncount", "Partitions that can't lose a replica.", online.at_min_isr),
         ("kafka_server_socket_server_metrics_connection_count", "Open connections.", counts.connections),
     ] {
         text.single((name, "gauge", help), value);
+    }
+    if counts.is_member {
+        return; // it doesn't count the following events, and 0 would be wrong
     }
     for (name, help) in [
         ("kafka_server_replicamanager_isrshrinks_total", "Replicas that left an ISR."),
@@ -45,7 +87,7 @@ pub(super) fn node(text: &mut Text, counts: &Counts) {
     }
 }
 
-pub(super) fn topics(text: &mut Text, topics: &[TopicTotals]) {
+pub(super) fn topics(text: &mut Text, topics: &[TopicTotals], image: &MetadataImage) {
     #[rustfmt::skip]
     let families = [
         ("kafka_server_brokertopicmetrics_messagesin_total", "Records appended."),
@@ -67,7 +109,8 @@ pub(super) fn topics(text: &mut Text, topics: &[TopicTotals]) {
     text.families("counter", families, series);
     let series = topics
         .iter()
-        .map(|topic| ([("topic", &*topic.name)], [topic.partitions]));
+        .filter_map(|topic| image.topic(&topic.name))
+        .map(|topic| ([("topic", &*topic.name)], [topic.partitions.len()]));
     text.families(
         "gauge",
         [("kafka_topic_partitions", "Partitions of a topic.")],
@@ -77,23 +120,25 @@ pub(super) fn topics(text: &mut Text, topics: &[TopicTotals]) {
 
 #[rustfmt::skip]
 pub(super) fn logs(text: &mut Text, logs: &[LogState], node_id: i32) {
-    let mut gauge = |name, help, value: &dyn Fn(&LogState) -> i64| {
-        let series = logs.iter().map(|log| (log.labels(), [value(log)]));
+    let sizes = logs.iter().map(|log| (log.labels(), [log.bytes]));
+    text.families("gauge", [("kafka_log_log_size", "Size of the log, in bytes.")], sizes);
+    let mut gauge = |name, help, value: &dyn Fn(&LogState, &Replicas) -> i64| {
+        let series = logs.iter().filter_map(|log| Some((log.labels(), [value(log, log.led.as_ref()?)])));
         text.families("gauge", [(name, help)], series);
     };
-    gauge("kafka_log_log_size", "Size of the log, in bytes.", &|log| log.bytes);
-    gauge("kafka_topic_partition_current_offset", "High watermark.", &|log| log.offsets.high_watermark);
-    gauge("kafka_topic_partition_oldest_offset", "Log start offset.", &|log| log.offsets.log_start);
-    gauge("kafka_partition_latest_offset", "High watermark.", &|log| log.offsets.high_watermark);
-    gauge("kafka_partition_earliest_offset", "Log start offset.", &|log| log.offsets.log_start);
-    gauge("kafka_topic_partition_leader", "Node id of the leader.", &|_| node_id.into());
-    gauge("kafka_topic_partition_leader_is_preferred", "1 if the first replica leads.", &|_| 1);
-    gauge("kafka_topic_partition_replicas", "Replicas.", &|_| 1);
-    gauge("kafka_topic_partition_in_sync_replica", "Replicas in the ISR.", &|_| 1);
-    gauge("kafka_topic_partition_under_replicated_partition", "1 if a replica is outside the ISR.", &|_| 0);
-    gauge("kafka_cluster_partition_replicascount", "Replicas.", &|_| 1);
-    gauge("kafka_cluster_partition_atminisr", "1 if the partition can't lose a replica.", &|_| 1);
-    gauge("kafka_cluster_partition_underminisr", "1 if the ISR is too small for writes.", &|_| 0);
+    let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+    gauge("kafka_topic_partition_current_offset", "High watermark.", &|log, _| log.offsets.high_watermark);
+    gauge("kafka_topic_partition_oldest_offset", "Log start offset.", &|log, _| log.offsets.log_start);
+    gauge("kafka_partition_latest_offset", "High watermark.", &|log, _| log.offsets.high_watermark);
+    gauge("kafka_partition_earliest_offset", "Log start offset.", &|log, _| log.offsets.log_start);
+    gauge("kafka_topic_partition_leader", "Node id of the leader.", &|_, _| node_id.into());
+    gauge("kafka_topic_partition_leader_is_preferred", "1 if the first replica leads.", &|_, it| it.is_preferred.into());
+    gauge("kafka_topic_partition_replicas", "Replicas.", &|_, it| number(it.all));
+    gauge("kafka_topic_partition_in_sync_replica", "Replicas in the ISR.", &|_, it| number(it.in_sync));
+    gauge("kafka_topic_partition_under_replicated_partition", "1 if a replica is outside the ISR.", &|_, it| (it.in_sync < it.all).into());
+    gauge("kafka_cluster_partition_replicascount", "Replicas.", &|_, it| number(it.all));
+    gauge("kafka_cluster_partition_atminisr", "1 if the partition can't lose a replica.", &|_, it| (it.in_sync == it.min_isr).into());
+    gauge("kafka_cluster_partition_underminisr", "1 if the ISR is too small for writes.", &|_, it| (it.in_sync < it.min_isr).into());
 }
 
 /// Groups as kafka_exporter shows them.
@@ -184,7 +229,9 @@ pub(super) fn lag_exporter_groups(text: &mut Text, groups: &[GroupLag]) {
 
 /// A sum over some of a group's partitions would be wrong.
 fn complete(groups: &[GroupLag]) -> impl Iterator<Item = &GroupLag> + Clone {
-    groups.iter().filter(|group| group.is_complete)
+    groups
+        .iter()
+        .filter(|group| group.is_complete && !group.has_unknown)
 }
 
 fn by_topic(groups: &[GroupLag]) -> impl Iterator<Item = &[Lag]> + Clone {

@@ -3,8 +3,10 @@
 
 use std::sync::Arc;
 
+use arc_swap::ArcSwap;
 use bytes::Bytes;
 use mainstem_access::Rights;
+use mainstem_metadata::MetadataImage;
 use mainstem_protocol::{ApiKey, ErrorCode, Str};
 use serde::Deserialize;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -12,12 +14,13 @@ use tokio::task::spawn_blocking;
 
 use super::kafka_names::{self, Counts};
 use super::lag::{self, GroupLag};
-use super::logs;
 use super::topics::{self, TopicTotals};
+use super::{cluster, logs};
 use crate::audit::Audit;
 use crate::compaction::CompactionState;
 use crate::connection_limits::Connections;
 use crate::coordinators::GroupCoordinator;
+use crate::leaders::Leaders;
 use crate::log_dirs::LogDirs;
 use crate::memory::Memory;
 use crate::metrics::{Added, Metrics, Text, is_routine, of, process};
@@ -42,6 +45,9 @@ pub(crate) struct MetricsPage {
     pub(crate) space: Arc<DiskSpace>,
     pub(crate) compaction: Arc<CompactionState>,
     pub(crate) partitions: Arc<Partitions>,
+    pub(crate) metadata: Arc<ArcSwap<MetadataImage>>,
+    /// `None` on a lone node.
+    pub(crate) leaders: Option<Leaders>,
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) quotas: Arc<Quotas>,
     pub(crate) audit: Arc<Audit>,
@@ -80,7 +86,13 @@ impl MetricsPage {
                 .ok();
         }
         let permit = self.full_pages.clone().acquire_owned().await.ok()?;
-        let groups = lag::lags(&self.groups, &self.partitions).await;
+        let groups = lag::lags(
+            &self.groups,
+            &self.partitions,
+            &self.metadata,
+            self.leaders.as_ref(),
+        )
+        .await;
         let page = spawn_blocking(move || FullPage {
             text: self.full(&groups, rights),
             _permit: permit,
@@ -101,18 +113,23 @@ impl MetricsPage {
         let mut text = self.counters(rights);
         let mut partitions = self.partitions.all();
         partitions.sort_unstable_by(|a, b| (&a.topic, a.index).cmp(&(&b.topic, b.index)));
+        let image = self.metadata.load_full();
+        let peers = self.leaders.as_ref().map(|leaders| &leaders.peers);
         let counts = Counts {
-            topics: partitions.iter().filter(|one| one.index == 0).count(),
-            partitions: partitions.len(),
-            offline: partitions.iter().filter(|one| !one.is_writable()).count(),
             connections: self.connections.count(),
+            is_controller: peers.is_none_or(|peers| peers.view().leader == self.node_id),
+            is_member: peers.is_some(),
+            ..Counts::of(&image, &partitions, self.node_id)
         };
+        if counts.is_member {
+            cluster::write_followers(&mut text, &partitions);
+        }
         let help = "Partitions that this node leads.";
-        text.single(("mainstem_partitions", "gauge", help), counts.partitions);
+        text.single(("mainstem_partitions", "gauge", help), counts.led);
         let help = "Partitions that reject records because a write or a sync has failed.";
         text.single(
             ("mainstem_offline_partitions", "gauge", help),
-            counts.offline,
+            counts.failed,
         );
         if let Ok((total, _)) = self.log_dirs.space() {
             let help = "Size of the disk with the data directory.";
@@ -125,10 +142,10 @@ impl MetricsPage {
             more.0(&mut text);
         }
         let topics = topics::write(&mut text, TopicTotals::of(&partitions));
-        let logs = logs::write(&mut text, &partitions);
+        let logs = logs::write(&mut text, &partitions, &image, self.node_id);
         lag::write(&mut text, groups);
-        kafka_names::node(&mut text, &counts);
-        kafka_names::topics(&mut text, &topics);
+        kafka_names::node(&mut text, &counts, &image);
+        kafka_names::topics(&mut text, &topics, &image);
         kafka_names::exporter_groups(&mut text, groups);
         kafka_names::lag_exporter_groups(&mut text, groups);
         kafka_names::logs(&mut text, &logs, self.node_id);
@@ -142,6 +159,9 @@ impl MetricsPage {
         requests(&mut text, &self.metrics);
         disk(&mut text, &self.sync, &self.space);
         process(&mut text);
+        if let Some(leaders) = &self.leaders {
+            cluster::write(&mut text, &leaders.peers, &self.metadata.load());
+        }
         topics::write_clients(&mut text, &self.metrics.clients());
         text
     }

@@ -8,11 +8,10 @@ use crate::limits::METRICS_TOPICS_MAX;
 use crate::metrics::{ClientTable, Text, Volume};
 use crate::partition::Partition;
 
-/// The sums over the partitions of a topic, since the node started.
+/// The sums over the replicas of a topic, since the node started. Replication isn't counted. A former leader stays in the sum, so that no counter falls.
 #[derive(Debug, Default)]
 pub(super) struct TopicTotals {
     pub(super) name: Str,
-    pub(super) partitions: usize,
     pub(super) appends: u64,
     pub(super) appended: Volume,
     pub(super) fetches: u64,
@@ -28,7 +27,6 @@ impl TopicTotals {
         topics.map(|partitions| {
             let mut totals = Self {
                 name: partitions[0].topic.clone(),
-                partitions: partitions.len(),
                 ..Self::default()
             };
             for partition in partitions {

@@ -1,10 +1,9 @@
-//! The threads that block on the disk: the controller, the housekeeper, and the threads that sync and compact partitions.
+//! The threads that block on the disk: the housekeeper, and the threads that sync and compact partitions.
 
 use std::io;
 use std::thread::JoinHandle;
 
-use super::parts::{applier, compactor, housekeeper};
-use crate::controller::{self, MetadataLog};
+use super::parts::{compactor, housekeeper};
 use crate::housekeeping::Chores;
 use crate::node::Node;
 use crate::sync;
@@ -12,7 +11,6 @@ use crate::threads::spawn;
 
 #[derive(Debug)]
 pub(super) struct DiskThreads {
-    controller: JoinHandle<MetadataLog>,
     housekeeper: JoinHandle<()>,
     sync: Vec<JoinHandle<()>>,
     /// `None` if `log.cleaner.enable` is false.
@@ -20,17 +18,8 @@ pub(super) struct DiskThreads {
 }
 
 impl DiskThreads {
-    pub(super) fn start(
-        node: &Node,
-        commands: controller::Mailbox,
-        chores: Chores,
-        metadata_log: MetadataLog,
-    ) -> io::Result<Self> {
+    pub(super) fn start(node: &Node, chores: Chores) -> io::Result<Self> {
         let sync = sync::start(&node.sync)?;
-        let applier = applier(node);
-        let controller = spawn("controller", move || {
-            controller::run(applier, &commands, metadata_log)
-        })?;
         let (housekeeper, properties) = (housekeeper(node), node.config.properties.clone());
         let housekeeper = spawn("housekeeper", move || {
             housekeeper.run(&properties, &chores);
@@ -43,16 +32,14 @@ impl DiskThreads {
             false => None,
         };
         Ok(Self {
-            controller,
             housekeeper,
             sync,
             compactor,
         })
     }
 
-    /// Ends the threads after their work in progress. Returns the metadata log, or the panic of the controller.
-    pub(super) fn stop(self, node: &Node) -> std::thread::Result<MetadataLog> {
-        node.controller.stop();
+    /// Ends the threads after their work in progress.
+    pub(super) fn stop(self, node: &Node) {
         node.housekeeping.stop();
         node.compaction.pace.stop();
         if let Some(compactor) = self.compactor {
@@ -63,6 +50,5 @@ impl DiskThreads {
         for thread in self.sync {
             let _ = thread.join();
         }
-        self.controller.join()
     }
 }

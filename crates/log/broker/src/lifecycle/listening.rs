@@ -33,14 +33,9 @@ pub(super) fn bind_all(config: &NodeConfig) -> Result<Bound, StartError> {
     let listeners = config.listeners()?;
     let mut sockets = Vec::new();
     for listener in &listeners {
-        let error = |cause| StartError::Listen {
-            address: format!("{}:{}", listener.host, listener.port),
-            cause,
-        };
         let on_port = listeners.iter().filter(|other| other.port == listener.port);
         let shares_port = listener.port != 0 && on_port.count() > 1;
-        let socket = bind(listener, shares_port, backlog).map_err(error)?;
-        let address = socket.local_addr().map_err(error)?;
+        let (socket, address) = bind_one(listener, shares_port, backlog)?;
         sockets.push((listener.clone(), socket, address));
     }
     let first_address = sockets.first().expect("a node has a listener").2;
@@ -51,7 +46,34 @@ pub(super) fn bind_all(config: &NodeConfig) -> Result<Bound, StartError> {
     })
 }
 
+pub(super) fn bind_one(
+    listener: &Listener,
+    shares_port: bool,
+    backlog: i64,
+) -> Result<(TcpListener, SocketAddr), StartError> {
+    let error = |cause| StartError::Listen {
+        address: format!("{}:{}", listener.host, listener.port),
+        cause,
+    };
+    let socket = bind(listener, shares_port, backlog).map_err(error)?;
+    let address = socket.local_addr().map_err(error)?;
+    Ok((socket, address))
+}
+
 impl Bound {
+    /// Gives a member's host to the listeners on all addresses, or to all if the user chose it. `advertised.listeners` comes first.
+    pub(super) fn advertise(&mut self, host: &str, is_chosen: bool) {
+        for (listener, _, address) in &mut self.sockets {
+            let (own, port) = listener
+                .advertised
+                .clone()
+                .unwrap_or((String::new(), address.port()));
+            if own.is_empty() && (is_chosen || address.ip().is_unspecified()) {
+                listener.advertised = Some((host.to_owned(), port));
+            }
+        }
+    }
+
     /// Uses the stores that were set while the node ran before. They are in the image.
     pub(super) fn open(
         &self,

@@ -5,12 +5,14 @@
 //!
 //! Stop: accept no more connections → finish the requests in flight → close the logs → write the checkpoints → leave the mark of a clean stop.
 //!
-//! This module puts the parts of [`Node`] together and starts everything that uses them. `parts` selects what each thread needs.
+//! A member of a cluster has more steps, see `member`. `assembly` puts the parts of [`Node`] together, and `parts` selects what each thread needs.
 
+mod assembly;
 mod authority;
 mod disk_threads;
 mod listening;
 mod logins;
+mod member;
 mod own_listener;
 mod parts;
 mod steps;
@@ -19,45 +21,30 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use arc_swap::ArcSwap;
 use mainstem_metadata::control::fence_and_resign;
-use mainstem_protocol::Str;
 use mainstem_storage::Repair;
 use mainstem_storage::disk::{BudgetDisk, Disk};
 use mainstem_storage::log_dir::leave_clean_mark;
 use mainstem_web::Gate;
-use tokio::sync::{SetOnce, watch};
+use tokio::sync::watch;
 
-use crate::authorization::Authorizer;
+use crate::cluster::{ClusterError, Member, check_alone};
 use crate::config::{Listener, NodeConfig, PropertyError};
 use crate::connection_limits::{open_files_max, raise_descriptor_limit};
 use crate::contract::ContractChecker;
-use crate::controller::{self, MetadataLogError};
-use crate::coordinators::{ShardContext, coordinators};
-use crate::housekeeping;
+use crate::controller::{self, MetadataLog, MetadataLogError};
 use crate::limits::DRAIN;
 use crate::listeners::ListenerTlsError;
 use crate::log_dirs::{DataDirError, LogDirs};
-use crate::logins::{OwnLogin, Passwords};
-use crate::memory::Memory;
-use crate::metrics::Metrics;
+use crate::logins::OwnLogin;
 use crate::node::Node;
-use crate::offload::Offloads;
-use crate::partitions::Partitions;
-use crate::producer_ids::ProducerIds;
-use crate::quota::Quotas;
-use crate::space::DiskSpace;
-use crate::sync::SyncQueue;
-use crate::threads::{Core, core_count, start_cores};
-use crate::wakeups::Wakeups;
-use crate::warnings::Warnings;
+use crate::threads::{Core, spawn, start_cores};
+use assembly::{Assembly, Found};
 use disk_threads::DiskThreads;
-use steps::{
-    connections, fetch_sessions, open_partitions, read_metadata, register, report, serve_http,
-    start_audit,
-};
+use steps::{bind_http, open_partitions, read_metadata, register, report, serve_http, start_audit};
 
 /// Why a node cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -68,6 +55,9 @@ pub enum StartError {
     /// The metadata log can't be used.
     #[error(transparent)]
     Metadata(#[from] MetadataLogError),
+    /// The node can't be a member of its cluster, or can't run without it.
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
     /// The node can't listen on an address.
     #[error("cannot listen on {address}: {cause}")]
     Listen {
@@ -127,28 +117,56 @@ pub struct RunningNode {
     cores: Vec<Core>,
     control: Core,
     disk_threads: DiskThreads,
+    plane: ControlPlane,
 }
 
+/// What changes the node's metadata.
+#[derive(Debug)]
+enum ControlPlane {
+    /// The controller's thread. It returns its log when it ends.
+    Alone(JoinHandle<MetadataLog>),
+    /// The member, and the runtime of its replicas.
+    Member(Box<Member>, Core),
+}
+
+/// Starts a node. A member of a cluster blocks until a majority has taken it in, or until it is halted.
 pub fn start(config: NodeConfig) -> Result<RunningNode, StartError> {
     let began = Instant::now();
     let descriptors = raise_descriptor_limit();
-    let node_id = i32::try_from(config.properties.number("node.id")).unwrap_or(1);
     let disk: Arc<dyn Disk> = match &config.disk {
         Some(disk) => disk.clone(),
         None => Arc::new(BudgetDisk::new(open_files_max(descriptors))),
     };
-    let log_dirs = LogDirs::open(disk.clone(), &config.data_dir, node_id)?;
-    let mark = log_dirs.clean_epoch;
-    let dir = config.data_dir.clone();
-    let started = start_on(config, log_dirs, descriptors, began);
-    if let (Err(_), Some(epoch)) = (&started, mark) {
+    if let Some(cluster) = config.cluster.clone() {
+        return member::start(config, &cluster, &disk, descriptors, began);
+    }
+    check_alone(&disk, &config.data_dir)?;
+    let node_id = i32::try_from(config.properties.number("node.id")).unwrap_or(1);
+    let log_dirs = LogDirs::open(disk, &config.data_dir, node_id)?;
+    keeping_mark(log_dirs, |log_dirs| {
+        start_alone(config, log_dirs, descriptors, began)
+    })
+}
+
+/// Puts the mark of a clean stop back if `step` fails.
+fn keeping_mark<T>(
+    log_dirs: LogDirs,
+    step: impl FnOnce(LogDirs) -> Result<T, StartError>,
+) -> Result<T, StartError> {
+    let (disk, dir, mark) = (
+        log_dirs.disk.clone(),
+        log_dirs.dir.clone(),
+        log_dirs.clean_epoch,
+    );
+    let done = step(log_dirs);
+    if let (Err(_), Some(epoch)) = (&done, mark) {
         // The next start must find the same mark as this one. After a clean stop, damage is an error. Otherwise it may be a torn tail.
         leave_clean_mark(&*disk, &dir, epoch).map_err(DataDirError::from)?;
     }
-    started
+    done
 }
 
-fn start_on(
+fn start_alone(
     mut config: NodeConfig,
     log_dirs: LogDirs,
     descriptors: u64,
@@ -163,90 +181,47 @@ fn start_on(
     let audit = start_audit(&config, &mut metadata_log, &mut image, node_id)?;
     let removed_topics = metadata_log.take_removed_topics();
     let (controller, commands) = controller::mailbox();
-    let (housekeeping, chores) = housekeeping::mailbox();
-    let thread_error = |cause| StartError::Thread { cause };
-    let wakes = Arc::new(Wakeups::new(core_count()));
-    let control =
-        Core::start("control".to_owned(), &wakes, wakes.control()).map_err(thread_error)?;
-    let connections = connections(&config, &image, descriptors);
-    let quotas = Arc::new(Quotas::new(&config.properties, &image));
-    let metadata = Arc::new(ArcSwap::from_pointee(image));
-    let partitions = Arc::new(Partitions::default());
-    let producer_ids = Arc::new(ProducerIds::default());
-    let shards = ShardContext::new(&control.handle, &metadata, &partitions, &producer_ids);
-    let (groups, transactions) = coordinators(&config.properties, shards);
-    let node = Arc::new(Node {
-        authorizer: Authorizer::new(config.properties.policy(), &metadata, &audit),
-        node_id,
-        cluster_id: Str::from(&log_dirs.meta.cluster_id),
-        listeners,
-        passwords: Arc::new(Passwords::new(log_dirs.meta.directory_id)),
-        groups,
-        transactions,
-        fetch_sessions: fetch_sessions(&config),
-        connections,
-        metadata,
-        published: watch::Sender::new(()),
-        partitions,
-        sync: Arc::new(SyncQueue::new(wakes.clone())),
-        controller,
-        producer_ids,
-        housekeeping,
-        space: Arc::new(DiskSpace::new(log_dirs.disk.clone(), log_dirs.dir.clone())),
-        compaction: Arc::default(),
-        memory: Arc::new(Memory::of(&config.properties)),
-        arriving: Arc::new(Memory::arriving()),
-        offloads: Offloads::default(),
-        checker: SetOnce::new(),
-        rejections: Warnings::default(),
-        audit,
-        quotas,
-        metrics: Arc::new(Metrics::new(core_count())),
-        broker_epoch,
+    let metadata = Arc::new(arc_swap::ArcSwap::from_pointee(image));
+    let found = Found {
         config,
-        log_dirs: Arc::new(log_dirs),
-    });
+        log_dirs,
+        metadata,
+        listeners,
+        audit,
+        controller,
+        peers: None,
+        broker_epoch,
+    };
+    let assembly = Assembly::new(found, descriptors).map_err(thread_error)?;
     let mut repairs: Vec<Repair> = repair.into_iter().collect();
-    repairs.extend(open_partitions(&node, &removed_topics)?);
-    let disk_threads =
-        DiskThreads::start(&node, commands, chores, metadata_log).map_err(thread_error)?;
-    start_coordinators(&node, &control);
-    let report = |node: &Node| report(node, repairs, began);
-    serve(node, bound, &wakes, (control, disk_threads), report)
+    repairs.extend(open_partitions(&assembly.node, &removed_topics)?);
+    checkpoint(&assembly.node)?;
+    let http = bind_http(&assembly.node.config)?;
+    let applier = parts::applier(&assembly.node);
+    let decide = move || controller::run(applier, &commands, metadata_log);
+    let plane = ControlPlane::Alone(spawn("controller", decide).map_err(thread_error)?);
+    let mut running = RunningNode::new(assembly, plane, &bound, repairs)?;
+    running.accept(bound);
+    running.finish_start(http, began);
+    Ok(running)
 }
 
-/// Opens a node with all its parts to clients.
-fn serve(
-    node: Arc<Node>,
-    bound: listening::Bound,
-    wakes: &Arc<Wakeups>,
-    (control, disk_threads): (Core, DiskThreads),
-    report: impl FnOnce(&Node) -> StartReport,
-) -> Result<RunningNode, StartError> {
-    let (closing, closed) = watch::channel(false);
-    let (kafka_address, own_login) = (bound.first_address, bound.own_login());
-    let is_ready = Arc::new(AtomicBool::new(false));
-    let gate = node.listeners.gate(logins::authority(&node));
-    let http_address = serve_http(&node, gate.clone(), &is_ready, &control)?;
-    let cores = start_cores(wakes).map_err(|cause| StartError::Thread { cause })?;
-    bound.serve(&node, &cores, &control, &closed);
-    is_ready.store(true, Ordering::Relaxed);
-    Ok(RunningNode {
-        kafka_address,
-        http_address,
-        gate,
-        report: report(&node),
-        own_login,
-        node,
-        is_ready,
-        closing,
-        cores,
-        control,
-        disk_threads,
+fn thread_error(cause: std::io::Error) -> StartError {
+    StartError::Thread { cause }
+}
+
+/// At a start, this removes deleted topics from the checkpoints. A crash may have prevented that earlier.
+fn checkpoint(node: &Node) -> Result<(), DataDirError> {
+    node.checkpoint().map_err(|cause| DataDirError::Disk {
+        path: node.config.data_dir.clone(),
+        cause,
     })
 }
 
 fn start_coordinators(node: &Arc<Node>, control: &Core) {
+    if let Some(peers) = &node.peers {
+        crate::replicas::start(node, peers);
+    }
     node.groups.start();
     node.transactions.start();
     control.handle.spawn(refill_producer_ids(node.clone()));
@@ -279,6 +254,72 @@ async fn restart_transactions(node: Arc<Node>) {
 }
 
 impl RunningNode {
+    /// Starts the threads and the coordinators of a node whose logs are open.
+    fn new(
+        assembly: Assembly,
+        plane: ControlPlane,
+        bound: &listening::Bound,
+        repairs: Vec<Repair>,
+    ) -> Result<Self, StartError> {
+        let Assembly {
+            node,
+            chores,
+            control,
+            wakes,
+        } = assembly;
+        let disk_threads = DiskThreads::start(&node, chores).map_err(thread_error)?;
+        start_coordinators(&node, &control);
+        Ok(Self {
+            kafka_address: bound.first_address,
+            http_address: None,
+            gate: node.listeners.gate(logins::authority(&node)),
+            report: report(&node, repairs),
+            own_login: bound.own_login(),
+            node,
+            is_ready: Arc::default(),
+            closing: watch::Sender::new(false),
+            cores: start_cores(&wakes).map_err(thread_error)?,
+            control,
+            disk_threads,
+            plane,
+        })
+    }
+
+    fn accept(&self, bound: listening::Bound) {
+        bound.serve(
+            &self.node,
+            &self.cores,
+            &self.control,
+            &self.closing.subscribe(),
+        );
+    }
+
+    fn finish_start(&mut self, http: Option<std::net::TcpListener>, began: Instant) {
+        self.is_ready.store(true, Ordering::Relaxed);
+        if let Some(socket) = http {
+            self.http_address = socket.local_addr().ok();
+            serve_http(
+                &self.node,
+                socket,
+                self.gate.clone(),
+                &self.is_ready,
+                &self.control,
+            );
+        }
+        self.report.took = began.elapsed();
+    }
+
+    /// The address of a member's cluster listener, and the number of registered nodes. `None` for a lone node.
+    pub fn cluster(&self) -> Option<(String, usize)> {
+        let address = self.node.peers.as_ref()?.dialer.card().address?;
+        Some((address, self.node.metadata.load().brokers().count()))
+    }
+
+    /// The host at which the other nodes of its cluster reach this one. `None` for a lone node.
+    pub fn advertised_host(&self) -> Option<&str> {
+        self.node.config.cluster.as_ref()?.advertise.as_deref()
+    }
+
     #[cfg(test)]
     pub(crate) fn node(&self) -> &Arc<Node> {
         &self.node
@@ -309,48 +350,75 @@ impl RunningNode {
         assert!(is_first, "a node has one checker");
     }
 
-    /// Stops cleanly: finishes the requests in flight, closes the logs, and leaves the mark of a clean stop.
+    /// Stops cleanly: finishes the requests in flight, closes the logs, and leaves the mark of a clean stop. A member hands over first.
     pub fn stop(self) -> Result<(), StartError> {
         self.is_ready.store(false, Ordering::Relaxed);
-        let _ = self.closing.send(true);
+        if let ControlPlane::Member(member, _) = &self.plane {
+            member.hand_over();
+        }
+        self.closing.send_replace(true);
         let deadline = Instant::now() + DRAIN;
         while self.node.connections.count() > 0 && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(2));
         }
-        for core in self.cores {
-            core.stop();
-        }
-        self.node.transactions.stop();
-        self.node.groups.stop();
-        self.control.stop();
-        let metadata_log = self.disk_threads.stop(&self.node);
+        let node = self.node.clone();
+        let metadata_log = self.end_threads();
         // The controller has stopped, so its last changes are in the backlog.
-        parts::audit_writer(&self.node).flush();
+        parts::audit_writer(&node).flush();
         let mut clean = true;
-        for partition in self.node.partitions.all() {
+        for partition in node.partitions.all() {
             if let Err(refusal) = partition.close() {
                 tracing::error!(topic = %partition.topic, error = refusal.to_string(), "can't close a log cleanly; the next start scans it");
                 clean = false;
             }
         }
         match metadata_log {
-            Ok(mut log) => {
-                let image = self.node.metadata.load();
-                let last = fence_and_resign(&image, self.node.node_id, self.node.broker_epoch);
-                log.append_many(&last)?;
+            Some(Ok(mut log)) => {
+                log.append_many(&fence_and_resign(
+                    &node.metadata.load(),
+                    node.node_id,
+                    node.broker_epoch,
+                ))?;
                 log.close()?;
             }
-            Err(panic) => std::panic::resume_unwind(panic),
+            Some(Err(panic)) => std::panic::resume_unwind(panic),
+            None => {}
         }
-        let disk_error = |cause| DataDirError::Disk {
-            path: self.node.config.data_dir.clone(),
-            cause,
-        };
-        self.node.checkpoint().map_err(disk_error)?;
+        checkpoint(&node)?;
         if clean {
-            self.node.log_dirs.leave_clean(self.node.broker_epoch)?;
+            let epoch = node
+                .peers
+                .as_ref()
+                .map_or(node.broker_epoch, |peers| peers.broker_epoch());
+            node.log_dirs.leave_clean(epoch)?;
         }
         Ok(())
+    }
+
+    /// Ends the node like a crash: nothing is handed over, closed or checkpointed.
+    pub fn abort(self) {
+        self.end_threads();
+    }
+
+    /// Returns a lone node's metadata log, or the panic of its controller.
+    fn end_threads(self) -> Option<std::thread::Result<MetadataLog>> {
+        let controller = match self.plane {
+            ControlPlane::Alone(controller) => Some(controller),
+            ControlPlane::Member(member, replicas) => {
+                drop(member);
+                replicas.stop();
+                None
+            }
+        };
+        for core in self.cores {
+            core.stop();
+        }
+        self.node.transactions.stop();
+        self.node.groups.stop();
+        self.control.stop();
+        self.node.controller.stop();
+        self.disk_threads.stop(&self.node);
+        controller.map(JoinHandle::join)
     }
 }
 

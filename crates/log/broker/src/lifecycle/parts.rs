@@ -17,6 +17,7 @@ use crate::warnings::Warnings;
 pub(super) fn applier(node: &Node) -> Applier {
     Applier {
         node_id: node.node_id,
+        incarnation: node.peers.as_ref().map(|peers| peers.incarnation),
         properties: node.config.properties.clone(),
         metadata: node.metadata.clone(),
         published: node.published.clone(),
@@ -69,6 +70,8 @@ pub(super) fn metrics_page(node: &Node) -> MetricsPage {
         partitions: node.partitions.clone(),
         log_dirs: node.log_dirs.clone(),
         full_pages: Arc::new(Semaphore::new(METRICS_PAGES_MAX)),
+        metadata: node.metadata.clone(),
+        leaders: node.leaders(),
         more: node.config.pages.metrics.clone(),
         groups: node.groups.clone(),
         quotas: node.quotas.clone(),

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeSet, HashSet};
 use std::io::ErrorKind;
-use std::net::SocketAddr;
+use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Instant;
+use std::time::Duration;
 
 use mainstem_metadata::control::{
     Registration, bootstrap, lead_partitions, prepare_audit_topic, register_broker, unfence_broker,
@@ -114,22 +114,28 @@ fn append(
     Ok(())
 }
 
-/// Opens every partition of the image, several at a time.
+/// Opens every replica that the image puts on this node, several at a time.
 pub(super) fn open_partitions(
     node: &Node,
     removed_topics: &BTreeSet<Uuid>,
 ) -> Result<Vec<Repair>, StartError> {
     let image = node.metadata.load_full();
+    let applier = applier(node);
     let mut names = HashSet::new();
     for topic in image.topics() {
-        for index in 0..topic.partitions.len() {
-            names.insert(format!("{}-{index}", topic.name));
-        }
+        let here = applier.placed_here(topic);
+        names.extend(here.map(|index| format!("{}-{index}", topic.name)));
     }
+    // While a member was away, a topic may have been deleted or replaced, or its replica may have left. A directory from elsewhere is kept.
+    let was_ours = |directory: &str| {
+        let (name, _) = directory.rsplit_once('-').unwrap_or_default();
+        image.topic(name).is_some() || node.log_dirs.was_checkpointed(directory)
+    };
+    let is_removed =
+        |name: &str, id| removed_topics.contains(&id) || (node.peers.is_some() && was_ours(name));
     node.log_dirs
-        .clear_strays(|name| names.contains(name), removed_topics)?;
+        .clear_strays(|name| names.contains(name), is_removed)?;
     let topics: Vec<_> = image.topics().cloned().collect();
-    let applier = applier(node);
     let threads = std::thread::available_parallelism()
         .map_or(1, usize::from)
         .min(topics.len())
@@ -155,35 +161,31 @@ pub(super) fn open_partitions(
         }
     }
     node.log_dirs.note_started();
-    // Remove deleted topics from the checkpoints. A crash may have prevented that earlier.
-    node.checkpoint().map_err(|cause| {
-        let path = node.config.data_dir.clone();
-        DataDirError::Disk { path, cause }
-    })?;
     Ok(repairs)
+}
+
+/// `None` if HTTP is off, or if its port is taken and it is optional.
+pub(super) fn bind_http(config: &NodeConfig) -> Result<Option<TcpListener>, StartError> {
+    let Some(address) = config.http else {
+        return Ok(None);
+    };
+    match crate::http::bind(address) {
+        Ok(listener) => Ok(Some(listener)),
+        Err(error) if config.http_optional && error.kind() == ErrorKind::AddrInUse => Ok(None),
+        Err(cause) => Err(StartError::Listen {
+            address: address.to_string(),
+            cause,
+        }),
+    }
 }
 
 pub(super) fn serve_http(
     node: &Node,
+    listener: TcpListener,
     gate: Gate,
     is_ready: &Arc<AtomicBool>,
     control: &Core,
-) -> Result<Option<SocketAddr>, StartError> {
-    let Some(address) = node.config.http else {
-        return Ok(None);
-    };
-    let listen_error = |cause| StartError::Listen {
-        address: address.to_string(),
-        cause,
-    };
-    let listener = match crate::http::bind(address) {
-        Ok(listener) => listener,
-        Err(error) if node.config.http_optional && error.kind() == ErrorKind::AddrInUse => {
-            return Ok(None);
-        }
-        Err(error) => return Err(listen_error(error)),
-    };
-    let bound = listener.local_addr().map_err(listen_error)?;
+) {
     let (is_ready, page) = (is_ready.clone(), Arc::new(metrics_page(node)));
     let more = node.config.pages.clone();
     control.handle.spawn(async move {
@@ -195,11 +197,13 @@ pub(super) fn serve_http(
             tracing::error!(%error, "the HTTP server has stopped");
         }
     });
-    Ok(Some(bound))
 }
 
-pub(super) fn report(node: &Node, repairs: Vec<Repair>, began: Instant) -> StartReport {
+pub(super) fn report(node: &Node, repairs: Vec<Repair>) -> StartReport {
     let mut warnings = node.config.properties.warnings();
+    if node.peers.is_none() {
+        warnings.extend(node.config.properties.missing_replicas());
+    }
     warnings.extend(node.listeners.iter().flat_map(super::listening::warnings));
     let image = node.metadata.load();
     StartReport {
@@ -216,7 +220,7 @@ pub(super) fn report(node: &Node, repairs: Vec<Repair>, began: Instant) -> Start
             .map(|partition| partition.size_bytes())
             .sum(),
         repairs,
-        took: began.elapsed(),
+        took: Duration::ZERO,
         warnings,
     }
 }

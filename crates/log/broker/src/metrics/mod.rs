@@ -32,6 +32,8 @@ pub(crate) enum Account {
     Core(usize),
     /// Apart from everything else, so that watching a node doesn't change its figures.
     Observers,
+    /// Other nodes of the cluster. Replication isn't the traffic of clients.
+    Nodes,
 }
 
 impl Account {
@@ -71,6 +73,7 @@ pub(crate) struct CoreCounters {
 pub(crate) struct Metrics {
     cores: Box<[CoreCounters]>,
     observers: CoreCounters,
+    nodes: CoreCounters,
     clients: Mutex<ClientTable>,
     pub(crate) started_at: Instant,
 }
@@ -154,6 +157,7 @@ impl Metrics {
         Self {
             cores: (0..cores.max(1)).map(|_| CoreCounters::new()).collect(),
             observers: CoreCounters::new(),
+            nodes: CoreCounters::new(),
             clients: Mutex::default(),
             started_at: Instant::now(),
         }
@@ -163,6 +167,7 @@ impl Metrics {
         match account {
             Account::Core(core) => &self.cores[core % self.cores.len()],
             Account::Observers => &self.observers,
+            Account::Nodes => &self.nodes,
         }
     }
 

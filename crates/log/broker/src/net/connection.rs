@@ -32,7 +32,7 @@ use crate::context::{RequestContext, Staged};
 use crate::handlers::{RequestError, dispatch};
 use crate::limits::{DECODE_BYTES_MAX, DRAIN_CONNECTION, DRAIN_REJECTED, GRACE_CHECK};
 use crate::listeners::OpenListener;
-use crate::memory::{Charge, FrameClass, OverLimitPermit};
+use crate::memory::{Charge, FrameClass, Memory, OverLimitPermit};
 use crate::metrics::Account;
 use crate::node::Node;
 use crate::quota::{Throttle, measure};
@@ -56,9 +56,27 @@ struct Connection {
     access: ConnectionAccess,
     idle_max: Duration,
     closing: watch::Receiver<bool>,
+    accounts: Accounts,
     frames: FrameReader,
     responses: ResponseQueue,
     throttle: Throttle,
+}
+
+/// The memory that a connection's frames and responses count against.
+struct Accounts {
+    main: Arc<Memory>,
+    arriving: Arc<Memory>,
+}
+
+impl Accounts {
+    /// Another node has accounts of its own. Producers hold their memory until followers have fetched, so a follower must not wait for it.
+    fn of(node: &Node, listener: &OpenListener) -> Self {
+        let (main, arriving) = match listener.is_cluster() {
+            true => (Arc::new(Memory::new(0)), Arc::new(Memory::arriving())),
+            false => (node.memory.clone(), node.arriving.clone()),
+        };
+        Self { main, arriving }
+    }
 }
 
 /// Why a connection ended.
@@ -172,6 +190,7 @@ impl Connection {
             || request_bytes_max(&node),
             |sasl| sasl.settings.frame_bytes_max,
         );
+        let accounts = Accounts::of(&node, &listener);
         Self {
             caller: established.caller,
             client_host: Str::from(format!("/{}", peer.ip())),
@@ -179,7 +198,12 @@ impl Connection {
             idle_max,
             login: sasl.map(|sasl| Box::new(Login::new(sasl, peer.ip(), idle_max))),
             stranger: None,
-            frames: FrameReader::new(frame_bytes_max, node.memory.clone(), node.arriving.clone()),
+            frames: FrameReader::new(
+                frame_bytes_max,
+                accounts.main.clone(),
+                accounts.arriving.clone(),
+            ),
+            accounts,
             responses: ResponseQueue::default(),
             throttle: Throttle::new(&node.quotas, peer.ip()),
             access: ConnectionAccess::default(),
@@ -241,12 +265,12 @@ impl Connection {
         let frame_bytes = frame.len() + 4;
         let mut decoder = Decoder::with_budget(frame, DECODE_BYTES_MAX);
         let header = RequestHeader::decode(&mut decoder).map_err(End::Header)?;
-        let budget = Arc::new(ResponseBudget::new(&self.node.memory));
-        let usage = self.throttle.begin(
-            &self.caller.principal,
-            header.client_id.as_ref(),
-            frame_bytes,
-        );
+        let budget = Arc::new(ResponseBudget::new(&self.accounts.main));
+        let (principal, client_id) = (&self.caller.principal, header.client_id.as_ref());
+        let usage = match self.listener.is_cluster() {
+            true => None, // quotas are for clients
+            false => self.throttle.begin(principal, client_id, frame_bytes),
+        };
         if header.api_key == ApiKey::Produce.code()
             && let Some(debt) = self.throttle.inherit_debt()
         {
@@ -331,7 +355,7 @@ impl Connection {
         let login_time = self.login.as_ref().and_then(|login| login.time_left());
         self.frames.free_empty_buffer();
         let Self {
-            node,
+            accounts,
             stream,
             frames,
             responses,
@@ -344,7 +368,7 @@ impl Connection {
             biased;
             () = tokio::time::sleep(login_time.unwrap_or_default()), if login_time.is_some() => return Err(Failure::Late.into()),
             ready = responses.front_ready(), if is_pending => ready?,
-            provided = provide(need, stream, frames, node) => provided?,
+            provided = provide(need, stream, frames, accounts) => provided?,
             () = throttle.unmuted() => {}
             changed = closing.changed() => {
                 if changed.is_err() {
@@ -389,7 +413,7 @@ impl Connection {
             }
             let counters = self.node.metrics.counters(self.account);
             counters.sent(ready.chunks.len());
-            let memory = &self.node.memory;
+            let memory = &self.accounts.main;
             let write = pin!(write_responses(
                 &mut self.stream,
                 ready.chunks,
@@ -415,7 +439,7 @@ async fn provide(
     need: Option<Need>,
     stream: &mut Transport,
     frames: &mut FrameReader,
-    node: &Node,
+    accounts: &Accounts,
 ) -> Result<(), End> {
     match need {
         Some(Need::Bytes) => {
@@ -428,7 +452,7 @@ async fn provide(
             }
         }
         Some(Need::Room(room)) => {
-            let permit = wait_for(room, node).await;
+            let permit = wait_for(room, accounts).await;
             frames.resume(permit, Instant::now());
         }
         None => std::future::pending().await,
@@ -436,16 +460,16 @@ async fn provide(
     Ok(())
 }
 
-async fn wait_for(room: Room, node: &Node) -> Option<OverLimitPermit> {
+async fn wait_for(room: Room, accounts: &Accounts) -> Option<OverLimitPermit> {
     match room {
-        Room::LargeFrame => node.memory.room_or_permit().await,
+        Room::LargeFrame => accounts.main.room_or_permit().await,
         Room::SmallFrameGrowth => {
             // This account holds only small frames, so it has no reserve for them.
-            node.arriving.room(FrameClass::Large).await;
+            accounts.arriving.room(FrameClass::Large).await;
             None
         }
         Room::SmallFrame => {
-            node.memory.room(FrameClass::Small).await;
+            accounts.main.room(FrameClass::Small).await;
             None
         }
     }

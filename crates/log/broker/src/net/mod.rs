@@ -1,6 +1,7 @@
 //! The Kafka listeners, and one task for each connection.
 
 mod connection;
+mod entrance;
 mod eviction;
 mod frame_reader;
 mod listener;
@@ -8,4 +9,5 @@ mod login;
 mod outgoing;
 mod transport;
 
+pub(crate) use entrance::{Entrance, answer_envelope};
 pub(crate) use listener::{accept, bind};

@@ -1,27 +1,33 @@
 //! The topics for records that contracts divert. They are created when they are first needed.
 
-use std::sync::Arc;
-
-use mainstem_metadata::control::create_topics;
-use mainstem_protocol::messages::CreateTopicsRequest;
+use mainstem_metadata::ConfigResource;
+use mainstem_metadata::config::Contract;
 use mainstem_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use mainstem_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use mainstem_protocol::messages::{CreateTopicsRequest, ProduceRequest};
 use mainstem_protocol::{ErrorCode, Str};
+use mainstem_storage::ValidBatch;
 
 use super::Node;
-use crate::clock::random_uuid;
-use crate::partition::Partition;
+use crate::clock::now_ms;
+use crate::config::log_config;
+use crate::leaders::Leaders;
+use crate::limits::{CONTRACT_WAIT, LETTER_RETRY};
+use crate::partition::Leadership;
+use crate::wakeups::RuntimeId;
+
+/// The last version of Produce that names topics.
+const BY_NAME: i16 = 12;
 
 /// Dead letters stay until somebody deletes them, like those of jobs.
 const CONFIGS: [(&str, &str); 2] = [("cleanup.policy", "delete"), ("retention.ms", "-1")];
 
 impl Node {
-    /// The first partition of a dead-letter topic.
-    pub(crate) async fn dead_letter_partition(
-        &self,
-        topic: &Str,
-    ) -> Result<Arc<Partition>, ErrorCode> {
-        if let Some(partition) = self.partitions.by_name(topic, 0) {
-            return Ok(partition);
+    /// Creates a dead-letter topic if it doesn't exist.
+    pub(crate) async fn ensure_dead_letter_topic(&self, topic: &Str) -> Result<(), ErrorCode> {
+        let exists = || self.metadata.load().topic(topic).is_some();
+        if exists() {
+            return Ok(());
         }
         let configs = CONFIGS.map(|(name, value)| CreatableTopicConfig {
             name: Str::from_static(name),
@@ -37,14 +43,102 @@ impl Node {
             }],
             ..CreateTopicsRequest::default()
         };
-        let defaults = self.topic_defaults();
-        self.controller
-            .change(move |image| {
-                create_topics(image, &request, defaults, &mut random_uuid, &|_| true)
-            })
-            .await?;
-        self.partitions
-            .by_name(topic, 0)
+        self.create_topics(request).await?;
+        exists()
+            .then_some(())
             .ok_or(ErrorCode::UnknownTopicOrPartition)
     }
+
+    /// Compaction would remove dead letters, and they would bypass a contract.
+    pub(crate) fn takes_dead_letters(&self, topic: &Str) -> bool {
+        if let Some(replica) = self.partitions.by_name(topic, 0) {
+            return replica.takes_dead_letters();
+        }
+        let image = self.metadata.load();
+        let own = image
+            .config(&ConfigResource::topic(topic))
+            .map(|own| &**own);
+        !log_config(&self.effective(&image), own).compact
+            && own.is_none_or(|own| Contract::of(topic, own).is_none())
+    }
+
+    /// Writes letters to the first partition of their topic, and waits until they are committed.
+    ///
+    /// A member tries again while the leader changes, so the caller must limit the time. After such a change, a letter may be there twice.
+    pub(crate) async fn commit_dead_letters(
+        &self,
+        topic: &Str,
+        letters: &[ValidBatch],
+        runtime: RuntimeId,
+    ) -> Result<(), ErrorCode> {
+        let Some(leaders) = self.leaders() else {
+            return append(&self.led(topic, 0)?, letters, runtime).await;
+        };
+        loop {
+            let written = match (self.led(topic, 0), leaders.elsewhere(topic, 0)) {
+                (Ok(target), _) => append(&target, letters, runtime).await,
+                (Err(_), Some(leader)) => produce(&leaders, leader, topic, letters).await,
+                (Err(code), None) => Err(code),
+            };
+            match written {
+                // The leader's image may not have a new topic yet.
+                Err(
+                    ErrorCode::UnknownTopicOrPartition
+                    | ErrorCode::NotLeaderOrFollower
+                    | ErrorCode::NetworkException,
+                ) => tokio::time::sleep(LETTER_RETRY).await,
+                written => return written,
+            }
+        }
+    }
+}
+
+async fn append(
+    target: &Leadership,
+    letters: &[ValidBatch],
+    runtime: RuntimeId,
+) -> Result<(), ErrorCode> {
+    let mut next_offset = 0;
+    for batch in letters {
+        let appended = target.append(batch, now_ms());
+        next_offset = appended.map_err(|error| error.code())?.0.last + 1;
+        tokio::task::yield_now().await;
+    }
+    target.committed(next_offset, runtime).await
+}
+
+/// Sends each batch in a request of its own, with acks=all.
+async fn produce(
+    leaders: &Leaders,
+    leader: i32,
+    topic: &Str,
+    letters: &[ValidBatch],
+) -> Result<(), ErrorCode> {
+    for batch in letters {
+        let request = ProduceRequest {
+            transactional_id: None,
+            acks: -1,
+            timeout_ms: i32::try_from(CONTRACT_WAIT.as_millis()).unwrap_or(i32::MAX),
+            topic_data: vec![TopicProduceData {
+                name: topic.clone(),
+                partition_data: vec![PartitionProduceData {
+                    index: 0,
+                    records: Some(batch.to_bytes().into()),
+                }],
+                ..TopicProduceData::default()
+            }],
+        };
+        let response = leaders
+            .call(leader, &request, BY_NAME, CONTRACT_WAIT)
+            .await?;
+        let mut results = response
+            .responses
+            .iter()
+            .flat_map(|it| &it.partition_responses);
+        match results.next().map(|it| ErrorCode::from_code(it.error_code)) {
+            Some(ErrorCode::None) => {}
+            code => return Err(code.unwrap_or(ErrorCode::UnknownServerError)),
+        }
+    }
+    Ok(())
 }

@@ -1,12 +1,10 @@
 //! The topics in which coordinators keep their state. They are created when they are first needed.
 
-use mainstem_metadata::control::create_topics;
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::CreateTopicsRequest;
 use mainstem_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 
 use super::Node;
-use crate::clock::random_uuid;
 use crate::config::Properties;
 use crate::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
@@ -24,17 +22,11 @@ impl Node {
         let Some(topic) = self.internal_topic(name) else {
             return false;
         };
-        let defaults = self.topic_defaults();
         let request = CreateTopicsRequest {
             topics: vec![topic],
             ..CreateTopicsRequest::default()
         };
-        let decided = self
-            .controller
-            .change(move |image| {
-                create_topics(image, &request, defaults, &mut random_uuid, &|_| true)
-            })
-            .await;
+        let decided = self.create_topics(request).await;
         decided.is_ok() && self.metadata.load().topic(name).is_some()
     }
 }

@@ -78,7 +78,7 @@ impl Partition {
         let need = self.with(|state| {
             let is_healthy = state.compactable == Compactable::Yes;
             let is_ready = state.compactable != Compactable::Later && !state.has_bad_segment();
-            let dirt = state.log.dirt(state.high_watermark, now_ms);
+            let dirt = state.log.dirt(state.replica.high_watermark(), now_ms);
             let is_due = dirt.is_due(state.log.config()) && state.log.failure().is_none();
             Ok((is_ready && is_due).then(|| Need {
                 is_healthy,
@@ -96,7 +96,7 @@ impl Partition {
     ) -> Result<Pass, PartitionError> {
         let compaction = self.with(|state| {
             state.compactable = Compactable::Later;
-            let dirt = state.log.dirt(state.high_watermark, now_ms);
+            let dirt = state.log.dirt(state.replica.high_watermark(), now_ms);
             Ok(state.log.begin_compaction(&dirt, limits, now_ms))
         })?;
         Ok(Pass {
@@ -152,6 +152,7 @@ impl Partition {
     fn fail_swap(&self, error: std::io::Error) -> PassError {
         tracing::error!(topic = %self.topic, partition = self.index, %error, "can't replace a compacted segment; the partition rejects records until the node restarts");
         self.lock().log.fail(Failure::Write, &error);
+        self.queue.note_failure();
         CompactionError::from(error).into()
     }
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use mainstem_metadata::config::Contract;
 use mainstem_storage::{Appended, ValidBatch};
 
-use super::{Partition, PartitionError};
+use super::{Leadership, Partition, PartitionError};
 
 impl Partition {
     pub(crate) fn contract(&self) -> Option<Arc<Contract>> {
@@ -15,17 +15,6 @@ impl Partition {
 
     pub(crate) fn set_contract(&self, contract: Option<Arc<Contract>>) {
         self.contract.store(contract);
-    }
-
-    /// The result of the first append, if the batch is a retry. Fails if the producer may not append it.
-    pub(crate) fn find_duplicate(
-        &self,
-        batch: &ValidBatch,
-    ) -> Result<Option<(Appended, i64)>, PartitionError> {
-        self.with(|state| {
-            let stored = state.log.find_duplicate(batch)?;
-            Ok(stored.map(|stored| (stored, state.log.log_start())))
-        })
     }
 
     /// Compaction would remove dead letters, and they would bypass a contract.
@@ -42,5 +31,18 @@ impl Partition {
     pub(crate) fn violations(&self) -> Option<u64> {
         let count = self.violations.load(Ordering::Relaxed);
         self.contract.load().is_some().then_some(count)
+    }
+}
+
+impl Leadership {
+    /// The result of the first append, if the batch is a retry. Fails if the producer may not append it.
+    pub(crate) fn find_duplicate(
+        &self,
+        batch: &ValidBatch,
+    ) -> Result<Option<(Appended, i64)>, PartitionError> {
+        self.with(|state| {
+            let stored = state.log.find_duplicate(batch)?;
+            Ok(stored.map(|stored| (stored, state.log.log_start())))
+        })
     }
 }

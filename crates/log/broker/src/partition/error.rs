@@ -13,6 +13,14 @@ pub(crate) enum PartitionError {
     Offline,
     #[error("the topic was deleted")]
     Deleted,
+    #[error("this broker doesn't lead the partition")]
+    NotLeader,
+    #[error("the replica's role or log has changed since its Fetch")]
+    Outdated,
+    #[error("can't write the checkpoints: {0}")]
+    Checkpoint(std::io::Error),
+    #[error("fewer replicas are in sync than min.insync.replicas")]
+    NotEnoughReplicas,
     /// A topic that is only compacted keeps the last record of each key.
     #[error("records can't be deleted, because cleanup.policy is only compact")]
     OnlyCompacted,
@@ -37,8 +45,10 @@ pub(crate) enum PartitionError {
 impl PartitionError {
     pub(crate) fn code(&self) -> ErrorCode {
         match self {
-            Self::Offline | Self::Load(_) => ErrorCode::KafkaStorageError,
+            Self::Offline | Self::Load(_) | Self::Checkpoint(_) => ErrorCode::KafkaStorageError,
             Self::Deleted => ErrorCode::UnknownTopicOrPartition,
+            Self::NotLeader | Self::Outdated => ErrorCode::NotLeaderOrFollower,
+            Self::NotEnoughReplicas => ErrorCode::NotEnoughReplicas,
             Self::OnlyCompacted => ErrorCode::PolicyViolation,
             Self::Log(error) => error.code(),
             Self::Append(error) => error.code(),

@@ -1,4 +1,4 @@
-//! A partition that this node leads: its log, its high watermark, and the requests that wait for it.
+//! The replica of a partition on this node: its log, its role, its high watermark, and the requests that wait for it.
 //!
 //! Invariants:
 //! - `high_watermark <= log end`. With [`Durability::Disk`] it also stays at or below the durable end, so nobody reads a record that a power cut
@@ -10,8 +10,12 @@
 mod compaction;
 mod contracts;
 mod error;
+mod following;
+mod leadership;
 mod produced;
 mod reads;
+mod roles;
+mod serving;
 mod syncs;
 mod transactions;
 mod unread;
@@ -19,45 +23,72 @@ mod waits;
 
 pub(crate) use compaction::{Pass, PassError};
 pub(crate) use error::{Lack, PartitionError};
+pub(crate) use following::{Mismatch, Position};
+pub(crate) use leadership::Leadership;
 pub(crate) use produced::RejectedRecords;
 pub(crate) use reads::{FetchedBatches, ForDisk, Isolation, written_ms};
+pub(crate) use roles::Followed;
+pub(crate) use serving::Follower;
 pub(crate) use transactions::{Conditions, Marker};
 
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicI32, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Instant;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
-use bytes::Bytes;
 use mainstem_metadata::config::Contract;
 use mainstem_protocol::{ErrorCode, Str, Uuid};
+use mainstem_replication::{Ends, Repair, Replica, Safety};
 use mainstem_stdx::{OffsetWaiters, lock};
-use mainstem_storage::validate_internal;
-use mainstem_storage::{AppendError, Appended, Failure, Log, LogConfig, LogError, ProducerEntry};
+use mainstem_storage::{AppendError, Failure, Log, LogConfig, LogError, ProducerEntry};
+use tokio::sync::Notify;
 
 use crate::clock::now_ms;
 use crate::config::Durability;
-use crate::descriptors::patiently;
 use crate::limits::COMMIT_WAITS_LOOK;
-use crate::metrics::{Meter, Volume};
+use crate::metrics::Meter;
 use crate::sync::SyncQueue;
 use crate::wakeups::{Committed, FetchWait, RuntimeId, Woken};
 use compaction::Compactable;
-use waits::{abandon, advance};
+use leadership::NOT_LED;
+use waits::abandon;
+
+/// The id of a topic, and the index of one of its partitions.
+pub(crate) type PartitionId = (Uuid, i32);
+
+/// How a replica starts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Start {
+    /// On a lone node, it leads this epoch.
+    Alone { leader_epoch: i32 },
+    /// In a cluster, it waits for its role. Records above the stored high watermark may never have been committed.
+    Idle { high_watermark: i64 },
+}
 
 #[derive(Debug)]
 struct State {
     log: Log,
-    high_watermark: i64,
+    replica: Replica,
     committed: OffsetWaiters<(RuntimeId, Committed)>,
     /// Once `committed` has this many entries, those of disconnected clients are removed.
     look_at: usize,
     fetches: Vec<Arc<FetchWait>>,
+    /// Fetches of followers, which wait for an append.
+    parked: Vec<Arc<FetchWait>>,
+    followed: Option<Followed>,
+    /// A repair that has begun. Nothing is appended meanwhile, and checkpoints stay below it.
+    repair: Option<Repair>,
+    /// No checkpoint, on disk or being written, has a higher offset for this log.
+    checkpointed: i64,
+    /// True until a new log was synced once. A follower appends nothing before.
+    is_new: bool,
+    /// A fetcher's blocking thread may outlive its runtime, and must not change a closed log.
+    is_closed: bool,
     /// In the sync queue, or being synced.
     queued: bool,
     /// Something was appended or changed since the last sync began.
     dirty: bool,
-    /// The topic was deleted.
+    /// The topic was deleted, or the replica has left this node.
     removed: bool,
     /// When the last sync succeeded, or when the log was opened.
     synced_ms: i64,
@@ -82,7 +113,8 @@ pub(crate) struct Partition {
     pub(crate) topic: Str,
     pub(crate) topic_id: Uuid,
     pub(crate) index: i32,
-    pub(crate) leader_epoch: i32,
+    /// The epoch that this node leads, for lookups without the lock. It changes under the lock.
+    led_epoch: AtomicI32,
     config: ArcSwap<LogConfig>,
     contract: ArcSwapOption<Contract>,
     violations: AtomicU64,
@@ -91,13 +123,15 @@ pub(crate) struct Partition {
     pub(crate) appended: Meter,
     pub(crate) fetched: Meter,
     /// Read-locked while files are accessed by name without holding `state`. Lock it before `state`. Deleting the topic takes the write lock, because
-    /// a new topic with the same name would use the same file names.
+    /// a new topic with the same name would use the same file names. So does a repair of the log.
     files: RwLock<()>,
     /// Held while segments are removed or replaced. Lock it between `files` and `state`.
     removal: Mutex<()>,
     state: Mutex<State>,
     /// How often compaction has replaced segments.
     swaps: AtomicU64,
+    /// Notified after a sync or a failure, and when the role or a follower's log start has changed.
+    progress: Notify,
 }
 
 /// Offsets that a response reports.
@@ -123,23 +157,26 @@ pub(crate) struct Checkpoint {
 impl Partition {
     pub(crate) fn new(
         name: (Str, Uuid, i32),
-        leader_epoch: i32,
+        start: Start,
         mut log: Log,
         durability: Durability,
         queue: Arc<SyncQueue>,
     ) -> Self {
         let (topic, topic_id, index) = name;
-        // With `Disk`, records after the durable end may exist only in the page cache. They become visible after the next sync.
-        let high_watermark = match durability {
-            Durability::Disk => log.durable_end(),
-            Durability::PageCache => log.log_end(),
+        let ends = ends_of(&log, durability);
+        let (replica, led_epoch) = match start {
+            Start::Alone { leader_epoch } => {
+                log.begin_epoch(leader_epoch);
+                (Replica::alone(leader_epoch, &ends), leader_epoch)
+            }
+            Start::Idle { high_watermark } => (Replica::recovered(high_watermark, &ends), NOT_LED),
         };
-        log.on_committed(high_watermark);
+        log.on_committed(replica.high_watermark());
         Self {
             topic,
             topic_id,
             index,
-            leader_epoch,
+            led_epoch: AtomicI32::new(led_epoch),
             config: ArcSwap::from_pointee(log.config().clone()),
             contract: ArcSwapOption::empty(),
             violations: AtomicU64::new(0),
@@ -150,12 +187,19 @@ impl Partition {
             files: RwLock::new(()),
             removal: Mutex::new(()),
             swaps: AtomicU64::new(0),
+            progress: Notify::new(),
             state: Mutex::new(State {
+                is_new: log.has_unsynced_files(),
                 log,
-                high_watermark,
+                replica,
                 committed: OffsetWaiters::default(),
                 look_at: COMMIT_WAITS_LOOK,
                 fetches: Vec::new(),
+                parked: Vec::new(),
+                followed: None,
+                repair: None,
+                checkpointed: ends.log_end,
+                is_closed: false,
                 queued: false,
                 dirty: false,
                 removed: false,
@@ -163,6 +207,10 @@ impl Partition {
                 compactable: Compactable::default(),
             }),
         }
+    }
+
+    pub(crate) fn id(&self) -> PartitionId {
+        (self.topic_id, self.index)
     }
 
     fn with<R>(
@@ -176,7 +224,11 @@ impl Partition {
         if state.removed {
             return Err(PartitionError::Deleted);
         }
-        section(&mut state)
+        let result = section(&mut state);
+        if result.is_err() && state.log.failure().is_some() {
+            self.queue.note_failure();
+        }
+        result
     }
 
     /// Locks the state. If a panic poisoned the lock, the log remembers the failure instead, so that there is one place to look.
@@ -201,6 +253,8 @@ impl Partition {
     ) {
         let could_sync = state.can_sync();
         state.log.fail(failure, cause);
+        self.queue.note_failure();
+        self.progress.notify_waiters();
         if could_sync {
             self.forget_undurable(state);
             abandon(state, ErrorCode::KafkaStorageError, woken);
@@ -215,75 +269,19 @@ impl Partition {
         }
     }
 
-    /// Appends a batch that this node built, such as a group's committed offsets.
-    pub(crate) fn append_internal(
-        self: &Arc<Self>,
-        batch: Bytes,
-        conditions: Conditions,
-    ) -> Result<(Appended, i64), PartitionError> {
-        let batch = validate_internal(batch, conditions.transaction_version)?;
-        let batch = batch.verified(conditions.verification);
-        // Retry if descriptors ran out: a failed append would end the coordinator's role. Clients retry their own batches.
-        let appended = patiently(|| self.append(&batch, now_ms()));
-        if let Err(error) = &appended
-            && error.lacks() == Some(Lack::Room)
-            && let Some(more) = self.queue.warnings.permit(Instant::now())
-        {
-            let (topic, error) = (&self.topic, error.to_string());
-            tracing::warn!(%topic, partition = self.index, error, more, "the disk is full, even for the node's own records");
-        }
-        appended
-    }
-
-    pub(crate) fn append(
-        self: &Arc<Self>,
-        batch: &mainstem_storage::ValidBatch,
-        now_ms: i64,
-    ) -> Result<(Appended, i64), PartitionError> {
-        let epoch = self.leader_epoch;
-        let mut woken = Woken::default();
-        let (appended, log_start, enqueue) = self.with(|state| {
-            let appended = state
-                .log
-                .append_as_leader(batch, epoch, now_ms)
-                .map_err(PartitionError::from)
-                .inspect_err(|error| self.log_failure(error))?;
-            let log_start = state.log.log_start();
-            if appended.duplicate {
-                return Ok((appended, log_start, false));
+    /// Accounts for appended bytes. Returns true if the caller must put the partition in the sync queue.
+    fn on_appended(&self, state: &mut State, bytes: usize) -> bool {
+        let wants_sync = match self.durability {
+            Durability::Disk => {
+                self.queue.add_undurable(bytes);
+                true
             }
-            if !batch.is_marker() {
-                let offsets = appended.first..appended.last + 1;
-                self.appended.count(Volume::new(offsets, batch.len()));
+            Durability::PageCache => {
+                let ends = ends_of(&state.log, self.durability);
+                state.log.has_unsynced_files() || ends.safe_end() < ends.log_end
             }
-            let wants_sync = match self.durability {
-                Durability::Disk => {
-                    self.queue.add_undurable(batch.len());
-                    true
-                }
-                Durability::PageCache => {
-                    advance(state, self.visible_end(state), &mut woken);
-                    state.log.has_unsynced_files() || state.high_watermark < state.log.log_end()
-                }
-            };
-            Ok((appended, log_start, wants_sync && state.want_sync()))
-        })?;
-        if enqueue {
-            self.queue.push(self.clone());
-        }
-        self.queue.wakeups.wake(woken);
-        Ok((appended, log_start))
-    }
-
-    /// The first offset that consumers can't read yet: the log end if the page cache is enough and fewer than `flush.messages` records are unsynced,
-    /// otherwise the durable end.
-    fn visible_end(&self, state: &State) -> i64 {
-        let (end, durable_end) = (state.log.log_end(), state.log.durable_end());
-        let is_enough = match self.durability {
-            Durability::Disk => false,
-            Durability::PageCache => end - durable_end < state.log.config().flush_messages,
         };
-        if is_enough { end } else { durable_end }
+        wants_sync && state.want_sync()
     }
 
     /// Logs why a batch was not appended, unless the client sent a wrong sequence or the disk is full.
@@ -331,7 +329,7 @@ impl Partition {
     /// Whether retention would delete segments now.
     pub(crate) fn has_retired(&self, now_ms: i64) -> bool {
         let has_some = self.with(|state| {
-            let upto = state.high_watermark;
+            let upto = state.replica.high_watermark();
             Ok(state.log.has_removable_segments(now_ms, upto))
         });
         has_some.unwrap_or(false)
@@ -353,7 +351,7 @@ impl Partition {
         let _deletion_waits = self.files.read().unwrap_or_else(PoisonError::into_inner);
         let _compaction_waits = lock(&self.removal);
         let removed = self.with(|state| {
-            let upto = state.high_watermark;
+            let upto = state.replica.high_watermark();
             Ok(state.log.apply_retention(now_ms, upto)?)
         })?;
         self.sync_soon();
@@ -369,32 +367,28 @@ impl Partition {
         Ok(())
     }
 
-    /// Moves the log start offset (DeleteRecords); -1 means the high watermark. Returns the new log start offset.
-    pub(crate) fn delete_records(self: &Arc<Self>, offset: i64) -> Result<i64, PartitionError> {
-        self.check_deletion()?;
-        let start = self.with(|state| {
-            let upto = state.high_watermark;
-            let offset = if offset == -1 { upto } else { offset };
-            state.log.move_log_start(offset, upto)?;
-            Ok(state.log.log_start())
-        })?;
-        self.sync_soon();
-        Ok(start)
-    }
-
     /// The offsets for the checkpoints. `None` if the topic was deleted. An offline partition still returns them, because records that were
     /// acknowledged earlier must not be lost.
     pub(crate) fn checkpoint(&self) -> Option<Checkpoint> {
-        let state = self.lock();
-        (!state.removed).then(|| Checkpoint {
-            log_start: state.log.log_start(),
-            durable_end: state.log.durable_end(),
-            high_watermark: state.high_watermark,
-            compacted_to: state.log.compacted_to(),
-        })
+        let mut state = self.lock();
+        let (ceiling, start_max) = match state.repair {
+            Some(repair @ (Repair::TruncateTo(offset) | Repair::RestartAt(offset))) => {
+                (following::ceiling(repair), offset)
+            }
+            None => (i64::MAX, i64::MAX),
+        };
+        let checkpoint = Checkpoint {
+            log_start: state.log.log_start().min(start_max),
+            durable_end: state.log.durable_end().min(ceiling),
+            high_watermark: state.replica.high_watermark().min(ceiling),
+            compacted_to: state.log.compacted_to().min(ceiling),
+        };
+        let highest = checkpoint.durable_end.max(checkpoint.high_watermark);
+        state.checkpointed = state.checkpointed.max(highest);
+        (!state.removed).then_some(checkpoint)
     }
 
-    /// Called when the topic is deleted. Fails all waits and all later operations.
+    /// Called when the topic is deleted, or the replica leaves this node. Fails all waits and all later operations.
     pub(crate) fn remove(&self) {
         let _nobody_is_at_it = self.files.write().unwrap_or_else(PoisonError::into_inner);
         let mut state = self.lock();
@@ -404,22 +398,42 @@ impl Partition {
         abandon(&mut state, ErrorCode::UnknownTopicOrPartition, &mut woken);
         // `abandon` has woken the fetches. Drop them here, because `leave` does nothing once the partition is removed.
         state.fetches.clear();
+        state.followed = None;
         drop(state);
+        self.progress.notify_waiters();
         self.queue.wakeups.wake(woken);
     }
 
     /// Closes the log at a clean shutdown.
     pub(crate) fn close(&self) -> Result<(), PartitionError> {
-        self.with(|state| Ok(state.log.close()?))
+        let _repair_ends = self.files.write().unwrap_or_else(PoisonError::into_inner);
+        self.with(|state| {
+            state.is_closed = true;
+            Ok(state.log.close()?)
+        })
+    }
+}
+
+fn ends_of(log: &Log, durability: Durability) -> Ends {
+    Ends {
+        log_start: log.log_start(),
+        durable_end: log.durable_end(),
+        log_end: log.log_end(),
+        safety: match durability {
+            Durability::Disk => Safety::Disk,
+            Durability::PageCache => Safety::PageCache {
+                flush_messages: log.config().flush_messages,
+            },
+        },
     }
 }
 
 fn offsets_of(state: &State) -> Offsets {
     Offsets {
         log_start: state.log.log_start(),
-        high_watermark: state.high_watermark,
+        high_watermark: state.replica.high_watermark(),
         log_end: state.log.log_end(),
-        last_stable: state.log.last_stable(state.high_watermark),
+        last_stable: state.log.last_stable(state.replica.high_watermark()),
     }
 }
 

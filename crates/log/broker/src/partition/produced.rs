@@ -1,7 +1,6 @@
 //! Validates batches from clients and reports which records were rejected (KIP-467).
 
 use std::fmt;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use mainstem_protocol::batch::{BadRecords, BatchRejection, RecordFault};
@@ -11,15 +10,15 @@ use mainstem_storage::{
     validate_produced, validate_within,
 };
 
-use super::{Partition, PartitionError};
+use super::{Leadership, PartitionError};
 use crate::clock::now_ms;
 use crate::limits::{CORE_UNPACK_BYTES, CORE_VALIDATION_BYTES};
 use crate::offload::Offload;
 
-impl Partition {
+impl Leadership {
     /// Validates and appends a batch from a client. `verification` says whether a transactional batch may begin a transaction here.
     pub(crate) async fn append_produced(
-        self: &Arc<Self>,
+        &self,
         records: Bytes,
         verification: Verification,
         unpacking: &Offload,

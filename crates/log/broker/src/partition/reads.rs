@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use mainstem_protocol::batch::{BatchHeader, TimestampType};
-use mainstem_protocol::{ErrorCode, RecordBatches, Stored};
+use mainstem_protocol::{RecordBatches, Stored};
 use mainstem_storage::{
     AbortedSpan, AbortedTransaction, FoundBatches, KeepSearching, LogError, LogSlice, ReadError,
     Span, TimeSpan, TimestampedOffset, search_segments,
@@ -205,7 +205,7 @@ impl Partition {
         let mut limit = 0;
         let mut find = |from| {
             self.with(|state| {
-                limit = state.high_watermark;
+                limit = state.replica.high_watermark();
                 // Retention may have moved the log start.
                 let from = state.log.log_start().max(from);
                 Ok(state.log.find_time(timestamp, from, limit))
@@ -224,27 +224,10 @@ impl Partition {
         keep_searching: KeepSearching<'_>,
     ) -> Result<Option<TimestampedOffset>, PartitionError> {
         again_if_gone(|| {
-            let span = self.with(|state| Ok(state.log.find_max_timestamp(state.high_watermark)))?;
+            let span = self
+                .with(|state| Ok(state.log.find_max_timestamp(state.replica.high_watermark())))?;
             Ok(span.search(keep_searching)?)
         })
-    }
-
-    /// The end offset of a leader epoch (OffsetForLeaderEpoch).
-    pub(crate) fn end_of_epoch(&self, epoch: i32) -> Result<Option<(i32, i64)>, PartitionError> {
-        if epoch < 0 {
-            return Ok(None); // no leader had this epoch
-        }
-        self.with(|state| Ok(state.log.epochs().end_of(epoch, state.high_watermark)))
-    }
-
-    /// Compares the leader epoch that a client sent with the partition's. -1 means that the client sent none.
-    pub(crate) fn check_epoch(&self, believed: i32) -> Result<(), ErrorCode> {
-        match believed {
-            -1 => Ok(()),
-            believed if believed < self.leader_epoch => Err(ErrorCode::FencedLeaderEpoch),
-            believed if believed > self.leader_epoch => Err(ErrorCode::UnknownLeaderEpoch),
-            _ => Ok(()),
-        }
     }
 
     pub(crate) fn epoch_of(&self, offset: i64) -> Option<i32> {
@@ -271,7 +254,7 @@ pub(crate) fn written_ms(header: &BatchHeader) -> i64 {
 }
 
 /// Repeats a search if compaction replaced a segment before it was read. Each repetition needs another swap, so there are few.
-fn again_if_gone<T>(
+pub(super) fn again_if_gone<T>(
     mut search: impl FnMut() -> Result<T, PartitionError>,
 ) -> Result<T, PartitionError> {
     for _ in 1..SEARCHES_MAX {

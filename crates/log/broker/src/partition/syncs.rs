@@ -6,7 +6,6 @@ use mainstem_protocol::Str;
 use mainstem_storage::{Failure, SyncTicket};
 
 use super::Partition;
-use super::waits::advance;
 use crate::clock::now_ms;
 use crate::config::Durability;
 use crate::sync::Syncable;
@@ -51,8 +50,10 @@ impl Syncable for Partition {
     fn sync(&self, ticket: &SyncTicket) -> std::io::Result<()> {
         let _deletion_waits = self.files.read().unwrap_or_else(PoisonError::into_inner);
         // If the topic was deleted, its file names may belong to a new topic.
-        match self.with(|_| Ok(())) {
-            Ok(()) => ticket.sync(),
+        match self.with(|state| Ok(state.log.is_current(ticket))) {
+            Ok(true) => ticket.sync(),
+            // A repair has done the ticket's work, and its leader epochs are stale.
+            Ok(false) => Ok(()),
             Err(error) => Err(std::io::Error::other(error)),
         }
     }
@@ -71,8 +72,8 @@ impl Syncable for Partition {
             Ok(()) => {
                 state.log.on_synced(ticket);
                 state.synced_ms = now_ms();
-                let visible_end = self.visible_end(&state);
-                advance(&mut state, visible_end, &mut woken);
+                state.is_new = false;
+                self.advance(&mut state, &mut woken);
             }
             Err(error) => {
                 tracing::error!(topic = %self.topic, partition = self.index, %error, "a sync failed; the partition is offline until the node restarts");
@@ -82,6 +83,7 @@ impl Syncable for Partition {
         state.queued = state.dirty && state.can_sync();
         let is_queued = state.queued;
         drop(state);
+        self.progress.notify_waiters();
         self.queue.wakeups.wake(woken);
         is_queued
     }

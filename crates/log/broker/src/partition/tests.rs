@@ -1,6 +1,7 @@
 //! Tests a partition on an in-memory disk. The test does the work of the sync threads.
 
 mod compaction;
+mod replication;
 mod transactions;
 
 use std::io;
@@ -16,7 +17,7 @@ use mainstem_protocol::{ErrorCode, Str, Uuid};
 use mainstem_storage::disk::{Disk, MemDisk};
 use mainstem_storage::{Log, LogConfig, OpenMode};
 
-use super::{Conditions, Offsets, Partition};
+use super::{Conditions, Leadership, Offsets, Partition, Start};
 use crate::config::Durability;
 use crate::limits::COMMIT_WAITS_LOOK;
 use crate::sync::{SyncQueue, Syncable};
@@ -25,7 +26,7 @@ use crate::wakeups::{FetchWait, Wakeups};
 /// A runtime that doesn't exist, so its waits end at once.
 const HERE: usize = usize::MAX;
 
-pub(crate) fn partition(durability: Durability, config: LogConfig) -> Arc<Partition> {
+pub(crate) fn partition(durability: Durability, config: LogConfig) -> Leadership {
     opened(MemDisk::new(), durability, config, OpenMode::default())
 }
 
@@ -34,15 +35,22 @@ fn opened(
     durability: Durability,
     config: LogConfig,
     mode: OpenMode,
-) -> Arc<Partition> {
+) -> Leadership {
     let dir = PathBuf::from("/data/orders-0");
     let (log, _) = Log::open(Arc::new(disk), dir, config, mode, 0).expect("a log");
     let name = (Str::from_static("orders"), Uuid::default(), 0);
     let queue = Arc::new(SyncQueue::new(Arc::new(Wakeups::new(1))));
-    Arc::new(Partition::new(name, 0, log, durability, queue))
+    let partition = Arc::new(Partition::new(
+        name,
+        Start::Alone { leader_epoch: 0 },
+        log,
+        durability,
+        queue,
+    ));
+    partition.leadership().expect("a lone replica leads")
 }
 
-fn append(partition: &Arc<Partition>, value: &[u8]) {
+fn append(partition: &Leadership, value: &[u8]) {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(1, None, Some(value), &[]);
     let batch: Bytes = builder.build().expect("a batch");

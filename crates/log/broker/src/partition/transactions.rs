@@ -1,13 +1,11 @@
 //! Transactions in a partition: the first batch may need the coordinator's agreement, and a marker ends them.
 
-use std::sync::Arc;
-
 use mainstem_protocol::batch::{BatchRejection, ControlKind, transaction_marker};
 use mainstem_storage::{
     AppendError, Invalid, ProducerEntry, TransactionStart, Verification, validate_internal,
 };
 
-use super::{Partition, PartitionError};
+use super::{Leadership, PartitionError};
 use crate::clock::now_ms;
 
 /// What decides whether a batch of a coordinator may be appended, besides the batch itself.
@@ -40,11 +38,11 @@ pub(crate) struct Marker {
     pub(crate) transaction_version: i8,
 }
 
-impl Partition {
+impl Leadership {
     /// Appends a marker. The transaction has ended once everything below the returned offset is committed: see [`Self::committed`].
     ///
     /// If this fails, the coordinator can append the marker again later.
-    pub(crate) fn append_marker(self: &Arc<Self>, marker: &Marker) -> Result<i64, PartitionError> {
+    pub(crate) fn append_marker(&self, marker: &Marker) -> Result<i64, PartitionError> {
         let kind = match marker.is_commit {
             true => ControlKind::Commit,
             false => ControlKind::Abort,

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use mainstem_protocol::ErrorCode;
 use tokio::sync::oneshot;
 
-use super::{Partition, State};
+use super::{Leadership, Partition, State, ends_of};
 use crate::limits::COMMIT_WAITS_LOOK;
 use crate::wakeups::{FetchWait, RuntimeId, Woken};
 
-impl Partition {
+impl Leadership {
     /// Waits until everything below `offset` is committed. `runtime` is the one that the caller runs on.
     pub(crate) fn committed(
         &self,
@@ -18,11 +18,14 @@ impl Partition {
     ) -> impl Future<Output = Result<(), ErrorCode>> + Send + use<> {
         let (sender, receiver) = oneshot::channel();
         let known = self.with(|state| {
-            if state.high_watermark >= offset {
+            if state.replica.high_watermark() >= offset {
                 return Ok(Some(Ok(())));
             }
             if !state.can_sync() {
                 return Ok(Some(Err(ErrorCode::KafkaStorageError)));
+            }
+            if state.replica.admit(true).is_err() {
+                return Ok(Some(Err(ErrorCode::NotEnoughReplicasAfterAppend)));
             }
             if state.committed.len() >= state.look_at {
                 // While the disk hangs, any number of clients may connect, produce and disconnect.
@@ -50,7 +53,9 @@ impl Partition {
     ) -> impl Future<Output = Result<(), ErrorCode>> + Send + use<> {
         self.committed(offset, self.queue.wakeups.control())
     }
+}
 
+impl Partition {
     /// Wakes `fetch` whenever the high watermark advances, until [`Self::leave`].
     pub(crate) fn join(&self, fetch: &Arc<FetchWait>) {
         let joined = self.with(|state| {
@@ -78,31 +83,39 @@ impl Partition {
             Ok(())
         });
     }
-}
 
-/// Raises the high watermark and wakes everything that waited for it.
-pub(super) fn advance(state: &mut State, high_watermark: i64, woken: &mut Woken) {
-    if high_watermark <= state.high_watermark {
-        return;
+    /// Reports the log's ends to the replica. If that raises the high watermark, it wakes everything that waited.
+    pub(super) fn advance(&self, state: &mut State, woken: &mut Woken) {
+        let ends = ends_of(&state.log, self.durability);
+        let Some(high_watermark) = state.replica.advance(&ends) else {
+            return;
+        };
+        state.log.on_committed(high_watermark);
+        for waiter in state.committed.reached(high_watermark) {
+            woken.commit(waiter, Ok(()));
+        }
+        wake_fetches(state, woken);
     }
-    assert!(
-        high_watermark <= state.log.log_end(),
-        "committed records were appended"
-    );
-    state.high_watermark = high_watermark;
-    state.log.on_committed(high_watermark);
-    for waiter in state.committed.reached(high_watermark) {
-        woken.commit(waiter, Ok(()));
-    }
-    wake_fetches(state, woken);
 }
 
 /// Fails all waits for a commit with `code`, and wakes the fetches.
 pub(super) fn abandon(state: &mut State, code: ErrorCode, woken: &mut Woken) {
+    fail_commits(state, code, woken);
+    wake_fetches(state, woken);
+    wake_parked(state, woken);
+}
+
+pub(super) fn fail_commits(state: &mut State, code: ErrorCode, woken: &mut Woken) {
     for waiter in state.committed.abandon() {
         woken.commit(waiter, Err(code));
     }
-    wake_fetches(state, woken);
+}
+
+/// Wakes the fetches of followers.
+pub(super) fn wake_parked(state: &State, woken: &mut Woken) {
+    for fetch in &state.parked {
+        woken.fetch(fetch.clone());
+    }
 }
 
 fn wake_fetches(state: &State, woken: &mut Woken) {

@@ -15,6 +15,7 @@ mod catalogue;
 mod checkpoints;
 #[path = "../../../../kafka/protocol/tests/it/checksum.rs"]
 mod checksum;
+mod cluster;
 mod compaction;
 mod compatibility;
 mod configuration;

@@ -48,6 +48,11 @@ impl Wire {
         Self::on(TcpStream::connect(address).unwrap())
     }
 
+    /// `None` if the node is down.
+    pub(crate) fn try_at(address: SocketAddr) -> Option<Self> {
+        TcpStream::connect(address).ok().map(Self::on)
+    }
+
     /// Connects from another loopback address.
     pub(crate) fn from_address(own: &str, address: SocketAddr) -> Self {
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();

@@ -49,7 +49,7 @@ async fn respond(
     asks: bool,
     is_late: bool,
 ) -> EncodedResponse {
-    let handler = async |cx: RequestContext, _| {
+    let handler = move |cx: RequestContext, _| async move {
         let respond = move || {
             if asks {
                 let _ = cx.access.to(Operation::Describe);

@@ -1,16 +1,14 @@
 //! Counts what a response delivers. A fetch may read several times before it responds, so reads aren't counted.
 
-use std::sync::Arc;
-
 use crate::clock::age_of;
 use crate::context::RequestContext;
 use crate::metrics::{Volume, is_observer};
-use crate::partition::{FetchedBatches, Isolation, Partition};
+use crate::partition::{FetchedBatches, Isolation, Leadership};
 
 /// What a response has of one partition.
 #[derive(Debug)]
 pub(super) struct Delivery {
-    partition: Arc<Partition>,
+    partition: Leadership,
     volume: Volume,
     /// The timestamp of the first record, if the consumer follows the end of the log. The age of replayed records is lag, not latency.
     written_ms: Option<i64>,
@@ -18,7 +16,7 @@ pub(super) struct Delivery {
 
 impl Delivery {
     pub(super) fn new(
-        partition: Arc<Partition>,
+        partition: Leadership,
         from: i64,
         isolation: Isolation,
         fetched: &FetchedBatches,

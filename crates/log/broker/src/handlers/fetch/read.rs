@@ -1,7 +1,5 @@
 //! Reads the partitions of a fetch within its byte limits.
 
-use std::sync::Arc;
-
 use mainstem_access::Operation;
 use mainstem_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
 use mainstem_protocol::{ErrorCode, RecordBatches};
@@ -10,7 +8,7 @@ use super::delivery::Delivery;
 use crate::context::RequestContext;
 use crate::fetch_sessions::Wanted;
 use crate::limits::{FETCH_BYTES_MAX, FETCH_BYTES_SHORT, TURN_ENTRIES};
-use crate::partition::{FetchedBatches, ForDisk, Isolation, Partition};
+use crate::partition::{FetchedBatches, ForDisk, Isolation, Leadership};
 use crate::partitions::TopicKey;
 
 /// What was read from one partition.
@@ -86,7 +84,7 @@ pub(super) async fn read_all(
 }
 
 /// Every read checks the permission again, because a session or a parked request can outlive it.
-pub(super) fn find(cx: &RequestContext, wanted: &Wanted) -> Result<Arc<Partition>, ErrorCode> {
+pub(super) fn find(cx: &RequestContext, wanted: &Wanted) -> Result<Leadership, ErrorCode> {
     cx.access.to(Operation::Read).topic_key(&wanted.topic)?;
     cx.node.partition(&wanted.topic, wanted.index)
 }
@@ -118,9 +116,12 @@ pub(super) async fn available(
     let mut counted = Available::default();
     for (at, wanted) in wanted.iter().enumerate() {
         turn(at).await;
-        let Ok(partition) = find(cx, wanted) else {
-            counted.missing += 1;
-            continue;
+        let partition = match find(cx, wanted) {
+            Err(code) if is_missing(code) => {
+                counted.missing += 1;
+                continue;
+            }
+            found => found.ok()?,
         };
         partition.check_epoch(wanted.current_leader_epoch).ok()?;
         let there = partition.available(isolation, wanted.offset).ok()?;
@@ -134,7 +135,7 @@ pub(super) async fn available(
 }
 
 /// Yields to the other tasks of this core once in a while, because a fetch may have very many partitions.
-async fn turn(at: usize) {
+pub(super) async fn turn(at: usize) {
     if at % TURN_ENTRIES == TURN_ENTRIES - 1 {
         tokio::task::yield_now().await;
     }
@@ -151,10 +152,13 @@ async fn read_one(
     partition.check_epoch(wanted.current_leader_epoch)?;
     let what = (isolation, wanted.offset, budget, min_one_batch);
     let cached = partition.batches(what, ForDisk::Never);
-    let fetched = match cached.map_err(|error| error.code())? {
-        Some(fetched) => fetched,
-        None => read_cold(cx, partition.clone(), what).await?,
+    let fetched = match cached {
+        Ok(Some(fetched)) => Ok(fetched),
+        Ok(None) => read_cold(cx, partition.clone(), what).await,
+        Err(error) => Err(error.code()),
     };
+    // A deposed leader may have truncated its log. The client must not take that for an offset out of range.
+    let fetched = fetched.map_err(|code| partition.offsets().err().map_or(code, |it| it.code()))?;
     let delivery = Delivery::new(partition, wanted.offset, isolation, &fetched);
     let aborted = fetched.aborted.map(|aborted| {
         let entries = aborted.into_iter().map(|aborted| AbortedTransaction {
@@ -182,7 +186,7 @@ async fn read_one(
 /// Reads data that is no longer in the page cache, on a blocking thread.
 async fn read_cold(
     cx: &RequestContext,
-    partition: Arc<Partition>,
+    partition: Leadership,
     what: (Isolation, i64, usize, bool),
 ) -> Result<FetchedBatches, ErrorCode> {
     let read = move || partition.batches(what, ForDisk::Waits);

@@ -18,12 +18,12 @@ use crate::context::RequestContext;
 use crate::contract::author::author_may_move;
 use crate::contract::{ContractError, Diversion, Inspection, Verdict};
 use crate::limits::CONTRACT_WAIT;
-use crate::partition::{Partition, PartitionError};
+use crate::partition::{Leadership, PartitionError};
 
-/// Like [`Partition::append_produced`], with the check between validation and append.
+/// Like [`Leadership::append_produced`], with the check between validation and append.
 pub(super) async fn append_checked(
     cx: &RequestContext,
-    partition: &Arc<Partition>,
+    partition: &Leadership,
     contract: Arc<Contract>,
     records: Bytes,
     verification: Verification,
@@ -78,7 +78,7 @@ fn log_rejection(cx: &RequestContext, reason: &impl ToString) {
 /// Commits the dead letters. Returns the rest of their batch.
 async fn divert(
     cx: &RequestContext,
-    from: &Partition,
+    from: &Leadership,
     contract: &Contract,
     diversion: Diversion,
 ) -> Result<ValidBatch, ContractError> {
@@ -105,24 +105,20 @@ async fn divert(
         topic: topic.clone(),
         cause,
     };
-    let target = cx
-        .node
-        .dead_letter_partition(&topic)
+    cx.node
+        .ensure_dead_letter_topic(&topic)
         .await
         .map_err(failed)?;
-    if !target.takes_dead_letters() {
+    if !cx.node.takes_dead_letters(&topic) {
         return Err(ContractError::UnfitTopic { topic, violations });
     }
-    cx.node
-        .space
-        .take(letters.iter().map(ValidBatch::len).sum())?;
-    let mut next_offset = 0;
-    for batch in &letters {
-        let appended = target.append(batch, now_ms());
-        next_offset = appended.map_err(|error| failed(error.code()))?.0.last + 1;
-        tokio::task::yield_now().await;
+    if cx.node.partitions.led(&topic, 0).is_some() {
+        cx.node
+            .space
+            .take(letters.iter().map(ValidBatch::len).sum())?;
     }
-    let committed = timeout(CONTRACT_WAIT, target.committed(next_offset, cx.core)).await;
+    let committed = cx.node.commit_dead_letters(&topic, &letters, cx.core);
+    let committed = timeout(CONTRACT_WAIT, committed).await;
     committed
         .unwrap_or(Err(ErrorCode::RequestTimedOut))
         .map_err(failed)?;
@@ -132,7 +128,7 @@ async fn divert(
 /// Dead letters need the producer's own rights. Otherwise a contract would open any topic to the owner of another.
 fn may_divert(cx: &RequestContext, topic: &str) -> Result<(), ErrorCode> {
     cx.access.to(Write).topic(topic)?;
-    match cx.node.partitions.by_name(topic, 0) {
+    match cx.node.metadata.load().topic(topic) {
         Some(_) => Ok(()),
         None => cx.access.to(Create).or_cluster(Create).topic(topic),
     }

@@ -4,21 +4,20 @@
 //! coordinator looks it up. From version 12 on, Produce adds it (KIP-890).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
-use mainstem_coordinator::transaction::{PartitionsRequest, Producer, TransactionVersion};
+use mainstem_coordinator::transaction::{PartitionsRequest, Producer};
 use mainstem_protocol::batch::BatchHeader;
 use mainstem_protocol::messages::ProduceRequest;
 use mainstem_protocol::{ErrorCode, RecordBatches, Str};
 use mainstem_storage::{TransactionStart, Verification};
 use tokio::time::Instant;
 
-use super::super::transactions::{add_partitions, verify_partitions};
-use super::{Rules, key_of};
+use super::super::transactions::{Inclusion, include_partitions};
+use super::{ProduceError, Rules, key_of};
 use crate::context::RequestContext;
 use crate::limits::TURN_ENTRIES;
-use crate::partition::Partition;
+use crate::partition::Leadership;
 
 /// The first version that adds partitions to the transaction.
 const ADDS_PARTITIONS: i16 = 12;
@@ -89,7 +88,7 @@ struct Question {
 /// A transactional batch of the request.
 struct Transactional {
     place: Place,
-    partition: Arc<Partition>,
+    partition: Leadership,
     start: TransactionStart,
 }
 
@@ -111,9 +110,9 @@ pub(super) async fn verify(
     let Some(transactional_id) = &request.transactional_id else {
         return Verified::default();
     };
-    let batches = transactional(cx, rules, request).await;
+    let (batches, mut not_led) = transactional(cx, rules, request).await;
     if batches.is_empty() {
-        return Verified::default();
+        return not_led;
     }
     let producers = batches
         .iter()
@@ -141,16 +140,21 @@ pub(super) async fn verify(
         backoff: millis("add.partitions.to.txn.retry.backoff.ms"),
         backoff_max: millis("add.partitions.to.txn.retry.backoff.max.ms"),
     };
-    verify_batches(&terms, &batches, |question| ask_coordinator(cx, question)).await
+    let ask = |question| ask_coordinator(cx, question);
+    let mut verified = verify_batches(&terms, &batches, ask).await;
+    verified.append(&mut not_led);
+    verified
 }
 
-/// The transactional batches that can be appended if they are verified.
+/// The transactional batches that can be appended if they are verified, and the errors of those whose partition a member doesn't lead.
+///
+/// It may become the leader before the append. The unverified batch would then get INVALID_TXN_STATE, which is fatal for the producer.
 async fn transactional(
     cx: &RequestContext,
     rules: &Rules,
     request: &ProduceRequest,
-) -> Vec<Transactional> {
-    let mut found = Vec::new();
+) -> (Vec<Transactional>, Verified) {
+    let (mut found, mut not_led) = (Vec::new(), Verified::new());
     for (topic_at, topic) in request.topic_data.iter().enumerate() {
         let key = key_of(topic, cx.version);
         for (partition_at, data) in topic.partition_data.iter().enumerate() {
@@ -162,8 +166,13 @@ async fn transactional(
             if !header.attributes.is_transactional() || !header.has_producer() {
                 continue;
             }
-            let Ok(partition) = rules.partition(cx, &key, data) else {
-                continue;
+            let partition = match rules.partition(cx, &key, data) {
+                Ok(partition) => partition,
+                Err(ProduceError::NotHosted(code)) if cx.node.peers.is_some() => {
+                    not_led.insert((topic_at, partition_at), Err(Unverified::Rejected(code)));
+                    continue;
+                }
+                Err(_) => continue,
             };
             found.push(Transactional {
                 place: (topic_at, partition_at),
@@ -180,7 +189,7 @@ async fn transactional(
             }
         }
     }
-    found
+    (found, not_led)
 }
 
 /// Waits until the coordinator has ended the previous transaction, but not for long. It is faster than a retry of the client, and the batches needn't
@@ -247,7 +256,6 @@ async fn try_verify<F: Future<Output = Vec<ErrorCode>> + Send>(
 
 /// Asks the coordinator of the transactional id.
 async fn ask_coordinator(cx: &RequestContext, question: Question) -> Vec<ErrorCode> {
-    let count = question.partitions.len();
     let request = PartitionsRequest {
         transactional_id: question.transactional_id,
         producer: Producer {
@@ -256,13 +264,12 @@ async fn ask_coordinator(cx: &RequestContext, question: Question) -> Vec<ErrorCo
         },
         partitions: question.partitions,
     };
-    match question.adds_partitions {
-        true => {
-            let added = add_partitions(cx, request, TransactionVersion::V2, question.wait);
-            vec![added.await; count]
-        }
-        false => verify_partitions(cx, request).await,
-    }
+    let wait = question.wait;
+    let inclusion = match question.adds_partitions {
+        true => Inclusion::Add { wait },
+        false => Inclusion::Verify,
+    };
+    include_partitions(cx, request, inclusion).await
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use mainstem_storage::{CompactionLimits, LogConfig, OpenMode};
 
 use super::{opened, sync};
 use crate::config::Durability;
-use crate::partition::{Conditions, Partition, Pass, PassError};
+use crate::partition::{Conditions, Leadership, Partition, Pass, PassError};
 
 fn config() -> LogConfig {
     LogConfig {
@@ -20,7 +20,7 @@ fn config() -> LogConfig {
 }
 
 /// A partition with several closed segments that were never compacted.
-fn dirty(disk: impl Disk + 'static, config: LogConfig) -> Arc<Partition> {
+fn dirty(disk: impl Disk + 'static, config: LogConfig) -> Leadership {
     let partition = opened(disk, Durability::Disk, config, OpenMode::default());
     for number in 0..40u8 {
         let mut builder = BatchBuilder::new(BatchOptions::default());
@@ -33,7 +33,7 @@ fn dirty(disk: impl Disk + 'static, config: LogConfig) -> Arc<Partition> {
     partition
 }
 
-fn begin(partition: &Arc<Partition>) -> Pass {
+pub(super) fn begin(partition: &Arc<Partition>) -> Pass {
     let limits = CompactionLimits {
         key_map_bytes: 1 << 16,
         load_factor: 0.9,

@@ -1,19 +1,17 @@
 //! Tests when a transaction begins and ends in a partition.
 
-use std::sync::Arc;
-
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_storage::{LogConfig, TransactionStart, Verification};
 
-use super::{HERE, Partition, append, now, partition, sync};
+use super::{HERE, Leadership, append, now, partition, sync};
 use crate::config::Durability;
 use crate::offload::Offload;
 use crate::partition::{Marker, PartitionError};
 
 const PRODUCER: i64 = 7;
 
-fn verify(partition: &Partition) -> Verification {
+fn verify(partition: &Leadership) -> Verification {
     let start = TransactionStart {
         producer_id: PRODUCER,
         producer_epoch: 0,
@@ -26,7 +24,7 @@ fn verify(partition: &Partition) -> Verification {
 }
 
 /// Appends the first batch of a producer.
-fn produce(partition: &Arc<Partition>, verification: Verification) -> Result<(), PartitionError> {
+fn produce(partition: &Leadership, verification: Verification) -> Result<(), PartitionError> {
     let mut builder = BatchBuilder::new(BatchOptions {
         producer_id: PRODUCER,
         producer_epoch: 0,
@@ -43,7 +41,7 @@ fn produce(partition: &Arc<Partition>, verification: Verification) -> Result<(),
         .map(drop)
 }
 
-fn abort(partition: &Arc<Partition>) -> i64 {
+fn abort(partition: &Leadership) -> i64 {
     let marker = Marker {
         producer_id: PRODUCER,
         producer_epoch: 0,
@@ -55,7 +53,7 @@ fn abort(partition: &Arc<Partition>) -> i64 {
 }
 
 /// The high watermark and the last stable offset.
-fn visible(partition: &Partition) -> (i64, i64) {
+fn visible(partition: &Leadership) -> (i64, i64) {
     let offsets = partition.offsets().expect("online");
     (offsets.high_watermark, offsets.last_stable)
 }

@@ -42,7 +42,7 @@ struct Run {
 
 impl Run {
     /// Returns the error codes, and the number of partitions in each question.
-    fn verify(&self, partitions: &[Arc<Partition>]) -> (Vec<ErrorCode>, Vec<usize>) {
+    fn verify(&self, partitions: &[Leadership]) -> (Vec<ErrorCode>, Vec<usize>) {
         let terms = Terms {
             transactional_id: Str::from_static("transfers"),
             version: self.version,
@@ -83,7 +83,7 @@ impl Run {
     }
 }
 
-fn partitions() -> [Arc<Partition>; 2] {
+fn partitions() -> [Leadership; 2] {
     [(); 2].map(|()| partition(Durability::PageCache, LogConfig::default()))
 }
 

@@ -1,0 +1,118 @@
+//! Keeps a member's session alive, and tells the controller whether the node wants to serve or to stop.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use mainstem_metadata::MetadataImage;
+use mainstem_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use mainstem_protocol::{ErrorCode, Message};
+use mainstem_quorum::Input;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::limits::{CONTROL_CALL, HEARTBEAT_EAGER};
+use super::voter::Voter;
+use crate::config::Halt;
+use crate::node::Node;
+use crate::peers::hello::Purpose;
+use crate::peers::{Backoff, Link, Peers};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    Starting,
+    Serving,
+    Stopping,
+    /// Other nodes have taken over.
+    Released,
+}
+
+pub(super) struct Heartbeats {
+    pub(super) node: Arc<Node>,
+    pub(super) peers: Arc<Peers>,
+    pub(super) voter: Voter,
+    pub(super) phase: watch::Sender<Phase>,
+    pub(super) interval: Duration,
+    pub(super) halt: Halt,
+}
+
+impl Heartbeats {
+    /// Begins on the connection of the registration.
+    pub(super) async fn run(self, mut link: Link) {
+        while self.beat_on(link).await.is_none() {
+            Backoff::default().wait().await;
+            link = match self.peers.dialer.find_controller(Purpose::Control).await {
+                Ok(link) => link,
+                Err(refusal) => return self.halt.fault(refusal),
+            };
+        }
+    }
+
+    /// Returns `Some` if no more heartbeats are needed, and `None` if the link has failed.
+    async fn beat_on(&self, mut link: Link) -> Option<()> {
+        let (mut phase, mut published) = (self.phase.subscribe(), self.node.published.subscribe());
+        let mut deposed = std::pin::pin!(self.peers.dialer.deposed(&link));
+        loop {
+            let request = self.request(*phase.borrow_and_update());
+            let response = tokio::select! {
+                response = link.call(&request, BrokerHeartbeatRequest::MAX_VERSION, CONTROL_CALL) => response.ok()?,
+                () = &mut deposed => return None,
+            };
+            match ErrorCode::from_code(response.error_code) {
+                ErrorCode::None if response.should_shut_down => {
+                    self.phase.send_replace(Phase::Released);
+                    return Some(());
+                }
+                ErrorCode::None => {}
+                ErrorCode::StaleBrokerEpoch => {
+                    let id = self.peers.node_id;
+                    self.halt.fault(format!(
+                        "another process has registered as node {id}, so this one stops"
+                    ));
+                    return Some(());
+                }
+                _ => return None,
+            }
+            // A node that stops waits until all others have reported its last records.
+            let is_awaited = |image: &MetadataImage| {
+                image.at.offset > request.current_metadata_offset
+                    && image
+                        .brokers()
+                        .any(|broker| broker.in_controlled_shutdown && !broker.fenced)
+            };
+            tokio::select! {
+                () = sleep(self.pause(&request, &response)) => {}
+                _ = phase.changed() => {}
+                _ = published.wait_for(|()| is_awaited(&self.node.metadata.load())) => {}
+                () = link.closed() => return None,
+                () = &mut deposed => return None,
+            }
+        }
+    }
+
+    fn request(&self, phase: Phase) -> BrokerHeartbeatRequest {
+        // Otherwise acks=all would wait for this node's disk until it drops out of every ISR.
+        let is_stuck = self.node.sync.is_stuck();
+        if is_stuck {
+            self.voter.tell(Input::HandOver);
+        }
+        BrokerHeartbeatRequest {
+            broker_id: self.peers.node_id,
+            broker_epoch: self.peers.broker_epoch(),
+            current_metadata_offset: self.node.metadata.load().at.offset,
+            want_fence: phase == Phase::Starting || is_stuck,
+            want_shut_down: phase == Phase::Stopping,
+            ..BrokerHeartbeatRequest::default()
+        }
+    }
+
+    fn pause(
+        &self,
+        request: &BrokerHeartbeatRequest,
+        response: &BrokerHeartbeatResponse,
+    ) -> Duration {
+        match request.want_shut_down || (response.is_fenced && !request.want_fence) {
+            true => HEARTBEAT_EAGER.min(self.interval),
+            false => self.interval,
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! The cluster listener. A connection begins with a Hello, which says whether it is for the voter, the controller or the broker.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+
+use bytes::Buf;
+use mainstem_protocol::ApiKey;
+use mainstem_quorum::{Input, JoinError, Seat};
+use tokio::io::AsyncWriteExt;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
+
+use super::transport::receive;
+use super::voter::{Outcome, Voter};
+use crate::net::Entrance;
+use crate::peers::hello::{self, Card, Hello, HelloError, Purpose, Refusal, Welcome};
+use crate::peers::limits::{CONNECT, FRAME_BYTES_MAX, HELLO_BYTES_MAX, RETRY_MAX};
+use crate::peers::{Dialer, LinkError, read_frame, write_frame};
+use crate::warnings::Warnings;
+
+/// What stands behind the listener. It fills while the node starts.
+#[derive(Debug)]
+pub(super) struct Front {
+    pub(super) dialer: Arc<Dialer>,
+    pub(super) voter: OnceLock<Voter>,
+    pub(super) broker: OnceLock<Entrance>,
+    pub(super) warnings: Warnings,
+}
+
+pub(super) async fn accept(front: Arc<Front>, socket: TcpListener) {
+    for connection in 0.. {
+        let Ok((stream, peer)) = socket.accept().await else {
+            // No descriptor is free.
+            sleep(RETRY_MAX).await;
+            continue;
+        };
+        let front = front.clone();
+        tokio::spawn(async move {
+            match front.serve(stream, peer, connection).await {
+                Err(LinkError::Socket(error)) if error.kind() != io::ErrorKind::InvalidData => {}
+                Err(error) => front.warn(peer, &error),
+                Ok(()) => {}
+            }
+        });
+    }
+}
+
+impl Front {
+    fn warn(&self, peer: SocketAddr, error: &LinkError) {
+        if let Some(more) = self.warnings.permit(std::time::Instant::now()) {
+            tracing::warn!(%peer, %error, more, "closed a connection to the cluster listener, which is only for other nodes");
+        }
+    }
+
+    async fn serve(
+        &self,
+        mut stream: TcpStream,
+        peer: SocketAddr,
+        connection: u64,
+    ) -> Result<(), LinkError> {
+        stream.set_nodelay(true)?;
+        socket2::SockRef::from(&stream).set_keepalive(true)?;
+        let frame = timeout(CONNECT, read_frame(&mut stream, HELLO_BYTES_MAX)).await??;
+        let Hello { purpose, card } = match hello::decode(frame) {
+            Err(error @ HelloError::Version(_)) => {
+                // The response has this node's version, so the other node can name both.
+                write_frame(&mut stream, hello::encode(&())).await?;
+                return Err(error.into());
+            }
+            decoded => decoded?,
+        };
+        let admitted = self.admit(purpose, &card, connection).await;
+        let welcome = Welcome {
+            card: self.dialer.card(),
+            epoch: self
+                .voter
+                .get()
+                .map_or(0, |voter| voter.status.borrow().epoch),
+            joined_as: admitted.clone().ok().flatten(),
+            refusal: admitted.err(),
+        };
+        write_frame(&mut stream, hello::encode(&welcome)).await?;
+        let Some(voter) = self.voter.get().filter(|_| welcome.refusal.is_none()) else {
+            return Ok(());
+        };
+        match (purpose, self.broker.get()) {
+            (Purpose::Raft, _) => carry_messages(voter, stream, card).await,
+            (Purpose::Control, _) => {
+                self.answer_requests(voter, stream, connection).await;
+                voter.tell(Input::Closed { connection });
+            }
+            (Purpose::Broker, Some(broker)) => broker.adopt(stream.into_std()?, peer),
+            (Purpose::Probe | Purpose::Join | Purpose::Broker, _) => {}
+        }
+        Ok(())
+    }
+
+    /// Returns the node id of a Join.
+    async fn admit(
+        &self,
+        purpose: Purpose,
+        card: &Card,
+        connection: u64,
+    ) -> Result<Option<i32>, Refusal> {
+        let own = self.dialer.card();
+        if purpose == Purpose::Probe {
+            return Ok(None);
+        }
+        let voter = self.voter.get().ok_or(Refusal::Starting)?;
+        if card.cluster_id != own.cluster_id {
+            return Err(Refusal::OtherCluster);
+        }
+        if card.directory == own.directory && card.incarnation != own.incarnation {
+            return Err(Refusal::SameDirectory);
+        }
+        let is_active = voter.status.borrow().is_active;
+        match purpose {
+            Purpose::Control | Purpose::Join if !is_active => Err(Refusal::NotController),
+            Purpose::Broker if self.broker.get().is_none() => Err(Refusal::Starting),
+            Purpose::Join => join(voter, card, connection).await.map(Some),
+            Purpose::Probe | Purpose::Raft | Purpose::Control | Purpose::Broker => Ok(None),
+        }
+    }
+
+    /// Serves the controller's APIs, one request at a time. Ends as soon as the peer closes, because that shortens its session.
+    async fn answer_requests(
+        &self,
+        voter: &Voter,
+        mut stream: TcpStream,
+        connection: u64,
+    ) -> Option<()> {
+        loop {
+            let frame = read_frame(&mut stream, FRAME_BYTES_MAX).await.ok()?;
+            let answer = async {
+                if frame.clone().try_get_i16().ok()? == ApiKey::Envelope.code() {
+                    return crate::net::answer_envelope(self.broker.get(), frame).await;
+                }
+                match voter
+                    .ask(connection, Input::Request { connection, frame })
+                    .await?
+                {
+                    Outcome::Frame(response) => Some(response),
+                    Outcome::Joined(_) => None,
+                }
+            };
+            let mut byte = [0];
+            let response = tokio::select! {
+                response = answer => response?,
+                Ok(0) | Err(_) = stream.peek(&mut byte) => return None,
+            };
+            stream.write_all(&response).await.ok()?;
+        }
+    }
+}
+
+async fn join(voter: &Voter, card: &Card, connection: u64) -> Result<i32, Refusal> {
+    let no_address = || Refusal::NotAdmitted("it has no address".to_owned());
+    let input = Input::Join {
+        connection,
+        address: card.address.clone().ok_or_else(no_address)?,
+        directory: card.directory,
+        node_id: card.node_id,
+    };
+    match voter.ask(connection, input).await {
+        Some(Outcome::Joined(Ok(node_id))) => Ok(node_id),
+        Some(Outcome::Joined(Err(JoinError::NotController)) | Outcome::Frame(_)) | None => {
+            Err(Refusal::NotController)
+        }
+        Some(Outcome::Joined(Err(error))) => Err(Refusal::NotAdmitted(error.to_string())),
+    }
+}
+
+/// A message counts as one from the node that said Hello, whatever it claims.
+async fn carry_messages(voter: &Voter, stream: TcpStream, card: Card) {
+    let directory = card.directory;
+    if let Some(address) = card.address {
+        voter.learn(Seat {
+            node_id: card.node_id.unwrap_or(-1),
+            directory,
+            address,
+        });
+    }
+    receive(stream, |bytes| {
+        voter.tell(Input::Message {
+            from: directory,
+            bytes,
+        });
+    })
+    .await;
+    voter.tell(Input::PeerClosed { directory });
+}

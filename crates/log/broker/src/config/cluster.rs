@@ -1,0 +1,114 @@
+//! The settings of a member of a cluster.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use tokio::sync::SetOnce;
+
+use super::{NodeConfig, address_text};
+
+/// The fewest nodes that survive the death of one.
+const NODES_MIN: usize = 3;
+
+/// A member's defaults, where they differ from a lone node's.
+const DEFAULTS: [(&str, &str); 5] = [
+    ("default.replication.factor", "3"),
+    ("offsets.topic.replication.factor", "3"),
+    ("transaction.state.log.replication.factor", "3"),
+    ("transaction.state.log.min.isr", "2"),
+    ("min.insync.replicas", "2"),
+];
+
+#[derive(Clone, Debug)]
+pub struct ClusterConfig {
+    /// The hosts and ports of the first nodes' cluster listeners.
+    pub nodes: Vec<(String, u16)>,
+    /// The host and port of this node's cluster listener. An empty host means all addresses.
+    pub listen: (String, u16),
+    /// The host that other nodes and clients are told. By default, the listed one at which the node finds itself.
+    pub advertise: Option<String>,
+    pub halt: Halt,
+}
+
+/// Why the settings don't suit a cluster.
+#[derive(Debug, thiserror::Error)]
+pub enum ClusterConfigError {
+    #[error(
+        "a cluster needs at least {NODES_MIN} nodes to survive the death of one, and the list has {0}"
+    )]
+    TooFew(usize),
+    #[error("the list of nodes has {0} twice")]
+    Twice(String),
+    #[error("a cluster can't have {0}")]
+    Unsupported(&'static str),
+}
+
+impl ClusterConfig {
+    pub(crate) fn listed(&self) -> Vec<String> {
+        let addresses = self.nodes.iter();
+        addresses
+            .map(|(host, port)| address_text(&host.to_ascii_lowercase(), *port))
+            .collect()
+    }
+
+    /// Refuses settings that would leave a cluster less safe than they promise.
+    pub fn check(&self, config: &NodeConfig) -> Result<(), ClusterConfigError> {
+        let mut seen = BTreeSet::new();
+        if let Some(twice) = self
+            .listed()
+            .into_iter()
+            .find(|address| !seen.insert(address.clone()))
+        {
+            return Err(ClusterConfigError::Twice(twice));
+        }
+        if self.nodes.len() < NODES_MIN {
+            return Err(ClusterConfigError::TooFew(self.nodes.len()));
+        }
+        let listeners = config.listeners().unwrap_or_default();
+        if config.has_logins() || listeners.iter().any(|listener| listener.protocol.has_tls()) {
+            return Err(ClusterConfigError::Unsupported(
+                "TLS, logins or ACLs, because the traffic between its nodes has none",
+            ));
+        }
+        match config.properties.has_audit_log(false) {
+            true => Err(ClusterConfigError::Unsupported("an audit log")),
+            false => Ok(()),
+        }
+    }
+}
+
+impl NodeConfig {
+    pub(crate) fn note_cluster_defaults(&mut self) {
+        for (name, value) in DEFAULTS {
+            self.properties.note(name, value.to_owned());
+        }
+    }
+}
+
+/// The one signal that ends a member: its owner's request while it starts, or a fault at any time. The first reason stays.
+#[derive(Clone, Debug, Default)]
+pub struct Halt(Arc<SetOnce<Halted>>);
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Halted {
+    #[error("the node was stopped before it had joined its cluster")]
+    Requested,
+    /// The node can't go on. The text has advice.
+    #[error("{0}")]
+    Fault(String),
+}
+
+impl Halt {
+    /// Ends a start that waits for other nodes.
+    pub fn request(&self) {
+        let _ = self.0.set(Halted::Requested);
+    }
+
+    pub(crate) fn fault(&self, what: impl std::fmt::Display) {
+        let _ = self.0.set(Halted::Fault(what.to_string()));
+    }
+
+    pub async fn wait(&self) -> Halted {
+        self.0.wait().await.clone()
+    }
+}

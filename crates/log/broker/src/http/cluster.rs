@@ -1,0 +1,66 @@
+//! The series of `/metrics` that only a member of a cluster has.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use mainstem_metadata::MetadataImage;
+
+use super::replicas::Totals;
+use crate::metrics::Text;
+use crate::partition::Partition;
+use crate::peers::Peers;
+
+/// The cluster as this node sees it. This takes no partition's lock.
+#[rustfmt::skip]
+pub(super) fn write(text: &mut Text, peers: &Peers, image: &MetadataImage) {
+    let fenced = image.brokers().filter(|broker| broker.fenced).count();
+    let nodes = [("active", image.brokers().count() - fenced), ("fenced", fenced)];
+    by_state(text, ("mainstem_cluster_nodes", "Registered nodes."), &nodes);
+    let totals = Totals::of_cluster(image);
+    let partitions = [
+        ("under_replicated", totals.under_replicated),
+        ("under_min_isr", totals.under_min_isr),
+        ("offline", totals.offline),
+    ];
+    by_state(text, ("mainstem_cluster_partitions", "Partitions of the whole cluster that lack replicas or a leader."), &partitions);
+    let own = image.broker(peers.node_id).filter(|broker| broker.incarnation == peers.incarnation);
+    let is_fenced = own.is_none_or(|broker| broker.fenced);
+    let view = peers.view();
+    for (name, help, value) in [
+        ("mainstem_node_fenced", "1 while this node is fenced, otherwise 0.", i64::from(is_fenced)),
+        ("mainstem_quorum_leader", "Node id of the active controller. -1 while this node reaches none.", view.leader.into()),
+        ("mainstem_quorum_epoch", "Leader epoch of the metadata quorum.", view.epoch.into()),
+        ("mainstem_quorum_voters", "Voters of the metadata quorum.", i64::try_from(view.voters).unwrap_or(i64::MAX)),
+        ("mainstem_metadata_offset", "Offset of the last metadata record that this node has applied.", image.at.offset),
+    ] {
+        text.single((name, "gauge", help), value);
+    }
+    let age = ("mainstem_metadata_age_seconds", "gauge", "Time since the controller last responded to this node.");
+    text.single(age, view.age.as_secs_f64());
+}
+
+fn by_state(text: &mut Text, family: (&str, &str), counts: &[(&str, usize)]) {
+    let series = counts
+        .iter()
+        .map(|(state, count)| ([("state", *state)], [count]));
+    text.families("gauge", [family], series);
+}
+
+/// The lag of each other node, summed over the partitions that this node leads.
+pub(super) fn write_followers(text: &mut Text, partitions: &[Arc<Partition>]) {
+    let mut sums = BTreeMap::<i32, i64>::new();
+    for led in partitions.iter().filter_map(|one| one.leadership()) {
+        for (follower, lag) in led.follower_lags() {
+            *sums.entry(follower).or_default() += lag;
+        }
+    }
+    let name = "mainstem_follower_lag_records";
+    text.family(
+        name,
+        "gauge",
+        "Records that a follower has yet to copy from this node.",
+    );
+    for (follower, lag) in sums {
+        text.sample(name, &[("follower", &follower.to_string())], lag);
+    }
+}

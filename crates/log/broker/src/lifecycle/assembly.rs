@@ -1,0 +1,122 @@
+//! Puts the parts of [`Node`] together. This is the same for a lone node and for a member of a cluster.
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use mainstem_metadata::MetadataImage;
+use mainstem_protocol::Str;
+use tokio::sync::{SetOnce, watch};
+
+use super::steps::{connections, fetch_sessions};
+use crate::audit::Audit;
+use crate::authorization::Authorizer;
+use crate::config::NodeConfig;
+use crate::controller::Controller;
+use crate::coordinators::{ShardContext, coordinators};
+use crate::housekeeping::{self, Chores};
+use crate::leaders::Leaders;
+use crate::listeners::Listeners;
+use crate::log_dirs::LogDirs;
+use crate::logins::Passwords;
+use crate::memory::Memory;
+use crate::metrics::Metrics;
+use crate::node::Node;
+use crate::offload::Offloads;
+use crate::partitions::Partitions;
+use crate::peers::Peers;
+use crate::producer_ids::ProducerIds;
+use crate::quota::Quotas;
+use crate::space::DiskSpace;
+use crate::sync::SyncQueue;
+use crate::threads::{Core, core_count};
+use crate::wakeups::Wakeups;
+use crate::warnings::Warnings;
+
+/// What the first steps of a start have found. [`Node`] explains the fields.
+pub(super) struct Found {
+    pub(super) config: NodeConfig,
+    pub(super) log_dirs: LogDirs,
+    pub(super) metadata: Arc<ArcSwap<MetadataImage>>,
+    pub(super) listeners: Listeners,
+    pub(super) audit: Arc<Audit>,
+    pub(super) controller: Controller,
+    pub(super) peers: Option<Arc<Peers>>,
+    pub(super) broker_epoch: i64,
+}
+
+/// A node without partitions. Only its control runtime runs.
+pub(super) struct Assembly {
+    pub(super) node: Arc<Node>,
+    pub(super) chores: Chores,
+    pub(super) control: Core,
+    pub(super) wakes: Arc<Wakeups>,
+}
+
+impl Assembly {
+    pub(super) fn new(found: Found, descriptors: u64) -> std::io::Result<Self> {
+        let Found {
+            config,
+            log_dirs,
+            metadata,
+            listeners,
+            audit,
+            controller,
+            peers,
+            broker_epoch,
+        } = found;
+        let (housekeeping, chores) = housekeeping::mailbox();
+        let wakes = Arc::new(Wakeups::new(core_count()));
+        let control = Core::start("control".to_owned(), &wakes, wakes.control())?;
+        let image = metadata.load_full();
+        let partitions = Arc::new(Partitions::default());
+        let producer_ids = Arc::new(ProducerIds::default());
+        let published = watch::Sender::new(());
+        let leaders = Leaders::of(peers.as_ref(), &metadata, &published);
+        let shards = ShardContext::new(
+            &control.handle,
+            &metadata,
+            &partitions,
+            &producer_ids,
+            leaders,
+        );
+        let (groups, transactions) = coordinators(&config.properties, shards);
+        let node = Arc::new(Node {
+            authorizer: Authorizer::new(config.properties.policy(), &metadata, &audit),
+            node_id: log_dirs.meta.node_id,
+            cluster_id: Str::from(&log_dirs.meta.cluster_id),
+            listeners,
+            passwords: Arc::new(Passwords::new(log_dirs.meta.directory_id)),
+            groups,
+            transactions,
+            fetch_sessions: fetch_sessions(&config),
+            connections: connections(&config, &image, descriptors),
+            metadata,
+            published,
+            partitions,
+            sync: Arc::new(SyncQueue::new(wakes.clone())),
+            controller,
+            producer_ids,
+            housekeeping,
+            space: Arc::new(DiskSpace::new(log_dirs.disk.clone(), log_dirs.dir.clone())),
+            compaction: Arc::default(),
+            memory: Arc::new(Memory::of(&config.properties)),
+            arriving: Arc::new(Memory::arriving()),
+            offloads: Offloads::default(),
+            checker: SetOnce::new(),
+            rejections: Warnings::default(),
+            audit,
+            quotas: Arc::new(Quotas::new(&config.properties, &image)),
+            metrics: Arc::new(Metrics::new(core_count())),
+            peers,
+            broker_epoch,
+            config,
+            log_dirs: Arc::new(log_dirs),
+        });
+        Ok(Self {
+            node,
+            chores,
+            control,
+            wakes,
+        })
+    }
+}

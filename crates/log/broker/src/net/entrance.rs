@@ -1,0 +1,129 @@
+//! The way from the cluster listener to the handlers: connections of other brokers, and requests that they forward in an Envelope.
+
+use std::net::{SocketAddr, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use mainstem_protocol::frame::{RequestHeader, encode_response};
+use mainstem_protocol::messages::{EnvelopeRequest, EnvelopeResponse};
+use mainstem_protocol::{ApiKey, Decoder, ErrorCode, Message, Str};
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+
+use super::connection::serve;
+use crate::authorization::ConnectionAccess;
+use crate::context::{RequestContext, Staged};
+use crate::handlers::{dispatch, is_forwarded};
+use crate::limits::DECODE_BYTES_MAX;
+use crate::listeners::OpenListener;
+use crate::node::Node;
+use crate::node::forwarding::{LENGTH_BYTES, caller_of};
+use crate::quota::Throttle;
+use crate::response_budget::ResponseBudget;
+
+#[derive(Debug)]
+pub(crate) struct Entrance {
+    pub(crate) node: Arc<Node>,
+    pub(crate) listener: Arc<OpenListener>,
+    pub(crate) cores: Vec<Handle>,
+    pub(crate) closing: watch::Receiver<bool>,
+    pub(crate) turn: AtomicUsize,
+}
+
+impl Entrance {
+    fn next_core(&self) -> usize {
+        self.turn.fetch_add(1, Ordering::Relaxed) % self.cores.len()
+    }
+
+    /// Serves a connection like a client's. No limit on connections applies, because clients must not crowd out replication.
+    pub(crate) fn adopt(&self, stream: TcpStream, peer: SocketAddr) {
+        let core = self.next_core();
+        let place = (self.node.clone(), core, self.listener.clone());
+        let open = self.node.connections.enter_as_node(peer.ip());
+        self.cores[core].spawn(serve(
+            place,
+            stream,
+            (open, None),
+            peer,
+            self.closing.clone(),
+        ));
+    }
+
+    async fn unwrap(&self, envelope: EnvelopeRequest) -> Result<Bytes, ErrorCode> {
+        let core = self.next_core();
+        let handled = self.cores[core].spawn(handle(
+            self.node.clone(),
+            core,
+            self.listener.clone(),
+            envelope,
+        ));
+        handled.await.unwrap_or(Err(ErrorCode::NotController))
+    }
+}
+
+/// The response to an Envelope, as a frame. `entrance` is `None` while the node starts. Returns `None` for an invalid frame.
+pub(crate) async fn answer_envelope(entrance: Option<&Entrance>, frame: Bytes) -> Option<Bytes> {
+    let mut decoder = Decoder::with_budget(frame, DECODE_BYTES_MAX);
+    let header = RequestHeader::decode(&mut decoder)
+        .ok()
+        .filter(|header| header.api_version == 0)?;
+    let envelope = EnvelopeRequest::decode(&mut decoder, 0).ok()?;
+    let handled = match entrance {
+        Some(entrance) => entrance.unwrap(envelope).await,
+        None => Err(ErrorCode::NotController),
+    };
+    let response = EnvelopeResponse {
+        error_code: handled.as_ref().err().map_or(0, |code| code.code()),
+        response_data: handled.ok(),
+    };
+    Some(
+        encode_response(ApiKey::Envelope, 0, header.correlation_id, &response)
+            .ok()?
+            .to_bytes(),
+    )
+}
+
+/// Runs the handler of a forwarded request as its client.
+async fn handle(
+    node: Arc<Node>,
+    core: usize,
+    listener: Arc<OpenListener>,
+    envelope: EnvelopeRequest,
+) -> Result<Bytes, ErrorCode> {
+    let caller = caller_of(&envelope).ok_or(ErrorCode::PrincipalDeserializationFailure)?;
+    let frame_bytes = envelope.request_data.len();
+    let mut decoder = Decoder::with_budget(envelope.request_data, DECODE_BYTES_MAX);
+    let header = RequestHeader::decode(&mut decoder).ok();
+    let header = header
+        .filter(|header| header.api().is_some_and(is_forwarded))
+        .ok_or(ErrorCode::InvalidRequest)?;
+    let mut charge = node.memory.charge(frame_bytes);
+    let cx = RequestContext {
+        core,
+        version: header.api_version,
+        credential: None,
+        access: ConnectionAccess::default().for_request(node.authorizer.as_ref(), &caller),
+        client_id: header.client_id.clone(),
+        client_host: Str::from(format!("/{}", caller.address)),
+        told_host: listener.endpoint.host.clone(),
+        listener,
+        budget: Arc::new(ResponseBudget::new(&node.memory)),
+        usage: Throttle::new(&node.quotas, caller.address).begin(
+            &caller.principal,
+            header.client_id.as_ref(),
+            frame_bytes,
+        ),
+        caller,
+        node,
+    };
+    let response = match dispatch(cx, &header, decoder, &mut charge).await {
+        Ok(Staged::Ready(response)) => response,
+        Ok(Staged::Pending(response)) => response.await,
+        Ok(Staged::Silent | Staged::Close) | Err(_) => return Err(ErrorCode::InvalidRequest),
+    };
+    let frame = response
+        .map_err(|_| ErrorCode::UnknownServerError)?
+        .to_bytes();
+    Ok(frame.slice(LENGTH_BYTES..))
+}

@@ -1,0 +1,121 @@
+//! Hello: the first request on every connection between nodes. It has Kafka's framing and a private key, and its body is JSON.
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use mainstem_protocol::Uuid;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+const KEY: i16 = 10_000;
+/// The version of everything private between nodes.
+const VERSION: i16 = 0;
+
+/// What a connection is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Purpose {
+    /// Only the exchange of cards.
+    Probe,
+    /// Asks the active controller for a place in the cluster.
+    Join,
+    /// Raft's messages, in one direction.
+    Raft,
+    /// Requests to the active controller.
+    Control,
+    /// Requests to the broker.
+    Broker,
+}
+
+/// What a node says about itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Card {
+    /// New with every start, so that a node knows itself from a copy of its disk.
+    #[serde(with = "uuid_text")]
+    pub(crate) incarnation: Uuid,
+    #[serde(with = "uuid_text")]
+    pub(crate) directory: Uuid,
+    /// `None` until it belongs to a cluster.
+    pub(crate) cluster_id: Option<String>,
+    /// The id that it has, or was told to take.
+    pub(crate) node_id: Option<i32>,
+    /// Where others reach its cluster listener, once it knows.
+    pub(crate) address: Option<String>,
+    /// The addresses that it was started with.
+    pub(crate) listed: Vec<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Hello {
+    pub(crate) purpose: Purpose,
+    pub(crate) card: Card,
+}
+
+/// The response to [`Hello`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Welcome {
+    pub(crate) card: Card,
+    pub(crate) refusal: Option<Refusal>,
+    /// The epoch of the quorum, as far as the node knows it.
+    pub(crate) epoch: i32,
+    /// The node id that a Join got.
+    pub(crate) joined_as: Option<i32>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Refusal {
+    #[error("it isn't the active controller")]
+    NotController,
+    #[error("it is still starting")]
+    Starting,
+    #[error("it belongs to another cluster")]
+    OtherCluster,
+    #[error("its data directory is a copy of this node's")]
+    SameDirectory,
+    /// The controller won't ever accept this node.
+    #[error("{0}")]
+    NotAdmitted(String),
+}
+
+/// Why a frame isn't a Hello or its response.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HelloError {
+    #[error("it isn't a node of a Mainstem cluster")]
+    Foreign,
+    #[error("it speaks version {0} of the cluster's protocol, and this node speaks {VERSION}")]
+    Version(i16),
+    #[error("its Hello is invalid: {0}")]
+    Body(#[from] serde_json::Error),
+}
+
+/// The frame of a [`Hello`] or a [`Welcome`], without its length.
+pub(crate) fn encode(body: &impl Serialize) -> Bytes {
+    let mut frame = BytesMut::new();
+    frame.put_i16(KEY);
+    frame.put_i16(VERSION);
+    frame.put_slice(&serde_json::to_vec(body).expect("a card has only text and numbers"));
+    frame.freeze()
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(mut frame: Bytes) -> Result<T, HelloError> {
+    match (frame.try_get_i16(), frame.try_get_i16()) {
+        (Ok(KEY), Ok(VERSION)) => Ok(serde_json::from_slice(&frame)?),
+        (Ok(KEY), Ok(version)) => Err(HelloError::Version(version)),
+        _ => Err(HelloError::Foreign),
+    }
+}
+
+/// An id in Kafka's text form.
+pub(crate) mod uuid_text {
+    use mainstem_protocol::Uuid;
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    pub(crate) fn serialize<S: Serializer>(id: &Uuid, out: S) -> Result<S::Ok, S::Error> {
+        out.collect_str(id)
+    }
+
+    pub(crate) fn deserialize<'a, D: Deserializer<'a>>(input: D) -> Result<Uuid, D::Error> {
+        String::deserialize(input)?
+            .parse()
+            .map_err(serde::de::Error::custom)
+    }
+}

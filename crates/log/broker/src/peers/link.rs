@@ -1,0 +1,153 @@
+//! One connection to another node, with one request in flight.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use mainstem_protocol::frame::{decode_response_header, encode_request};
+use mainstem_protocol::{DecodeError, Decoder, EncodeError, Message, Request, Str};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use super::hello::{self, Hello, HelloError, Refusal, Welcome};
+use super::limits::{CONNECT, FRAME_BYTES_MAX, HELLO_BYTES_MAX, READ_STEP_BYTES};
+
+const CLIENT_ID: Str = Str::from_static("mainstem-node");
+
+/// Why another node gave no answer. A link is useless after an error.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LinkError {
+    #[error("its host name has no address: {0}")]
+    Lookup(io::Error),
+    #[error(transparent)]
+    Socket(#[from] io::Error),
+    #[error("it didn't answer in time")]
+    Timeout(#[from] tokio::time::error::Elapsed),
+    #[error(transparent)]
+    Hello(#[from] HelloError),
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    #[error("the address of node {0} is unknown")]
+    UnknownNode(i32),
+    #[error("it answered another request")]
+    OutOfStep,
+    #[error(transparent)]
+    Encode(#[from] EncodeError),
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+}
+
+#[derive(Debug)]
+pub(crate) struct Link {
+    stream: TcpStream,
+    correlation_id: i32,
+    /// What the other node said when the connection began.
+    pub(crate) welcome: Welcome,
+}
+
+impl Link {
+    /// Connects to a cluster listener at `host:port`.
+    pub(crate) async fn open(address: &str, hello: &Hello) -> Result<Self, LinkError> {
+        let greet = async {
+            let found = tokio::net::lookup_host(address).await;
+            let found: Vec<_> = found.map_err(LinkError::Lookup)?.collect();
+            let mut stream = TcpStream::connect(&found[..]).await?;
+            stream.set_nodelay(true)?;
+            write_frame(&mut stream, hello::encode(hello)).await?;
+            let mut welcome: Welcome =
+                hello::decode(read_frame(&mut stream, HELLO_BYTES_MAX).await?)?;
+            match welcome.refusal.take() {
+                Some(refusal) => Err(refusal.into()),
+                None => Ok(Self {
+                    stream,
+                    correlation_id: 0,
+                    welcome,
+                }),
+            }
+        };
+        tokio::time::timeout(CONNECT, greet).await?
+    }
+
+    /// Sends a request and waits for its response. If this future is dropped, the link must be dropped too.
+    pub(crate) async fn call<Q: Request>(
+        &mut self,
+        request: &Q,
+        version: i16,
+        timeout: Duration,
+    ) -> Result<Q::Response, LinkError> {
+        self.correlation_id = self.correlation_id.wrapping_add(1);
+        let frame =
+            encode_request(version, self.correlation_id, Some(CLIENT_ID), request)?.to_bytes();
+        let exchange = async {
+            self.stream.write_all(&frame).await?;
+            read_frame(&mut self.stream, FRAME_BYTES_MAX).await
+        };
+        let frame = tokio::time::timeout(timeout, exchange).await??;
+        let (id, mut decoder) = decode_response_header(Q::KEY, version, Decoder::new(frame))?;
+        if id != self.correlation_id {
+            return Err(LinkError::OutOfStep);
+        }
+        Ok(Q::Response::decode(&mut decoder, version)?)
+    }
+
+    /// Sends a frame that gets no response.
+    pub(crate) async fn send(&mut self, frame: Bytes) -> io::Result<()> {
+        write_frame(&mut self.stream, frame).await
+    }
+
+    /// Waits for bytes whose only meaning is that the other node is alive.
+    pub(crate) async fn pulse(&mut self) -> io::Result<()> {
+        match self.stream.read(&mut [0; 64]).await? {
+            0 => Err(io::ErrorKind::UnexpectedEof.into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Waits until the other node closes an idle link.
+    pub(crate) async fn closed(&self) {
+        let _ = self.stream.peek(&mut [0]).await;
+    }
+
+    /// The address from which this node reached the other.
+    pub(crate) fn local_ip(&self) -> Option<std::net::IpAddr> {
+        Some(self.stream.local_addr().ok()?.ip())
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        let read = self.stream.try_read(&mut [0]);
+        read.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+    }
+}
+
+/// Reads one frame, and no byte after it. Returns it without its length.
+pub(crate) async fn read_frame(
+    stream: &mut (impl AsyncRead + Unpin),
+    bytes_max: usize,
+) -> io::Result<Bytes> {
+    let mut length = [0; 4];
+    stream.read_exact(&mut length).await?;
+    let length = usize::try_from(u32::from_be_bytes(length)).unwrap_or(usize::MAX);
+    if length > bytes_max {
+        let what = format!("a frame has {length} bytes, and the limit is {bytes_max}");
+        return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+    }
+    let mut frame = BytesMut::new();
+    while frame.len() < length {
+        let step = (length - frame.len()).min(READ_STEP_BYTES);
+        frame.reserve(step);
+        if stream.read_buf(&mut (&mut frame).limit(step)).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+    Ok(frame.freeze())
+}
+
+/// Writes a frame behind its length.
+pub(crate) async fn write_frame(stream: &mut TcpStream, frame: Bytes) -> io::Result<()> {
+    let length = u32::try_from(frame.len())
+        .map_err(io::Error::other)?
+        .to_be_bytes();
+    stream
+        .write_all_buf(&mut Buf::chain(&length[..], frame))
+        .await
+}

@@ -1,0 +1,25 @@
+//! The times, sizes and versions of replication.
+
+use std::time::Duration;
+
+pub(super) const FETCH_VERSION: i16 = 17;
+pub(super) const LIST_OFFSETS_VERSION: i16 = 8;
+pub(super) const ALTER_PARTITION_VERSION: i16 = 3;
+
+/// How long a leader may park a Fetch.
+pub(super) const FETCH_WAIT: Duration = Duration::from_millis(500);
+/// How long a leader may take to respond. Then the fetcher connects again.
+pub(super) const CALL: Duration = Duration::from_secs(10);
+/// Bytes in one response.
+pub(super) const FETCH_BYTES: i32 = 16 << 20;
+/// Bytes of one partition in a response. Each response costs a sync, so this bounds the partition's throughput.
+pub(super) const PARTITION_BYTES: i32 = 8 << 20;
+/// The first pause after a failure. A leader's image is rarely later than that. Each pause doubles.
+pub(super) const RETRY_MIN: Duration = Duration::from_millis(5);
+pub(super) const RETRY_MAX: Duration = Duration::from_secs(1);
+/// How often leaders look for followers that lag.
+pub(super) const ISR_REVIEW: Duration = Duration::from_secs(1);
+/// The pause before an AlterPartition request is sent again.
+pub(super) const ALTER_RETRY: Duration = Duration::from_millis(50);
+/// Partitions in one AlterPartition request.
+pub(super) const PROPOSALS_MAX: usize = 5_000;
