@@ -1,6 +1,7 @@
 """The JDBC sink with real PostgreSQL and SQLite: types, keys, takeovers, and what can go wrong."""
 
 import json
+import os
 import shutil
 import signal
 import sqlite3
@@ -113,6 +114,34 @@ def decimals():
     send("fractions", {"id": 1, "price": 10}, {"id": 2, "price": 10.5})
     sink("fractions", PLAIN | MIRROR)
     becomes("without a schema, a fraction may follow an integer", "SELECT pg_typeof(id)::text, price FROM fractions ORDER BY id", [("bigint", 10), ("bigint", 10.5)])
+
+
+def lists_without_a_schema():
+    postgres.sql("CREATE TABLE lists (id int PRIMARY KEY, tags text[], grid numeric[], items jsonb[])")
+    row = {"id": 1, "tags": ["a,b", 'say "c"', "NULL", None], "grid": [[1, 2**53 + 1]], "items": ["a", {"b": [1]}]}
+    send("lists", row)
+    sink("lists", PLAIN | MIRROR)
+    becomes("a JSON array fills an array", "TABLE lists", [tuple(row.values())])
+
+
+def money_in_other_locales():
+    # German has a point between thousands, and yen have no decimals.
+    (DIR / "locales").mkdir()
+    for locale in "de_DE", "ja_JP":
+        subprocess.run(["localedef", "-i", locale, "-f", "UTF-8", DIR / "locales" / f"{locale}.UTF-8"], check=True)
+    os.environ["LOCPATH"] = str(DIR / "locales")
+    server = Postgres()
+    del os.environ["LOCPATH"]
+    send("amounts", {"id": 1, "amount": 1255}, {"id": 2, "amount": 12.55})
+    for name, locale in ("euros", "de_DE"), ("yen", "ja_JP"):
+        server.sql(f"CREATE DATABASE {name}")
+        server.sql(f"ALTER DATABASE {name} SET lc_monetary = '{locale}.UTF-8'")
+        server.sql("CREATE TABLE amounts (id int PRIMARY KEY, amount money)", name)
+        url = {"connection.url": f"jdbc:postgresql://127.0.0.1:{server.port}/{name}"}
+        sink(name, PLAIN | MIRROR | url | {"topics": "amounts", "table.name.format": "amounts"})
+    amounts = "SELECT amount::numeric::text FROM amounts ORDER BY id"
+    becomes("euros keep their cents", amounts, [("1255.00",), ("12.55",)], lambda query: server.sql(query, "euros"))
+    fails("yen refuse a fraction", "yen", "it would be rounded")
 
 
 def large_values_and_moved_keys():
@@ -238,7 +267,7 @@ def takeover():
 
 
 postgres.sql("CREATE DATABASE shop")
-for scenario in (edge_values, decimals, large_values_and_moved_keys, two_topics_into_one_table, poison_rows, offsets, wrong_settings, tls, full_disk, takeover):
+for scenario in (edge_values, decimals, lists_without_a_schema, money_in_other_locales, large_values_and_moved_keys, two_topics_into_one_table, poison_rows, offsets, wrong_settings, tls, full_disk, takeover):
     for connector in worker.call("GET", "/connectors"):
         worker.delete(connector)
     scenario()

@@ -2,9 +2,13 @@
 //!
 //! Invariant: a path counts as the place that its links lead to. A link can appear at any time, so callers ask before each open.
 
+mod site;
+
 use std::path::{Component, Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+
+pub use site::{Home, Site};
 
 /// An option that the user must change.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

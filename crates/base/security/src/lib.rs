@@ -11,5 +11,5 @@ pub mod redact;
 pub mod sasl;
 pub mod tls;
 
-pub use files::{Files, Problem};
+pub use files::{Files, Home, Problem, Site};
 pub use network::network_of;

@@ -2,10 +2,10 @@
 //!
 //! Invariant: a connector talks only to its own system. The runtime reads and writes the log.
 
-mod bridge;
 mod columns;
 mod datagen;
 mod elasticsearch;
+mod failure;
 mod file;
 #[cfg(test)]
 mod fixtures;
@@ -14,7 +14,9 @@ mod iceberg;
 mod jdbc;
 mod postgres;
 mod redis;
+mod refused;
 mod s3;
+mod sqlite_file;
 mod text;
 mod unsupported;
 

@@ -55,6 +55,7 @@ pub use share::{Reserved, Share, StepMemory};
 pub use sink::copy::{Book, Copying, Moment};
 pub use sink::in_state::run_sink;
 pub use sink::outlet::Outlet;
+pub use sink::partitions::Partitions;
 pub use sink::{Keeps, Refused, Sink, report_if_slow};
 pub use state::State;
 pub use status::Status;

@@ -6,6 +6,7 @@
 pub(crate) mod copy;
 pub(crate) mod in_state;
 pub(crate) mod outlet;
+pub(crate) mod partitions;
 
 use std::collections::BTreeMap;
 use std::pin::pin;

@@ -20,6 +20,8 @@ pub struct Connector {
     pub check: fn(&Config) -> Result<(), Problem>,
     /// How many tasks are of use. `tasks.max` may lower this.
     pub tasks_max: fn(&Config) -> usize,
+    /// The file or directory that it reads or writes on its worker's machine. In a cluster, its tasks stay on that machine.
+    pub local_path: fn(&Config) -> Option<String>,
     pub guarantee: fn(&Config) -> Guarantee,
     pub direction: Direction,
 }

@@ -1,16 +1,19 @@
 //! Tables in SQL databases. Rows with a primary key replace each other, and can be deleted. Rows without one are only added.
 //!
 //! SQLite and PostgreSQL behave in the same way. [`plan`] orders the changes, [`table`] writes the statements, [`commit`] runs them in a
-//! transaction, and a [`Driver`] talks to the database. On top, [`topic`] copies one topic for SQL, and [`tables`] copies many for a connector.
+//! transaction, and a [`Driver`] talks to the database. [`tables`] is the writer on top of them.
 //!
 //! Positions are in the same database, and change in the same transaction as the rows. Each claim raises an epoch. The last statement of a commit
 //! checks the epoch. So an old worker can't commit after a claim, even if its transaction began before.
+//! [`claims`] has the stored layout of a connector's positions, and [`job_claim`] that of a SQL sink.
 
 pub(crate) mod cell;
 pub(crate) mod claims;
 pub(crate) mod commit;
 pub(crate) mod dialect;
 mod fit;
+mod job_claim;
+mod literal;
 pub(crate) mod plan;
 pub(crate) mod postgres;
 pub(crate) mod server;
@@ -18,7 +21,6 @@ pub(crate) mod sqlite;
 mod stored;
 pub(crate) mod table;
 pub(crate) mod tables;
-mod topic;
 
 use async_trait::async_trait;
 

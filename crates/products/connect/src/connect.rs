@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use mainstem_access::{Rights, Surface};
+use mainstem_security::Site;
 use mainstem_stdx::lock;
 use mainstem_web::Limits;
 use tokio::net::TcpListener;
@@ -18,7 +19,13 @@ pub struct Connect(Arc<Service>);
 
 impl Connect {
     pub fn new(options: ConnectOptions) -> Self {
-        Self(Arc::new(Service::new(options)))
+        let site = Site::read(&options.files);
+        Self::at(site, options)
+    }
+
+    /// A worker on a node of a cluster. A connector with local files stays on the machine where it was created.
+    pub fn at(site: Site, options: ConnectOptions) -> Self {
+        Self(Arc::new(Service::new(options, site)))
     }
 
     /// Serves the REST API and runs tasks until `stop` completes. Then it ends the tasks, so that other workers take over at once.

@@ -5,6 +5,7 @@
 //!
 //! Invariant: workers share nothing but the topics. There is no leader, so any worker serves any request.
 
+mod abilities;
 mod connect;
 pub mod docs;
 mod error;

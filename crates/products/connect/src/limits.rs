@@ -28,6 +28,8 @@ pub(crate) const IDLE_TICK: Duration = Duration::from_secs(1);
 pub(crate) const TOPICS_CHECK: Duration = Duration::from_secs(3);
 /// How long the reader of an internal topic waits in one poll.
 pub(crate) const FOLLOW_WAIT: Duration = Duration::from_secs(10);
+/// How long a request waits until its node has the internal topics that it has created.
+pub(crate) const CREATION_TIME: Duration = Duration::from_secs(5);
 /// How long a request may wait for an internal topic, or for tasks to stop.
 pub(crate) const REQUEST_TIME: Duration = Duration::from_secs(60);
 /// Partitions in which the summary of a sink looks for markers, and the time for that.

@@ -94,6 +94,11 @@ impl Plan {
             .clamp(1, TASKS_MAX)
     }
 
+    /// The path that ties the connector to a machine: that of its data, or else that of a secret.
+    pub(crate) fn local_path(&self) -> Option<String> {
+        (self.connector.local_path)(&self.config).or_else(|| self.secrets.file.clone())
+    }
+
     pub(crate) fn tolerates_errors(&self) -> bool {
         self.errors.text("errors.tolerance") == "all"
     }

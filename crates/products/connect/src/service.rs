@@ -1,18 +1,21 @@
 //! What the REST API and the worker share. It neither connects nor creates a topic before there is something to do.
 
 use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
 use mainstem_client::{Cluster, OffsetSpec};
 use mainstem_jobs::Host;
 use mainstem_jobs::workers::Worker as Member;
+use mainstem_security::Site;
 use mainstem_stdx::Secret;
 use tokio::sync::{Notify, OnceCell};
 
+use crate::abilities::Abilities;
 use crate::error::RequestError;
+use crate::limits::{CREATION_TIME, RETRY_FIRST};
 use crate::loggers::Loggers;
 use crate::metrics::TaskMetrics;
 use crate::options::ConnectOptions;
-use crate::ownership::CHECKS_OWNERS;
 use crate::plan::Environment;
 use crate::redrives::Redrives;
 use crate::topics::{Names, Topics};
@@ -20,6 +23,7 @@ use crate::topics::{Names, Topics};
 pub(crate) struct Service {
     pub(crate) options: ConnectOptions,
     pub(crate) environment: Environment,
+    pub(crate) site: Site,
     pub(crate) names: Names,
     pub(crate) host: Host,
     pub(crate) loggers: Mutex<Loggers>,
@@ -32,7 +36,7 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    pub(crate) fn new(options: ConnectOptions) -> Self {
+    pub(crate) fn new(options: ConnectOptions, site: Site) -> Self {
         Self {
             environment: Environment {
                 connectors: options.connectors,
@@ -43,6 +47,7 @@ impl Service {
                     .as_ref()
                     .map(|registry| Secret::new(registry.url())),
             },
+            site,
             names: Names::new(&options.topic_prefix),
             host: Host::new(options.cluster.clone(), options.topics.clone()),
             loggers: Mutex::new(Loggers::new(options.set_log_filter)),
@@ -56,15 +61,14 @@ impl Service {
     }
 
     pub(crate) fn member(&self) -> Member {
+        let abilities = Abilities {
+            checks_owners: self.options.is_on_node,
+            site: self.site.clone(),
+        };
         Member {
             id: self.options.id.clone(),
             name: self.options.address.clone(),
-            abilities: if self.options.is_on_node {
-                CHECKS_OWNERS
-            } else {
-                ""
-            }
-            .to_owned(),
+            abilities: abilities.encode(),
         }
     }
 
@@ -113,8 +117,16 @@ impl Service {
         }
         Topics::create(self.cluster().await?, &self.names).await?;
         self.created.notify_one();
-        self.topics()
-            .await?
-            .ok_or_else(|| RequestError::Interrupted(self.names.configs.to_string()))
+        // The nodes of a cluster learn of a new topic one after the other.
+        let began = Instant::now();
+        loop {
+            if let Some(topics) = self.topics().await? {
+                return Ok(topics);
+            }
+            if began.elapsed() > CREATION_TIME {
+                return Err(RequestError::Interrupted(self.names.configs.to_string()));
+            }
+            tokio::time::sleep(RETRY_FIRST).await;
+        }
     }
 }

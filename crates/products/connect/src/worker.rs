@@ -12,10 +12,11 @@ use mainstem_client::{ClientError, GroupError};
 use mainstem_jobs::workers::{Seat, Team, Worker as Member};
 use mainstem_stdx::{Backoff, lock};
 
+use crate::abilities::{self, Abilities};
 use crate::error::RequestError;
 use crate::limits::{IDLE_TICK, RECONNECT_MAX, RETRY_FIRST};
 use crate::loggers::Logger;
-use crate::ownership::{Audience, CHECKS_OWNERS};
+use crate::ownership::Audience;
 use crate::service::Service;
 use crate::topics::configs::{self, Configs};
 use crate::topics::statuses::{self, Report, Statuses};
@@ -112,11 +113,11 @@ impl Worker {
             }
         }
         let (me, group) = (self.service.member(), &topics.names.group);
-        // A new group forms slowly. Without other workers, there is nothing to wait for.
+        // A new group forms slowly. Without other workers, there is nothing to wait for. But the nodes of a cluster all come at once.
         let others = topics.cluster.describe_group(group).await?;
-        let mut team = others
-            .is_none_or(|group| group.members.is_empty())
-            .then(|| Team::alone(&me));
+        let is_first = others.is_none_or(|group| group.members.is_empty());
+        let is_alone = is_first && !self.service.site.is_in_cluster();
+        let mut team = is_alone.then(|| Team::alone(&me));
         self.seat = Some(Seat::take(
             &topics.cluster,
             group,
@@ -280,15 +281,12 @@ fn share(configs: &Configs, team: &Team) -> BTreeSet<TaskId> {
     let mut tasks: BTreeMap<String, TaskId> = tasks.map(|task| (task.to_string(), task)).collect();
     let names: Vec<String> = tasks.keys().cloned().collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let checks_owners = |worker: &Member| worker.abilities == CHECKS_OWNERS;
-    // If no worker can check owners, any takes the task, and its status explains that.
+    let all: Vec<Abilities> = team.workers.iter().map(Abilities::of).collect();
     let suits = |worker: usize, name: &str| {
         let definition = tasks
             .get(name)
             .and_then(|task| configs.get(&task.connector));
-        definition.is_none_or(|definition| definition.runs_as.is_none())
-            || team.workers.get(worker).is_some_and(checks_owners)
-            || !team.workers.iter().any(checks_owners)
+        definition.is_none_or(|definition| abilities::suits(&all, worker, definition))
     };
     team.mine(&names, suits)
         .into_iter()

@@ -3,9 +3,11 @@
 use std::path::{Component, Path};
 
 use mainstem_client::Member as GroupMember;
-use mainstem_jobs::workers::{Worker, decode};
-use mainstem_security::Files;
+use mainstem_jobs::workers::{Worker, assign, decode};
+use mainstem_security::{Files, Site};
 use serde::{Deserialize, Serialize};
+
+use crate::definitions::Definition;
 
 /// Whether a path is written as one of a worker's. This assigns jobs, because the links of other machines are unknown.
 ///
@@ -38,6 +40,8 @@ pub(crate) struct Abilities {
     /// It runs in a node, so it can check the rights of a job's owner.
     #[serde(default)]
     pub(crate) knows_owners: bool,
+    #[serde(default, skip_serializing_if = "Site::is_empty")]
+    pub(crate) site: Site,
 }
 
 impl Abilities {
@@ -51,6 +55,7 @@ impl Abilities {
             files: Files::Below(Vec::new()),
             helps_out: false,
             knows_owners: false,
+            site: Site::default(),
         })
     }
 
@@ -59,17 +64,33 @@ impl Abilities {
     }
 }
 
-/// Whether a job suits a worker of the team. The job may use a file, and may have an owner.
-pub(crate) fn suits(
-    team: &[Abilities],
-    worker: usize,
-    file: Option<&Path>,
-    is_owned: bool,
-) -> bool {
-    let is_able = |one: &Abilities| one.allow(file) && (one.knows_owners || !is_owned);
-    let is_covered = || team.iter().any(|one| !one.helps_out && is_able(one));
-    let found = team.get(worker).filter(|one| is_able(one));
-    found.is_some_and(|one| !one.helps_out || !is_covered())
+/// The places in the team of the workers that suit a job. `ids` are the ids of all workers.
+pub(crate) fn suited(team: &[Abilities], ids: &[&str], job: &Definition) -> Vec<usize> {
+    let file = job.file.as_deref();
+    let able = |has_files: &dyn Fn(&Abilities) -> bool| -> Vec<usize> {
+        let is_able = |one: &Abilities| has_files(one) && (one.knows_owners || job.owner.is_none());
+        let is_covered = team.iter().any(|one| !one.helps_out && is_able(one));
+        let suits = |one: &Abilities| is_able(one) && !(one.helps_out && is_covered);
+        (0..team.len()).filter(|at| suits(&team[*at])).collect()
+    };
+    let or = |first: Vec<usize>, second| if first.is_empty() { second } else { first };
+    if let Some(home) = &job.home {
+        // A worker without the files only reports that the sink waits.
+        let at_home = able(&|one| one.allow(file) && one.site.has(home));
+        return or(at_home, able(&|one| !one.site.has(home)));
+    }
+    let allowed = able(&|one| one.allow(file));
+    let Some(path) = file.filter(|_| team.iter().any(|one| one.site.is_in_cluster())) else {
+        return allowed;
+    };
+    // Only a node can give the sink a home.
+    let is_node = |one: &Abilities| one.allow(file) && one.site.is_in_cluster();
+    let is_near = |one: &Abilities| job.near.as_ref().is_some_and(|id| one.site.has_id(id));
+    let near = able(&|one| is_node(one) && is_near(one));
+    let best = or(near, or(able(&is_node), allowed));
+    // The path decides, so that a sink that is created again finds its file.
+    let chosen = assign(ids, &[&*path.to_string_lossy()], |at, _| best.contains(&at));
+    chosen.into_iter().flatten().collect()
 }
 
 /// Whether the cluster lacks a worker for a job: it has none at all, or none that may use this file.
@@ -84,8 +105,50 @@ pub(crate) fn is_lacking(members: &[GroupMember], file: Option<&Path>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{Abilities, Files, check_name, suits};
+    use serde_json::json;
+
+    use super::{Abilities, Definition, Files, Site, check_name, suited};
     use crate::secret::{SecretUrl, check_secret};
+    use crate::statement::Kind;
+
+    const IDS: [&str; 3] = ["a", "b", "c"];
+
+    fn suits(team: &[Abilities], worker: usize, file: Option<&str>, is_owned: bool) -> bool {
+        let job = Definition {
+            file: file.map(Into::into),
+            owner: is_owned.then(String::new),
+            ..Definition::new(Kind::Sink)
+        };
+        suited(team, &IDS[..team.len()], &job).contains(&worker)
+    }
+
+    #[test]
+    fn a_sink_suits_only_the_machine_with_its_files() {
+        let node = |name: &str, id: &str| {
+            let directories = json!([{"path": "/srv", "id": id}]);
+            let site = json!({"node": name, "has_all_files": false, "working_directory": "/", "directories": directories});
+            Abilities {
+                files: Files::Below(vec!["/srv".into()]),
+                helps_out: false,
+                knows_owners: true,
+                site: serde_json::from_value(site).unwrap(),
+            }
+        };
+        let team = [
+            node("node 1", "x"),
+            node("node 2", "y"),
+            node("node 3", "y"),
+        ];
+        let mut job = Definition {
+            file: Some("/srv/db".into()),
+            near: Some("x".to_owned()),
+            ..Definition::new(Kind::Sink)
+        };
+        assert_eq!(suited(&team, &IDS, &job), [0]);
+        job.home = team[1].site.home_of("/srv/db".as_ref());
+        assert_eq!(suited(&team, &IDS, &job), [1, 2]);
+        assert_eq!(suited(&team[..1], &IDS[..1], &job), [0], "to report");
+    }
 
     #[test]
     fn other_machines_choose_no_path() {
@@ -104,12 +167,10 @@ mod tests {
             files: Files::Below(vec![directory.into()]),
             helps_out,
             knows_owners: false,
+            site: Site::default(),
         };
         let team = [may("/srv", false), may("/home/ada", true)];
-        let owners = |file: Option<&str>| {
-            let file = file.map(AsRef::as_ref);
-            [0, 1].map(|worker| suits(&team, worker, file, false))
-        };
+        let owners = |file| [0, 1].map(|worker| suits(&team, worker, file, false));
         assert_eq!(owners(None), [true, false]);
         assert_eq!(owners(Some("/srv/lake")), [true, false]);
         assert_eq!(owners(Some("/home/ada/live.db")), [false, true]);
@@ -123,6 +184,7 @@ mod tests {
             files: Files::Anywhere,
             helps_out: false,
             knows_owners,
+            site: Site::default(),
         });
         let able = |is_owned| [0, 1].map(|worker| suits(&team, worker, None, is_owned));
         assert_eq!(able(false), [true, true]);
@@ -134,6 +196,7 @@ mod tests {
         for files in [Files::Below(vec!["/srv".into()]), Files::Anywhere] {
             let abilities = Abilities {
                 knows_owners: true,
+                site: Site::of_node("node 1", &Files::Anywhere),
                 files,
                 helps_out: true,
             };

@@ -12,6 +12,7 @@ use std::time::{Duration, SystemTime};
 
 use mainstem_client::stored::{Unreadable, Version, field};
 use mainstem_client::{Cluster, LogTable, TableError};
+use mainstem_security::Home;
 use mainstem_stdx::Backoff;
 use serde::{Deserialize, Serialize};
 
@@ -51,6 +52,12 @@ pub(crate) struct Definition {
     /// The file or directory that a sink uses. Only a worker that may use it runs the sink.
     #[serde(default)]
     pub(crate) file: Option<PathBuf>,
+    /// In a cluster, the machine that has this file. The first node that gets the sink stores it before the sink starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) home: Option<Home>,
+    /// The id of the shared directory in which the sink's author saw the file. A node with that directory gets the sink first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) near: Option<String>,
     /// The topic for what a job can't process. Empty for sources and tables.
     pub(crate) dead_letters: String,
     pub(crate) is_paused: bool,
@@ -86,6 +93,8 @@ impl Definition {
             writes: None,
             is_sorted: false,
             file: None,
+            home: None,
+            near: None,
             dead_letters: String::new(),
             is_paused: false,
             restarts: 0,

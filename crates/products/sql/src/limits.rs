@@ -109,6 +109,10 @@ pub const ARGUMENT_PARTS_MAX: usize = 32;
 pub const PART_BYTES: usize = 64;
 /// A table counts as so many parts, because each read of it has a connection and buffers.
 pub const TABLE_PARTS: usize = 200;
+/// Records of a TABLE whose record key a reader compares with their primary key.
+pub const WATCHED_RECORDS: usize = 16;
+/// Rows of a TABLE whose partition a reader remembers, to notice if a row has records in several.
+pub const WATCHED_KEYS_MAX: usize = 4096;
 /// Records at the end of a topic that a proposed `CREATE SOURCE` comes from, their bytes, and the time to read them.
 pub const SAMPLE_RECORDS: usize = 200;
 pub const SAMPLE_BYTES_MAX: usize = 1 << 20;

@@ -225,6 +225,8 @@ impl Reporter {
     ) -> Result<(), ClientError> {
         let topic = Str::from_static(REPORTS);
         let mut deliveries = Deliveries::default();
+        // Another worker reports on a job that has moved. If the job comes back, even an equal report is news.
+        self.published.retain(|name, _| reports.contains_key(name));
         for (name, report) in &reports {
             let is_news = match self.published.get(name) {
                 Some(old) if old == report => false,

@@ -1,41 +1,38 @@
 //! Copies a topic to a sink: a database, a lake on disk, or whatever a connector reaches.
 
 mod connected;
+mod direct;
 mod plan;
 mod records;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use datafusion::arrow::array::{AsArray, BooleanArray, RecordBatch};
-use datafusion::arrow::compute::{filter, filter_record_batch};
+use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::Schema;
 use datafusion::arrow::error::ArrowError;
 use mainstem_access::Rights;
-use mainstem_client::Record;
-use mainstem_jobs::{Host, JobError, Position, Refused, Status, Topic};
+use mainstem_jobs::{Host, JobError, Status};
 use mainstem_plugin::Guarantee;
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_security::Files;
 use mainstem_sinks::{
-    Changes, IcebergOptions, IcebergSink, Job, Layout, PostgresOptions, PostgresServer,
-    PostgresSink, RefusedRow, Sink, SinkError, SqliteOptions, SqliteSink,
+    Changes, IcebergOptions, Job, Layout, PostgresServer, SinkError, TableAt, TopicTable,
 };
 
 use self::connected::{Connected, Connection};
+use self::direct::Direct;
 use self::plan::{Plan, System};
 use self::records::Records;
 use crate::decode::Decoder;
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
-use crate::limits::{BATCH_BYTES, LAKE_INTERVAL_MS, SINK_ROWS_MAX};
+use crate::limits::LAKE_INTERVAL_MS;
 use crate::owners::job_grants;
-use crate::registry::job_error;
 use crate::schema::TopicSchema;
 use crate::secret::{Reference, SecretUrl};
 use crate::statement::{self, Name, Options, Statement};
@@ -64,7 +61,7 @@ pub enum Destination {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Target {
-    Sqlite(SqliteOptions),
+    Sqlite { path: PathBuf, table: String },
     Postgres { url: SecretUrl, table: String },
     Iceberg(IcebergOptions),
     Other(Box<Plan>),
@@ -127,6 +124,8 @@ pub(crate) struct SinkJob {
     roots: Option<PathBuf>,
     /// How often rows are committed.
     interval: Duration,
+    /// True if a new sink may write to a target that has rows.
+    keeps_rows: bool,
     refills: bool,
     /// See [`Definition::refills_from`].
     refills_from: Option<String>,
@@ -155,7 +154,7 @@ impl SinkJob {
         let (mut target, interval) = match connector {
             Connector::Sqlite => {
                 let path = directory.join(options.require("path", "live.db")?);
-                (Target::Sqlite(SqliteOptions { path, table }), 0)
+                (Target::Sqlite { path, table }, 0)
             }
             Connector::Postgres => {
                 let url = options.require(
@@ -187,6 +186,7 @@ impl SinkJob {
             Connector::Iceberg | Connector::Other(_) => None,
             _ => options.choose("refill", &[("true", true), ("false", false)])?,
         };
+        let keeps_rows = options.choose("existing.rows", &[("refuse", false), ("keep", true)])?;
         let dead_letters = options.dead_letters(&name.text);
         options.finish()?;
         if let Target::Other(plan) = &mut target {
@@ -199,6 +199,7 @@ impl SinkJob {
             target,
             roots,
             interval: Duration::from_millis(interval),
+            keeps_rows: keeps_rows.unwrap_or(false),
             refills: refills.unwrap_or(false),
             refills_from: None,
             dead_letters,
@@ -248,7 +249,7 @@ impl SinkJob {
     pub(crate) fn lake(&self) -> Option<&IcebergOptions> {
         match &self.target {
             Target::Iceberg(options) => Some(options),
-            Target::Sqlite(_) | Target::Postgres { .. } | Target::Other(_) => None,
+            Target::Sqlite { .. } | Target::Postgres { .. } | Target::Other(_) => None,
         }
     }
 
@@ -262,7 +263,7 @@ impl SinkJob {
     /// The table that it writes to. The URL is left out, because it may contain a password.
     pub(crate) fn destination(&self) -> Destination {
         let (system, table) = match &self.target {
-            Target::Sqlite(options) => ("sqlite", options.table.clone()),
+            Target::Sqlite { table, .. } => ("sqlite", table.clone()),
             Target::Postgres { table, .. } => ("postgres", table.clone()),
             Target::Iceberg(lake) => ("iceberg", format!("{}.{}", lake.namespace, lake.table)),
             Target::Other(plan) => (plan.system.name(), plan.table.clone()),
@@ -285,7 +286,7 @@ impl SinkJob {
     /// The path that its worker must be allowed to use: what it writes, or else the first file that it reads.
     pub(crate) fn file(&self) -> Option<PathBuf> {
         match &self.target {
-            Target::Sqlite(options) => Some(options.path.clone()),
+            Target::Sqlite { path, .. } => Some(path.clone()),
             Target::Iceberg(options) => Some(options.warehouse.clone()),
             Target::Other(plan) if plan.system == System::File => Some(PathBuf::from(&plan.table)),
             Target::Postgres { .. } | Target::Other(_) => {
@@ -303,12 +304,12 @@ impl SinkJob {
         match &self.target {
             Target::Postgres { url, .. } => url.references().cloned().chain(roots).collect(),
             Target::Other(plan) => plan.references().cloned().collect(),
-            Target::Sqlite(_) | Target::Iceberg(_) => Vec::new(),
+            Target::Sqlite { .. } | Target::Iceberg(_) => Vec::new(),
         }
     }
 
     /// Runs again at each retry, so it notices new links.
-    fn open(&self, topic_id: String, files: &Files) -> Result<Box<dyn Sink>, SinkError> {
+    fn open(&self, topic_id: String, files: &Files) -> Result<TopicTable, SinkError> {
         let job = Job {
             name: self.name.clone(),
             topic: self.from.topic.clone(),
@@ -316,23 +317,25 @@ impl SinkJob {
             topic_id,
         };
         let permit = |path: &Path| files.permit_path(path).map_err(SinkError::Forbidden);
-        Ok(match &self.target {
-            Target::Sqlite(options) => {
-                let (path, table) = (permit(&options.path)?, options.table.clone());
-                let options = SqliteOptions { path, table };
-                Box::new(SqliteSink::open(&options, job, self.layout())?)
-            }
+        let at = match &self.target {
+            Target::Sqlite { path, table } => TableAt::Sqlite {
+                path: permit(path)?,
+                table: table.clone(),
+            },
             Target::Postgres { url, table } => {
                 let roots = self.roots.as_deref().map(permit).transpose()?;
-                let server = PostgresServer::from_url(&url.resolve(files)?, roots)?;
-                let options = PostgresOptions::new(server, table.clone());
-                Box::new(PostgresSink::open(&options, job, self.layout())?)
+                TableAt::Postgres {
+                    server: PostgresServer::from_url(&url.resolve(files)?, roots)?.into(),
+                    table: table.clone(),
+                }
             }
-            Target::Iceberg(options) => {
-                Box::new(IcebergSink::open(options, job, &self.layout(), files)?)
-            }
+            Target::Iceberg(table) => TableAt::Lake {
+                table: table.clone(),
+                files: files.clone(),
+            },
             Target::Other(_) => unreachable!("a connector opens its target itself"),
-        })
+        };
+        Ok(TopicTable::new(at, job, self.layout()))
     }
 
     /// A database gets the declared columns. A lake also gets the origin of each row.
@@ -370,22 +373,15 @@ impl SinkJob {
                 connector: plan.system.connector(),
                 records: Records::new(&plan.table, &self.from, plan.form, self.is_history),
                 interval: self.interval,
+                keeps_rows: self.keeps_rows,
                 registry: &registry,
                 files: &files,
             };
             let sink = || Connected::new(&to, Decoder::new(self.rows()));
             return mainstem_jobs::run_sink(&mut log, &job, sink, &status).await;
         }
-        let copy = || Copy {
-            registry: &registry,
-            files: &files,
-            decoder: Decoder::new(self.rows()),
-            records: Vec::new(),
-            changes: None,
-            job: &self,
-            target: None,
-        };
-        mainstem_jobs::run_sink(&mut log, &job, copy, &status).await
+        let sink = || Direct::new(&self, &registry, &files);
+        mainstem_jobs::run_sink(&mut log, &job, sink, &status).await
     }
 
     /// The rows to copy. A key of a database has no nulls, so rows without one are dead letters.
@@ -413,124 +409,4 @@ impl SinkJob {
 fn warning(decoder: &Decoder, of_target: Option<String>) -> Option<String> {
     let all = decoder.all_doubts(false).into_iter().chain(of_target);
     all.reduce(|all, next| format!("{all}; {next}"))
-}
-
-/// One start of the job.
-struct Copy<'a> {
-    job: &'a SinkJob,
-    registry: &'a Registry,
-    files: &'a Files,
-    decoder: Decoder,
-    /// The records of the rows that aren't stored yet.
-    records: Vec<Record>,
-    /// The rows of a commit that was refused.
-    changes: Option<Changes>,
-    /// `None` before the claim.
-    target: Option<Box<dyn Sink>>,
-}
-
-impl Copy<'_> {
-    /// Leaves out rows that can't be stored. Returns their records.
-    fn leave_out(
-        &mut self,
-        rows: Vec<RefusedRow>,
-        changes: Changes,
-    ) -> Result<Vec<Refused>, SinkError> {
-        let mut is_kept = vec![true; changes.rows.num_rows()];
-        let mut refused = Vec::new();
-        for RefusedRow { row, cause, .. } in rows {
-            if let (Some(is_kept), Some(record)) = (is_kept.get_mut(row), self.records.get(row)) {
-                *is_kept = false;
-                refused.push((record.clone(), cause));
-            }
-        }
-        let mut kept = is_kept.iter();
-        self.records
-            .retain(|_| kept.next().is_none_or(|is_kept| *is_kept));
-        let is_kept = BooleanArray::from(is_kept);
-        self.changes = Some(Changes {
-            rows: filter_record_batch(&changes.rows, &is_kept)?,
-            deleted: filter(&changes.deleted, &is_kept)?.as_boolean().clone(),
-        });
-        Ok(refused)
-    }
-}
-
-impl mainstem_jobs::Sink for Copy<'_> {
-    type Error = SinkError;
-
-    async fn claim(&mut self, topics: &BTreeMap<Str, Topic>) -> Result<Vec<Position>, SinkError> {
-        let mut positions = Vec::new();
-        for topic in topics.values() {
-            let opened = self.job.open(topic.id.to_string(), self.files)?;
-            let target = self.target.insert(opened);
-            let claimed = target.claim().await?.into_iter();
-            positions.extend(claimed.map(|(partition, next)| Position {
-                topic_id: topic.id.clone(),
-                topic: topic.name.clone(),
-                partition,
-                next,
-            }));
-        }
-        Ok(positions)
-    }
-
-    async fn prepare(&mut self, records: &[Record]) -> Result<(), JobError> {
-        self.decoder
-            .prepare(self.registry, records)
-            .await
-            .map_err(job_error)
-    }
-
-    fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, SinkError> {
-        let mut rejected = Vec::new();
-        for (at, record) in records.iter().enumerate() {
-            match self.decoder.push(record) {
-                Ok(()) => self.records.resize(self.decoder.rows(), record.clone()),
-                Err(cause) => rejected.push((at, cause.to_string())),
-            }
-        }
-        Ok(rejected)
-    }
-
-    fn is_due(&self, since: Duration) -> bool {
-        since >= self.job.interval
-            || self.decoder.rows() >= SINK_ROWS_MAX
-            || self.decoder.bytes() >= BATCH_BYTES
-    }
-
-    async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused>, SinkError> {
-        let Some(target) = &mut self.target else {
-            return Ok(Vec::new()); // there is no topic to copy
-        };
-        let changes = match self.changes.take() {
-            Some(changes) => changes,
-            None => self.job.visible(self.decoder.finish()?)?,
-        };
-        let positions = positions
-            .iter()
-            .map(|position| (position.partition, position.next));
-        let positions = positions.collect();
-        let committed = target.commit(std::slice::from_ref(&changes), &positions);
-        match committed.await {
-            Err(SinkError::Refused { rows }) => self.leave_out(rows, changes),
-            done => {
-                done?;
-                self.records.clear();
-                Ok(Vec::new())
-            }
-        }
-    }
-
-    fn warning(&self) -> Option<String> {
-        warning(&self.decoder, None)
-    }
-
-    fn is_fenced(error: &SinkError) -> bool {
-        matches!(error, SinkError::Fenced { .. })
-    }
-
-    fn is_retriable(error: &SinkError) -> bool {
-        error.is_retriable()
-    }
 }

@@ -4,6 +4,7 @@
 //! can't be reached, its jobs wait and continue by themselves.
 
 mod excess;
+mod homes;
 mod jobs;
 
 use std::collections::BTreeMap;
@@ -14,13 +15,14 @@ use std::time::{Duration, Instant, SystemTime};
 use mainstem_client::{ClientError, Cluster, ClusterOptions, GroupError, LogTable, TableError};
 use mainstem_jobs::workers::{Seat, Team, WORKERS, Worker as Member};
 use mainstem_jobs::{TopicWatch, background};
-use mainstem_security::Files;
+use mainstem_security::{Files, Site};
 use mainstem_stdx::{Backoff, lock};
 use tokio::sync::Notify;
 
 use self::jobs::Jobs;
 use crate::abilities::Abilities;
 use crate::definitions::{Catalog, DEFINITIONS};
+use crate::error::SqlError;
 use crate::memory;
 use crate::owners::Owners;
 use crate::report::{Report, Reporter};
@@ -39,6 +41,8 @@ pub type Reports = Arc<Mutex<BTreeMap<String, Report>>>;
 pub struct WorkerOptions {
     pub cluster: ClusterOptions,
     pub files: Files,
+    /// Set on a node of a cluster. Other nodes may have other files at the same paths.
+    pub site: Option<Site>,
     pub owners: Owners,
     /// Bytes of memory for the states of all jobs. `None`: a share of the machine's memory.
     pub state_memory: Option<u64>,
@@ -74,6 +78,7 @@ impl WorkerOptions {
         Self {
             cluster,
             files,
+            site: None,
             owners: Owners::Unknown,
             state_memory: None,
             helps_out: false,
@@ -138,6 +143,8 @@ enum Lost {
     Table(#[from] TableError),
     #[error(transparent)]
     Group(#[from] GroupError),
+    #[error(transparent)]
+    Definitions(#[from] SqlError),
 }
 
 /// Follows the definitions until the worker stops.
@@ -174,15 +181,16 @@ async fn work(
         files: options.files.clone(),
         helps_out: options.helps_out,
         knows_owners: options.owners.are_known(),
+        site: jobs.site.clone(),
     };
     let me = Member {
         id: options.id.clone(),
         name: options.name.clone(),
         abilities: abilities.encode(),
     };
-    // A new group forms slowly. Without other workers, there is nothing to wait for.
+    // A new group forms slowly. Without other workers, there is nothing to wait for. But the nodes of a cluster all come at once.
     let group = cluster.describe_group(WORKERS).await?;
-    let is_alone = group.is_none_or(|group| group.members.is_empty());
+    let is_alone = options.site.is_none() && group.is_none_or(|group| group.members.is_empty());
     let mut team = is_alone.then(|| Team::alone(&me));
     let seat = seat.insert(Seat::take(&cluster, WORKERS, &me, options.keeps_seat));
     let mut reporter = Reporter::new(&cluster);
@@ -194,7 +202,10 @@ async fn work(
     loop {
         jobs.check_owners(&catalog);
         if let Some(team) = &team {
-            jobs.adapt(&catalog, team);
+            let homeless = jobs.adapt(&catalog, team);
+            if !homeless.is_empty() {
+                homes::store(&cluster, &jobs.site, &homeless).await?;
+            }
         }
         jobs.limit_states(state_memory);
         jobs.limit_records(record_memory);

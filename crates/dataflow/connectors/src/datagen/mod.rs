@@ -25,6 +25,7 @@ pub static CONNECTOR: Connector = Connector {
     options: config::OPTIONS,
     check: config::check,
     tasks_max: |_| TASKS_MAX,
+    local_path: |_| None,
     guarantee: |_| Guarantee::ExactlyOnce,
     direction: Direction::Source(|context, offsets| {
         Box::pin(async move { start(&context, &offsets) })

@@ -35,6 +35,7 @@ pub static CONNECTOR: Connector = Connector {
     options: config::OPTIONS,
     check: config::check,
     tasks_max: |_| usize::MAX,
+    local_path: |_| None,
     guarantee: |_| Guarantee::EffectivelyOnce,
     direction: Direction::Sink(|context| Box::pin(async { start(context.config) })),
 };

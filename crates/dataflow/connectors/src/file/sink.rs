@@ -26,6 +26,7 @@ pub static SINK: Connector = Connector {
     )],
     check: |_| Ok(()),
     tasks_max: |_| usize::MAX,
+    local_path: |config| Some(config.text("file").to_owned()),
     guarantee: |_| Guarantee::AtLeastOnce,
     direction: Direction::Sink(|context| Box::pin(async move { start(context) })),
 };

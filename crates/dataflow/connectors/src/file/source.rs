@@ -34,6 +34,7 @@ pub static SOURCE: Connector = Connector {
     ],
     check: |_| Ok(()),
     tasks_max: |_| 1,
+    local_path: |config| Some(config.text("file").to_owned()),
     guarantee: |_| Guarantee::ExactlyOnce,
     direction: Direction::Source(|context, offsets| {
         Box::pin(async move { start(&context, &offsets) })

@@ -8,7 +8,7 @@ use reqwest::header::{HeaderMap, HeaderName};
 use super::limits::REQUEST_TIMEOUT;
 use super::rest::Rest;
 use super::{objects, routes};
-use crate::bridge::failure;
+use crate::failure::failure;
 use crate::http;
 
 pub(super) const WAREHOUSE: &str = "iceberg.catalog.warehouse";
@@ -87,6 +87,14 @@ impl Catalog {
             true => Self::Rest(Box::new(RestOptions::read(config)?)),
             false => Self::Sqlite(SqliteOptions::read(config)?),
         })
+    }
+
+    /// The local folder of the tables.
+    pub(super) fn warehouse(self) -> Option<String> {
+        match self {
+            Self::Sqlite(options) => Some(options.warehouse),
+            Self::Rest(_) => None,
+        }
     }
 
     pub(super) async fn open(&self, context: &Context) -> Result<Lake, Error> {
@@ -182,7 +190,7 @@ fn file(uri: &str) -> Result<String, Problem> {
         .strip_prefix("jdbc:sqlite:")
         .or(uri.strip_prefix("sqlite:///"))
     {
-        Some(file) => crate::bridge::sqlite_file(URI, file),
+        Some(file) => crate::sqlite_file::read(URI, file),
         None => {
             let scheme = uri.trim_start_matches("jdbc:").split_once(':');
             Err(unsupported(

@@ -19,8 +19,8 @@ use mainstem_plugin::{
 };
 use mainstem_sinks::{Lake, NewTable, PartitionField, SinkError, Target};
 
-use crate::bridge::{self, WithRemedy, failure};
 use crate::columns;
+use crate::failure::{WithRemedy, failure};
 use catalog::Catalog;
 use config::Settings;
 use limits::{COLUMNS_MAX, ROWS_MAX, TABLES_MAX};
@@ -33,6 +33,7 @@ pub(crate) static CONNECTOR: Connector = Connector {
     options: config::OPTIONS,
     check: |config| Settings::read(config).map(drop),
     tasks_max: |_| usize::MAX,
+    local_path: |config| Catalog::read(config).ok()?.warehouse(),
     guarantee: |_| Guarantee::ExactlyOnce,
     direction: Direction::Sink(|context| Box::pin(start(context))),
 };
@@ -87,9 +88,8 @@ impl IcebergSink {
         }
         if staging.refused.is_empty() {
             staging.write().await.map_err(failure)?;
-            let positions = bridge::to_stored(positions);
             self.lake
-                .commit(staging.appends, &positions)
+                .commit(staging.appends, positions)
                 .await
                 .map_err(failure)?;
             self.left_out = staging.left_out.or(self.left_out.take());
@@ -153,11 +153,7 @@ impl IcebergSink {
 
 impl Sink for IcebergSink {
     fn claim<'a>(&'a mut self, partitions: &'a [Arc<Partition>]) -> Pending<'a, Vec<Position>> {
-        Box::pin(async {
-            let inputs = partitions.iter().map(bridge::input).collect();
-            let stored = self.lake.claim(inputs).await.map_err(failure)?;
-            Ok(bridge::from_stored(partitions, &stored))
-        })
+        Box::pin(async { self.lake.claim(partitions).await.map_err(failure) })
     }
 
     fn put(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord> {
@@ -205,7 +201,7 @@ impl Sink for IcebergSink {
                 return Ok(Commit::Stored);
             }
             self.rows = rows;
-            Ok(Commit::Refused(bridge::remove(
+            Ok(Commit::Refused(crate::refused::remove(
                 &mut self.origins,
                 &mut self.rows,
                 refused,

@@ -7,7 +7,6 @@ use mainstem_plugin::{BadRecord, Datum};
 use mainstem_sinks::{Append, SinkError, Target};
 
 use super::limits::CELLS_MAX;
-use crate::bridge;
 use crate::columns::{self, Doubts, Types};
 
 #[derive(Default)]
@@ -47,7 +46,7 @@ impl Staging {
                     self.doubts.extend(filled.doubts);
                     self.cells += width * rows.len();
                     self.converted.push((target.clone(), filled.rows));
-                    bridge::refusals(checked)?
+                    crate::refused::rows(checked)?
                 }
             };
             for (at, cause) in misfits {

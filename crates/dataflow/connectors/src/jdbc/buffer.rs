@@ -9,8 +9,6 @@ use mainstem_convert::java;
 use mainstem_plugin::{BadRecord, Datum, Origin, Record};
 use mainstem_sinks::{Action, Cell, Change, Table};
 
-use crate::bridge;
-
 const OLD_KEY: &str = "__debezium.oldkey";
 
 #[derive(Default)]
@@ -79,7 +77,7 @@ impl Buffer {
         let all = (0..self.origins.len())
             .filter_map(|at| Some((at, causes.get(&self.record_of(at))?.clone())));
         let all = all.collect();
-        let mut removed = bridge::remove(&mut self.origins, &mut self.changes, all);
+        let mut removed = crate::refused::remove(&mut self.origins, &mut self.changes, all);
         removed.retain(|(origin, _)| causes.remove(&identity(origin)).is_some());
         removed
     }

@@ -90,11 +90,8 @@ impl Reading {
 
     /// True if the value, or an item of it, could be a time with digits below a microsecond.
     pub(super) fn is_finer(&self, typed: Typed<'_>) -> bool {
-        let is_finer = |typed: Typed<'_>| Doubt::of_digits(self.meaning, typed.value).is_some();
-        match self.is_array {
-            true => typed.items().any(is_finer),
-            false => is_finer(typed),
-        }
+        Doubt::of_digits(self.meaning, typed.value).is_some()
+            || typed.items().any(|item| self.is_finer(item))
     }
 
     pub(super) fn cell<'a>(&self, typed: Typed<'a>) -> Result<Cell<'a>, BadRecord> {

@@ -41,7 +41,7 @@ impl Url {
             Some(("postgresql", rest)) => {
                 Ok(Self::Postgres(Box::new(PostgresUrl::read(rest, config)?)))
             }
-            Some(("sqlite", file)) => Ok(Self::Sqlite(crate::bridge::sqlite_file(OPTION, file)?)),
+            Some(("sqlite", file)) => Ok(Self::Sqlite(crate::sqlite_file::read(OPTION, file)?)),
             _ => Err(problem(
                 "only jdbc:postgresql://HOST:PORT/DATABASE and jdbc:sqlite:FILE are supported",
             )),

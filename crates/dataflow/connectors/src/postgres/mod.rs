@@ -38,6 +38,7 @@ pub static CONNECTOR: Connector = Connector {
     options: config::OPTIONS,
     check: |config| settings::Settings::new(config).map(drop),
     tasks_max: |_| 1,
+    local_path: |_| None,
     guarantee: |config| match config.text("snapshot.mode") {
         "always" | "when_needed" => Guarantee::AtLeastOnce,
         _ => Guarantee::ExactlyOnce,

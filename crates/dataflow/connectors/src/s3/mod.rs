@@ -28,6 +28,7 @@ pub static CONNECTOR: Connector = Connector {
     options: config::OPTIONS,
     check: config::check,
     tasks_max: |_| usize::MAX,
+    local_path: |_| None,
     guarantee: config::guarantee,
     direction: Direction::Sink(|context| Box::pin(start(context.config))),
 };

@@ -9,15 +9,16 @@ use mainstem_plugin::{self as plugin, BadRecord, Commit, Error, Origin, Partitio
 use mainstem_protocol::Str;
 
 use super::Refused;
+use super::partitions::Partitions;
 use crate::intake::size;
 use crate::limits::PENDING_BYTES;
-use crate::log::{Place, Topic};
+use crate::log::Topic;
 use crate::progress::Position;
 
 /// The sink of a connector, for one start.
 pub struct Outlet {
     sink: Box<dyn plugin::Sink>,
-    partitions: BTreeMap<Place, Arc<Partition>>,
+    partitions: Partitions,
     /// That of the previous record.
     last: Option<Arc<Partition>>,
     /// The records since the last commit as they were read, if a refusal needs them.
@@ -31,7 +32,7 @@ impl Outlet {
     pub fn new(sink: Box<dyn plugin::Sink>, has_letters: bool) -> Self {
         Self {
             sink,
-            partitions: BTreeMap::new(),
+            partitions: Partitions::default(),
             last: None,
             originals: has_letters.then(Vec::new),
             bytes: 0,
@@ -41,35 +42,17 @@ impl Outlet {
 
     /// Takes over all partitions of these topics, then returns the positions that the sink has for them.
     pub async fn claim(&mut self, topics: &BTreeMap<Str, Topic>) -> Result<Vec<Position>, Error> {
-        for topic in topics.values() {
-            for &index in topic.partitions.keys() {
-                let partition = Partition {
-                    topic: topic.name.as_str().into(),
-                    topic_id: topic.id.as_str().into(),
-                    index,
-                };
-                let place = (topic.name.clone(), index);
-                self.partitions.insert(place, partition.into());
-            }
-        }
-        let partitions: Vec<_> = self.partitions.values().cloned().collect();
-        let kept = self.sink.claim(&partitions).await?;
-        let claimed = kept.iter().filter(|it| self.has(&it.partition));
-        Ok(claimed.map(position).collect())
-    }
-
-    fn has(&self, partition: &Arc<Partition>) -> bool {
-        let place = (Str::from(&*partition.topic), partition.index);
-        self.partitions.get(&place) == Some(partition)
+        self.partitions = Partitions::of(topics);
+        let kept = self.sink.claim(&self.partitions.list()).await?;
+        Ok(self.partitions.to_job(&kept))
     }
 
     /// The claimed partition that a record is from.
     pub fn partition_of(&mut self, record: &Record) -> &Arc<Partition> {
         self.last
             .take_if(|last| last.index != record.partition || *last.topic != *record.topic);
-        let place = || (record.topic.clone(), record.partition);
         self.last
-            .get_or_insert_with(|| self.partitions[&place()].clone())
+            .get_or_insert_with(|| self.partitions.get(&record.topic, record.partition))
     }
 
     /// Buffers what a record was decoded to.
@@ -100,11 +83,7 @@ impl Outlet {
         &mut self,
         positions: &[Position],
     ) -> Result<Vec<Refused<BadRecord>>, Error> {
-        let positions = positions.iter().map(|it| plugin::Position {
-            partition: self.partitions[&(it.topic.clone(), it.partition)].clone(),
-            next: it.next,
-        });
-        let positions: Vec<_> = positions.collect();
+        let positions = self.partitions.to_sink(positions);
         let held = loop {
             match self.sink.commit(&positions).await? {
                 Commit::Stored => break Vec::new(),
@@ -114,8 +93,7 @@ impl Outlet {
                 Commit::Refused(refused) => return self.trace(refused),
             }
         };
-        let held = held.iter().filter(|it| self.has(&it.partition));
-        self.held = held.map(position).collect();
+        self.held = self.partitions.to_job(&held);
         self.originals = self.originals.is_some().then(Vec::new);
         self.bytes = 0;
         Ok(Vec::new())
@@ -173,14 +151,5 @@ impl Outlet {
             }
         };
         refused.into_iter().map(trace).collect()
-    }
-}
-
-fn position(kept: &plugin::Position) -> Position {
-    Position {
-        topic_id: Str::from(&*kept.partition.topic_id),
-        topic: Str::from(&*kept.partition.topic),
-        partition: kept.partition.index,
-        next: kept.next,
     }
 }

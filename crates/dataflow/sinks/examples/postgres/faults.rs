@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use mainstem_sinks::{PostgresSink, Sink, SinkError};
+use mainstem_sinks::{SinkError, TopicTable};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 
 use super::Postgres;
-use super::scenarios::{Target, at, changes, check, job, orders};
+use super::scenarios::{Target, at, changes, check, job, orders, partitions};
 
 const SOCKET: &str = ".s.PGSQL.5432";
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -30,22 +30,25 @@ pub async fn a_transaction_that_stays_open_across_a_takeover_is_rejected(
     server: &Postgres,
 ) -> Result<()> {
     let (mut old, mut new) = (server.open_keyed("zombie")?, server.open_keyed("zombie")?);
-    old.claim().await?;
+    old.claim(&partitions()).await?;
     // The old worker's transaction waits for a row of somebody else.
     server.query("BEGIN").await?;
     server.query("INSERT INTO zombie VALUES (2, 'x')").await?;
     let late = tokio::spawn(async move {
-        let rows = [changes(&[(1, Some("old")), (2, Some("old"))])];
+        let rows = changes(&[(1, Some("old")), (2, Some("old"))]);
         old.commit(&rows, &at(2)).await
     });
     let is_waiting = "SELECT pid FROM pg_stat_activity
         WHERE application_name = 'mainstem' AND wait_event_type = 'Lock'";
     until(server, is_waiting).await?;
-    ensure!(new.claim().await?.is_empty(), "the old commit isn't done");
+    ensure!(
+        new.claim(&partitions()).await?.is_empty(),
+        "the old commit isn't done"
+    );
     server.query("ROLLBACK").await?;
     let late = late.await?;
     ensure!(matches!(late, Err(SinkError::Fenced { .. })), "{late:?}");
-    new.commit(&[changes(&[(1, Some("new"))])], &at(1)).await?;
+    new.commit(&changes(&[(1, Some("new"))]), &at(1)).await?;
     check(server, "SELECT * FROM zombie", &[("1", Some("new"))]).await
 }
 
@@ -121,14 +124,14 @@ async fn forward(
 }
 
 pub async fn a_connection_that_ends_during_a_commit(server: &Postgres) -> Result<()> {
-    let row = [changes(&[(1, Some("a"))])];
+    let row = changes(&[(1, Some("a"))]);
     for (fault, table, is_committed) in [
         (Fault::Before, "cut_before", false),
         (Fault::After, "cut_after", true),
     ] {
         let proxy = Proxy::start(&server.folder, fault)?;
         let mut sink = server.open_with(proxy.folder.path(), PATIENCE, table, orders(&[]))?;
-        sink.claim().await?;
+        sink.claim(&partitions()).await?;
         proxy.is_armed.store(true, Ordering::SeqCst);
         let error = sink.commit(&row, &at(1)).await;
         ensure!(
@@ -141,7 +144,7 @@ pub async fn a_connection_that_ends_during_a_commit(server: &Postgres) -> Result
             matches!(repeated, Err(SinkError::Unclaimed)),
             "{repeated:?}"
         );
-        let positions = sink.claim().await?;
+        let positions = sink.claim(&partitions()).await?;
         ensure!(positions.is_empty() != is_committed, "{fault:?}");
         if positions.is_empty() {
             sink.commit(&row, &at(1)).await?;
@@ -157,10 +160,10 @@ pub async fn a_connection_that_ends_during_a_commit(server: &Postgres) -> Result
 }
 
 pub async fn a_server_that_hangs(server: &Postgres) -> Result<()> {
-    let (row, short) = ([changes(&[(1, Some("a"))])], Duration::from_millis(500));
+    let (row, short) = (changes(&[(1, Some("a"))]), Duration::from_millis(500));
     let proxy = Proxy::start(&server.folder, Fault::Silence)?;
     let mut sink = server.open_with(proxy.folder.path(), short, "silent", orders(&[0]))?;
-    sink.claim().await?;
+    sink.claim(&partitions()).await?;
     proxy.is_armed.store(true, Ordering::SeqCst);
     let error = sink.commit(&row, &at(1)).await;
     ensure!(
@@ -168,7 +171,7 @@ pub async fn a_server_that_hangs(server: &Postgres) -> Result<()> {
         "{error:?}"
     );
     // The server gives up the lost transaction, so its locks go.
-    sink.claim().await?;
+    sink.claim(&partitions()).await?;
     sink.commit(&row, &at(1)).await?;
 
     server.query("BEGIN").await?;
@@ -179,13 +182,13 @@ pub async fn a_server_that_hangs(server: &Postgres) -> Result<()> {
         "{error:?}"
     );
     server.query("ROLLBACK").await?;
-    ensure!(sink.claim().await? == at(1));
+    ensure!(sink.claim(&partitions()).await? == at(1));
 
     // A server that accepts connections, and never says anything.
     let folder = tempfile::tempdir()?;
     let _listener = UnixListener::bind(folder.path().join(SOCKET))?;
     let mut sink = server.open_with(folder.path(), short, "silent", orders(&[0]))?;
-    let error = sink.claim().await.expect_err("no response");
+    let error = sink.claim(&partitions()).await.expect_err("no response");
     ensure!(error.is_retriable() && error.to_string() == "PostgreSQL hasn't responded for 0 s");
     Ok(())
 }
@@ -193,7 +196,7 @@ pub async fn a_server_that_hangs(server: &Postgres) -> Result<()> {
 /// A trigger reports the errors. It counts them with a sequence, because that isn't rolled back.
 pub async fn deadlocks_and_a_full_disk(server: &Postgres) -> Result<()> {
     let mut sink = server.open_keyed("failing")?;
-    sink.claim().await?;
+    sink.claim(&partitions()).await?;
     let setup = "CREATE SEQUENCE failures;
         CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
             IF nextval('failures') % 3 <> 0 THEN
@@ -204,18 +207,18 @@ pub async fn deadlocks_and_a_full_disk(server: &Postgres) -> Result<()> {
         CREATE TRIGGER deadlock BEFORE INSERT ON failing FOR EACH ROW EXECUTE FUNCTION fail('40P01')";
     server.query(setup).await?;
     // The sink itself repeats the transaction.
-    sink.commit(&[changes(&[(1, Some("a"))])], &at(1)).await?;
+    sink.commit(&changes(&[(1, Some("a"))]), &at(1)).await?;
     let disk = "DROP TRIGGER deadlock ON failing;
         CREATE TRIGGER disk BEFORE INSERT ON failing FOR EACH ROW EXECUTE FUNCTION fail('53100')";
     server.query(disk).await?;
-    let row = [changes(&[(2, Some("b"))])];
+    let row = changes(&[(2, Some("b"))]);
     for _ in 0..2 {
         let error = sink.commit(&row, &at(2)).await;
         ensure!(
             error.as_ref().is_err_and(SinkError::is_retriable),
             "{error:?}"
         );
-        ensure!(sink.claim().await? == at(1));
+        ensure!(sink.claim(&partitions()).await? == at(1));
     }
     sink.commit(&row, &at(2)).await?;
     let rows = "SELECT * FROM failing ORDER BY id";
@@ -223,14 +226,18 @@ pub async fn deadlocks_and_a_full_disk(server: &Postgres) -> Result<()> {
 }
 
 /// Writes the ids from 0 to `end`, as a job does: after every error it claims again and continues at the positions.
-async fn copy(mut sink: PostgresSink, end: i64) -> Result<()> {
+async fn copy(mut sink: TopicTable, end: i64) -> Result<()> {
     loop {
         let done = async {
-            let mut next = sink.claim().await?.get(&0).copied().unwrap_or(0);
+            let mut next = sink
+                .claim(&partitions())
+                .await?
+                .first()
+                .map_or(0, |it| it.next);
             while next < end {
                 let to = end.min(next + 20);
                 let rows: Vec<_> = (next..to).map(|id| (id, Some("a"))).collect();
-                sink.commit(&[changes(&rows)], &at(to)).await?;
+                sink.commit(&changes(&rows), &at(to)).await?;
                 next = to;
             }
             Ok(())
@@ -261,6 +268,6 @@ pub async fn two_workers_and_killed_connections(server: &Postgres) -> Result<()>
     let count = "SELECT count(*), count(DISTINCT id) FROM chaos";
     check(server, count, &[("10000", Some("10000"))]).await?;
     let mut sink = server.open("chaos", job("chaos"), orders(&[]))?;
-    ensure!(sink.claim().await? == at(ROWS));
+    ensure!(sink.claim(&partitions()).await? == at(ROWS));
     Ok(())
 }

@@ -10,8 +10,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use mainstem_sinks::{Changes, Job, Layout, PostgresOptions, PostgresSink, Sink, SinkError};
-use scenarios::{Rows, Target, at, changes, check, job, orders};
+use mainstem_sinks::{Changes, Job, Layout, PostgresServer, SinkError, TableAt, TopicTable};
+use scenarios::{Rows, Target, at, changes, check, job, orders, partitions};
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
 /// A server on a Unix socket.
@@ -38,13 +38,18 @@ impl Postgres {
         patience: Duration,
         table: &str,
         layout: Layout,
-    ) -> Result<PostgresSink, SinkError> {
-        let mut options = PostgresOptions::from_url(&url(folder), table.to_owned())?;
-        options.patience = patience;
-        PostgresSink::open(&options, job(table), layout)
+    ) -> Result<TopicTable, SinkError> {
+        let mut server = Box::new(PostgresServer::from_url(&url(folder), None)?);
+        server.patience = patience;
+        let (job, table) = (job(table), table.to_owned());
+        Ok(TopicTable::new(
+            TableAt::Postgres { server, table },
+            job,
+            layout,
+        ))
     }
 
-    fn open_keyed(&self, table: &str) -> Result<PostgresSink, SinkError> {
+    fn open_keyed(&self, table: &str) -> Result<TopicTable, SinkError> {
         self.open_with(&self.folder, Duration::from_secs(60), table, orders(&[0]))
     }
 }
@@ -52,9 +57,14 @@ impl Postgres {
 impl Target for Postgres {
     const IS_POSTGRES: bool = true;
 
-    fn open(&self, table: &str, job: Job, layout: Layout) -> Result<Box<dyn Sink>, SinkError> {
-        let options = PostgresOptions::from_url(&url(&self.folder), table.to_owned())?;
-        Ok(Box::new(PostgresSink::open(&options, job, layout)?))
+    fn open(&self, table: &str, job: Job, layout: Layout) -> Result<TopicTable, SinkError> {
+        let server = Box::new(PostgresServer::from_url(&url(&self.folder), None)?);
+        let table = table.to_owned();
+        Ok(TopicTable::new(
+            TableAt::Postgres { server, table },
+            job,
+            layout,
+        ))
     }
 
     async fn query(&self, sql: &str) -> Result<Rows> {
@@ -85,6 +95,10 @@ async fn main() -> Result<()> {
     run!(
         scenarios::the_last_row_of_a_key_stays,
         scenarios::rows_without_a_key_are_added,
+        scenarios::a_sink_with_another_name_does_not_repeat_rows,
+        scenarios::rows_of_an_earlier_topic_do_not_stay_unnoticed,
+        scenarios::a_changed_type_changes_no_value,
+        scenarios::a_dropped_table_is_named,
         scenarios::an_old_worker_writes_nothing,
         scenarios::a_recreated_topic_is_detected,
         scenarios::a_table_gains_the_columns_of_its_source,
@@ -104,22 +118,20 @@ async fn main() -> Result<()> {
 /// A commit with one row that can't be stored. The others can, as soon as it's left out.
 async fn check_refused(server: &Postgres, table: &str, bad: &str, wanted: &str) -> Result<()> {
     let mut sink = server.open_keyed(table)?;
-    sink.claim().await?;
-    let rows = |ids: std::ops::Range<i64>| {
-        let rows = ids.map(|id| (id, Some(if id == 37 { bad } else { "ok" })));
-        [changes(&rows.collect::<Vec<_>>())]
-    };
-    let stored = sink.commit(&rows(0..100), &at(100)).await;
+    sink.claim(&partitions()).await?;
+    let status = |id| if id == 37 { bad } else { "ok" };
+    let mut rows = Vec::from_iter((0..100).map(|id| (id, Some(status(id)))));
+    let stored = sink.commit(&changes(&rows), &at(100)).await;
     let Err(SinkError::Refused { rows: refused }) = stored else {
         bail!("{table}: {stored:?}");
     };
-    let found: Vec<_> = refused.iter().map(|row| (row.changes, row.row)).collect();
-    ensure!(found == [(0, 37)], "{table}: {refused:?}");
+    let found: Vec<_> = refused.iter().map(|row| row.row).collect();
+    ensure!(found == [37], "{table}: {refused:?}");
     let cause = &refused[0].cause;
     ensure!(cause.contains(wanted), "{table}: {cause}");
     // It needs no new claim.
-    sink.commit(&[rows(0..37), rows(38..100)].concat(), &at(100))
-        .await?;
+    rows.remove(37);
+    sink.commit(&changes(&rows), &at(100)).await?;
     let count = format!("SELECT count(*), max(status) FROM {table}");
     check(server, &count, &[("99", Some("ok"))]).await
 }
@@ -157,7 +169,7 @@ async fn unsuitable_values(server: &Postgres) -> Result<()> {
 async fn table_that_accepts_nothing(server: &Postgres) -> Result<()> {
     let create = "CREATE TABLE wanting (id BIGINT PRIMARY KEY, status TEXT, shop TEXT NOT NULL)";
     server.query(create).await?;
-    let claimed = server.open_keyed("wanting")?.claim().await;
+    let claimed = server.open_keyed("wanting")?.claim(&partitions()).await;
     ensure!(
         matches!(&claimed, Err(SinkError::Required { column, .. }) if column == "shop"),
         "{claimed:?}"
@@ -171,13 +183,13 @@ async fn row_that_waits_for_another(server: &Postgres) -> Result<()> {
         CREATE TABLE children (id BIGINT PRIMARY KEY, status TEXT REFERENCES parents)";
     server.query(create).await?;
     let mut sink = server.open_keyed("children")?;
-    sink.claim().await?;
-    let row = [changes(&[(1, Some("a"))])];
+    sink.claim(&partitions()).await?;
+    let row = changes(&[(1, Some("a"))]);
     let stored = sink.commit(&row, &at(1)).await;
     let waits = stored.as_ref().is_err_and(SinkError::is_retriable);
     ensure!(waits, "{stored:?}");
     server.query("INSERT INTO parents VALUES ('a')").await?;
-    sink.claim().await?;
+    sink.claim(&partitions()).await?;
     sink.commit(&row, &at(1)).await?;
     Ok(())
 }
@@ -185,11 +197,11 @@ async fn row_that_waits_for_another(server: &Postgres) -> Result<()> {
 /// Prints how fast rows are written, in commits of 50,000.
 async fn speed(server: &Postgres) -> Result<()> {
     const ROWS: i64 = 50_000;
-    let rows = |from: i64| -> Vec<Changes> {
+    let rows = |from: i64| -> Changes {
         let rows: Vec<_> = (from..from + ROWS)
             .map(|id| (id, Some("PENDING")))
             .collect();
-        vec![changes(&rows)]
+        changes(&rows)
     };
     for (table, key, text) in [
         ("fast_insert", &[][..], "added"),
@@ -197,7 +209,7 @@ async fn speed(server: &Postgres) -> Result<()> {
         ("fast_upsert", &[0], "replaced"),
     ] {
         let mut sink = server.open(table, job(text), orders(key))?;
-        sink.claim().await?;
+        sink.claim(&partitions()).await?;
         let commits: Vec<_> = (0..6).map(|commit| rows(commit * ROWS)).collect();
         let began = Instant::now();
         for (commit, rows) in (1..).zip(&commits) {

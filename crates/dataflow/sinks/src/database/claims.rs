@@ -1,7 +1,9 @@
 //! The positions of a connector. Each partition has its own epoch, because it can move between tasks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+use mainstem_plugin::{Partition, Position};
 
 use super::cell::Cell;
 use super::commit::Seal;
@@ -22,23 +24,11 @@ const CLAIM: &str = "INSERT INTO mainstem_connector_positions AS claimed (connec
     VALUES ($1, $2, $3, CAST($4 AS INTEGER), 1, NULL)
     ON CONFLICT (connector, topic_id, partition) DO UPDATE SET epoch = claimed.epoch + 1 RETURNING epoch, next_offset";
 
-/// A partition that a connector reads.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Input {
-    pub topic: Arc<str>,
-    /// A topic that is deleted and created again has a new id, so the old positions don't apply.
-    pub topic_id: Arc<str>,
-    pub partition: i32,
-}
-
-/// The next offset to read, by partition.
-pub type InputPositions = BTreeMap<Input, i64>;
-
 /// The right to commit for some partitions.
 pub(crate) struct Claims {
     connector: String,
     table: Table,
-    epochs: BTreeMap<Input, i64>,
+    epochs: BTreeMap<Arc<Partition>, i64>,
 }
 
 impl Claims {
@@ -68,11 +58,11 @@ impl Claims {
     pub(crate) async fn claim(
         &mut self,
         driver: &mut dyn Driver,
-        mut inputs: Vec<Input>,
-    ) -> Result<InputPositions, SinkError> {
+        partitions: &[Arc<Partition>],
+    ) -> Result<Vec<Position>, SinkError> {
         // Two claims in different orders would deadlock.
-        inputs.sort();
-        let (mut epochs, mut positions) = (BTreeMap::new(), InputPositions::new());
+        let partitions = BTreeSet::from_iter(partitions);
+        let (mut epochs, mut positions) = (BTreeMap::new(), Vec::new());
         let stored = Stored {
             table: &self.table,
             owner: &self.connector,
@@ -81,15 +71,16 @@ impl Claims {
         let claim = async {
             stored.check_version(driver).await?;
             stored.positions(driver).await?;
-            for input in inputs {
-                let partition = input.partition.to_string();
-                let parameters = [&*self.connector, &input.topic, &input.topic_id, &partition];
+            for partition in partitions {
+                let (topic, index) = (&*partition.topic, partition.index.to_string());
+                let parameters = [&*self.connector, topic, &partition.topic_id, &index];
                 let [Some(epoch), next] = driver.query(CLAIM, &parameters).await?.concat()[..]
                 else {
                     return Err(SinkError::Unclaimed);
                 };
-                positions.extend(next.map(|next| (input.clone(), next)));
-                epochs.insert(input, epoch);
+                epochs.insert(partition.clone(), epoch);
+                let partition = partition.clone();
+                positions.extend(next.map(|next| Position { partition, next }));
             }
             // A newer release may have changed the rows before the claim locked them.
             stored.check_version(driver).await
@@ -100,13 +91,13 @@ impl Claims {
         Ok(positions)
     }
 
-    pub(crate) fn seal<'a>(&'a self, positions: &'a InputPositions) -> Result<Seal<'a>, SinkError> {
-        let rows = positions.iter().map(|(input, next)| {
+    pub(crate) fn seal<'a>(&'a self, positions: &'a [Position]) -> Result<Seal<'a>, SinkError> {
+        let rows = positions.iter().map(|Position { partition, next }| {
             Some(vec![
                 Cell::from(&*self.connector),
-                Cell::from(&*input.topic_id),
-                Cell::Int(input.partition.into()),
-                Cell::Int(*self.epochs.get(input)?),
+                Cell::from(&*partition.topic_id),
+                Cell::Int(partition.index.into()),
+                Cell::Int(*self.epochs.get(partition)?),
                 Cell::Int(*next),
             ])
         });

@@ -1,5 +1,6 @@
 //! One transaction: the changes, then the positions. If the database refuses rows, this finds them, and stores nothing.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use super::dialect::Dialect;
@@ -53,7 +54,28 @@ impl Commit<'_> {
         for step in plan::net(self.tables, self.changes) {
             run(driver, &step.statement, &step.rows).await?;
         }
+        self.finish(driver).await
+    }
+
+    /// The values were checked for the types that were read earlier. Now the transaction has its locks, so the types can't change any more.
+    async fn finish(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        for table in self.used_tables().filter(|table| !table.found.is_empty()) {
+            let now = driver.columns(table).await?;
+            // New columns come last, and another task may have added them.
+            if !now.starts_with(&table.found) {
+                let table = table.name.clone();
+                return Err(SinkError::Altered { table });
+            }
+        }
         self.seal.write(driver).await
+    }
+
+    /// One for each name.
+    pub(super) fn used_tables(&self) -> impl Iterator<Item = &Table> + Send + use<'_> {
+        let used = self.changes.iter().map(|change| &self.tables[change.table]);
+        let mut by_name = BTreeMap::new();
+        by_name.extend(used.map(|table| (&table.name, table)));
+        by_name.into_values()
     }
 
     /// One refused row fails a whole statement, so a failed part is halved until the row is alone.
@@ -92,7 +114,7 @@ impl Commit<'_> {
             parts.extend([(statement, second), (statement, first)]);
         }
         // An old worker must not report rows as duplicates because its successor has stored them.
-        self.seal.write(driver).await?;
+        self.finish(driver).await?;
         SinkError::refuse(refused)
     }
 

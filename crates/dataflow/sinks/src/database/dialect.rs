@@ -93,7 +93,7 @@ impl Affinity {
 pub(super) struct PostgresType<'a> {
     /// Without limits and brackets. A time with a precision lacks the words on its zone.
     pub(super) name: &'a str,
-    /// The digits after the point that a `numeric`, a time or an interval keeps, if it limits them.
+    /// The digits after the point that a `numeric`, `money`, a time or an interval keeps, if it limits them.
     pub(super) places: Option<i32>,
 }
 
@@ -106,7 +106,9 @@ impl<'a> PostgresType<'a> {
             Some((_, scale)) => scale.trim().parse().ok(),
             // `numeric(10)` has no decimals.
             None if name == "numeric" && !limits.is_empty() => Some(0),
-            None if name.starts_with("time") || name.starts_with("interval") => limits.parse().ok(),
+            None if name.starts_with("time") || name.starts_with("interval") || name == "money" => {
+                limits.parse().ok()
+            }
             None => None,
         };
         Self { name, places }

@@ -18,6 +18,10 @@ pub(super) enum Fit {
     Number {
         places: Option<i32>,
     },
+    /// Its parser skips separators wherever they are, and reads 0 in a text without digits.
+    Money {
+        places: i32,
+    },
     Real,
     Double,
     /// SQLite's integer or double.
@@ -55,7 +59,9 @@ impl Fit {
             ("real", _) => Self::Real,
             ("double precision", _) => Self::Double,
             ("date", _) => Self::Date,
-            ("money", _) => Self::Number { places: Some(2) },
+            ("money", _) => Self::Money {
+                places: places.unwrap_or(2),
+            },
             (name, places) if name.split(' ').next() == Some("timestamp") => {
                 Self::Timestamp { places }
             }
@@ -103,8 +109,7 @@ impl Fit {
             | (Self::Timestamp { places: None }, Cell::Date(_) | Cell::Timestamp(_))
             | (Self::Time { places: None, .. }, Cell::Time(_)) => None,
             (_, Cell::Text(text)) if data_type.ends_with("[]") => {
-                let mut items = text.split(['{', '}', '"', ',']);
-                items.find_map(|item| self.change(item))
+                items(text).find_map(|item| self.change(item))
             }
             (_, Cell::Text(text)) => self.change(text),
             _ => self.change(&cell.to_string()),
@@ -129,6 +134,18 @@ impl Fit {
         };
         match self {
             Self::All => None,
+            Self::Money { places } => {
+                let amount = text.replace(['$', '(', ')', ' '], "");
+                let whole = amount.split('.').next().unwrap_or_default();
+                let has_thousands = whole.split(',').skip(1).all(|group| group.len() == 3);
+                match amount.replace(',', "") {
+                    number if has_thousands && Digits::of(&number).is_some() => {
+                        let places = Some(places);
+                        Self::Number { places }.change(&number)
+                    }
+                    _ => Some("it isn't an amount such as 1234.50 or $1,234.50"),
+                }
+            }
             Self::Bytes(bytes) => (text.len() > bytes).then_some("it would be cut off"),
             Self::Date | Self::Time { .. } | Self::Timestamp { .. } if is_relative(text) => {
                 Some("it would become the time of the write")
@@ -169,6 +186,15 @@ impl Fit {
             }
         }
     }
+}
+
+/// The items of an array's literal, without NULLs. No number or time has an escaped quote.
+fn items(literal: &str) -> impl Iterator<Item = &str> {
+    literal.split('"').enumerate().flat_map(|(at, part)| {
+        let is_quoted = at % 2 == 1;
+        let items = part.split(move |it| !is_quoted && matches!(it, '{' | '}' | ','));
+        items.filter(move |item| is_quoted || !matches!(item.trim(), "" | "NULL"))
+    })
 }
 
 /// A number in decimal notation.
@@ -281,7 +307,9 @@ mod tests {
         (Postgres, "timestamp with time zone", &["20260131", "0001-02-03", "01/31/2026", "infinity"], &["1769860101", "1769860101.5", "now", "01/02/2026 10:00"]),
         (Postgres, "timestamp without time zone[]", &[r#"{"2026-01-02 03:04:05"}"#], &[r#"{"Today"}"#]),
         (Postgres, "date", &["05.05.2026"], &["1.2.2026", "yesterday"]),
-        (Postgres, "money", &["12.55", "$1,000.00"], &["12.555"]),
+        (Postgres, "money", &["12.55", "$1,000.00", "-$0.50", "($5)"], &["12.555", "$1.999", "1,25", "", "-"]),
+        (Postgres, "money[]", &[r#"{"1,250",NULL,3}"#, "{}"], &[r#"{"1,25"}"#, r#"{""}"#]),
+        (Postgres, "money(0)", &["1255"], &["12.55"]),
         (Postgres, "interval", &["1:00:00", "PT90S"], &["3600000000"]),
         (Postgres, "\"char\"", &["a"], &["ab"]),
         (Sqlite, "INTEGER", &["9007199254740993", "0.1", "2026-01-31"], &["18446744073709551615", "007"]),

@@ -5,29 +5,27 @@
 //!
 //! Invariant: nothing outlives a transaction: no setting, lock or named statement. A pooler may give the connection to another client after each one.
 
-use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::future::BoxFuture;
 use tokio_postgres::error::{DbError, SqlState};
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use super::Driver;
 use super::cell::Cell;
 use super::dialect::Dialect;
 use super::fit::Fit;
 use super::plan::{Row, Statement};
 use super::server::PostgresServer;
 use super::table::{Column, Table};
-use super::topic::TopicCopy;
-use crate::limits::{CONNECT_PATIENCE, POSTGRES_PATIENCE};
-use crate::{Changes, Job, Layout, Positions, Sink, SinkError};
+use super::{Driver, literal};
+use crate::SinkError;
+use crate::limits::CONNECT_PATIENCE;
 
 /// Follows each domain to its base type, because a cast to a domain applies its limits without an error.
 /// An array of a domain keeps its own type for the cast, which reads each item like a literal.
+/// The last result is the number of decimals of `money`, unless the server's locale writes two after a point.
 const COLUMNS: &str = "WITH RECURSIVE levels (place, name, is_required, depth, type, modifier, list) AS (
         SELECT attnum, attname::text, attnotnull AND NOT atthasdef AND attidentity = '', 0, atttypid, atttypmod, NULL::oid
         FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped
@@ -37,40 +35,16 @@ const COLUMNS: &str = "WITH RECURSIVE levels (place, name, is_required, depth, t
         FROM levels JOIN pg_type this ON this.oid = type LEFT JOIN pg_type item ON item.oid = this.typelem
         WHERE 'd' IN (this.typtype, item.typtype))
     SELECT DISTINCT ON (place) name, format_type(type, modifier) || CASE WHEN list IS NULL THEN '' ELSE '[]' END,
-        format_type(coalesce(list, type), -1), is_required
+        format_type(coalesce(list, type), -1), is_required,
+        CASE WHEN type = 'money'::regtype AND 1.25::money::text !~ '1[.]25([^0-9]|$)' THEN scale(0::money::numeric) END
     FROM levels ORDER BY place, depth DESC";
-
-/// Where the table is.
-#[derive(Clone, Debug)]
-pub struct PostgresOptions {
-    server: PostgresServer,
-    table: String,
-    /// How long a statement may take, and how long a transaction may stay open without one.
-    pub patience: Duration,
-}
-
-impl PostgresOptions {
-    /// The table may have a schema: `public.orders`. It's created if it doesn't exist.
-    pub fn new(server: PostgresServer, table: String) -> Self {
-        Self {
-            server,
-            table,
-            patience: POSTGRES_PATIENCE,
-        }
-    }
-
-    /// See [`PostgresServer::from_url`].
-    pub fn from_url(url: &str, table: String) -> Result<Self, SinkError> {
-        Ok(Self::new(PostgresServer::from_url(url, None)?, table))
-    }
-}
 
 /// Runs a statement, and returns its rows as text. NULL is empty.
 pub async fn query_postgres(
-    options: &PostgresOptions,
+    server: &PostgresServer,
     statement: &str,
 ) -> Result<Vec<Vec<String>>, SinkError> {
-    let client = options.server.connect().await?;
+    let client = server.connect().await?;
     let messages = client.simple_query(statement).await?.into_iter();
     let rows = messages.filter_map(|message| match message {
         SimpleQueryMessage::Row(row) => {
@@ -82,53 +56,6 @@ pub async fn query_postgres(
     Ok(rows.collect())
 }
 
-/// Writes to one table.
-pub struct PostgresSink {
-    options: PostgresOptions,
-    copy: TopicCopy,
-    /// `None` before the first claim, and after an error.
-    driver: Option<Postgres>,
-}
-
-impl PostgresSink {
-    /// The first claim connects and creates the table.
-    pub fn open(options: &PostgresOptions, job: Job, layout: Layout) -> Result<Self, SinkError> {
-        Ok(Self {
-            copy: TopicCopy::new(Dialect::Postgres, &options.table, job, layout)?,
-            options: options.clone(),
-            driver: None,
-        })
-    }
-}
-
-impl Sink for PostgresSink {
-    fn claim(&mut self) -> BoxFuture<'_, Result<Positions, SinkError>> {
-        Box::pin(async {
-            self.driver = None;
-            let mut driver = Postgres::connect(&self.options.server, self.options.patience).await?;
-            let positions = self.copy.claim(&mut driver).await?;
-            self.driver = Some(driver);
-            Ok(positions)
-        })
-    }
-
-    fn commit<'a>(
-        &'a mut self,
-        changes: &'a [Changes],
-        positions: &'a Positions,
-    ) -> BoxFuture<'a, Result<(), SinkError>> {
-        Box::pin(async {
-            // After an error the transaction may be committed or not. Only a claim can tell.
-            let mut driver = self.driver.take().ok_or(SinkError::Unclaimed)?;
-            let written = self.copy.commit(&mut driver, changes, positions).await;
-            if let Ok(()) | Err(SinkError::Refused { .. }) = &written {
-                self.driver = Some(driver);
-            }
-            written
-        })
-    }
-}
-
 pub(super) struct Postgres {
     client: Client,
     /// The server ends statements that take too long. This is for a server that doesn't respond.
@@ -138,10 +65,8 @@ pub(super) struct Postgres {
 }
 
 impl Postgres {
-    pub(super) async fn connect(
-        server: &PostgresServer,
-        patience: Duration,
-    ) -> Result<Self, SinkError> {
+    pub(super) async fn connect(server: &PostgresServer) -> Result<Self, SinkError> {
+        let patience = server.patience;
         // A server that hangs still accepts connections.
         let client = within(CONNECT_PATIENCE.min(patience), server.connect()).await?;
         let (limit, patience) = (patience * 2, patience.as_millis());
@@ -211,11 +136,15 @@ impl Driver for Postgres {
         let name = typed(std::slice::from_ref(&table.quoted), &Type::TEXT);
         let rows = within(self.limit, self.client.query_typed(COLUMNS, &name)).await?;
         let columns = rows.iter().map(|row| {
-            Ok(Column {
+            let column = Column {
                 name: row.try_get(0)?,
                 data_type: row.try_get(1)?,
                 cast: keep_offset(row.try_get(2)?),
                 is_required: row.try_get(3)?,
+            };
+            Ok(match row.try_get(4)? {
+                Some(places) => local_money(column, places),
+                None => column,
             })
         });
         columns.collect()
@@ -227,6 +156,20 @@ fn keep_offset(cast: String) -> String {
     match cast.strip_prefix("timestamp without time zone") {
         Some(brackets) => format!("timestamptz{brackets}::{cast}"),
         None => cast,
+    }
+}
+
+/// A cast from text to `money` follows the server's locale, so in a German one `12.55` is 1,255 euros. A `numeric` in between has no locale.
+fn local_money(column: Column, places: i32) -> Column {
+    let brackets = if column.data_type.ends_with("[]") {
+        "[]"
+    } else {
+        ""
+    };
+    Column {
+        data_type: format!("money({places}){brackets}"),
+        cast: format!("numeric{brackets}::{}", column.cast),
+        ..column
     }
 }
 
@@ -258,15 +201,19 @@ fn texts<'a>(
         .iter()
         .map(|row| row.cells[column].in_column(data_type));
     let fit = Fit::of(Dialect::Postgres, data_type);
-    let is_hstore = data_type.rsplit('.').next() == Some("hstore");
+    let respell = literal::reader(data_type);
     let mut ranges = Vec::with_capacity(rows.len());
     for cell in cells.clone() {
-        fit.check(cell, data_type)?;
         let start = buffer.len();
         match cell {
-            Cell::Text(json) if is_hstore => buffer.extend(to_hstore(json)),
-            Cell::Text(_) => {}
+            Cell::Text(json) => buffer.extend(respell(json)),
             _ => write!(buffer, "{cell}").expect("a string accepts any text"),
+        }
+        match cell {
+            Cell::Text(_) if buffer.len() > start => {
+                fit.check(&buffer[start..].into(), data_type)?;
+            }
+            _ => fit.check(cell, data_type)?,
         }
         ranges.push(start..buffer.len());
     }
@@ -283,18 +230,6 @@ fn texts<'a>(
     texts.collect()
 }
 
-/// An `hstore` travels as a JSON object. Example: `{"a":"x","b":null}` becomes `"a"=>"x","b"=>NULL`.
-fn to_hstore(json: &str) -> Option<String> {
-    let quote = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
-    let entries: BTreeMap<String, Option<String>> = serde_json::from_str(json).ok()?;
-    let entries = entries.iter().map(|(key, value)| {
-        let value = value.as_deref().map_or("NULL".to_owned(), quote);
-        format!("{}=>{value}", quote(key))
-    });
-    // The space keeps an empty `hstore` apart from a text that wasn't converted.
-    Some(Vec::from_iter(entries).join(",") + " ")
-}
-
 /// True if another transaction got in the way, and this one was rolled back.
 pub(super) fn is_conflict(error: &tokio_postgres::Error) -> bool {
     let conflicts = [
@@ -302,6 +237,11 @@ pub(super) fn is_conflict(error: &tokio_postgres::Error) -> bool {
         SqlState::T_R_SERIALIZATION_FAILURE,
     ];
     error.code().is_some_and(|code| conflicts.contains(code))
+}
+
+/// True if the login lacks a right.
+pub(super) fn is_denied(error: &tokio_postgres::Error) -> bool {
+    error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE)
 }
 
 /// True if the values of some row are the problem.
@@ -313,36 +253,4 @@ pub(super) fn is_refusal(error: &tokio_postgres::Error) -> bool {
     let is_bad_literal = |error: &DbError| code == "42601" && error.position().is_none();
     classes.iter().any(|class| code.starts_with(class))
         || error.as_db_error().is_some_and(is_bad_literal)
-}
-
-/// True if the same work may succeed later.
-pub(crate) fn may_pass(error: &tokio_postgres::Error) -> bool {
-    let Some(code) = error.code() else {
-        let cause = std::error::Error::source(error);
-        return error.is_closed() || cause.is_some_and(|cause| cause.is::<std::io::Error>());
-    };
-    // Connection lost, transaction rolled back, resources missing, stopped by an operator, and a failure of the system.
-    let classes = ["08", "40", "53", "57", "58"];
-    let others = [
-        SqlState::LOCK_NOT_AVAILABLE,
-        SqlState::IDLE_IN_TRANSACTION_SESSION_TIMEOUT,
-        // The server has become a standby.
-        SqlState::READ_ONLY_SQL_TRANSACTION,
-        // Another sink may still write the row that this one refers to.
-        SqlState::FOREIGN_KEY_VIOLATION,
-    ];
-    let is_in = |class: &&str| code.code().starts_with(*class);
-    classes.iter().any(is_in) || others.contains(code)
-}
-
-/// The message of the server, or of the network.
-pub(crate) fn describe(error: &tokio_postgres::Error) -> String {
-    if let Some(error) = error.as_db_error() {
-        let detail = error.detail().map(|detail| format!(" ({detail})"));
-        return error.message().to_owned() + &detail.unwrap_or_default();
-    }
-    match std::error::Error::source(error) {
-        Some(cause) => format!("{error}: {cause}"),
-        None => error.to_string(),
-    }
 }

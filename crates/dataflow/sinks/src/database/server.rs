@@ -14,7 +14,7 @@ use tokio_postgres::config::{ChannelBinding, Host};
 use tokio_postgres::{Client, Config, NoTls};
 
 use crate::SinkError;
-use crate::limits::CONNECT_PATIENCE;
+use crate::limits::{CONNECT_PATIENCE, POSTGRES_PATIENCE};
 
 /// Without keepalives, it takes hours to notice that a server has gone.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
@@ -26,6 +26,8 @@ const DEFAULT_PORT: u16 = 5432;
 pub struct PostgresServer {
     config: Config,
     tls: Option<TlsConfig>,
+    /// How long a statement may take, and how long a transaction may stay open without one.
+    pub patience: Duration,
 }
 
 impl PostgresServer {
@@ -35,7 +37,11 @@ impl PostgresServer {
         if config.get_application_name().is_none() {
             config.application_name("mainstem");
         }
-        Self { config, tls }
+        Self {
+            config,
+            tls,
+            patience: POSTGRES_PATIENCE,
+        }
     }
 
     /// Reads a URL such as `postgres://user:password@host:5432/shop?sslmode=require`.

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::future::BoxFuture;
 use rusqlite::types::{Assign, ToSql, ValueRef};
 use rusqlite::{Connection, params_from_iter};
 
@@ -15,47 +14,7 @@ use super::dialect::Dialect;
 use super::fit::Fit;
 use super::plan::{Row, Statement};
 use super::table::{Column, Table};
-use super::topic::TopicCopy;
-use crate::{Changes, Job, Layout, Positions, Sink, SinkError};
-
-/// Where the table is.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SqliteOptions {
-    /// The database file. It and its directory are created if they don't exist.
-    pub path: PathBuf,
-    /// Created if it doesn't exist.
-    pub table: String,
-}
-
-/// Writes to one table.
-pub struct SqliteSink {
-    copy: TopicCopy,
-    driver: Sqlite,
-}
-
-impl SqliteSink {
-    /// Opens the database. The table is created by the first claim.
-    pub fn open(options: &SqliteOptions, job: Job, layout: Layout) -> Result<Self, SinkError> {
-        Ok(Self {
-            copy: TopicCopy::new(Dialect::Sqlite, &options.table, job, layout)?,
-            driver: Sqlite::open(&options.path)?.with_wal()?,
-        })
-    }
-}
-
-impl Sink for SqliteSink {
-    fn claim(&mut self) -> BoxFuture<'_, Result<Positions, SinkError>> {
-        Box::pin(self.copy.claim(&mut self.driver))
-    }
-
-    fn commit<'a>(
-        &'a mut self,
-        changes: &'a [Changes],
-        positions: &'a Positions,
-    ) -> BoxFuture<'a, Result<(), SinkError>> {
-        Box::pin(self.copy.commit(&mut self.driver, changes, positions))
-    }
-}
+use crate::SinkError;
 
 /// The device and the number of a file.
 type FileId = (u64, u64);
@@ -186,14 +145,6 @@ pub(super) fn is_refusal(error: &rusqlite::Error) -> bool {
     matches!(code, Some(ConstraintViolation | TooBig | TypeMismatch))
 }
 
-/// True if the row refers to a row of another table that isn't there yet.
-pub(crate) fn is_missing_row(error: &rusqlite::Error) -> bool {
-    let error = error.sqlite_error();
-    error.is_some_and(|error| {
-        error.extended_code.get() == rusqlite::ffi::SQLITE_CONSTRAINT_FOREIGNKEY
-    })
-}
-
 /// Numbers stay numbers. Decimals, dates and times are text, because SQLite has no type for them.
 impl ToSql for Cell<'_> {
     fn to_sql(&self, place: Assign) -> rusqlite::Result<()> {
@@ -216,97 +167,88 @@ mod tests {
 
     use std::sync::Arc;
 
-    use arrow_schema::{DataType, Field, Schema};
     use futures::executor::block_on;
+    use mainstem_plugin::{Partition, Position};
 
     use super::*;
+    use crate::database::tables::Owner;
+    use crate::{Action, Change, Database, Permits, RowColumn};
 
-    fn open(dir: &tempfile::TempDir) -> (SqliteOptions, SqliteSink) {
-        let options = SqliteOptions {
-            path: dir.path().join("new/directory/live.db"),
-            table: "orders".to_owned(),
+    fn file(dir: &tempfile::TempDir) -> PathBuf {
+        dir.path().join("new/directory/live.db")
+    }
+
+    fn partition() -> Arc<Partition> {
+        Arc::new(Partition {
+            topic: "t".into(),
+            topic_id: "a".into(),
+            index: 0,
+        })
+    }
+
+    /// Opens the database with a setting, and claims it.
+    fn open(dir: &tempfile::TempDir, pragma: &str) -> (Database, Vec<Position>) {
+        let driver = Sqlite::open(&file(dir)).unwrap().with_wal().unwrap();
+        driver.connection.execute_batch(pragma).unwrap();
+        let opened = Database::open(Box::new(driver), Owner::Connector("live"));
+        let mut database = block_on(opened).unwrap();
+        let positions = block_on(database.claim(&[partition()])).unwrap();
+        (database, positions)
+    }
+
+    /// Stores the ids from 0 to `next`.
+    fn commit(database: &mut Database, next: i64) -> Result<(), SinkError> {
+        let id = RowColumn {
+            name: "id".to_owned(),
+            data_type: Some("INTEGER".to_owned()),
         };
-        let job = Job {
-            name: "live".to_owned(),
-            topic: "t".to_owned(),
-            topic_id: "a".to_owned(),
-            refills: false,
-        };
-        let layout = Layout {
-            schema: Arc::new(Schema::new(vec![Field::new("id", DataType::Int64, false)])),
-            primary_key: vec![0],
-        };
-        let mut sink = SqliteSink::open(&options, job, layout).expect("opens");
-        block_on(sink.claim()).expect("claims");
-        (options, sink)
+        let mut tables = [Table::new(Dialect::Sqlite, "orders", vec![id], vec![0])?];
+        let changes = Vec::from_iter((0..next).map(|id| Change {
+            table: 0,
+            action: Action::Upsert,
+            cells: vec![Cell::Int(id)],
+        }));
+        block_on(database.prepare(&mut tables, &changes, Permits::ALL))?;
+        let partition = partition();
+        block_on(database.commit(&tables, &changes, &[Position { partition, next }]))
     }
 
     #[test]
     fn a_full_disk_is_retried() {
         let dir = tempfile::tempdir().expect("a directory");
-        let (_, mut sink) = open(&dir);
-        let ids = arrow_array::Int64Array::from_iter_values(0..100_000);
-        let changes = Changes {
-            deleted: vec![false; ids.len()].into(),
-            rows: arrow_array::RecordBatch::try_new(
-                sink.copy.layout.schema.clone(),
-                vec![Arc::new(ids)],
-            )
-            .expect("a column"),
-        };
-        let set = |sink: &SqliteSink, pages: i64| {
-            let set = sink.driver.connection.pragma_update_and_check(
-                None,
-                "max_page_count",
-                pages,
-                |_| Ok(()),
-            );
-            set.expect("a setting");
-        };
-        set(&sink, 20);
-        let positions = Positions::from([(0, 100_000)]);
-        let error = block_on(sink.commit(std::slice::from_ref(&changes), &positions));
-        let error = error.expect_err("full");
+        let (mut full, _) = open(&dir, "PRAGMA max_page_count = 20");
+        let error = commit(&mut full, 100_000).expect_err("full");
         assert!(error.is_retriable(), "{error}");
         assert_eq!(error.to_string(), "SQLite: database or disk is full");
-        set(&sink, 100_000);
-        assert_eq!(block_on(sink.claim()).expect("claims"), Positions::new());
-        block_on(sink.commit(&[changes], &positions)).expect("commits");
+        let (mut database, positions) = open(&dir, "");
+        assert_eq!(positions, []);
+        commit(&mut database, 100_000).expect("commits");
     }
 
     #[test]
     fn a_deleted_database_is_noticed() {
         let dir = tempfile::tempdir().expect("a directory");
-        let (options, mut sink) = open(&dir);
-        let positions = Positions::from([(0, 1)]);
-        block_on(sink.commit(&[], &positions)).expect("commits");
-        std::fs::remove_file(&options.path).expect("deletes");
-        let (_, mut other) = open(&dir);
-        let error = block_on(sink.commit(&[], &positions)).expect_err("deleted");
-        assert!(error.is_retriable(), "{error}");
-        assert!(
-            error
-                .to_string()
-                .ends_with("live.db was deleted or replaced")
-        );
+        let (mut database, _) = open(&dir, "");
+        commit(&mut database, 1).expect("commits");
+        std::fs::remove_file(file(&dir)).expect("deletes");
         // A new one starts from the beginning.
-        assert_eq!(block_on(other.claim()).expect("claims"), Positions::new());
+        let (_other, positions) = open(&dir, "");
+        assert_eq!(positions, []);
+        let error = commit(&mut database, 1).expect_err("deleted");
+        assert!(error.is_retriable(), "{error}");
+        let text = error.to_string();
+        assert!(text.ends_with("live.db was deleted or replaced"));
     }
 
     #[test]
     fn a_busy_database_is_retried() {
         let dir = tempfile::tempdir().expect("a directory");
-        let (options, mut sink) = open(&dir);
-        sink.driver
-            .connection
-            .busy_timeout(Duration::ZERO)
-            .expect("a setting");
-        let other = Connection::open(&options.path).expect("opens");
+        let (mut database, _) = open(&dir, "PRAGMA busy_timeout = 0");
+        let other = Connection::open(file(&dir)).expect("opens");
         other.execute_batch("BEGIN IMMEDIATE").expect("locks");
-        let positions = Positions::from([(0, 1)]);
-        let error = block_on(sink.commit(&[], &positions)).expect_err("locked");
+        let error = commit(&mut database, 1).expect_err("locked");
         assert!(error.is_retriable(), "{error}");
         other.execute_batch("COMMIT").expect("unlocks");
-        block_on(sink.commit(&[], &positions)).expect("commits");
+        commit(&mut database, 1).expect("commits");
     }
 }

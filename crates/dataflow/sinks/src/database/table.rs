@@ -32,7 +32,7 @@ pub struct RowColumn {
 #[derive(Debug)]
 pub struct Table {
     dialect: Dialect,
-    pub(super) name: String,
+    pub(crate) name: String,
     /// The name in a statement.
     pub(super) quoted: String,
     columns: Vec<RowColumn>,
@@ -76,7 +76,7 @@ impl Table {
         })
     }
 
-    pub(super) fn of_layout(
+    pub(crate) fn of_layout(
         dialect: Dialect,
         name: &str,
         layout: &Layout,
@@ -135,6 +135,14 @@ impl Table {
         &self.key
     }
 
+    /// How a row of a [`Layout`] is written.
+    pub(crate) fn write_action(&self) -> Action {
+        match self.key.is_empty() {
+            true => Action::Insert,
+            false => Action::Replace,
+        }
+    }
+
     pub(super) fn create(&self) -> String {
         let mut lines: Vec<String> = self.columns.iter().filter_map(definition).collect();
         if !self.key.is_empty() {
@@ -154,7 +162,7 @@ impl Table {
     }
 
     /// Checks that a table that exists has all columns of the rows.
-    pub(super) fn check_columns(&self) -> Result<(), SinkError> {
+    pub(crate) fn check_columns(&self) -> Result<(), SinkError> {
         match self.missing().next() {
             Some(_) if self.found.is_empty() => Ok(()),
             Some(_) if !self.can_widen() => Err(self.other_columns()),

@@ -1,19 +1,22 @@
-//! Writes to any number of tables for a connector. The rows decide which tables and columns are needed.
+//! The writer of all databases. It writes to any number of tables, and the rows decide which tables and columns are needed.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::claims::{Claims, Input, InputPositions};
+use mainstem_plugin::{Partition, Position};
+
+use super::claims::Claims;
 use super::commit::Commit;
-use super::plan::Change;
-use super::postgres::Postgres;
+use super::job_claim::JobClaim;
+use super::plan::{Change, Statement};
+use super::postgres::{self, Postgres};
 use super::server::PostgresServer;
 use super::sqlite::Sqlite;
 use super::table::{Column, Table};
 use super::{Driver, end};
 use crate::limits::TABLES_MAX;
-use crate::{RefusedRow, SinkError};
+use crate::{Job, Layout, RefusedRow, SinkError};
 
 /// How a sink may change the definitions of tables.
 #[derive(Clone, Copy, Debug)]
@@ -22,35 +25,116 @@ pub struct Permits {
     pub may_add_columns: bool,
 }
 
+impl Permits {
+    pub(crate) const ALL: Self = Self {
+        may_create: true,
+        may_add_columns: true,
+    };
+}
+
+/// Who writes. This decides how the positions are stored.
+pub(crate) enum Owner<'a> {
+    Connector(&'a str),
+    Job { job: Job, table: &'a str },
+}
+
+enum Claim {
+    Connector(Claims),
+    Job(Box<JobClaim>),
+}
+
 /// One task's connection. After an error other than [`SinkError::Refused`], open a new one.
 pub struct Database {
     driver: Box<dyn Driver>,
-    claims: Claims,
+    claim: Claim,
     /// The columns of tables, as they were last read.
     known: BTreeMap<String, Arc<[Column]>>,
 }
 
 impl Database {
     pub async fn postgres(server: &PostgresServer, connector: &str) -> Result<Self, SinkError> {
-        let driver = Postgres::connect(server, crate::limits::POSTGRES_PATIENCE).await?;
-        Self::open(Box::new(driver), connector).await
+        Self::postgres_for(server, Owner::Connector(connector)).await
     }
 
     pub async fn sqlite(file: &Path, connector: &str) -> Result<Self, SinkError> {
-        Self::open(Box::new(Sqlite::open(file)?.with_wal()?), connector).await
+        Self::sqlite_for(file, Owner::Connector(connector)).await
     }
 
-    async fn open(mut driver: Box<dyn Driver>, connector: &str) -> Result<Self, SinkError> {
+    pub(crate) async fn postgres_for(
+        server: &PostgresServer,
+        owner: Owner<'_>,
+    ) -> Result<Self, SinkError> {
+        Self::open(Box::new(Postgres::connect(server).await?), owner).await
+    }
+
+    pub(crate) async fn sqlite_for(file: &Path, owner: Owner<'_>) -> Result<Self, SinkError> {
+        Self::open(Box::new(Sqlite::open(file)?.with_wal()?), owner).await
+    }
+
+    pub(super) async fn open(
+        mut driver: Box<dyn Driver>,
+        owner: Owner<'_>,
+    ) -> Result<Self, SinkError> {
+        let claim = match owner {
+            Owner::Connector(name) => Claim::Connector(Claims::open(&mut *driver, name).await?),
+            Owner::Job { job, table } => {
+                Claim::Job(Box::new(JobClaim::new(driver.dialect(), table, job)?))
+            }
+        };
         Ok(Self {
-            claims: Claims::open(&mut *driver, connector).await?,
             driver,
+            claim,
             known: BTreeMap::new(),
         })
     }
 
     /// Takes partitions over from any other task, and returns the positions that are stored for them.
-    pub async fn claim(&mut self, inputs: Vec<Input>) -> Result<InputPositions, SinkError> {
-        self.claims.claim(&mut *self.driver, inputs).await
+    pub async fn claim(
+        &mut self,
+        partitions: &[Arc<Partition>],
+    ) -> Result<Vec<Position>, SinkError> {
+        match &mut self.claim {
+            Claim::Connector(claims) => claims.claim(&mut *self.driver, partitions).await,
+            Claim::Job(claim) => claim.claim(&mut *self.driver, partitions).await,
+        }
+    }
+
+    /// See [`JobClaim::has_other_copy`].
+    pub(crate) async fn has_other_copy(&mut self, has_key: bool) -> Result<bool, SinkError> {
+        match &self.claim {
+            Claim::Connector(_) => Ok(false),
+            Claim::Job(claim) => claim.has_other_copy(&mut *self.driver, has_key).await,
+        }
+    }
+
+    /// False also if the login may only write to the table.
+    pub(crate) async fn is_empty(&mut self, table: &Table) -> Result<bool, SinkError> {
+        let first = format!("SELECT CAST(1 AS BIGINT) FROM {} LIMIT 1", table.quoted);
+        match self.driver.query(&first, &[]).await {
+            Err(SinkError::Postgres(error)) if postgres::is_denied(&error) => Ok(false),
+            rows => Ok(rows?.is_empty()),
+        }
+    }
+
+    /// Checks that a table, if it exists, can keep every possible row of a layout. This changes nothing.
+    pub(crate) async fn check(
+        &mut self,
+        table: &mut Table,
+        layout: &Layout,
+    ) -> Result<(), SinkError> {
+        let driver = &mut *self.driver;
+        table.found = driver.columns(table).await?.into();
+        if table.found.is_empty() {
+            return Ok(());
+        }
+        table.check_layout(layout)?;
+        // This fails if the table has no unique index for the primary key.
+        let write = Statement::new(table, table.write_action());
+        driver.begin().await?;
+        let tried = driver.run(&write, &[]).await;
+        end(driver, tried).await?;
+        self.known.insert(table.name.clone(), table.found.clone());
+        Ok(())
     }
 
     /// Creates and widens the tables that the changes need. Refuses the changes that still lack a column.
@@ -89,21 +173,24 @@ impl Database {
         &mut self,
         tables: &[Table],
         changes: &[Change<'_>],
-        positions: &InputPositions,
+        positions: &[Position],
     ) -> Result<(), SinkError> {
+        let (seal, awaits_references) = match &self.claim {
+            // This task may be the one that has yet to read the row that a foreign key refers to.
+            Claim::Connector(claims) => (claims.seal(positions)?, false),
+            // A job has only one table, so another sink writes that row.
+            Claim::Job(claim) => (claim.seal(positions), true),
+        };
         let commit = Commit {
             tables,
             changes,
-            seal: self.claims.seal(positions)?,
-            // This task may be the one that has yet to read the other row.
-            awaits_references: false,
+            seal,
+            awaits_references,
         };
         match commit.store(&mut *self.driver).await {
             Err(error) if !error.is_retriable() && !matches!(error, SinkError::Fenced { .. }) => {
-                let used = changes.iter().map(|change| &tables[change.table]);
-                let used: BTreeMap<_, _> = used.map(|table| (&table.name, table)).collect();
-                for table in used.into_values() {
-                    self.check_unaltered(table).await?;
+                for table in commit.used_tables() {
+                    check_unaltered(&mut *self.driver, table).await?;
                 }
                 Err(error)
             }
@@ -111,7 +198,8 @@ impl Database {
         }
     }
 
-    async fn fit(
+    /// Creates or widens a table, as far as that is permitted.
+    pub(crate) async fn fit(
         &mut self,
         table: &mut Table,
         is_written: bool,
@@ -139,18 +227,18 @@ impl Database {
             driver.columns(table).await
         };
         let defined = define.await;
-        let found = end(driver, defined).await?;
-        self.known.insert(table.name.clone(), found.into());
+        table.found = end(driver, defined).await?.into();
+        self.known.insert(table.name.clone(), table.found.clone());
         Ok(())
     }
+}
 
-    /// Finds out whether a commit failed because somebody changed a table.
-    async fn check_unaltered(&mut self, used: &Table) -> Result<(), SinkError> {
-        let table = used.name.clone();
-        match self.driver.columns(used).await? {
-            found if found == *used.found => Ok(()),
-            found if found.is_empty() => Err(SinkError::Dropped { table }),
-            _ => Err(SinkError::Altered { table }),
-        }
+/// Finds out whether a commit failed because somebody changed a table.
+async fn check_unaltered(driver: &mut dyn Driver, used: &Table) -> Result<(), SinkError> {
+    let table = used.name.clone();
+    match driver.columns(used).await? {
+        found if found == *used.found => Ok(()),
+        found if found.is_empty() => Err(SinkError::Dropped { table }),
+        _ => Err(SinkError::Altered { table }),
     }
 }

@@ -1,4 +1,6 @@
 //! A catalogue in a SQLite file, with the tables that PyIceberg's and Java's SQL catalogues use.
+//!
+//! Invariant: a table changes only inside a transaction of the caller, which also checks the caller's claim.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -18,7 +20,7 @@ use super::document::Document;
 use super::durable::{self, sync};
 use super::{LakeOptions, upkeep};
 use crate::database::sqlite::Sqlite;
-use crate::{SinkError, is_busy};
+use crate::error::{SinkError, is_busy};
 
 const TABLES: &str = "
 CREATE TABLE IF NOT EXISTS iceberg_tables (
@@ -30,15 +32,6 @@ CREATE TABLE IF NOT EXISTS iceberg_namespace_properties (
     catalog_name VARCHAR(255) NOT NULL, namespace VARCHAR(255) NOT NULL, property_key VARCHAR(255) NOT NULL,
     property_value VARCHAR(1000) NOT NULL, PRIMARY KEY (catalog_name, namespace, property_key)
 );";
-const JOBS: &str =
-    "CREATE TABLE IF NOT EXISTS mainstem_jobs (job TEXT PRIMARY KEY, epoch INTEGER NOT NULL)";
-
-/// The right to commit for a job. It ends when another worker claims the job.
-#[derive(Clone, Debug)]
-struct Claim {
-    job: String,
-    epoch: i64,
-}
 
 #[derive(Debug)]
 pub(super) struct SqliteCatalog {
@@ -46,9 +39,6 @@ pub(super) struct SqliteCatalog {
     database: Mutex<Sqlite>,
     files: FileIO,
     warehouse: String,
-    claim: Mutex<Option<Claim>>,
-    /// True if the caller encloses all changes of tables in its own transactions.
-    is_enclosed: bool,
     /// Files to delete once the open transaction is committed.
     unused: Mutex<Vec<String>>,
 }
@@ -85,33 +75,25 @@ impl SqliteCatalog {
         Ok(Self {
             name: options.name.clone(),
             database: Mutex::new(database),
-            is_enclosed: false,
             unused: Mutex::default(),
             files: Disk::file_io(options.files.clone()),
             warehouse: format!("file://{}", warehouse.display()),
-            claim: Mutex::default(),
         })
     }
 
-    /// Takes a job over from any other worker.
-    pub(super) fn claim(&self, job: &str) -> std::result::Result<(), SinkError> {
-        self.database().connection.execute_batch(JOBS)?;
-        let raise = "INSERT INTO mainstem_jobs VALUES (?1, 1)
-            ON CONFLICT (job) DO UPDATE SET epoch = epoch + 1 RETURNING epoch";
-        let epoch = self
-            .database()
-            .connection
-            .query_row(raise, [job], |row| row.get(0))?;
-        let job = job.to_owned();
-        *lock(&self.claim) = Some(Claim { job, epoch });
-        Ok(())
-    }
-
-    pub(super) fn enclosed(self) -> Self {
-        Self {
-            is_enclosed: true,
-            ..self
-        }
+    /// Applies a commit in a transaction of its own, as a remote catalogue does.
+    #[cfg(test)]
+    pub(super) async fn update_alone(&self, commit: TableCommit) -> Result<Table> {
+        let run = |sql| {
+            self.database()
+                .connection
+                .execute_batch(sql)
+                .map_err(failed)
+        };
+        run("BEGIN IMMEDIATE")?;
+        let updated = self.update_table(commit).await;
+        run("COMMIT")?;
+        updated
     }
 
     /// A transaction that begins here includes all changes of tables until it ends.
@@ -183,9 +165,6 @@ impl SqliteCatalog {
         let swapped = self.swap(ident, old.location(), &location);
         self.resolve(ident, &location, swapped)?;
         lock(&self.unused).extend(upkeep::unused_files(&old.metadata, table.metadata()));
-        if !self.is_enclosed {
-            self.delete_unused().await;
-        }
         Ok(table)
     }
 
@@ -205,12 +184,11 @@ impl SqliteCatalog {
             .build()
     }
 
-    /// Replaces a table's metadata, if it hasn't changed since it was loaded and this worker still has its job.
+    /// Replaces a table's metadata, if it hasn't changed since it was loaded.
     fn swap(&self, table: &TableIdent, old: &str, new: &str) -> Result<()> {
-        let claim = lock(&self.claim);
         let mut database = self.database();
         // A full disk can roll back the caller's transaction. A retry would then commit rows without their positions.
-        if self.is_enclosed && database.connection.is_autocommit() {
+        if database.connection.is_autocommit() {
             let ended = Error::new(
                 ErrorKind::Unexpected,
                 "the catalogue's disk is full or has failed",
@@ -224,15 +202,6 @@ impl SqliteCatalog {
             params![new, old, self.name, name(table.namespace()), table.name()],
         );
         let changed = changed.map_err(failed)?;
-        // The update has taken the lock, so no claim can come between this check and the commit.
-        if let Some(Claim { job, epoch }) = &*claim {
-            let is_ours = "SELECT epoch = ?2 FROM mainstem_jobs WHERE job = ?1";
-            let is_ours = transaction.query_row(is_ours, params![job, epoch], |row| row.get(0));
-            if !is_ours.map_err(failed)? {
-                let message = "another worker has taken over the job";
-                return Err(Error::new(ErrorKind::PreconditionFailed, message));
-            }
-        }
         if changed == 0 {
             let conflict = Error::new(ErrorKind::CatalogCommitConflicts, "the table has changed");
             return Err(conflict.with_retryable(true));

@@ -1,4 +1,4 @@
-//! Appends to Iceberg tables for a connector. The kind of catalogue decides how a commit becomes exactly once.
+//! The writer of all Iceberg tables. The kind of catalogue decides how a commit becomes exactly once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,12 +10,14 @@ use iceberg::arrow::{arrow_schema_to_schema_auto_assign_ids, schema_to_arrow_sch
 use iceberg::spec::DataFile;
 use iceberg::table::Table;
 use iceberg::{TableCreation, TableIdent};
+use mainstem_plugin::{Files, Partition, Position};
 
 use super::local::Local;
+use super::mark::{self, JobMark};
 use super::partition::{self, PartitionField};
 use super::remote::{Remote, RemoteCatalog};
-use super::{Defaults, LakeOptions, write};
-use crate::{Input, InputPositions, SinkError};
+use super::{Defaults, IcebergOptions, LakeOptions, write};
+use crate::{Job, SinkError};
 
 /// One task's connection to a catalogue. After an error, open a new one.
 pub struct Lake(Home);
@@ -49,26 +51,44 @@ impl Lake {
         ))))
     }
 
+    /// The lake of a SQL sink. Each commit must have an append to this table, because the table holds the positions.
+    pub(crate) fn for_job(
+        table: &IcebergOptions,
+        files: &Files,
+        job: Job,
+    ) -> Result<Self, SinkError> {
+        let options = LakeOptions::within(&table.warehouse, files);
+        let local = Local::for_job(&options, JobMark::new(job, table.name()))?;
+        Ok(Self(Home::Local(Box::new(local))))
+    }
+
     /// A lake of one table, which also holds the positions. The other methods must get the same name.
     pub fn remote(
         catalog: Box<dyn RemoteCatalog>,
         name: &str,
         connector: &str,
     ) -> Result<Self, SinkError> {
-        let name = TableIdent::from_strs(name.split('.'))?;
+        let name = parse(name)?;
         Ok(Self(Home::Remote(Remote::new(catalog, name, connector))))
     }
 
     /// Takes partitions over from any other task, and returns the positions that are stored for them.
-    pub async fn claim(&mut self, inputs: Vec<Input>) -> Result<InputPositions, SinkError> {
+    pub async fn claim(
+        &mut self,
+        partitions: &[Arc<Partition>],
+    ) -> Result<Vec<Position>, SinkError> {
         match &mut self.0 {
-            Home::Local(local) => local.claim(inputs).await,
-            Home::Remote(remote) => remote.claim(inputs).await,
+            Home::Local(local) => local.claim(partitions).await,
+            Home::Remote(remote) => remote.claim(partitions).await,
         }
     }
 
     /// Loads the table `namespace.name`, if it exists.
     pub async fn load(&self, name: &str) -> Result<Option<Target>, SinkError> {
+        self.load_at(&parse(name)?).await
+    }
+
+    pub(crate) async fn load_at(&self, name: &TableIdent) -> Result<Option<Target>, SinkError> {
         match &self.0 {
             Home::Local(local) => local.load(name).await,
             Home::Remote(remote) => Ok(remote.load().await?.map(Target)),
@@ -77,7 +97,14 @@ impl Lake {
 
     /// If another task creates the table first, this returns that one.
     pub async fn create(&self, name: &str, table: NewTable<'_>) -> Result<Target, SinkError> {
-        let TableIdent { namespace, name } = TableIdent::from_strs(name.split('.'))?;
+        self.create_at(parse(name)?, table).await
+    }
+
+    pub(crate) async fn create_at(
+        &self,
+        TableIdent { namespace, name }: TableIdent,
+        table: NewTable<'_>,
+    ) -> Result<Target, SinkError> {
         let invalid = |cause| SinkError::Definition(Box::new(cause));
         let schema = arrow_schema_to_schema_auto_assign_ids(table.schema).map_err(invalid)?;
         let defaults = [(write::CODEC.to_owned(), "zstd".to_owned())];
@@ -105,7 +132,7 @@ impl Lake {
     pub async fn commit(
         &mut self,
         appends: Vec<Append>,
-        positions: &InputPositions,
+        positions: &[Position],
     ) -> Result<(), SinkError> {
         match &mut self.0 {
             Home::Local(local) => local.commit(appends, positions).await,
@@ -135,6 +162,11 @@ impl Target {
         Ok(files.try_next().await?.is_some())
     }
 
+    /// True if a job with another name has copied the same topic to it.
+    pub(crate) fn has_other_copy(&self, job: &Job) -> bool {
+        mark::has_other_copy(&self.0, job)
+    }
+
     /// The URIs of the folders that get new files.
     pub fn locations(&self) -> impl Iterator<Item = &str> {
         let metadata = self.0.metadata();
@@ -148,15 +180,19 @@ impl Target {
 
     /// Refuses the rows that belong to no partition.
     pub fn check(&self, rows: &RecordBatch) -> Result<(), SinkError> {
-        write::check(&self.0, std::slice::from_ref(rows))
+        write::check(&self.0, rows)
     }
 
     /// Writes rows that have the columns of [`Self::schema`].
     pub async fn write(self, rows: RecordBatch) -> Result<Append, SinkError> {
-        let files = write::files(&self.0, vec![rows]).await?;
+        let files = write::files(&self.0, rows).await?;
         Ok(Append {
             table: self.0,
             files,
         })
     }
+}
+
+fn parse(name: &str) -> iceberg::Result<TableIdent> {
+    TableIdent::from_strs(name.split('.'))
 }

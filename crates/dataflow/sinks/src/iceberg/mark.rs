@@ -2,14 +2,97 @@
 //!
 //! Invariant: a position that this release can't read is refused, because skipping it would repeat rows.
 
-use iceberg::table::Table;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use crate::{Job, Positions, SinkError};
+use iceberg::table::Table;
+use iceberg::transaction::{ApplyTransactionAction, Transaction};
+use iceberg::{Catalog, TableIdent};
+use mainstem_plugin::{Partition, Position};
+
+use super::catalog::SqliteCatalog;
+use crate::database::Driver;
+use crate::{Job, SinkError, positions};
+
+const JOBS: &str =
+    "CREATE TABLE IF NOT EXISTS mainstem_jobs (job TEXT PRIMARY KEY, epoch INTEGER NOT NULL)";
+const RAISE_EPOCH: &str = "INSERT INTO mainstem_jobs VALUES ($1, 1)
+    ON CONFLICT (job) DO UPDATE SET epoch = epoch + 1 RETURNING epoch";
+const EPOCH: &str = "SELECT epoch FROM mainstem_jobs WHERE job = $1";
 
 /// The format of all positions in a table. Without this property, it is version 1.
 const VERSION: &str = "mainstem.positions-version";
 /// The name of a SQL sink follows.
 pub(super) const JOB_PREFIX: &str = "mainstem.job.";
+
+/// The right of a SQL sink to commit. Its epoch is in the catalogue, and its positions are in its table: `<topic id> 0:123 1:44`.
+pub(super) struct JobMark {
+    job: Job,
+    table: TableIdent,
+    /// `None` before the claim.
+    epoch: Option<i64>,
+}
+
+impl JobMark {
+    pub(super) fn new(job: Job, table: TableIdent) -> Self {
+        Self {
+            job,
+            table,
+            epoch: None,
+        }
+    }
+
+    /// Takes the job over from any other worker, and returns its positions.
+    pub(super) async fn claim(
+        &mut self,
+        catalog: &mut SqliteCatalog,
+        partitions: &[Arc<Partition>],
+    ) -> Result<Vec<Position>, SinkError> {
+        // A refusal must change nothing, not even the epoch.
+        self.read(catalog).await?;
+        catalog.driver().script(JOBS).await?;
+        self.epoch = self.ask(catalog, RAISE_EPOCH).await?;
+        Ok(positions::of(partitions, &self.read(catalog).await?))
+    }
+
+    /// The caller holds the catalogue's lock, so no claim can come between this check and the commit.
+    pub(super) async fn check(&self, catalog: &mut SqliteCatalog) -> Result<(), SinkError> {
+        let own = self.epoch.ok_or(SinkError::Unclaimed)?;
+        match self.ask(catalog, EPOCH).await? == Some(own) {
+            true => Ok(()),
+            false => Err(SinkError::fenced(&self.job.name)),
+        }
+    }
+
+    /// Adds the positions to a transaction on the table.
+    pub(super) fn store(
+        &self,
+        transaction: Transaction,
+        positions: &[Position],
+    ) -> iceberg::Result<Transaction> {
+        let mut mark = self.job.topic_id.clone();
+        mark.extend(
+            positions
+                .iter()
+                .map(|it| format!(" {}:{}", it.partition.index, it.next)),
+        );
+        let properties = transaction.update_table_properties();
+        properties.set(property(&self.job), mark).apply(transaction)
+    }
+
+    async fn ask(&self, catalog: &mut SqliteCatalog, sql: &str) -> Result<Option<i64>, SinkError> {
+        let id = format!("{}/{}", self.table, self.job.name);
+        let rows = catalog.driver().query(sql, &[&id]).await?;
+        Ok(rows.concat().pop().flatten())
+    }
+
+    async fn read(&self, catalog: &SqliteCatalog) -> Result<BTreeMap<i32, i64>, SinkError> {
+        match catalog.table_exists(&self.table).await? {
+            true => read(&catalog.load_table(&self.table).await?, &self.job),
+            false => Ok(BTreeMap::new()),
+        }
+    }
+}
 
 pub(super) fn check_version(table: &Table) -> Result<(), SinkError> {
     match table.metadata().properties().get(VERSION) {
@@ -23,20 +106,21 @@ pub(super) fn place(table: &Table, property: &str) -> String {
     format!("table {}, property {property}", table.identifier())
 }
 
-/// The property that holds a job's positions, and its value. Example: `<topic id> 0:123 1:44`.
-pub(super) fn format(job: &Job, positions: &Positions) -> (String, String) {
-    let positions = positions
-        .iter()
-        .map(|(partition, offset)| format!(" {partition}:{offset}"));
-    let mark = positions.fold(job.topic_id.clone(), |mark, position| mark + &position);
-    (property(job), mark)
+/// True if a job with another name has copied the same topic to the table.
+pub(super) fn has_other_copy(table: &Table, job: &Job) -> bool {
+    let mut properties = table.metadata().properties().iter();
+    properties.any(|(name, mark)| {
+        name.strip_prefix(JOB_PREFIX)
+            .is_some_and(|name| name != job.name)
+            && parse(mark).is_some_and(|(topic_id, _)| topic_id == job.topic_id)
+    })
 }
 
-pub(super) fn read(table: &Table, job: &Job) -> Result<Positions, SinkError> {
+fn read(table: &Table, job: &Job) -> Result<BTreeMap<i32, i64>, SinkError> {
     check_version(table)?;
     let property = property(job);
     let Some(mark) = table.metadata().properties().get(&property) else {
-        return Ok(Positions::new());
+        return Ok(BTreeMap::new());
     };
     match parse(mark) {
         Some((topic_id, positions)) if topic_id == job.topic_id => Ok(positions),
@@ -52,9 +136,9 @@ fn property(job: &Job) -> String {
     format!("{JOB_PREFIX}{}", job.name)
 }
 
-fn parse(mark: &str) -> Option<(&str, Positions)> {
+fn parse(mark: &str) -> Option<(&str, BTreeMap<i32, i64>)> {
     let mut words = mark.split(' ');
-    let (topic_id, mut positions) = (words.next()?, Positions::new());
+    let (topic_id, mut positions) = (words.next()?, BTreeMap::new());
     for word in words {
         let (partition, offset) = word.split_once(':')?;
         let earlier = positions.insert(partition.parse().ok()?, offset.parse().ok()?);

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use ::iceberg::Catalog;
 use ::iceberg::arrow::schema_to_arrow_schema;
 use ::iceberg::table::Table;
-use ::iceberg::{Catalog, NamespaceIdent, TableIdent};
 use arrow_array::RecordBatch;
 use arrow_schema::{Field, Schema, SchemaRef};
 use futures::stream::BoxStream;
@@ -32,12 +32,8 @@ impl LakeTable {
             path: file.display().to_string(),
             cause,
         })?;
-        let name = TableIdent::new(
-            NamespaceIdent::new(options.namespace.clone()),
-            options.table.clone(),
-        );
         let catalog = SqliteCatalog::open(&lake)?;
-        let table = catalog.load_table(&name).await?;
+        let table = catalog.load_table(&options.name()).await?;
         let schema = schema_to_arrow_schema(table.metadata().current_schema())?;
         // Without the ids of the columns, which only Iceberg needs.
         let plain = |field: &Arc<Field>| Field::new(field.name(), field.data_type().clone(), true);

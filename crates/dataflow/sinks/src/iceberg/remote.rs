@@ -8,6 +8,7 @@
 
 use std::collections::HashMap;
 use std::fmt::Debug;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use arrow_schema::Schema;
@@ -19,11 +20,12 @@ use iceberg::{
     Catalog, Error, ErrorKind, Namespace, NamespaceIdent, Result, TableCommit, TableCreation,
     TableIdent,
 };
+use mainstem_plugin::{Partition, Position};
 use uuid::Uuid;
 
 use super::catalog::unsupported;
 use super::{mark, metadata, write};
-use crate::{Input, InputPositions, SinkError};
+use crate::SinkError;
 
 const COMMIT_ID: &str = "commit-id";
 const NEXT_OFFSET: &str = "next-offset";
@@ -49,7 +51,7 @@ pub(super) struct Remote {
     connector: String,
     /// A table that is dropped and created again has another one.
     uuid: Option<Uuid>,
-    claimed: Vec<Input>,
+    claimed: Vec<Arc<Partition>>,
     /// `None` if there was no table to claim. Then the first task that commits an input owns it.
     commit_id: Option<String>,
     /// The last sequence number of the table that the current attempt builds on.
@@ -81,30 +83,31 @@ impl Remote {
         Ok(table)
     }
 
-    pub(super) async fn claim(&mut self, inputs: Vec<Input>) -> Outcome<InputPositions> {
-        let mut positions = InputPositions::new();
+    pub(super) async fn claim(&mut self, inputs: &[Arc<Partition>]) -> Outcome<Vec<Position>> {
+        let mut positions = Vec::new();
         self.claimed.clear();
         if !inputs.is_empty()
             && let Some(table) = self.load().await?
         {
             // A refusal must change nothing, and the claim is a commit.
-            self.positions(&table, &inputs)?;
-            let table = self.append(&table, Vec::new(), &inputs, &positions).await?;
-            positions = self.positions(&table, &inputs)?;
+            self.positions(&table, inputs)?;
+            let table = self.append(&table, Vec::new(), inputs, &positions).await?;
+            positions = self.positions(&table, inputs)?;
         }
-        self.claimed = inputs;
+        self.claimed = inputs.to_vec();
         Ok(positions)
     }
 
-    fn positions(&self, table: &Table, inputs: &[Input]) -> Outcome<InputPositions> {
+    fn positions(&self, table: &Table, inputs: &[Arc<Partition>]) -> Outcome<Vec<Position>> {
         mark::check_version(table)?;
-        let mut positions = InputPositions::new();
+        let mut positions = Vec::new();
         for input in inputs {
             let key = self.key(input, NEXT_OFFSET);
             if let Some(next) = table.metadata().properties().get(&key) {
                 let invalid =
                     |_| SinkError::unreadable(&mark::place(table, &key), "expected a number");
-                positions.insert(input.clone(), next.parse().map_err(invalid)?);
+                let (partition, next) = (input.clone(), next.parse().map_err(invalid)?);
+                positions.push(Position { partition, next });
             }
         }
         Ok(positions)
@@ -136,7 +139,7 @@ impl Remote {
         &mut self,
         table: Option<Table>,
         files: Vec<DataFile>,
-        positions: &InputPositions,
+        positions: &[Position],
     ) -> Outcome<()> {
         let table = match table {
             None => self.load().await?,
@@ -154,8 +157,8 @@ impl Remote {
         &mut self,
         table: &Table,
         files: Vec<DataFile>,
-        inputs: &[Input],
-        positions: &InputPositions,
+        inputs: &[Arc<Partition>],
+        positions: &[Position],
     ) -> Outcome<Table> {
         self.uuid.get_or_insert(table.metadata().uuid());
         let id = Uuid::new_v4().to_string();
@@ -169,8 +172,8 @@ impl Remote {
         for input in inputs {
             properties = properties.set(self.key(input, COMMIT_ID), id.clone());
         }
-        for (input, next) in positions {
-            properties = properties.set(self.key(input, NEXT_OFFSET), next.to_string());
+        for Position { partition, next } in positions {
+            properties = properties.set(self.key(partition, NEXT_OFFSET), next.to_string());
         }
         let transaction = properties.apply(append.apply(transaction)?)?;
         let table = match transaction.commit(self).await {
@@ -186,14 +189,14 @@ impl Remote {
         Ok(table)
     }
 
-    fn key(&self, input: &Input, what: &str) -> String {
+    fn key(&self, input: &Partition, what: &str) -> String {
         format!(
             "mainstem.connector.{}.{}.{}.{what}",
-            self.connector, input.topic_id, input.partition
+            self.connector, input.topic_id, input.index
         )
     }
 
-    fn has_id(&self, table: &Table, inputs: &[Input], id: Option<&String>) -> bool {
+    fn has_id(&self, table: &Table, inputs: &[Arc<Partition>], id: Option<&String>) -> bool {
         let properties = table.metadata().properties();
         inputs
             .iter()

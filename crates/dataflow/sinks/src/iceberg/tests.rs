@@ -6,12 +6,28 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use arrow_array::{Array, ArrayRef, BooleanArray, Int64Array, RecordBatch, StringArray};
 use arrow_schema::{DataType, Field, Schema};
-use mainstem_security::Files;
+use mainstem_plugin::{Files, Partition, Position};
 use serde_json::{Value, json};
 
+use super::IcebergOptions;
 use super::upkeep::{KEPT, VERSIONS};
-use super::{IcebergOptions, IcebergSink};
-use crate::{Changes, Job, Layout, Positions, Sink, SinkError};
+use crate::{Changes, Job, Layout, SinkError, TableAt, TopicTable};
+
+/// The positions of the first partitions.
+fn at(offsets: &[i64]) -> Vec<Position> {
+    let positions = partitions().into_iter().zip(offsets.iter().copied());
+    Vec::from_iter(positions.map(|(partition, next)| Position { partition, next }))
+}
+
+fn partitions() -> [Arc<Partition>; 2] {
+    [0, 1].map(|index| {
+        Arc::new(Partition {
+            topic: "t".into(),
+            topic_id: "a".into(),
+            index,
+        })
+    })
+}
 
 fn layout() -> Layout {
     let fields = vec![Field::new("id", DataType::Int64, false)];
@@ -29,18 +45,23 @@ fn options(dir: &tempfile::TempDir) -> IcebergOptions {
     }
 }
 
-fn open(dir: &tempfile::TempDir) -> IcebergSink {
+fn open(dir: &tempfile::TempDir) -> TopicTable {
     open_with(dir, &layout())
 }
 
-fn open_with(dir: &tempfile::TempDir, layout: &Layout) -> IcebergSink {
+fn open_with(dir: &tempfile::TempDir, layout: &Layout) -> TopicTable {
+    open_as("lake", dir, layout)
+}
+
+fn open_as(name: &str, dir: &tempfile::TempDir, layout: &Layout) -> TopicTable {
     let job = Job {
-        name: "lake".to_owned(),
+        name: name.to_owned(),
         topic: "t".to_owned(),
         topic_id: "a".to_owned(),
         refills: false,
     };
-    IcebergSink::open(&options(dir), job, layout, &Files::Anywhere).expect("opens")
+    let (table, files) = (options(dir), Files::Anywhere);
+    TopicTable::new(TableAt::Lake { table, files }, job, layout.clone())
 }
 
 fn changes(ids: &[i64]) -> Changes {
@@ -55,24 +76,19 @@ fn changes(ids: &[i64]) -> Changes {
 async fn positions_come_back_and_an_old_worker_is_fenced() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut old = open(&dir);
-    assert_eq!(old.claim().await.expect("claims"), Positions::new());
-    old.commit(&[changes(&[1, 2])], &Positions::from([(0, 2)]))
+    assert_eq!(old.claim(&partitions()).await.expect("claims"), []);
+    old.commit(&changes(&[1, 2]), &at(&[2]))
         .await
         .expect("commits");
-    old.commit(&[changes(&[3])], &Positions::from([(0, 3), (1, 7)]))
+    old.commit(&changes(&[3]), &at(&[3, 7]))
         .await
         .expect("commits again");
 
     let mut new = open(&dir);
-    assert_eq!(
-        new.claim().await.expect("claims"),
-        Positions::from([(0, 3), (1, 7)])
-    );
-    let late = old
-        .commit(&[changes(&[4])], &Positions::from([(0, 4), (1, 7)]))
-        .await;
+    assert_eq!(new.claim(&partitions()).await.expect("claims"), at(&[3, 7]));
+    let late = old.commit(&changes(&[4]), &at(&[4, 7])).await;
     assert!(matches!(late, Err(SinkError::Fenced { .. })), "{late:?}");
-    new.commit(&[changes(&[4])], &Positions::from([(0, 4), (1, 7)]))
+    new.commit(&changes(&[4]), &at(&[4, 7]))
         .await
         .expect("commits");
 }
@@ -81,12 +97,24 @@ async fn positions_come_back_and_an_old_worker_is_fenced() {
 async fn a_commit_without_rows_stores_its_positions() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut sink = open(&dir);
-    sink.claim().await.expect("claims");
-    for (next, changes) in [(1, vec![]), (2, vec![changes(&[])])] {
-        let positions = Positions::from([(0, next)]);
-        sink.commit(&changes, &positions).await.expect("commits");
-        assert_eq!(sink.claim().await.expect("claims"), positions);
-    }
+    sink.claim(&partitions()).await.expect("claims");
+    sink.commit(&changes(&[]), &at(&[2]))
+        .await
+        .expect("commits");
+    assert_eq!(sink.claim(&partitions()).await.expect("claims"), at(&[2]));
+}
+
+#[tokio::test]
+async fn a_sink_with_another_name_does_not_repeat_rows() {
+    let (dir, mut first) = table_with(json!({})).await;
+    let mut second = open_as("other", &dir, &layout());
+    second.claim(&partitions()).await.expect("claims");
+    second.check_first_copy().await.expect("an empty table");
+    append(&mut first, 0..1).await;
+    first.check_first_copy().await.expect("its own rows");
+    let checked = second.check_first_copy().await;
+    let is_refused = matches!(checked, Err(SinkError::CopiedAlready { .. }));
+    assert!(is_refused, "{checked:?}");
 }
 
 fn fields(fields: &[(&str, DataType)]) -> Layout {
@@ -102,15 +130,15 @@ fn fields(fields: &[(&str, DataType)]) -> Layout {
 async fn a_table_gains_the_columns_of_its_source() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut sink = open(&dir);
-    sink.claim().await.expect("claims");
-    sink.commit(&[changes(&[1])], &Positions::from([(0, 1)]))
+    sink.claim(&partitions()).await.expect("claims");
+    sink.commit(&changes(&[1]), &at(&[1]))
         .await
         .expect("commits");
 
     let wider = fields(&[("note", DataType::Utf8), ("id", DataType::Int64)]);
     let mut sink = open_with(&dir, &wider);
-    let positions = sink.claim().await.expect("adds the column");
-    assert_eq!(positions, Positions::from([(0, 1)]));
+    let positions = sink.claim(&partitions()).await.expect("adds the column");
+    assert_eq!(positions, at(&[1]));
     let columns: Vec<ArrayRef> = vec![
         Arc::new(StringArray::from(vec!["new"])),
         Arc::new(Int64Array::from(vec![2])),
@@ -119,13 +147,13 @@ async fn a_table_gains_the_columns_of_its_source() {
         rows: RecordBatch::try_new(wider.schema, columns).expect("two columns"),
         deleted: BooleanArray::from(vec![false]),
     };
-    let second = sink.commit(&[second], &Positions::from([(0, 2)])).await;
+    let second = sink.commit(&second, &at(&[2])).await;
     second.expect("commits");
 
     // An older sink still works.
     let mut sink = open(&dir);
-    sink.claim().await.expect("claims");
-    sink.commit(&[changes(&[3])], &Positions::from([(0, 3)]))
+    sink.claim(&partitions()).await.expect("claims");
+    sink.commit(&changes(&[3]), &at(&[3]))
         .await
         .expect("commits");
 
@@ -148,13 +176,30 @@ async fn a_table_gains_the_columns_of_its_source() {
 #[tokio::test]
 async fn a_column_with_another_type_is_refused() {
     let dir = tempfile::tempdir().expect("a directory");
-    open(&dir).claim().await.expect("creates the table");
+    open(&dir)
+        .claim(&partitions())
+        .await
+        .expect("creates the table");
     let other = fields(&[("id", DataType::Utf8)]);
-    let claimed = open_with(&dir, &other).claim().await;
+    let claimed = open_with(&dir, &other).claim(&partitions()).await;
     assert!(
         matches!(claimed, Err(SinkError::OtherColumns { .. })),
         "{claimed:?}"
     );
+}
+
+#[tokio::test]
+async fn a_renamed_column_is_added_again() {
+    let (dir, mut sink) = table_with(json!({})).await;
+    edit(&dir, |json| {
+        json["schemas"][0]["fields"][0]["name"] = json!("old");
+    });
+    let error = sink.commit(&changes(&[1]), &at(&[1])).await.unwrap_err();
+    assert!(matches!(error, SinkError::Altered { .. }), "{error}");
+    sink.claim(&partitions()).await.expect("claims");
+    append(&mut sink, 0..1).await;
+    let rows = super::read_lake(&options(&dir)).await.expect("reads");
+    assert_eq!(rows[0]["id"].null_count(), 0);
 }
 
 /// The metadata file that the catalogue points to.
@@ -178,18 +223,18 @@ fn edit(dir: &tempfile::TempDir, change: impl FnOnce(&mut Value)) {
     std::fs::write(current(dir), json.to_string()).expect("writes");
 }
 
-async fn table_with(properties: Value) -> (tempfile::TempDir, IcebergSink) {
+async fn table_with(properties: Value) -> (tempfile::TempDir, TopicTable) {
     let dir = tempfile::tempdir().expect("a directory");
     let mut sink = open(&dir);
-    sink.claim().await.expect("claims");
+    sink.claim(&partitions()).await.expect("claims");
     edit(&dir, |json| json["properties"] = properties);
     (dir, sink)
 }
 
-async fn append(sink: &mut IcebergSink, ids: std::ops::Range<i64>) {
+async fn append(sink: &mut TopicTable, ids: std::ops::Range<i64>) {
     for id in ids {
-        let positions = Positions::from([(0, id + 1)]);
-        let committed = sink.commit(&[changes(&[id])], &positions).await;
+        let positions = at(&[id + 1]);
+        let committed = sink.commit(&changes(&[id]), &positions).await;
         committed.expect("commits");
     }
 }
@@ -244,7 +289,7 @@ async fn our_own_tables_get_the_properties_that_keep_them_tidy() {
         wanted.iter().all(|(name, value)| found[name] == *value)
     };
     let dir = tempfile::tempdir().expect("a directory");
-    open(&dir).claim().await.expect("claims");
+    open(&dir).claim(&partitions()).await.expect("claims");
     assert!(is_tidy(&dir));
     // The first is a table of release 6ac3f61d.
     for (versions, expected) in [("100", true), ("50", false)] {
@@ -281,7 +326,10 @@ async fn commits_keep_what_others_have_stored() {
         let mut before = metadata(&dir);
         append(&mut sink, 1..5).await;
         let wider = fields(&[("id", DataType::Int64), ("note", DataType::Utf8)]);
-        open_with(&dir, &wider).claim().await.expect("widens");
+        open_with(&dir, &wider)
+            .claim(&partitions())
+            .await
+            .expect("widens");
         let after = metadata(&dir);
         before["refs"]["main"]["snapshot-id"] = after["current-snapshot-id"].clone();
         for place in [
@@ -317,7 +365,10 @@ async fn positions_that_cannot_be_read_are_refused() {
         let (dir, mut owner) = table_with(json!({property: value})).await;
         let before = current(&dir);
         let wider = fields(&[("id", DataType::Int64), ("note", DataType::Utf8)]);
-        let error = open_with(&dir, &wider).claim().await.expect_err(value);
+        let error = open_with(&dir, &wider)
+            .claim(&partitions())
+            .await
+            .expect_err(value);
         assert!(error.to_string().contains(expected), "{error}");
         assert!(!error.is_retriable());
         assert_eq!(current(&dir), before);
@@ -329,7 +380,7 @@ async fn positions_that_cannot_be_read_are_refused() {
 #[tokio::test]
 async fn a_reader_follows_no_link_out_of_its_files() {
     let [dir, outside] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    open(&dir).claim().await.unwrap();
+    open(&dir).claim(&partitions()).await.unwrap();
     let (options, files) = (options(&dir), Files::Below(vec![dir.path().to_owned()]));
     super::LakeTable::open(&options, &files).await.unwrap();
     for name in ["demo", "catalog.db"] {

@@ -18,8 +18,8 @@ use parquet::basic::Compression;
 use parquet::file::properties::WriterProperties;
 
 use super::{durable, split};
+use crate::SinkError;
 use crate::limits::FOLDER_NAME_BYTES_MAX;
-use crate::{RefusedRow, SinkError};
 
 pub(super) const CODEC: &str = "write.parquet.compression-codec";
 
@@ -40,22 +40,14 @@ impl LocationGenerator for ShortFolders {
 }
 
 /// Refuses the rows that belong to no partition.
-pub(super) fn check(table: &Table, batches: &[RecordBatch]) -> Result<(), SinkError> {
-    let mut refused = Vec::new();
-    for (changes, rows) in batches.iter().enumerate() {
-        let misfits = split::misfits(table.metadata(), rows)?.into_iter();
-        refused.extend(misfits.map(|row| RefusedRow { changes, ..row }));
-    }
-    SinkError::refuse(refused)
+pub(super) fn check(table: &Table, rows: &RecordBatch) -> Result<(), SinkError> {
+    SinkError::refuse(split::misfits(table.metadata(), rows)?)
 }
 
-/// Writes and syncs files. The batches have the columns of the table.
-pub(super) async fn files(
-    table: &Table,
-    batches: Vec<RecordBatch>,
-) -> Result<Vec<DataFile>, SinkError> {
+/// Writes and syncs files. The rows have the columns of the table.
+pub(super) async fn files(table: &Table, rows: RecordBatch) -> Result<Vec<DataFile>, SinkError> {
     super::metadata::check_writable(table)?;
-    check(table, &batches)?;
+    check(table, &rows)?;
     let metadata = table.metadata();
     let (schema, spec) = (metadata.current_schema(), metadata.default_partition_spec());
     let properties = WriterProperties::builder().set_compression(compression(table));
@@ -66,22 +58,15 @@ pub(super) async fn files(
         ShortFolders(DefaultLocationGenerator::new(metadata)?),
         DefaultFileNameGenerator::new(prefix, None, DataFileFormat::Parquet),
     ));
-    let mut parts = Vec::new();
-    if spec.is_unpartitioned() {
-        parts.push((split::only_partition(metadata), batches));
-    } else {
-        for batch in batches {
-            let split = split::split(metadata, &batch)?.into_iter();
-            parts.extend(split.map(|(key, rows)| (key, vec![rows])));
-        }
-    }
+    let parts = match spec.is_unpartitioned() {
+        true => vec![(split::only_partition(metadata), rows)],
+        false => split::split(metadata, &rows)?,
+    };
     // One partition at a time, so that only one file is open.
     let mut files = Vec::new();
-    for (key, batches) in parts {
+    for (key, rows) in parts {
         let mut writer = writers.build(Some(key)).await?;
-        for batch in batches {
-            writer.write(batch).await?;
-        }
+        writer.write(rows).await?;
         files.extend(writer.close().await?);
     }
     let path = table.identifier().to_string();
@@ -94,7 +79,7 @@ pub(super) async fn files(
 
 pub(super) fn append(table: &Table, files: Vec<DataFile>) -> iceberg::Result<Transaction> {
     let transaction = Transaction::new(table);
-    // The library refuses an empty append, with the error that a fenced worker gets.
+    // The library refuses an empty append.
     if files.is_empty() {
         return Ok(transaction);
     }

@@ -3,21 +3,22 @@
 mod scenarios;
 
 use anyhow::{Result, bail, ensure};
-use mainstem_sinks::{Database, Input, Job, Layout, Sink, SinkError, SqliteOptions, SqliteSink};
+use mainstem_sinks::{Database, Job, Layout, SinkError, TableAt, TopicTable};
 use rusqlite::types::ValueRef;
-use scenarios::{Rows, Target, at, changes, job, orders};
+use scenarios::{Rows, Target, at, changes, job, orders, partitions};
 
 struct Sqlite(tempfile::TempDir);
 
 impl Target for Sqlite {
     const IS_POSTGRES: bool = false;
 
-    fn open(&self, table: &str, job: Job, layout: Layout) -> Result<Box<dyn Sink>, SinkError> {
-        let options = SqliteOptions {
-            path: self.0.path().join("live.db"),
-            table: table.to_owned(),
-        };
-        Ok(Box::new(SqliteSink::open(&options, job, layout)?))
+    fn open(&self, table: &str, job: Job, layout: Layout) -> Result<TopicTable, SinkError> {
+        let (path, table) = (self.0.path().join("live.db"), table.to_owned());
+        Ok(TopicTable::new(
+            TableAt::Sqlite { path, table },
+            job,
+            layout,
+        ))
     }
 
     async fn query(&self, sql: &str) -> Result<Rows> {
@@ -59,6 +60,10 @@ macro_rules! scenarios {
 scenarios!(
     the_last_row_of_a_key_stays,
     rows_without_a_key_are_added,
+    a_sink_with_another_name_does_not_repeat_rows,
+    rows_of_an_earlier_topic_do_not_stay_unnoticed,
+    a_changed_type_changes_no_value,
+    a_dropped_table_is_named,
     an_old_worker_writes_nothing,
     a_recreated_topic_is_detected,
     a_table_gains_the_columns_of_its_source,
@@ -74,23 +79,23 @@ async fn refused_rows_are_named_and_the_others_can_be_stored() -> Result<()> {
     let create = "CREATE TABLE picky (id INTEGER PRIMARY KEY, status TEXT CHECK (status <> 'bad'))";
     target.query(create).await?;
     let mut sink = target.open("picky", job("picky"), orders(&[0]))?;
-    sink.claim().await?;
+    sink.claim(&partitions()).await?;
     let rows = changes(&[
         (2, Some("ok")),
         (1, Some("bad")),
         (3, None),
         (4, Some("bad")),
     ]);
-    let stored = sink.commit(&[changes(&[]), rows], &at(4)).await;
+    let stored = sink.commit(&rows, &at(4)).await;
     let Err(SinkError::Refused { rows }) = stored else {
         bail!("{stored:?}");
     };
-    let found: Vec<_> = rows.iter().map(|row| (row.changes, row.row)).collect();
-    ensure!(found == [(1, 1), (1, 3)], "{rows:?}");
+    let found: Vec<_> = rows.iter().map(|row| row.row).collect();
+    ensure!(found == [1, 3], "{rows:?}");
     let cause = "SQLite: CHECK constraint failed: status <> 'bad'";
     ensure!(rows[0].cause == cause, "{rows:?}");
     ensure!(target.query("SELECT * FROM picky").await?.is_empty());
-    sink.commit(&[changes(&[(2, Some("ok"))])], &at(4)).await?;
+    sink.commit(&changes(&[(2, Some("ok"))]), &at(4)).await?;
     Ok(())
 }
 
@@ -101,7 +106,7 @@ async fn a_column_that_nothing_fills_is_named() -> Result<()> {
     target.query(create).await?;
     let claimed = target
         .open("wide", job("wide"), orders(&[0]))?
-        .claim()
+        .claim(&partitions())
         .await;
     ensure!(
         matches!(&claimed, Err(SinkError::Required { column, .. }) if column == "shop"),
@@ -136,11 +141,15 @@ async fn positions_of_a_job_that_cannot_be_read_are_refused() -> Result<()> {
     {
         let target = Sqlite(tempfile::tempdir()?);
         let mut sink = target.open("copy", job("copy"), orders(&[]))?;
-        sink.claim().await?;
-        sink.commit(&[], &at(4)).await?;
+        sink.claim(&partitions()).await?;
+        sink.commit(&changes(&[]), &at(4)).await?;
         target.query(&damage.replace('?', table)).await?;
         let before = target.query("SELECT * FROM mainstem_jobs").await?;
-        let error = sink.claim().await.expect_err(damage).to_string();
+        let error = sink
+            .claim(&partitions())
+            .await
+            .expect_err(damage)
+            .to_string();
         ensure!(error.contains(expected) && error.contains(table), "{error}");
         ensure!(target.query("SELECT * FROM mainstem_jobs").await? == before);
     }
@@ -150,19 +159,14 @@ async fn positions_of_a_job_that_cannot_be_read_are_refused() -> Result<()> {
 #[tokio::test]
 async fn positions_of_a_connector_that_cannot_be_read_are_refused() -> Result<()> {
     const TABLE: &str = "mainstem_connector_positions";
-    let input = Input {
-        topic: "t".into(),
-        topic_id: "a".into(),
-        partition: 0,
-    };
     for (damage, expected) in UNREADABLE {
         let target = Sqlite(tempfile::tempdir()?);
         let mut database = Database::sqlite(&target.0.path().join("live.db"), "c").await?;
-        database.claim(vec![input.clone()]).await?;
+        database.claim(&partitions()[..1]).await?;
         target.query(&damage.replace('?', TABLE)).await?;
         let all = format!("SELECT * FROM {TABLE}");
         let before = target.query(&all).await?;
-        let claimed = database.claim(vec![input.clone()]).await;
+        let claimed = database.claim(&partitions()[..1]).await;
         let error = claimed.expect_err(damage).to_string();
         ensure!(error.contains(expected) && error.contains(TABLE), "{error}");
         ensure!(target.query(&all).await? == before);
@@ -173,11 +177,17 @@ async fn positions_of_a_connector_that_cannot_be_read_are_refused() -> Result<()
 #[tokio::test]
 async fn the_newer_positions_of_another_job_do_not_matter() -> Result<()> {
     let target = Sqlite(tempfile::tempdir()?);
-    target.open("new", job("new"), orders(&[]))?.claim().await?;
+    target
+        .open("new", job("new"), orders(&[]))?
+        .claim(&partitions())
+        .await?;
     target
         .query("ALTER TABLE mainstem_jobs ADD version INT")
         .await?;
     target.query("UPDATE mainstem_jobs SET version = 2").await?;
-    target.open("old", job("old"), orders(&[]))?.claim().await?;
+    target
+        .open("old", job("old"), orders(&[]))?
+        .claim(&partitions())
+        .await?;
     Ok(())
 }

@@ -9,7 +9,8 @@ use arrow_array::{
     Time64MicrosecondArray, TimestampMicrosecondArray, new_null_array,
 };
 use arrow_schema::{DataType, Field, Schema};
-use mainstem_sinks::{Changes, Job, Layout, Positions, Sink, SinkError};
+use mainstem_plugin::{Partition, Position};
+use mainstem_sinks::{Changes, Job, Layout, SinkError, TopicTable};
 
 /// Cells as text.
 pub type Rows = Vec<Vec<Option<String>>>;
@@ -18,7 +19,7 @@ pub type Rows = Vec<Vec<Option<String>>>;
 pub trait Target {
     const IS_POSTGRES: bool;
 
-    fn open(&self, table: &str, job: Job, layout: Layout) -> Result<Box<dyn Sink>, SinkError>;
+    fn open(&self, table: &str, job: Job, layout: Layout) -> Result<TopicTable, SinkError>;
 
     /// Runs a statement.
     async fn query(&self, sql: &str) -> Result<Rows>;
@@ -63,8 +64,25 @@ fn batch(layout: &Layout, columns: Vec<ArrayRef>) -> RecordBatch {
     RecordBatch::try_new(layout.schema.clone(), columns).expect("the columns of the layout")
 }
 
-pub fn at(offset: i64) -> Positions {
-    Positions::from([(0, offset)])
+/// Those of the topic.
+pub fn partitions() -> [Arc<Partition>; 2] {
+    [0, 1].map(|index| {
+        Arc::new(Partition {
+            topic: "t".into(),
+            topic_id: "a".into(),
+            index,
+        })
+    })
+}
+
+/// The positions of the first partitions.
+fn positions(offsets: &[i64]) -> Vec<Position> {
+    let positions = partitions().into_iter().zip(offsets.iter().copied());
+    Vec::from_iter(positions.map(|(partition, next)| Position { partition, next }))
+}
+
+pub fn at(offset: i64) -> Vec<Position> {
+    positions(&[offset])
 }
 
 /// Compares the first two columns.
@@ -80,7 +98,7 @@ pub async fn check(target: &impl Target, sql: &str, wanted: &[(&str, Option<&str
 
 pub async fn the_last_row_of_a_key_stays(target: &impl Target) -> Result<()> {
     let mut sink = target.open("latest", job("latest"), orders(&[0]))?;
-    ensure!(sink.claim().await? == Positions::new());
+    ensure!(sink.claim(&partitions()).await?.is_empty());
     let unique = "CREATE UNIQUE INDEX latest_status ON latest (status)";
     target.query(unique).await?;
     let first = changes(&[
@@ -89,54 +107,144 @@ pub async fn the_last_row_of_a_key_stays(target: &impl Target) -> Result<()> {
         (3, Some("gone")),
         (2, None),
         (2, Some("two")),
+        (3, None),
     ]);
-    let second = changes(&[(3, None)]);
-    sink.commit(&[first, second], &at(6)).await?;
+    sink.commit(&first, &at(6)).await?;
     let read = "SELECT id, status FROM latest ORDER BY id";
     check(target, read, &[("1", Some("one")), ("2", Some("two"))]).await?;
 
     // The primary key changes from 1 to 9, and the other values stay.
     let renamed = changes(&[(1, None), (9, Some("one"))]);
-    let positions = Positions::from([(0, 8), (1, 44)]);
-    sink.commit(&[renamed], &positions).await?;
+    let both = positions(&[8, 44]);
+    sink.commit(&renamed, &both).await?;
     check(target, read, &[("2", Some("two")), ("9", Some("one"))]).await?;
 
     // Two rows swap their unique values. Only the order of the log makes that valid.
     let swapped = changes(&[(9, Some("free")), (2, Some("one")), (9, Some("two"))]);
-    sink.commit(&[swapped], &positions).await?;
+    sink.commit(&swapped, &both).await?;
     check(target, read, &[("2", Some("one")), ("9", Some("two"))]).await?;
 
     // A commit without rows still moves the positions.
-    sink.commit(&[], &Positions::from([(0, 9)])).await?;
+    sink.commit(&changes(&[]), &at(9)).await?;
     let mut next = target.open("latest", job("latest"), orders(&[0]))?;
-    let claimed = next.claim().await?;
-    ensure!(claimed == Positions::from([(0, 9), (1, 44)]), "{claimed:?}");
+    let claimed = next.claim(&partitions()).await?;
+    ensure!(claimed == positions(&[9, 44]), "{claimed:?}");
     Ok(())
 }
 
 pub async fn rows_without_a_key_are_added(target: &impl Target) -> Result<()> {
     let mut sink = target.open("added", job("added"), orders(&[]))?;
-    sink.claim().await?;
+    sink.claim(&partitions()).await?;
     let same = changes(&[(1, Some("a")), (1, Some("a"))]);
-    sink.commit(std::slice::from_ref(&same), &at(2)).await?;
-    sink.commit(&[same], &at(4)).await?;
+    sink.commit(&same, &at(2)).await?;
+    sink.commit(&same, &at(4)).await?;
     check(
         target,
         "SELECT id, count(*) FROM added GROUP BY id",
         &[("1", Some("4"))],
     )
     .await?;
-    let deleted = sink.commit(&[changes(&[(1, None)])], &at(5)).await;
+    let deleted = sink.commit(&changes(&[(1, None)]), &at(5)).await;
     ensure!(matches!(deleted, Err(SinkError::NoKey)), "{deleted:?}");
+    Ok(())
+}
+
+pub async fn a_sink_with_another_name_does_not_repeat_rows<T: Target>(target: &T) -> Result<()> {
+    let elsewhere = Job {
+        topic: "u".to_owned(),
+        topic_id: "b".to_owned(),
+        ..job("elsewhere")
+    };
+    let mut first = target.open("twice", job("first"), orders(&[]))?;
+    let other_spelling = if T::IS_POSTGRES {
+        "public.twice"
+    } else {
+        "Twice"
+    };
+    let mut second = target.open(other_spelling, job("second"), orders(&[]))?;
+    let mut elsewhere = target.open("twice", elsewhere, orders(&[]))?;
+    for sink in [&mut first, &mut second, &mut elsewhere] {
+        sink.claim(&partitions()).await?;
+    }
+    first.commit(&changes(&[(1, Some("a"))]), &at(1)).await?;
+    let checked = second.check_first_copy().await;
+    let is_refused = matches!(checked, Err(SinkError::CopiedAlready { .. }));
+    ensure!(is_refused, "{checked:?}");
+    elsewhere.check_first_copy().await?;
+    target.query("DELETE FROM twice").await?;
+    second.check_first_copy().await?;
+    ensure!(first.warning().is_none());
+    first.claim(&partitions()).await?;
+    ensure!(first.warning().is_some_and(|it| it.contains("was empty")));
+    Ok(())
+}
+
+pub async fn rows_of_an_earlier_topic_do_not_stay_unnoticed(target: &impl Target) -> Result<()> {
+    let mut old = target.open("stale", job("old"), orders(&[0]))?;
+    old.claim(&partitions()).await?;
+    old.commit(&changes(&[(1, Some("a"))]), &at(1)).await?;
+    for (topic_id, is_allowed) in [("a", true), ("b", false)] {
+        let job = Job {
+            topic_id: topic_id.to_owned(),
+            ..job(topic_id)
+        };
+        let mut new = target.open("stale", job, orders(&[0]))?;
+        new.claim(&partitions()).await?;
+        let checked = new.check_first_copy().await;
+        ensure!(checked.is_ok() == is_allowed, "{topic_id}: {checked:?}");
+    }
+    Ok(())
+}
+
+pub async fn a_changed_type_changes_no_value<T: Target>(target: &T) -> Result<()> {
+    let mut sink = target.open("retyped", job("retyped"), orders(&[0]))?;
+    target
+        .query("CREATE TABLE retyped (id BIGINT PRIMARY KEY, status NUMERIC)")
+        .await?;
+    sink.claim(&partitions()).await?;
+    target
+        .query("ALTER TABLE retyped DROP COLUMN status")
+        .await?;
+    let (narrow, value) = match T::IS_POSTGRES {
+        true => ("NUMERIC(9,1)", "12.55"),
+        false => ("REAL", "9007199254740993"),
+    };
+    target
+        .query(&format!("ALTER TABLE retyped ADD status {narrow}"))
+        .await?;
+    let row = changes(&[(1, Some(value))]);
+    let stored = sink.commit(&row, &at(1)).await;
+    ensure!(
+        matches!(stored, Err(SinkError::Altered { .. })),
+        "{stored:?}"
+    );
+    sink.claim(&partitions()).await?;
+    let stored = sink.commit(&row, &at(1)).await;
+    ensure!(
+        matches!(stored, Err(SinkError::Refused { .. })),
+        "{stored:?}"
+    );
+    Ok(())
+}
+
+pub async fn a_dropped_table_is_named(target: &impl Target) -> Result<()> {
+    let mut sink = target.open("gone", job("gone"), orders(&[0]))?;
+    sink.claim(&partitions()).await?;
+    target.query("DROP TABLE gone").await?;
+    let stored = sink.commit(&changes(&[(1, Some("a"))]), &at(1)).await;
+    ensure!(
+        matches!(stored, Err(SinkError::CopyDropped { .. })),
+        "{stored:?}"
+    );
     Ok(())
 }
 
 pub async fn an_old_worker_writes_nothing(target: &impl Target) -> Result<()> {
     let mut old = target.open("fenced", job("fenced"), orders(&[]))?;
     let mut new = target.open("fenced", job("fenced"), orders(&[]))?;
-    old.claim().await?;
-    new.claim().await?;
-    let row = [changes(&[(1, Some("a"))])];
+    old.claim(&partitions()).await?;
+    new.claim(&partitions()).await?;
+    let row = changes(&[(1, Some("a"))]);
     let late = old.commit(&row, &at(1)).await;
     ensure!(matches!(late, Err(SinkError::Fenced { .. })), "{late:?}");
     new.commit(&row, &at(1)).await?;
@@ -146,7 +254,7 @@ pub async fn an_old_worker_writes_nothing(target: &impl Target) -> Result<()> {
     // A dropped table starts again, but the old worker stays fenced.
     target.query("DROP TABLE fenced").await?;
     let mut newest = target.open("fenced", job("fenced"), orders(&[]))?;
-    ensure!(newest.claim().await? == Positions::new());
+    ensure!(newest.claim(&partitions()).await?.is_empty());
     let late = new.commit(&row, &at(2)).await;
     ensure!(matches!(late, Err(SinkError::Fenced { .. })), "{late:?}");
     check(target, count, &[]).await
@@ -154,23 +262,23 @@ pub async fn an_old_worker_writes_nothing(target: &impl Target) -> Result<()> {
 
 pub async fn a_recreated_topic_is_detected(target: &impl Target) -> Result<()> {
     let mut sink = target.open("replaced", job("replaced"), orders(&[0]))?;
-    sink.claim().await?;
+    sink.claim(&partitions()).await?;
     let other = Job {
         topic_id: "b".to_owned(),
         ..job("replaced")
     };
     let mut next = target.open("replaced", other.clone(), orders(&[0]))?;
-    let claimed = next.claim().await;
+    let claimed = next.claim(&partitions()).await;
     ensure!(
         matches!(claimed, Err(SinkError::TopicReplaced { .. })),
         "{claimed:?}"
     );
     // The refused claim hasn't stopped the first worker.
-    sink.commit(&[changes(&[(1, Some("a"))])], &at(1)).await?;
+    sink.commit(&changes(&[(1, Some("a"))]), &at(1)).await?;
     target.query("DROP TABLE replaced").await?;
-    ensure!(next.claim().await? == Positions::new());
-    next.commit(&[changes(&[(1, Some("b"))])], &at(1)).await?;
-    ensure!(next.claim().await? == at(1));
+    ensure!(next.claim(&partitions()).await?.is_empty());
+    next.commit(&changes(&[(1, Some("b"))]), &at(1)).await?;
+    ensure!(next.claim(&partitions()).await? == at(1));
     // A refill empties the table once, and fences the old worker.
     let third = Job {
         topic_id: "c".to_owned(),
@@ -178,14 +286,14 @@ pub async fn a_recreated_topic_is_detected(target: &impl Target) -> Result<()> {
         ..other
     };
     let mut third = target.open("replaced", third, orders(&[0]))?;
-    ensure!(third.claim().await? == Positions::new());
+    ensure!(third.claim(&partitions()).await?.is_empty());
     ensure!(
-        next.commit(&[changes(&[(3, Some("b"))])], &at(2))
+        next.commit(&changes(&[(3, Some("b"))]), &at(2))
             .await
             .is_err()
     );
-    third.commit(&[changes(&[(2, Some("c"))])], &at(1)).await?;
-    ensure!(third.claim().await? == at(1));
+    third.commit(&changes(&[(2, Some("c"))]), &at(1)).await?;
+    ensure!(third.claim(&partitions()).await? == at(1));
     check(target, "SELECT id, NULL FROM replaced", &[("2", None)]).await
 }
 
@@ -197,7 +305,7 @@ pub async fn a_column_that_would_round_is_refused(target: &impl Target) -> Resul
         ("amount", DataType::Decimal128(20, 2)),
     ];
     let mut sink = target.open("narrow", job("narrow"), layout(&columns, &[0]))?;
-    let claimed = sink.claim().await;
+    let claimed = sink.claim(&partitions()).await;
     ensure!(
         matches!(claimed, Err(SinkError::Narrow { .. })),
         "{claimed:?}"
@@ -209,13 +317,12 @@ pub async fn many_bad_rows_do_not_stop_the_sink(target: &impl Target) -> Result<
     let create = "CREATE TABLE burst (id BIGINT PRIMARY KEY, status TEXT CHECK (status = 'ok'))";
     target.query(create).await?;
     let mut sink = target.open("burst", job("burst"), orders(&[0]))?;
-    sink.claim().await?;
+    sink.claim(&partitions()).await?;
     let bad: Vec<_> = (0..150).map(|id| (id, Some("bad"))).collect();
-    let stored = sink.commit(&[changes(&bad)], &at(150)).await;
+    let stored = sink.commit(&changes(&bad), &at(150)).await;
     let names_all = matches!(&stored, Err(SinkError::Refused { rows }) if rows.len() == 150);
     ensure!(names_all, "{stored:?}");
-    sink.commit(&[changes(&[(1, Some("ok"))])], &at(151))
-        .await?;
+    sink.commit(&changes(&[(1, Some("ok"))]), &at(151)).await?;
     check(target, "SELECT * FROM burst", &[("1", Some("ok"))]).await
 }
 
@@ -224,8 +331,8 @@ pub async fn a_table_gains_the_columns_of_its_source(target: &impl Target) -> Re
         .query("CREATE TABLE wider (note VARCHAR(20) DEFAULT 'theirs', id BIGINT PRIMARY KEY)")
         .await?;
     let mut sink = target.open("wider", job("wider"), orders(&[0]))?;
-    sink.claim().await?;
-    sink.commit(&[changes(&[(1, Some("a"))])], &at(1)).await?;
+    sink.claim(&partitions()).await?;
+    sink.commit(&changes(&[(1, Some("a"))]), &at(1)).await?;
     let row = "SELECT status, note FROM wider";
     check(target, row, &[("a", Some("theirs"))]).await?;
 
@@ -233,7 +340,7 @@ pub async fn a_table_gains_the_columns_of_its_source(target: &impl Target) -> Re
         .query("CREATE TABLE foreign_one (status VARCHAR(20))")
         .await?;
     let mut sink = target.open("foreign_one", job("foreign"), orders(&[0]))?;
-    let claimed = sink.claim().await;
+    let claimed = sink.claim(&partitions()).await;
     ensure!(
         matches!(claimed, Err(SinkError::OtherColumns { .. })),
         "{claimed:?}"
@@ -243,7 +350,7 @@ pub async fn a_table_gains_the_columns_of_its_source(target: &impl Target) -> Re
         .query("CREATE TABLE unkeyed (id BIGINT, status VARCHAR(20))")
         .await?;
     let mut sink = target.open("unkeyed", job("unkeyed"), orders(&[0]))?;
-    let claimed = sink.claim().await;
+    let claimed = sink.claim(&partitions()).await;
     ensure!(claimed.is_err(), "replaced rows without a unique index");
     Ok(())
 }
@@ -353,7 +460,7 @@ pub async fn values_are_exact<T: Target>(target: &T) -> Result<()> {
         let layout = layout(&[("id", DataType::Int32), ("v", data_type.clone())], &[0]);
         let table = format!("edge{case}");
         let mut sink = target.open(&table, job("edge"), layout.clone())?;
-        sink.claim().await?;
+        sink.claim(&partitions()).await?;
         let count = i32::try_from(values.len())?;
         let ids: ArrayRef = Arc::new(Int32Array::from_iter_values(0..count));
         let null: ArrayRef = Arc::new(Int32Array::from(vec![count]));
@@ -365,9 +472,10 @@ pub async fn values_are_exact<T: Target>(target: &T) -> Result<()> {
             deleted: BooleanArray::from(vec![false; rows.num_rows()]),
             rows,
         });
-        sink.commit(&all, &at(1))
-            .await
-            .context(data_type.to_string())?;
+        for changes in &all {
+            let stored = sink.commit(changes, &at(1)).await;
+            stored.context(data_type.to_string())?;
+        }
         let wanted = if T::IS_POSTGRES { postgres } else { sqlite };
         let wanted = wanted.into_iter().map(|text| Some(text.to_owned()));
         let wanted: Rows = wanted.chain([None]).map(|cell| vec![cell]).collect();

@@ -2,6 +2,7 @@
 //!
 //! Invariant: every text that leaves a task or a validation passes [`Secrets::hide`].
 
+use std::cell::RefCell;
 use std::path::PathBuf;
 
 use mainstem_plugin::{Files, Problem};
@@ -23,10 +24,13 @@ pub enum Variables {
 struct Shared<'a> {
     files: &'a Files,
     variables: &'a Variables,
+    /// The last file that was asked for.
+    asked: RefCell<Option<String>>,
 }
 
 impl Scope for Shared<'_> {
     fn permit_file(&self, path: &str) -> Result<PathBuf, String> {
+        self.asked.replace(Some(path.to_owned()));
         self.files
             .permit("", path)
             .map_err(|problem| problem.message)
@@ -48,11 +52,15 @@ impl Scope for Shared<'_> {
 
 /// Each secret of a configuration, with the text to show instead.
 #[derive(Clone, Default)]
-pub(crate) struct Secrets(redact::Secrets);
+pub(crate) struct Secrets {
+    texts: redact::Secrets,
+    /// The first file that had a secret.
+    pub(super) file: Option<String>,
+}
 
 impl Secrets {
     pub(crate) fn add(&mut self, secret: &str, shown: &str) {
-        self.0.add(secret, shown);
+        self.texts.add(secret, shown);
     }
 
     /// Fills in the placeholders of a value. Those without a known provider stay, such as `${topic}`.
@@ -67,7 +75,13 @@ impl Secrets {
             let (text, Some(source)) = (placeholder.text, source(placeholder.provider)) else {
                 return Ok(None);
             };
-            let secret = placeholder.read(source, &Shared { files, variables });
+            let shared = Shared {
+                files,
+                variables,
+                asked: RefCell::default(),
+            };
+            let secret = placeholder.read(source, &shared);
+            self.file = self.file.take().or(shared.asked.into_inner());
             let secret = secret.map_err(|cause| {
                 // The placeholder stays in the option, and would be hidden as if it were the password.
                 self.add(text, text);
@@ -80,12 +94,12 @@ impl Secrets {
 
     /// Returns a part of the configuration as the user wrote it. A topic may well have the same name as a password.
     pub(crate) fn restore_placeholders(&self, text: &str) -> String {
-        self.0.provided().hide(text, CAUSE_CHARS_MAX)
+        self.texts.provided().hide(text, CAUSE_CHARS_MAX)
     }
 
     /// Returns the text without secrets, and cut to a length that fits into a status.
     pub(crate) fn hide(&self, text: &str) -> String {
-        self.0.hide(text, CAUSE_CHARS_MAX)
+        self.texts.hide(text, CAUSE_CHARS_MAX)
     }
 }
 

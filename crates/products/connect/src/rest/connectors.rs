@@ -7,7 +7,7 @@ use axum::Extension;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use mainstem_access::Caller;
-use mainstem_plugin::Properties;
+use mainstem_plugin::{Problem, Properties};
 use mainstem_web::{Json, Path, Query, Visitor};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
@@ -19,7 +19,7 @@ use crate::error::RequestError;
 use crate::plan::Plan;
 use crate::service::Service;
 use crate::topics::Entry;
-use crate::topics::configs::{self, Configs, Definition, Target};
+use crate::topics::configs::{self, Configs, Definition, Local, Target};
 
 const PATH_SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
@@ -259,6 +259,29 @@ impl Update {
         call.audit_config(what, &self.name, before, Some(&self.properties));
     }
 
+    /// In a cluster, a path means a file of the node that gets the request, unless a connector already has a home for it.
+    fn local(&self, service: &Service, configs: &Configs) -> Reply<Option<Local>> {
+        let Some(real) = self.plan.local_path() else {
+            return Ok(None);
+        };
+        let path = self.plan.secrets.restore_placeholders(&real);
+        let all = configs.all().map(|(_, other)| other);
+        let known = configs.get(&self.name).into_iter().chain(all);
+        let mut known = known.filter_map(|other| other.local.as_ref());
+        if let Some(local) = known.find(|local| local.path == path) {
+            return Ok(Some(local.clone()));
+        }
+        // Without a home, its tasks could open the path on one machine after the other.
+        if service.site.is_in_cluster()
+            && let Err(cause) = service.environment.files.permit_path(real.as_ref())
+        {
+            let problem = Problem::new("connector.class", self.plan.secrets.hide(&cause));
+            return Err(RequestError::Invalid(vec![problem]));
+        }
+        let home = service.site.home_of(real.as_ref());
+        Ok(home.map(|home| Local { path, home }))
+    }
+
     /// The records that store it, unless it would disturb another connector.
     fn entries(&self, service: &Service, configs: &Configs) -> Reply<Vec<Entry>> {
         let others = configs.all().filter(|(name, _)| **name != self.name);
@@ -270,6 +293,7 @@ impl Update {
             &self.name,
             &self.properties,
             self.owner.as_ref(),
+            self.local(service, configs)?.as_ref(),
         )];
         entries.extend(configs::tasks(
             &self.name,

@@ -110,6 +110,7 @@ const fn connector(class: &'static str, direction: Direction) -> Connector {
         options: &[],
         check: |_| Ok(()),
         tasks_max: |_| 1,
+        local_path: |_| None,
         guarantee: |_| Guarantee::ExactlyOnce,
         direction,
     }

@@ -9,6 +9,8 @@ use mainstem_access::Caller;
 use mainstem_client::Record;
 use mainstem_client::stored::Unreadable;
 use mainstem_plugin::Properties;
+use mainstem_security::{Home, Site};
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{Entry, Fold, TaskId, check_version, parse};
@@ -43,6 +45,14 @@ pub(crate) enum Restart {
     Task(usize),
 }
 
+/// The machine of a cluster that has a connector's files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Local {
+    /// The path that the home was chosen for.
+    pub(crate) path: String,
+    pub(crate) home: Home,
+}
+
 /// Everything that the topic has about one name.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Definition {
@@ -50,6 +60,7 @@ pub(crate) struct Definition {
     pub(crate) properties: Properties,
     /// The text of the caller who wrote the properties. `None` without logins.
     pub(crate) runs_as: Option<String>,
+    pub(crate) local: Option<Local>,
     pub(crate) target: Target,
     /// The offset after the last change of the above, or of the number of tasks.
     pub(crate) generation: i64,
@@ -71,6 +82,11 @@ impl Definition {
             Some((key, cause)) => Err(RequestError::Unreadable { key, cause }),
             None => Ok(()),
         }
+    }
+
+    /// The connector's home, if a worker doesn't have it.
+    pub(crate) fn away(&self, site: &Site) -> Option<&Home> {
+        Some(&self.local.as_ref()?.home).filter(|home| !site.has(home))
     }
 
     pub(crate) fn tasks(&self) -> usize {
@@ -145,6 +161,7 @@ impl Configs {
             // Its name stays taken.
             definition.properties = [("name".to_owned(), name.to_owned())].into();
             definition.runs_as = None;
+            definition.local = None;
         }
         false
     }
@@ -189,6 +206,7 @@ impl Fold for Configs {
             let definition = self.changing(name, next);
             definition.properties = pairs.collect();
             definition.runs_as = value["owner"].as_str().map(str::to_owned);
+            definition.local = Local::deserialize(&value["local"]).ok();
         } else if let Some(task) = key.strip_prefix("task-").and_then(TaskId::parse) {
             let stored = &mut self.of(&task.connector).stored_tasks;
             *stored = (task.index.min(TASKS_MAX) + 1).max(*stored);
@@ -247,9 +265,17 @@ fn check_record(key: &str, record: &Record) -> Result<(), Unreadable> {
     Err(Unreadable::Unknown { cause })
 }
 
-/// Apache's workers ignore the owner.
-pub(crate) fn connector(name: &str, properties: &Properties, owner: Option<&Caller>) -> Entry {
+/// Apache's workers ignore the owner and the home.
+pub(crate) fn connector(
+    name: &str,
+    properties: &Properties,
+    owner: Option<&Caller>,
+    local: Option<&Local>,
+) -> Entry {
     let mut value = json!({"properties": properties});
+    if let Some(local) = local {
+        value["local"] = json!(local);
+    }
     if let Some(owner) = owner {
         value["owner"] = owner.to_string().into();
     }

@@ -31,7 +31,7 @@ fn properties(value: &str) -> mainstem_plugin::Properties {
 #[test]
 fn records_have_the_formats_of_kafka_connect() {
     let task = TaskId::new("a-b", 0);
-    let mut entries = vec![configs::connector("a-b", &properties("v"), None)];
+    let mut entries = vec![configs::connector("a-b", &properties("v"), None, None)];
     entries.extend(configs::tasks("a-b", &properties("v"), 1));
     entries.extend([
         configs::target("a-b", Target::Stopped),
@@ -61,7 +61,7 @@ fn records_have_the_formats_of_kafka_connect() {
 fn tasks_without_their_commit_change_nothing() {
     let mut entries = vec![
         configs::target("a", Target::Paused),
-        configs::connector("a", &properties("old"), None),
+        configs::connector("a", &properties("old"), None, None),
     ];
     entries.extend(configs::tasks("a", &properties("old"), 2));
     entries.extend(
@@ -99,12 +99,12 @@ fn a_report_counts_until_the_user_asks_for_a_change() {
     for (reported, change, shown) in [
         (
             State::Failed,
-            configs::connector("b", &properties("v"), None),
+            configs::connector("b", &properties("v"), None, None),
             State::Failed,
         ),
         (
             State::Failed,
-            configs::connector("a", &properties("w"), None),
+            configs::connector("a", &properties("w"), None, None),
             State::Unassigned,
         ),
         (
@@ -131,7 +131,7 @@ fn a_report_counts_until_the_user_asks_for_a_change() {
         let configs = fold(
             Configs::default(),
             &[
-                configs::connector("a", &properties("v"), None),
+                configs::connector("a", &properties("v"), None, None),
                 change.clone(),
             ],
         );
@@ -183,7 +183,7 @@ fn versioned(key: &'static str, value: &'static str, version: &'static str) -> R
 
 #[test]
 fn a_connector_with_an_unreadable_record_keeps_its_name_and_refuses_changes() {
-    let own = [configs::connector("a", &properties("v"), None)];
+    let own = [configs::connector("a", &properties("v"), None, None)];
     for (key, value, version) in [
         ("connector-a", r#"{"properties":{"k":"v"}}"#, "2"),
         ("connector-a", r#"{"options":[]}"#, "1"),

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use mainstem_client::OffsetSpec;
 use mainstem_jobs::{ClusterLog, Descriptors, Needs, NoDescriptors, RunningJob, Status};
 use mainstem_protocol::Str;
+use mainstem_security::Home;
 use mainstem_stdx::lock;
 
 use crate::error::lines;
@@ -26,6 +27,8 @@ enum Activity {
     },
     /// The task starts when other jobs have ended.
     Waiting(NoDescriptors),
+    /// No worker has the files of the task. The text says where they are.
+    Away(String),
     /// The system refused a thread.
     Unstarted(std::io::Error),
 }
@@ -64,8 +67,10 @@ impl Slot {
             has_owner: definition.runs_as.is_some(),
             reaches_outside: true,
         };
-        let activity = match definition.target {
-            Target::Started => match service.host.admit(needs) {
+        let absence = definition.away(&service.site).map(Home::absence);
+        let activity = match (definition.target, absence) {
+            (Target::Started, Some(absence)) => Activity::Away(absence),
+            (Target::Started, None) => match service.host.admit(needs) {
                 Ok(descriptors) => {
                     let id = (task.clone(), definition.tasks());
                     let job = spawn(service, id, definition, notes.clone(), work);
@@ -79,7 +84,7 @@ impl Slot {
                     Activity::Waiting(lack)
                 }
             },
-            Target::Paused | Target::Stopped => Activity::Paused,
+            (Target::Paused | Target::Stopped, _) => Activity::Paused,
         };
         Self {
             task,
@@ -143,6 +148,7 @@ impl Slot {
                     Some(format!("the task got no thread: {error}")),
                 );
             }
+            Activity::Away(absence) => return (State::Unassigned, Some(absence.clone())),
             Activity::Waiting(lack) => return (State::Failed, Some(lack.to_string())),
             Activity::Running { job, .. } => job.status(),
         };
@@ -208,6 +214,9 @@ pub(crate) fn spawn(
             .check_readable()
             .map_err(|error| error.to_string());
         readable.inspect_err(|cause| tracing::error!(task = %id, "{cause}"))?;
+        if let Some(home) = definition.away(&service.site) {
+            return Err(format!("its files are in {home}; send the request there"));
+        }
         let rights = rights_of(&service.options, &definition).map_err(|error| error.to_string())?;
         let registry = service.options.registry.as_ref();
         let environment = Environment {

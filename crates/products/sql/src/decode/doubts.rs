@@ -16,6 +16,8 @@ use crate::schema::{TimestampUnit, TopicSchema};
 const NEAR_1970: std::ops::Range<i64> = -60 * DAY..60 * DAY;
 /// About the years 2500 to 9000. Digits such as 20260131120000 land there. Later times often mean "forever".
 const FAR_AHEAD: std::ops::Range<i64> = 193_579 * DAY..2_567_655 * DAY;
+/// Digits such as 202601311200, of the years 1900 to 2100, land in 1976 as milliseconds.
+const TO_THE_MINUTE: std::ops::Range<i64> = 190_001_010_000_000..210_001_010_000_000;
 
 /// What the records so far have shown.
 #[derive(Debug)]
@@ -53,7 +55,9 @@ impl Doubts {
 
     /// Notes the time that a number gave. A midnight is a date, such as a birthday, or 0 for "none".
     pub(super) fn note_count(&mut self, column: usize, micros: i64) {
-        let is_unlikely = NEAR_1970.contains(&micros) || FAR_AHEAD.contains(&micros);
+        let is_unlikely = [NEAR_1970, TO_THE_MINUTE, FAR_AHEAD]
+            .iter()
+            .any(|range| range.contains(&micros));
         self.is_unlikely[column] |= is_unlikely && micros % DAY != 0;
     }
 

@@ -29,7 +29,7 @@ const BLANKS: [&str; 11] = [
 ];
 
 /// The names of the primary key's columns, for a message.
-pub(super) fn names(topic: &TopicSchema) -> String {
+pub(crate) fn names(topic: &TopicSchema) -> String {
     let names = topic.primary_key.iter().map(|at| &*topic.columns[*at].name);
     names.collect::<Vec<_>>().join(", ")
 }
@@ -80,6 +80,11 @@ impl Follower {
     /// False until [`Self::learn`] has seen a record key.
     pub(super) fn is_known(&self) -> bool {
         self.is_known
+    }
+
+    /// True if the database has another key than the TABLE.
+    pub(super) fn has_other_key(&self) -> bool {
+        self.other_key.is_some()
     }
 
     /// Compares a record key, as JSON or text, with the declared key.

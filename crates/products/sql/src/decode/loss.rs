@@ -76,7 +76,9 @@ fn is_rounded(text: &str, double: f64) -> bool {
     if (text.len() <= DOUBLE_DIGITS && double.is_normal()) || !double.is_finite() {
         return false;
     }
-    !Number::parse(text.trim()).is_some_and(|number| number.is_printed_for(double))
+    let text = text.trim();
+    !Number::parse(text).is_some_and(|number| number.is_rounding_of(double))
+        && mainstem_stdx::float::parse_exact::<f64>(text).is_none()
 }
 
 fn has_nanoseconds(time: &str) -> bool {

@@ -14,6 +14,7 @@ mod loss;
 mod mapping;
 mod meaning;
 mod number;
+mod record_keys;
 mod time;
 mod value;
 mod writers;
@@ -38,12 +39,15 @@ use doubts::Doubts;
 use envelope::InlineSchemas;
 pub(crate) use guess::{guess_changes, guess_rows, is_change_event, key_fields};
 use keys::Follower;
+pub(crate) use keys::names as key_names;
 pub use mapping::named;
 use mapping::{Mapping, Origin};
 pub(crate) use mapping::{avro_row, without_null};
 pub(crate) use meaning::Meaning;
 pub(crate) use number::Number;
-pub(crate) use time::timestamp;
+use record_keys::KeyWatch;
+pub(crate) use record_keys::RecordKey;
+pub(crate) use time::{day_of_time, timestamp};
 use value::{Scalar, Value};
 pub(crate) use writers::Part;
 use writers::Writers;
@@ -66,6 +70,7 @@ pub struct Decoder {
     opens_envelopes: bool,
     doubts: Doubts,
     follower: Follower,
+    watch: KeyWatch,
     /// Room for a key and a value as JSON.
     buffers: [Vec<u8>; 2],
     watermark: Option<i64>,
@@ -92,6 +97,7 @@ impl Decoder {
             opens_envelopes: schema.format == Format::Json && !envelope::is_declared(&schema),
             doubts: Doubts::new(schema.columns.len()),
             follower: Follower::default(),
+            watch: KeyWatch::default(),
             buffers: Default::default(),
             schema,
             builders,
@@ -139,6 +145,7 @@ impl Decoder {
     pub(crate) fn doubts(&self, used: &[usize], is_from_start: bool) -> Vec<String> {
         let mut doubts = self.doubts.report(&self.schema, used, is_from_start);
         doubts.extend(self.follower.doubt(&self.schema));
+        doubts.extend(self.watch.doubts(&self.schema));
         doubts
     }
 
@@ -151,6 +158,14 @@ impl Decoder {
     ///
     /// Most records add one row. An event that changes the primary key adds two, and a tombstone that repeats its event may add none.
     pub fn push(&mut self, record: &Record) -> Result<(), Cause> {
+        if self.schema.is_table()
+            && self.watch.wants_key()
+            && record.key.is_some()
+            && record.value.is_some()
+        {
+            let key = self.record_key(record);
+            self.watch.note_key(key.as_ref());
+        }
         let mut buffers = std::mem::take(&mut self.buffers);
         let pushed = self.push_with(record, &mut buffers);
         self.buffers = buffers;
@@ -192,8 +207,18 @@ impl Decoder {
                 (Some(old?), None)
             }
             Change::Tombstone(_) if self.follower.is_done(record) => (None, None),
-            Change::Tombstone(key) => (Some(keys::row(&self.schema, key, &mapping)?), None),
+            Change::Tombstone(key) => {
+                let old = keys::row(&self.schema, key, &mapping)?;
+                self.watch.note_tombstone();
+                (Some(old), None)
+            }
         };
+        // For another key, the follower has a doubt of its own.
+        if self.schema.is_table() && !self.follower.has_other_key() {
+            for row in deleted.iter().chain(&added) {
+                self.watch.note_row(&self.schema, row, record.partition);
+            }
+        }
         if let Some(values) = deleted {
             self.append(values, record, key_json);
             self.deleted.push(true);
@@ -206,6 +231,24 @@ impl Decoder {
         }
         self.bytes += record.size();
         Ok(())
+    }
+
+    /// `None` if the record doesn't write a row, or is an event of a database.
+    pub(crate) fn record_key(&mut self, record: &Record) -> Option<RecordKey> {
+        if self.schema.format.is_debezium() {
+            return None;
+        }
+        let (mut json, mut key_json) = (Vec::new(), Vec::new());
+        let (Change::Row(value), mapping) = self.change(record, &mut json).ok()? else {
+            return None;
+        };
+        let row = self.row(value, record, &mapping).ok()?;
+        match self.tombstone(record, &mut key_json) {
+            Ok((Change::Tombstone(key), mapping)) => {
+                Some(RecordKey::of(&self.schema, (key, &mapping), &row))
+            }
+            _ => record.key.is_none().then_some(RecordKey::Other),
+        }
     }
 
     /// The row that an update deletes, if any, and the one that it writes.

@@ -40,24 +40,16 @@ impl Number {
         self.scale
     }
 
-    /// True if a program can print the number for this DOUBLE: as its shortest digits, or rounded to as many digits as the number has.
-    pub(super) fn is_printed_for(self, double: f64) -> bool {
-        let Some(places) = self.unscaled.unsigned_abs().checked_ilog10() else {
-            return true;
+    /// True if the number is this DOUBLE, rounded to the number's digits. This is the quick test: it also returns false if it can't tell.
+    pub(super) fn is_rounding_of(self, double: f64) -> bool {
+        // Powers of ten up to 10^22 are exact, so the error can be computed.
+        let (Ok(digits), 0..=22) = (i64::try_from(self.unscaled), self.scale) else {
+            return false;
         };
-        // Printing is slow. Powers of ten up to 10^22 are exact, so the error of most numbers can be computed.
-        if let (Ok(digits), 0..=22) = (i64::try_from(self.unscaled), self.scale) {
-            let near = digits as f64;
-            let rest = i128::from(digits) - near as i128;
-            let power = (0..self.scale).fold(1.0, |power, _| power * 10.0);
-            if (double.mul_add(power, -near) - rest as f64).abs() < 0.5 {
-                return true;
-            }
-        }
-        let is_same = |text: String| {
-            Self::parse(&text).and_then(|it| it.at_scale(self.scale)) == Some(self.unscaled)
-        };
-        is_same(format!("{double:e}")) || is_same(format!("{double:.*e}", places as usize))
+        let near = digits as f64;
+        let rest = i128::from(digits) - near as i128;
+        let power = (0..self.scale).fold(1.0, |power, _| power * 10.0);
+        (double.mul_add(power, -near) - rest as f64).abs() < 0.5
     }
 
     /// The number × 10^`scale`, if that is an integer.

@@ -28,6 +28,12 @@ pub(super) fn date(text: &str) -> Option<i32> {
     (text.parse::<Date>().is_ok() || is_midnight()).then_some(day)
 }
 
+/// Days since 1970 of the day that a valid time names, whatever its offset is.
+pub(crate) fn day_of_time(text: &str) -> Option<i32> {
+    timestamp(text)?;
+    days(with_iso_date(text.trim())?.get(..10)?.parse().ok()?)
+}
+
 fn iso(text: &str) -> Option<i64> {
     if let Ok(instant) = text.parse::<jiff::Timestamp>() {
         return Some(instant.as_microsecond());

@@ -11,6 +11,7 @@ use mainstem_jobs::{Body, Job, grow_topic};
 use mainstem_plugin::Guarantee;
 use mainstem_protocol::ErrorCode;
 use mainstem_registry::Registry;
+use mainstem_security::Site;
 
 use super::{GLANCE, Outcome, Session, check_inputs, places, retention};
 use crate::abilities::{check_name, is_lacking};
@@ -54,7 +55,8 @@ impl Session {
         } else {
             ", which doesn't exist yet"
         };
-        let loss = retention::will_lose(&cluster, &name.text, &schema, exists);
+        let registry = self.registry();
+        let loss = retention::will_lose((&cluster, &registry), &name.text, &schema, exists);
         self.warnings.extend(loss.await?);
         let done = Outcome::Done(match created {
             true => format!("created {} over topic {topic}{note}", name.text),
@@ -256,6 +258,7 @@ impl Session {
             let (mut definition, sink) = draft.sink(name, &from, options.clone())?;
             may_repeat.store(sink.guarantee() == Guarantee::AtLeastOnce, Relaxed);
             definition.refills_from.clone_from(&refills_from);
+            definition.near = definition.file.as_deref().and_then(Site::id_above);
             Ok((definition, None))
         };
         let created = self.create(name, &statement, same, new).await?;

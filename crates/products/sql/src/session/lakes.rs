@@ -33,8 +33,16 @@ pub(super) async fn open(
                 SqlError::new(message).hint(format!("it copies {from}: SELECT * FROM {from}"))
             );
         };
+        let home = definition.home.as_ref();
+        if let Some(home) = home.filter(|home| home.is_elsewhere()) {
+            let message = format!("the lake of {name} isn't on this machine, but in {home}");
+            return Err(SqlError::new(message).hint("run the query on that machine"));
+        }
         let table = LakeTable::open(options, files).await;
-        let table = table.map_err(|error| SqlError::new(error.to_string()))?;
+        let table = table.map_err(|error| match home {
+            Some(home) => SqlError::new(error.to_string()).hint(format!("the lake is in {home}")),
+            None => SqlError::new(error.to_string()),
+        })?;
         lakes.push((name.to_owned(), table));
     }
     Ok(lakes)

@@ -26,6 +26,7 @@ use serde_json::Value;
 use crate::define::unknown;
 use crate::definitions::{Catalog, Definition, Definitions};
 use crate::error::SqlError;
+use crate::meaning::cautions;
 use crate::permission::{self, allows_topic, require_topic};
 use crate::planner_error::explain;
 use crate::query::{self, Rows};
@@ -158,7 +159,9 @@ impl Session {
                 query,
                 options,
             } => {
+                let cautions = cautions(&query);
                 let created = self.create_view(&name, (query, options), text).await;
+                self.warnings.extend(cautions);
                 created.map_err(|error| error.at(place))
             }
             Statement::Insert {
@@ -166,7 +169,9 @@ impl Session {
                 query,
                 options,
             } => {
+                let cautions = cautions(&query);
                 let created = self.insert(&into, (query, options), text).await;
+                self.warnings.extend(cautions);
                 created.map_err(|error| error.at(place))
             }
             Statement::CreateSink {
@@ -195,7 +200,7 @@ impl Session {
         std::mem::take(&mut self.warnings)
     }
 
-    /// Warnings about those of these names that are tables, and whose topics have deleted records.
+    /// Warnings about those of these names that are tables, and whose topics forget rows.
     async fn lost_rows(
         &mut self,
         catalog: &Catalog,
@@ -203,8 +208,10 @@ impl Session {
     ) -> Result<Vec<String>, SqlError> {
         let (topics, mut warnings) = (catalog.topics(), Vec::new());
         for (name, rows) in names.iter().filter_map(|name| topics.get_key_value(*name)) {
-            let cluster = &self.connected().await?.cluster;
-            warnings.extend(retention::has_lost(cluster, name, rows).await?);
+            let registry = self.registry();
+            let sources = (&self.connected().await?.cluster, &registry);
+            let is_declared = catalog.get(name).is_some_and(|it| it.kind == Kind::Table);
+            warnings.extend(retention::has_lost(sources, name, rows, is_declared).await?);
         }
         Ok(warnings)
     }
@@ -256,6 +263,7 @@ impl Session {
             self.rights.audit(AuditAction::Viewed { topic });
         }
         let mut warnings = self.lost_rows(&catalog, &read).await?;
+        warnings.extend(cautions(&query));
         let jobs = catalog.origins(read.into_iter().map(str::to_owned));
         if self.waits {
             self.wait_for(&jobs).await?;

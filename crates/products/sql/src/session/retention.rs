@@ -1,48 +1,106 @@
-//! Warns of a TABLE whose topic deletes old records. The table loses the rows that they wrote.
+//! Warns of a TABLE whose topic forgets rows: it deletes old records, or compacts them by another key than the primary key.
+
+use std::time::Instant;
 
 use mainstem_client::{Cluster, OffsetSpec};
+use mainstem_registry::Registry;
 
 use super::places;
+use crate::decode::{Decoder, RecordKey, key_names};
 use crate::error::SqlError;
+use crate::limits::{SAMPLE_RECORDS, SAMPLE_TIME_MAX};
+use crate::reader::Reader;
 use crate::schema::TopicSchema;
 
-/// The warning for a new TABLE.
+/// The warnings for a new TABLE.
 pub(super) async fn will_lose(
-    cluster: &Cluster,
+    (cluster, registry): (&Cluster, &Registry),
     name: &str,
     rows: &TopicSchema,
     exists: bool,
-) -> Result<Option<String>, SqlError> {
+) -> Result<Vec<String>, SqlError> {
     let topic = &rows.topic;
     if !rows.is_table() {
-        return Ok(None);
+        return Ok(Vec::new());
     }
     if !exists {
-        return Ok(Some(format!(
+        return Ok(vec![format!(
             "{name} will lose rows if topic {topic} deletes old records, as topics do by default\n  create it first: mainstem topic create {topic} --set cleanup.policy=compact"
-        )));
+        )]);
     }
-    let found = Expiry::of(cluster, topic).await?;
-    Ok(found.map(|expiry| expiry.warning(&format!("{name} will lose rows"), topic)))
+    let Cleanup { expiry, compacts } = Cleanup::of(cluster, topic).await?;
+    let loss = format!("{name} will lose rows");
+    let mut warnings = Vec::from_iter(expiry.map(|expiry| expiry.warning(&loss, topic)));
+    if compacts {
+        warnings.extend(other_key((cluster, registry), name, rows).await?);
+    }
+    Ok(warnings)
 }
 
-/// The warning for a query or view that reads a TABLE whose topic has deleted records.
+/// The warnings for a query or view that reads a table. A view writes its own record keys, so only a table that `is_declared` can have others.
 pub(super) async fn has_lost(
-    cluster: &Cluster,
+    (cluster, registry): (&Cluster, &Registry),
+    name: &str,
+    rows: &TopicSchema,
+    is_declared: bool,
+) -> Result<Vec<String>, SqlError> {
+    let (topic, mut warnings) = (&rows.topic, Vec::new());
+    if !rows.is_table() {
+        return Ok(warnings);
+    }
+    let Cleanup { expiry, compacts } = Cleanup::of(cluster, topic).await?;
+    if let Some(expiry) = expiry {
+        let places = places(cluster, topic).await?;
+        let starts = cluster.offsets(&places, OffsetSpec::Earliest).await?;
+        if starts.values().any(|start| *start > 0) {
+            warnings.push(expiry.warning(&format!("{name} may have lost rows already"), topic));
+        }
+    }
+    if compacts && is_declared {
+        warnings.extend(other_key((cluster, registry), name, rows).await?);
+    }
+    Ok(warnings)
+}
+
+/// Compaction leaves no trace of two rows that shared a record key. So this checks whether the newest keys show the primary key.
+async fn other_key(
+    (cluster, registry): (&Cluster, &Registry),
     name: &str,
     rows: &TopicSchema,
 ) -> Result<Option<String>, SqlError> {
-    let topic = &rows.topic;
-    if !rows.is_table() {
+    // Each row of a database has its own record key.
+    if rows.format.is_debezium() {
         return Ok(None);
     }
-    let Some(expiry) = Expiry::of(cluster, topic).await? else {
-        return Ok(None);
-    };
-    let places = places(cluster, topic).await?;
-    let starts = cluster.offsets(&places, OffsetSpec::Earliest).await?;
-    let has_deleted = starts.values().any(|start| *start > 0);
-    Ok(has_deleted.then(|| expiry.warning(&format!("{name} may have lost rows already"), topic)))
+    let topic = &rows.topic;
+    let mut reader = Reader::begin(cluster.clone(), &[topic]).await?;
+    reader.skip_to_last(SAMPLE_RECORDS);
+    let (began, mut records) = (Instant::now(), Vec::new());
+    while records.is_empty() && !reader.has_caught_up() && began.elapsed() < SAMPLE_TIME_MAX {
+        records = reader.poll().await?;
+    }
+    records.truncate(SAMPLE_RECORDS);
+    let mut decoder = Decoder::declared(rows.clone());
+    // Whoever reads the rows reports a registry that fails.
+    let is_ready = decoder.prepare(registry, &records).await.is_ok();
+    let keys = records.iter().filter(|_| is_ready);
+    let mut keys = Vec::from_iter(keys.filter_map(|record| decoder.record_key(record)));
+    keys.retain(|key| *key != RecordKey::Primary);
+    keys.dedup();
+    // With the same text around each primary key, no two rows have the same record key.
+    let has_other = !matches!(keys[..], [] | [RecordKey::Around(_)]);
+    Ok(has_other.then(|| {
+        format!(
+            "{name} will lose rows if they share a record key, because topic {topic} is compacted, and its record keys aren't the PRIMARY KEY ({})\n  write the primary key as the record key, or keep every record: mainstem topic alter {topic} --set cleanup.policy=delete --retention forever",
+            key_names(rows)
+        )
+    }))
+}
+
+/// How a topic drops records. It does neither if the login may not read its configuration.
+struct Cleanup {
+    expiry: Option<Expiry>,
+    compacts: bool,
 }
 
 /// When a topic deletes records. It has at least one of the limits.
@@ -51,9 +109,8 @@ struct Expiry {
     bytes: Option<u64>,
 }
 
-impl Expiry {
-    /// `None` if the topic keeps its records, or if the login may not read its configuration.
-    async fn of(cluster: &Cluster, topic: &str) -> Result<Option<Self>, SqlError> {
+impl Cleanup {
+    async fn of(cluster: &Cluster, topic: &str) -> Result<Self, SqlError> {
         let configs = cluster.topic_configs(&[topic]).await?;
         let get = |name: &str| {
             let mut entries = configs.get(topic)?.iter();
@@ -66,10 +123,16 @@ impl Expiry {
                 .filter(|limit| *limit < i64::MAX.unsigned_abs())
         };
         let (millis, bytes) = (limit("retention.ms"), limit("retention.bytes"));
-        let deletes = get("cleanup.policy").is_some_and(|policy| policy.contains("delete"));
-        Ok((deletes && millis.or(bytes).is_some()).then_some(Self { millis, bytes }))
+        let policy = get("cleanup.policy").unwrap_or_default();
+        let deletes = policy.contains("delete") && millis.or(bytes).is_some();
+        Ok(Self {
+            expiry: deletes.then_some(Expiry { millis, bytes }),
+            compacts: policy.contains("compact"),
+        })
     }
+}
 
+impl Expiry {
     /// Compaction drops records without a key, and merges those with the same one. So the user gets a second remedy.
     fn warning(&self, loss: &str, topic: &str) -> String {
         let limits = [

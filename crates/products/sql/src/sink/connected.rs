@@ -25,6 +25,7 @@ pub(super) struct Connection<'a> {
     pub(super) connector: &'a Connector,
     pub(super) records: Records,
     pub(super) interval: Duration,
+    pub(super) keeps_rows: bool,
     pub(super) registry: &'a Registry,
     pub(super) files: &'a Files,
 }
@@ -104,7 +105,7 @@ impl mainstem_jobs::Sink for Connected<'_> {
     async fn check_empty(&mut self) -> Result<(), Error> {
         const KEEP: &str = "WITH (existing.rows = 'keep')";
         let plan = self.to.plan;
-        if plan.keeps_rows {
+        if self.to.keeps_rows {
             return Ok(());
         }
         let harm = match plan.system.is_history() {

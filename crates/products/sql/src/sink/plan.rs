@@ -93,8 +93,6 @@ pub(super) struct Plan {
     /// The default time between commits.
     pub(super) interval_ms: u64,
     pub(super) guarantee: Guarantee,
-    /// True if a new sink may write to a target that has rows.
-    pub(super) keeps_rows: bool,
     options: BTreeMap<String, SecretUrl>,
 }
 
@@ -106,7 +104,6 @@ impl Plan {
         from: &TopicSchema,
         (options, directory): (&mut Options, &Path),
     ) -> Result<Self, SqlError> {
-        let keeps_rows = options.choose("existing.rows", &[("refuse", false), ("keep", true)])?;
         let mut plan = Self {
             system,
             place: Vec::new(),
@@ -114,7 +111,6 @@ impl Plan {
             form: Form::Text,
             interval_ms: 0,
             guarantee: Guarantee::AtLeastOnce,
-            keeps_rows: keeps_rows.unwrap_or(false),
             options: BTreeMap::new(),
         };
         if system.is_history() && from.columns.iter().any(|column| column.name == DELETED) {

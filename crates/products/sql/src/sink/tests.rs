@@ -1,5 +1,7 @@
 //! What `CREATE SINK` tells connectors, and what it refuses.
 
+use std::collections::BTreeMap;
+
 use mainstem_plugin::Direction;
 use mainstem_security::redact::Secrets;
 
@@ -40,7 +42,7 @@ fn sink_of(from: TopicSchema, options: &str) -> Result<SinkJob, SqlError> {
     SinkJob::new(&name, from, options, "/srv".as_ref())
 }
 
-fn sink(options: &str) -> SinkJob {
+pub(super) fn sink(options: &str) -> SinkJob {
     sink_of(rows("id", &[0]), options).expect(options)
 }
 

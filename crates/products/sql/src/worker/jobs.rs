@@ -9,10 +9,10 @@ use mainstem_access::{Caller, Principal, Rights};
 use mainstem_jobs::workers::Team;
 use mainstem_jobs::{Descriptors, Host, JobError, Needs, NoDescriptors, RunningJob, Status};
 use mainstem_registry::Registry;
-use mainstem_security::Files;
+use mainstem_security::{Files, Site};
 
 use super::excess::{Held, excess};
-use super::{RETRY, WorkerOptions};
+use super::{RETRY, WorkerOptions, homes};
 use crate::abilities::{self, Abilities};
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
@@ -32,6 +32,7 @@ pub(super) struct Jobs {
     /// One for all jobs, because it has connections and a copy of every schema.
     registry: Registry,
     files: Files,
+    pub(super) site: Site,
     owners: Owners,
     running: BTreeMap<String, Running>,
     /// Jobs that may still be in their last step.
@@ -70,6 +71,7 @@ impl Running {
             .is_some_and(|(_, at)| at.elapsed() > RETRY.1);
         self.definition.run() == definition.run()
             && self.definition.unreadable == definition.unreadable
+            && self.definition.home == definition.home
             && !is_due
     }
 
@@ -85,6 +87,10 @@ impl Jobs {
             host: Host::new(options.cluster.clone(), options.topics.clone()),
             registry: Registry::new(options.cluster.clone()),
             files: options.files.clone(),
+            site: options
+                .site
+                .clone()
+                .unwrap_or_else(|| Site::read(&options.files)),
             owners: options.owners.clone(),
             running: BTreeMap::new(),
             stopping: Vec::new(),
@@ -112,20 +118,12 @@ impl Jobs {
     }
 
     /// Starts, stops, pauses and resumes jobs, so that this worker runs what belongs to it.
-    pub(super) fn adapt(&mut self, catalog: &Catalog, team: &Team) {
-        let jobs = catalog.jobs();
-        let names: Vec<&str> = jobs.iter().map(|(name, _)| *name).collect();
-        let all: Vec<Abilities> = team.workers.iter().map(Abilities::of).collect();
-        let mine = team.mine(&names, |worker, job| {
-            let job = catalog.get(job);
-            let file = job.and_then(|job| job.file.as_deref());
-            let is_owned = job.is_some_and(|job| job.owner.is_some());
-            abilities::suits(&all, worker, file, is_owned)
-        });
-        let wanted: BTreeMap<&str, &Definition> = jobs
-            .into_iter()
-            .filter(|(name, _)| mine.contains(name))
-            .collect();
+    ///
+    /// Returns the sinks that can't start before their home is stored.
+    pub(super) fn adapt(&mut self, catalog: &Catalog, team: &Team) -> Vec<String> {
+        let mut wanted = share(catalog, team);
+        let homeless = wanted.extract_if(.., |_, job| homes::missing(&self.site, job).is_some());
+        let homeless = homeless.map(|(name, _)| name.to_owned()).collect();
         // Before any job ends, so that one that starts again gets its descriptors back.
         self.running.retain(|_, running| {
             !running
@@ -151,6 +149,7 @@ impl Jobs {
                     definition: definition.clone(),
                     objection: owner.as_ref().err().cloned(),
                     job: owner.and_then(|owner| {
+                        homes::check(&self.site, definition)?;
                         descriptors.as_ref().map_err(ToString::to_string)?;
                         start((name, definition), catalog, worker, owner, setback.clone())
                     }),
@@ -165,7 +164,9 @@ impl Jobs {
                     false => job.status().resume(),
                 }
             }
+            running.definition.is_paused = definition.is_paused;
         }
+        homeless
     }
 
     /// The jobs that must end, so that what the others hold fits into `limit`.
@@ -245,8 +246,13 @@ impl Jobs {
                 Ok(job) => Report::new(&self.worker, &running.definition, job.status()),
                 Err(cause) => {
                     let status = Status::default();
+                    let state = match homes::check(&self.site, &running.definition) {
+                        Ok(()) => JobState::Failed,
+                        Err(_) if running.definition.is_paused => JobState::Paused,
+                        Err(_) => JobState::Retrying,
+                    };
                     Report {
-                        state: JobState::Failed,
+                        state,
                         problem: Some(cause.clone()),
                         ..Report::new(&self.worker, &running.definition, &status)
                     }
@@ -267,6 +273,24 @@ impl Drop for Jobs {
             }
         }
     }
+}
+
+/// The jobs that belong to this worker.
+fn share<'a>(catalog: &'a Catalog, team: &Team) -> BTreeMap<&'a str, &'a Definition> {
+    let jobs = catalog.jobs();
+    let names: Vec<&str> = jobs.iter().map(|(name, _)| *name).collect();
+    let all: Vec<Abilities> = team.workers.iter().map(Abilities::of).collect();
+    let ids: Vec<&str> = team.workers.iter().map(|it| it.id.as_str()).collect();
+    let suited: BTreeMap<&str, Vec<usize>> = jobs
+        .iter()
+        .map(|(name, job)| (*name, abilities::suited(&all, &ids, job)))
+        .collect();
+    let mine = team.mine(&names, |worker, job| {
+        suited.get(job).is_some_and(|all| all.contains(&worker))
+    });
+    jobs.into_iter()
+        .filter(|(name, _)| mine.contains(name))
+        .collect()
 }
 
 /// The owner of a job, without the address that it came from.

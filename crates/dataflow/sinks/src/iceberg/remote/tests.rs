@@ -24,27 +24,28 @@ impl RemoteCatalog for Lossy {
     }
 
     async fn update(&self, commit: TableCommit) -> Result<Table> {
-        self.0.update_table(commit).await?;
+        self.0.update_alone(commit).await?;
         Err(Error::new(ErrorKind::Unexpected, "lost").with_retryable(true))
     }
 }
 
-fn at(partition: i32, next: i64) -> InputPositions {
-    [(
-        Input {
-            topic: "t".into(),
-            topic_id: "id".into(),
-            partition,
-        },
-        next,
-    )]
-    .into()
+fn input(index: i32) -> Arc<Partition> {
+    Arc::new(Partition {
+        topic: "t".into(),
+        topic_id: "id".into(),
+        index,
+    })
 }
 
-async fn claim(dir: &Path, partition: i32) -> (Lake, InputPositions) {
+fn at(index: i32, next: i64) -> Vec<Position> {
+    let partition = input(index);
+    vec![Position { partition, next }]
+}
+
+async fn claim(dir: &Path, partition: i32) -> (Lake, Vec<Position>) {
     let catalog = Lossy(SqliteCatalog::open(&LakeOptions::at(dir)).unwrap());
     let mut lake = Lake::remote(Box::new(catalog), "n.a", "c").unwrap();
-    let positions = lake.claim(at(partition, 0).into_keys().collect()).await;
+    let positions = lake.claim(&[input(partition)]).await;
     (lake, positions.unwrap())
 }
 
@@ -97,10 +98,7 @@ async fn positions_that_cannot_be_read_are_refused() {
             properties: &BTreeMap::from([(property.to_owned(), "2.1".to_owned())]),
         };
         let created = lake.create("n.a", table).await.unwrap().0;
-        let error = lake
-            .claim(at(0, 0).into_keys().collect())
-            .await
-            .unwrap_err();
+        let error = lake.claim(&[input(0)]).await.unwrap_err();
         assert!(error.to_string().contains(expected), "{error}");
         let catalog = SqliteCatalog::open(&LakeOptions::at(dir.path())).unwrap();
         let now = catalog.load_table(created.identifier()).await.unwrap();

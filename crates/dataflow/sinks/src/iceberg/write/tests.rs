@@ -13,9 +13,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::iceberg::catalog::SqliteCatalog;
 use crate::iceberg::defaults::many;
-use crate::{
-    IcebergOptions, InputPositions, Lake, LakeOptions, NewTable, RemoteCatalog, Target, read_lake,
-};
+use crate::{IcebergOptions, Lake, LakeOptions, NewTable, RemoteCatalog, Target, read_lake};
 
 const UUID: &str = "'f79c3e09-677c-4bbd-a479-3f349cb785e7'";
 
@@ -90,7 +88,7 @@ async fn a_commit_that_meets_a_new_spec_can_be_retried() {
         let (target, rows) = rows(&lake, &json!([1])).await.unwrap();
         let append = target.write(rows).await.unwrap();
         edit(dir.path(), |json| set_spec(json, 2, &[("p", "identity")]));
-        let error = lake.commit(vec![append], &InputPositions::new()).await;
+        let error = lake.commit(vec![append], &[]).await;
         let error = error.unwrap_err();
         assert!(matches!(error, SinkError::Repartitioned { .. }), "{error}");
         assert!(error.is_retriable());
@@ -109,7 +107,7 @@ async fn a_commit_that_loses_its_sequence_number_is_repeated() {
     for _ in 0..2 {
         let (target, rows) = rows(&lake, &json!([1])).await.unwrap();
         let appends = vec![target.write(rows).await.unwrap()];
-        lake.commit(appends, &InputPositions::new()).await.unwrap();
+        lake.commit(appends, &[]).await.unwrap();
     }
     assert_eq!(metadata(dir.path()).1["last-sequence-number"], 3);
     assert_eq!(read(&dir).await.len(), 2);
@@ -131,7 +129,7 @@ impl RemoteCatalog for Shared {
 
     async fn update(&self, commit: TableCommit) -> iceberg::Result<Table> {
         edit(&self.1, self.2);
-        self.0.update_table(commit).await
+        self.0.update_alone(commit).await
     }
 }
 
@@ -184,7 +182,7 @@ async fn rows(lake: &Lake, values: &Value) -> Result<(Target, RecordBatch), Sink
 async fn store(dir: &TempDir, lake: &mut Lake, values: &Value) -> Result<(), SinkError> {
     let (target, rows) = rows(lake, values).await?;
     let appends = vec![target.write(rows.clone()).await?];
-    lake.commit(appends, &InputPositions::new()).await?;
+    lake.commit(appends, &[]).await?;
     assert_eq!(read(dir).await, cells(&[rows]));
     Ok(())
 }

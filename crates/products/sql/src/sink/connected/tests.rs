@@ -8,7 +8,7 @@ use mainstem_plugin::{BadRecord, Commit, Guarantee, Origin, Pending, Value};
 
 use super::*;
 use crate::schema::{Format, TopicSchema};
-use crate::sink::tests::{REDIS, plan, rows};
+use crate::sink::tests::{REDIS, plan, rows, sink};
 
 thread_local!(static STORED: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) });
 
@@ -75,6 +75,7 @@ static CACHE: Connector = Connector {
     options: &[],
     check: |_| Ok(()),
     tasks_max: |_| 1,
+    local_path: |_| None,
     guarantee: |_| Guarantee::EffectivelyOnce,
     direction: Direction::Sink(|_| Box::pin(async { Ok(Box::<Cache>::default() as _) })),
 };
@@ -100,9 +101,8 @@ fn copy(log: &MemoryLog, name: &str, options: &str) -> Result<Status, JobError> 
         format: Format::Debezium,
         ..rows("id", &[0])
     };
-    let plan = plan(&format!(
-        "{REDIS}, redis.password = '{PASSWORD}', {options}"
-    ));
+    let options = format!("{REDIS}, redis.password = '{PASSWORD}', {options}");
+    let plan = plan(&options);
     let (job, status) = (Job::new(name, &["t"]), Status::default());
     let to = Connection {
         id: job.id(),
@@ -110,6 +110,7 @@ fn copy(log: &MemoryLog, name: &str, options: &str) -> Result<Status, JobError> 
         connector: &CACHE,
         records: Records::new(&plan.table, &from, plan.form, false),
         interval: Duration::ZERO,
+        keeps_rows: sink(&options).keeps_rows,
         registry: &Registry::in_memory(),
         files: &Files::Anywhere,
     };

@@ -1,0 +1,15 @@
+//! The file of a SQLite database, which the JDBC sink and an Iceberg catalogue name by a URL.
+
+use mainstem_plugin::Problem;
+
+/// The path in a URL, after `jdbc:sqlite:`.
+pub(crate) fn read(option: &str, rest: &str) -> Result<String, Problem> {
+    let file = rest.strip_prefix("file:").unwrap_or(rest);
+    if file.is_empty() || file.starts_with(':') || file.contains('?') {
+        return Err(Problem::new(
+            option,
+            "expected jdbc:sqlite:FILE, with a file on disk and without parameters",
+        ));
+    }
+    Ok(file.to_owned())
+}

@@ -1,0 +1,177 @@
+//! The positions of a SQL sink. It copies one topic to one table, and has one epoch for all partitions.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use mainstem_plugin::{Partition, Position};
+
+use super::cell::Cell;
+use super::commit::Seal;
+use super::dialect::Dialect;
+use super::plan::{Action, Step};
+use super::stored::Stored;
+use super::table::Table;
+use super::{Driver, create_own, end};
+use crate::{Job, SinkError, positions};
+
+/// The tables of all jobs, next to the user's.
+const JOB_TABLES: &str = "
+CREATE TABLE IF NOT EXISTS mainstem_jobs (
+    job TEXT PRIMARY KEY, topic TEXT NOT NULL, topic_id TEXT NOT NULL, epoch BIGINT NOT NULL
+);
+CREATE TABLE IF NOT EXISTS mainstem_positions (
+    job TEXT NOT NULL, partition INTEGER NOT NULL, next_offset BIGINT NOT NULL, PRIMARY KEY (job, partition)
+);";
+
+/// Parameters: job, topic, topic id. The epoch never falls, or an old worker could have the same one. The second result is null for another topic.
+const RAISE_EPOCH: &str = "INSERT INTO mainstem_jobs (job, topic, topic_id, epoch) VALUES ($1, $2, $3, 1)
+    ON CONFLICT (job) DO UPDATE SET epoch = mainstem_jobs.epoch + 1 RETURNING epoch, CASE WHEN topic_id = $3 THEN epoch END";
+/// Parameters: topic, topic id, job.
+const SET_TOPIC: &str = "UPDATE mainstem_jobs SET topic = $1, topic_id = $2 WHERE job = $3";
+const FORGET_POSITIONS: &str = "DELETE FROM mainstem_positions WHERE job = $1";
+/// Parameters: topic id, topic and job. The result is 1 for that topic, and 0 for an earlier one. A condition on the job's table follows.
+const OTHER_JOBS: &str = "SELECT DISTINCT CAST(CASE WHEN topic_id = $1 THEN 1 ELSE 0 END AS BIGINT)
+    FROM mainstem_jobs JOIN mainstem_positions USING (job) WHERE topic = $2 AND job <> $3";
+/// SQLite ignores the case of a name.
+const IN_SQLITE_TABLE: &str = "lower(substr(job, 1, length($4) + 1)) = lower($4) || '/'";
+/// In PostgreSQL, a name may have a schema or not.
+const IN_POSTGRES_TABLE: &str = "regexp_replace(job, '/[^/]*$', '') IN (
+    SELECT unnest(ARRAY[CASE WHEN pg_table_is_visible(pg_class.oid) THEN relname::text END, nspname || '.' || relname])
+    FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace WHERE pg_class.oid = to_regclass($4))";
+
+/// The right to commit for a job.
+pub(super) struct JobClaim {
+    job: Job,
+    /// The job and its table. So a job with a new table starts from the beginning.
+    id: String,
+    /// Only its name is known.
+    table: Table,
+    jobs: Table,
+    positions: Table,
+    /// Raised by every claim. A worker with an older epoch can't commit.
+    epoch: i64,
+}
+
+impl JobClaim {
+    pub(super) fn new(dialect: Dialect, table: &str, job: Job) -> Result<Self, SinkError> {
+        let (id, next) = (("job", "text"), ("next_offset", "bigint"));
+        Ok(Self {
+            id: format!("{table}/{}", job.name),
+            table: Table::new(dialect, table, Vec::new(), Vec::new())?,
+            jobs: Table::own(dialect, "mainstem_jobs", &[id, ("epoch", "bigint")], &[]),
+            positions: Table::own(
+                dialect,
+                "mainstem_positions",
+                &[id, ("partition", "int")],
+                &[next],
+            ),
+            job,
+            epoch: 0,
+        })
+    }
+
+    /// Takes the job over from any other worker, and returns its positions. Without its table, it has none.
+    pub(super) async fn claim(
+        &mut self,
+        driver: &mut dyn Driver,
+        partitions: &[Arc<Partition>],
+    ) -> Result<Vec<Position>, SinkError> {
+        self.check_version(driver).await?;
+        create_own(driver, &self.positions, JOB_TABLES).await?;
+        driver.begin().await?;
+        let claim = async {
+            let epoch = self.raise_epoch(driver).await?;
+            // From here on, an old worker can't commit. So the positions are final. If they are refused, the epoch is rolled back.
+            Ok((epoch, self.read_positions(driver).await?))
+        };
+        let claimed = claim.await;
+        let (epoch, stored) = end(driver, claimed).await?;
+        self.epoch = epoch;
+        Ok(positions::of(partitions, &stored))
+    }
+
+    /// True if a job with another name has copied the topic to the table, so that a new copy would double rows or leave stale ones.
+    pub(super) async fn has_other_copy(
+        &self,
+        driver: &mut dyn Driver,
+        has_key: bool,
+    ) -> Result<bool, SinkError> {
+        let (is_in_table, table) = match driver.dialect() {
+            Dialect::Sqlite => (IN_SQLITE_TABLE, &self.table.name),
+            Dialect::Postgres => (IN_POSTGRES_TABLE, &self.table.quoted),
+        };
+        let parameters = [&*self.job.topic_id, &self.job.topic, &self.id, table];
+        let others = format!("{OTHER_JOBS} AND {is_in_table}");
+        let others = driver.query(&others, &parameters).await?.concat();
+        // A row with a key replaces its copy from the same topic.
+        Ok(others.iter().any(|is_same| !has_key || *is_same == Some(0)))
+    }
+
+    async fn check_version(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        for table in [&self.jobs, &self.positions] {
+            let owner = &self.id;
+            Stored { table, owner }.check_version(driver).await?;
+        }
+        Ok(())
+    }
+
+    async fn read_positions(
+        &self,
+        driver: &mut dyn Driver,
+    ) -> Result<BTreeMap<i32, i64>, SinkError> {
+        let stored = Stored {
+            table: &self.positions,
+            owner: &self.id,
+        };
+        let rows = stored.positions(driver).await?.into_iter();
+        let positions: Option<_> = rows
+            .map(|(partition, next)| Some((partition, next?)))
+            .collect();
+        positions.ok_or_else(|| stored.unreadable("an offset is null"))
+    }
+
+    async fn raise_epoch(&self, driver: &mut dyn Driver) -> Result<i64, SinkError> {
+        let parameters = [&*self.id, &self.job.topic, &self.job.topic_id];
+        let raised = driver.query(RAISE_EPOCH, &parameters).await?.concat();
+        // A newer release may have changed the rows before this locked them.
+        self.check_version(driver).await?;
+        let is_new = driver.columns(&self.table).await?.is_empty();
+        match raised[..] {
+            [Some(epoch), _] if is_new => self.start_over(driver).await.map(|()| epoch),
+            [Some(epoch), Some(_)] => Ok(epoch),
+            [Some(epoch), None] if self.job.refills => {
+                driver
+                    .script(&format!("DELETE FROM {}", self.table.quoted))
+                    .await?;
+                self.start_over(driver).await.map(|()| epoch)
+            }
+            _ => Err(SinkError::topic_replaced(&self.job)),
+        }
+    }
+
+    async fn start_over(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        driver
+            .query(SET_TOPIC, &[&self.job.topic, &self.job.topic_id, &self.id])
+            .await?;
+        driver.query(FORGET_POSITIONS, &[&self.id]).await.map(drop)
+    }
+
+    pub(super) fn seal(&self, positions: &[Position]) -> Seal<'_> {
+        let id = || Cell::from(&*self.id);
+        let row = |it: &Position| {
+            let partition = Cell::Int(it.partition.index.into());
+            vec![id(), partition, Cell::Int(it.next)]
+        };
+        Seal {
+            job: &self.job.name,
+            steps: vec![
+                Step::own(&self.positions, Action::Upsert, positions.iter().map(row)),
+                Step::own(
+                    &self.jobs,
+                    Action::Patch,
+                    [vec![id(), Cell::Int(self.epoch)]],
+                ),
+            ],
+        }
+    }
+}

@@ -1,0 +1,266 @@
+//! Why a sink fails, and whether a retry can help.
+
+mod causes;
+
+pub(crate) use causes::is_busy;
+use causes::{describe, is_disk_full, is_missing_row, is_retryable, may_pass};
+
+use crate::rows::Job;
+
+/// The format of the positions that this release reads and writes, in every kind of sink.
+pub const POSITIONS_VERSION: u32 = 1;
+
+/// A row that a sink can't store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RefusedRow {
+    /// Its index in the commit.
+    pub row: usize,
+    pub cause: String,
+}
+
+impl RefusedRow {
+    pub(crate) fn new(row: usize, cause: &SinkError) -> Self {
+        Self {
+            row,
+            cause: cause.to_string(),
+        }
+    }
+}
+
+/// Why a sink failed.
+#[derive(Debug, thiserror::Error)]
+pub enum SinkError {
+    /// Another worker has taken over the job. This one must stop.
+    #[error("another worker has taken over {job}")]
+    Fenced { job: String },
+    /// The stored positions belong to another topic, or to a deleted one with the same name.
+    #[error(
+        "{job} copied another topic before, or an earlier {topic}; its table may be the last copy of those rows, so rename or drop it, then start the sink again; or choose another: WITH (table = '...'); or let a new sink empty a database's table: WITH (refill = true)"
+    )]
+    TopicReplaced { job: String, topic: String },
+    /// A copy from the start would add the same rows again.
+    #[error(
+        "another sink has copied {topic} to table {table}, and a new sink copies from the start, so rows would be there twice or stay stale; give this sink the other's name to continue its copy, empty the table, choose another, or accept this: WITH (existing.rows = 'keep')"
+    )]
+    CopiedAlready { table: String, topic: String },
+    /// A later release has stored the positions.
+    #[error(
+        "the positions in {place} have format version {version}, and this release reads only version {POSITIONS_VERSION}; run the release that wrote them"
+    )]
+    NewerPositions { place: String, version: u32 },
+    /// Starting without the positions would write rows twice.
+    #[error(
+        "the positions in {place} can't be read: {cause}; restore them, or copy to a new table"
+    )]
+    UnreadablePositions { place: String, cause: String },
+    /// A column has a type that the sink can't store.
+    #[error("column \"{column}\" has type {data_type}, which this sink can't store")]
+    Type { column: String, data_type: String },
+    /// The table was created with other columns.
+    #[error("table {table} has other columns: {found}; expected {wanted}")]
+    OtherColumns {
+        table: String,
+        found: String,
+        wanted: String,
+    },
+    /// A column of the table would round or cut off values.
+    #[error(
+        "column \"{column}\" of table {table} has type {found}, which can't store every {wanted}"
+    )]
+    Narrow {
+        table: String,
+        column: String,
+        found: String,
+        wanted: String,
+    },
+    /// The table has a column that rows must fill, and they don't have it.
+    #[error(
+        "column \"{column}\" of table {table} is NOT NULL without a DEFAULT, and the rows don't have it"
+    )]
+    Required { table: String, column: String },
+    /// Some rows can't be stored, so nothing was. Leave them out and commit again; this needs no claim.
+    #[error("{} rows can't be stored; the first one: {}", rows.len(), first_cause(rows))]
+    Refused { rows: Vec<RefusedRow> },
+    /// The table has a constraint that ends the whole transaction.
+    #[error("table {table} has a constraint with ON CONFLICT ROLLBACK, which no sink can use")]
+    RolledBack { table: String },
+    /// The database cuts off names of this length.
+    #[error("the name {name} has more than {bytes_max} bytes")]
+    LongName { name: String, bytes_max: usize },
+    #[error("the name {name:?} can't be used: {why}")]
+    Name { name: String, why: &'static str },
+    #[error("table {table} doesn't exist")]
+    NoTable { table: String },
+    #[error("table {table} was dropped")]
+    Dropped { table: String },
+    #[error(
+        "table {table} was dropped or renamed; RESTART {job} creates it again, and copies the topic from its start"
+    )]
+    CopyDropped { table: String, job: String },
+    /// A new connection reads the columns again.
+    #[error("the columns of table {table} have changed")]
+    Altered { table: String },
+    #[error("table {table} has no column \"{column}\"; add it, or set auto.evolve=true")]
+    NoColumn { table: String, column: String },
+    #[error(
+        "the change omits unchanged values, but table {table} has no row with its key; set REPLICA IDENTITY FULL on the source table"
+    )]
+    NoRow { table: String },
+    /// A deleted row needs a key.
+    #[error("rows without a primary key can't be deleted")]
+    NoKey,
+    /// The database can't store this value.
+    #[error("the value {value} can't be stored: {why}")]
+    Value { value: String, why: &'static str },
+    /// The database would store another value, without an error.
+    #[error("the value {value} doesn't fit a column of type {data_type}: {why}")]
+    Changed {
+        value: String,
+        data_type: String,
+        why: &'static str,
+    },
+    /// Somebody deleted the database while the sink used it. A new sink creates it again.
+    #[error("{path} was deleted or replaced")]
+    Deleted { path: String },
+    #[error("the URL of a PostgreSQL server must start with postgres://")]
+    NoUrl,
+    #[error("sslmode must be disable, allow, prefer, require, verify-ca or verify-full")]
+    UnknownSslMode,
+    #[error(
+        "sslrootcert can't be in the URL; make it an option of the sink: sslrootcert = 'ca.pem'"
+    )]
+    RootsInUrl,
+    #[error("for TLS, the URL must name one host, and no hostaddr")]
+    TlsNeedsOneHost,
+    #[error("channel_binding=require isn't supported; use sslmode=verify-full instead")]
+    NoChannelBinding,
+    /// A secret that the options refer to is missing on this machine.
+    #[error("{reference} can't be read where the sink runs: {cause}")]
+    Secret { reference: String, cause: String },
+    /// The sink must claim its job first, also after an error.
+    #[error("the job isn't claimed")]
+    Unclaimed,
+    #[error("PostgreSQL hasn't responded for {} s", after.as_secs())]
+    NoResponse { after: std::time::Duration },
+    #[error("PostgreSQL: {}", describe(.0))]
+    Postgres(#[from] tokio_postgres::Error),
+    #[error("cannot reach PostgreSQL at {address}: {cause}")]
+    Unreachable {
+        address: String,
+        cause: std::io::Error,
+    },
+    #[error("PostgreSQL: {0}")]
+    Tls(#[from] pgwire_replication::PgWireError),
+    #[error("SQLite: {0}")]
+    Sqlite(#[from] rusqlite::Error),
+    #[error("Iceberg: {0}")]
+    Iceberg(Box<::iceberg::Error>),
+    /// The files of a commit were written for other partitions. A retry writes them again.
+    #[error("the partitioning of table {table} changed during a commit")]
+    Repartitioned { table: String },
+    /// An Iceberg table uses a feature that the sink lacks.
+    #[error("table {table} can't be written: {why}")]
+    Unwritable { table: String, why: String },
+    /// Iceberg rejects the columns or partitions of a new table.
+    #[error("can't create the table: {}", .0.message())]
+    Definition(Box<::iceberg::Error>),
+    /// The worker may not use a path.
+    #[error("{0}")]
+    Forbidden(String),
+    /// A file can't be written.
+    #[error("{path}: {cause}")]
+    File { path: String, cause: std::io::Error },
+    #[error(transparent)]
+    Arrow(#[from] arrow_schema::ArrowError),
+}
+
+impl SinkError {
+    /// True if a new claim and a retry may succeed: another process uses the database, the disk is full, or the connection was lost.
+    pub fn is_retriable(&self) -> bool {
+        match self {
+            Self::Unclaimed | Self::NoResponse { .. } | Self::Deleted { .. } => true,
+            Self::Altered { .. } | Self::Unreachable { .. } => true,
+            Self::Repartitioned { .. } => true,
+            // A handshake also fails if the server stops during it.
+            Self::Tls(_) => true,
+            Self::Postgres(error) => may_pass(error),
+            Self::Sqlite(error) => is_busy(error) || is_missing_row(error),
+            Self::Iceberg(error) => is_retryable(error.as_ref()) || is_disk_full(error.as_ref()),
+            Self::File { cause, .. } => is_disk_full(cause),
+            _ => false,
+        }
+    }
+
+    pub(crate) fn fenced(job: &str) -> Self {
+        Self::Fenced {
+            job: job.to_owned(),
+        }
+    }
+
+    /// Fails if there are any rows.
+    pub(crate) fn refuse(rows: Vec<RefusedRow>) -> Result<(), Self> {
+        match rows.is_empty() {
+            true => Ok(()),
+            false => Err(Self::Refused { rows }),
+        }
+    }
+
+    pub(crate) fn unreadable(place: &str, cause: &str) -> Self {
+        Self::UnreadablePositions {
+            place: place.to_owned(),
+            cause: cause.to_owned(),
+        }
+    }
+
+    pub(crate) fn topic_replaced(job: &Job) -> Self {
+        Self::TopicReplaced {
+            job: job.name.clone(),
+            topic: job.topic.clone(),
+        }
+    }
+}
+
+/// Refuses stored positions unless they have our format. `place` names them in the error.
+pub fn check_version(place: &str, version: &str) -> Result<(), SinkError> {
+    match version.parse() {
+        Ok(POSITIONS_VERSION) => Ok(()),
+        Ok(version) if version > POSITIONS_VERSION => Err(SinkError::NewerPositions {
+            place: place.to_owned(),
+            version,
+        }),
+        _ => Err(SinkError::unreadable(
+            place,
+            "the format version is invalid",
+        )),
+    }
+}
+
+fn first_cause(rows: &[RefusedRow]) -> &str {
+    rows.first().map_or("", |row| &row.cause)
+}
+
+impl From<::iceberg::Error> for SinkError {
+    fn from(error: ::iceberg::Error) -> Self {
+        Self::Iceberg(Box::new(error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Error, ErrorKind};
+
+    use super::SinkError;
+
+    #[test]
+    fn a_lake_waits_for_a_full_disk() {
+        let failed = |kind| {
+            let cause = ::iceberg::Error::new(::iceberg::ErrorKind::Unexpected, "not written");
+            SinkError::from(cause.with_source(Error::from(kind)))
+        };
+        assert!(failed(ErrorKind::StorageFull).is_retriable());
+        let text = "Failed to write to file: No space left on device (os error 28)";
+        let written = ::iceberg::Error::new(::iceberg::ErrorKind::Unexpected, text);
+        assert!(SinkError::from(written).is_retriable());
+        assert!(!failed(ErrorKind::PermissionDenied).is_retriable());
+    }
+}

@@ -1,0 +1,211 @@
+//! The table that a SQL sink copies its topic to. Its columns are declared, so the table is checked and prepared before the first row.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use mainstem_plugin::{Files, Partition, Position};
+
+use crate::database::tables::Owner;
+use crate::iceberg::History;
+use crate::{
+    Action, Cell, Change, Changes, Database, Dialect, IcebergOptions, Job, Lake, Layout, NewTable,
+    Permits, PostgresServer, SinkError, Table,
+};
+
+/// Where a table is. It is created if it doesn't exist.
+#[derive(Clone, Debug)]
+pub enum TableAt {
+    /// The file and its directory are created, too.
+    Sqlite { path: PathBuf, table: String },
+    /// The table may have a schema: `public.orders`.
+    Postgres {
+        server: Box<PostgresServer>,
+        table: String,
+    },
+    /// The table is a history: every change is appended.
+    Lake { table: IcebergOptions, files: Files },
+}
+
+/// One job's table.
+pub struct TopicTable {
+    at: TableAt,
+    job: Job,
+    layout: Layout,
+    /// `None` before the first claim, and after a commit whose outcome is unknown.
+    writer: Option<Writer>,
+    /// The name of the table, if the last claim found positions but no rows.
+    emptied: Option<String>,
+}
+
+enum Writer {
+    Database(Box<Database>, Table),
+    Lake(Lake, History),
+}
+
+impl TopicTable {
+    pub fn new(at: TableAt, job: Job, layout: Layout) -> Self {
+        Self {
+            at,
+            job,
+            layout,
+            writer: None,
+            emptied: None,
+        }
+    }
+
+    /// Connects, takes the job over from any other worker, and creates or widens the table. Returns the stored positions.
+    pub async fn claim(
+        &mut self,
+        partitions: &[Arc<Partition>],
+    ) -> Result<Vec<Position>, SinkError> {
+        self.writer = None;
+        let mut writer = self.connect().await?;
+        let positions = match &mut writer {
+            Writer::Database(database, table) => {
+                database.check(table, &self.layout).await?;
+                let positions = database.claim(partitions).await?;
+                database.fit(table, true, Permits::ALL).await?;
+                table.check_columns()?;
+                positions
+            }
+            Writer::Lake(lake, history) => {
+                let positions = lake.claim(partitions).await?;
+                let new = NewTable {
+                    schema: &history.schema,
+                    partition_by: &[],
+                    properties: &BTreeMap::new(),
+                };
+                let target = match lake.load_at(&history.table).await? {
+                    Some(target) => target,
+                    None => lake.create_at(history.table.clone(), new).await?,
+                };
+                history.check(&target)?;
+                lake.widen(target, &history.schema).await?;
+                positions
+            }
+        };
+        let is_emptied = positions.iter().any(|it| it.next > 0) && writer.is_empty().await?;
+        self.emptied = is_emptied.then(|| writer.table());
+        self.writer = Some(writer);
+        Ok(positions)
+    }
+
+    /// What the user must know after the last claim.
+    pub fn warning(&self) -> Option<String> {
+        let (table, job) = (self.emptied.as_ref()?, &self.job.name);
+        Some(format!(
+            "table {table} was empty when the sink continued after its earlier rows; to copy the topic from its start, drop the table, then RESTART {job}"
+        ))
+    }
+
+    /// Fails if a copy from the start would repeat the rows of a sink with another name, or leave them stale.
+    pub async fn check_first_copy(&mut self) -> Result<(), SinkError> {
+        let writer = self.writer.as_mut().ok_or(SinkError::Unclaimed)?;
+        let has_other = match writer {
+            Writer::Database(database, table) => {
+                database.has_other_copy(!table.key().is_empty()).await?
+            }
+            Writer::Lake(lake, history) => history.load(lake).await?.has_other_copy(&self.job),
+        };
+        let (is_copied, table) = (has_other && !writer.is_empty().await?, writer.table());
+        let topic = self.job.topic.clone();
+        match is_copied {
+            true => Err(SinkError::CopiedAlready { table, topic }),
+            false => Ok(()),
+        }
+    }
+
+    /// Writes changes and positions in one atomic step.
+    ///
+    /// After an error, the step may be done or not. So claim again, and continue at the positions. Only after [`SinkError::Refused`] it's known that
+    /// nothing was stored.
+    pub async fn commit(
+        &mut self,
+        changes: &Changes,
+        positions: &[Position],
+    ) -> Result<(), SinkError> {
+        let found = changes.rows.columns().iter().map(|it| it.data_type());
+        let wanted = self.layout.schema.fields().iter().map(|it| it.data_type());
+        assert!(found.eq(wanted), "rows have the columns of the layout");
+        let mut writer = self.writer.take().ok_or(SinkError::Unclaimed)?;
+        let written = writer.commit(changes, positions).await;
+        if let Ok(()) | Err(SinkError::Refused { .. }) = written {
+            self.writer = Some(writer);
+        }
+        written.map_err(|error| match error {
+            SinkError::Dropped { table } => {
+                let job = self.job.name.clone();
+                SinkError::CopyDropped { table, job }
+            }
+            other => other,
+        })
+    }
+
+    async fn connect(&mut self) -> Result<Writer, SinkError> {
+        let job = self.job.clone();
+        let (columns, database) = match &self.at {
+            TableAt::Sqlite { path, table } => (
+                Table::of_layout(Dialect::Sqlite, table, &self.layout)?,
+                Database::sqlite_for(path, Owner::Job { job, table }).await?,
+            ),
+            TableAt::Postgres { server, table } => (
+                Table::of_layout(Dialect::Postgres, table, &self.layout)?,
+                Database::postgres_for(server, Owner::Job { job, table }).await?,
+            ),
+            TableAt::Lake { table, files } => {
+                let lake = Lake::for_job(table, files, job)?;
+                return Ok(Writer::Lake(lake, History::new(table, &self.layout)));
+            }
+        };
+        Ok(Writer::Database(Box::new(database), columns))
+    }
+}
+
+impl Writer {
+    fn table(&self) -> String {
+        match self {
+            Self::Database(_, table) => table.name.clone(),
+            Self::Lake(_, history) => history.table.to_string(),
+        }
+    }
+
+    async fn is_empty(&mut self) -> Result<bool, SinkError> {
+        match self {
+            Self::Database(database, table) => database.is_empty(table).await,
+            Self::Lake(lake, history) => Ok(!history.load(lake).await?.has_rows().await?),
+        }
+    }
+
+    async fn commit(&mut self, changes: &Changes, positions: &[Position]) -> Result<(), SinkError> {
+        match self {
+            Self::Database(database, table) => {
+                let changes = by_row(table, changes)?;
+                let tables = std::slice::from_ref(table);
+                database.commit(tables, &changes, positions).await
+            }
+            Self::Lake(lake, history) => {
+                let target = history.load(lake).await?;
+                let rows = history.rows(&target, changes)?;
+                let append = target.write(rows).await?;
+                lake.commit(vec![append], positions).await
+            }
+        }
+    }
+}
+
+fn by_row<'a>(table: &Table, changes: &'a Changes) -> Result<Vec<Change<'a>>, SinkError> {
+    let columns = changes.rows.columns();
+    let change = |row| {
+        Ok(Change {
+            table: 0,
+            action: match changes.deleted.value(row) {
+                true if table.key().is_empty() => return Err(SinkError::NoKey),
+                true => Action::Delete,
+                false => table.write_action(),
+            },
+            cells: columns.iter().map(|column| Cell::at(column, row)).collect(),
+        })
+    };
+    (0..changes.rows.num_rows()).map(change).collect()
+}

@@ -1,0 +1,42 @@
+//! What the workers know about each other, so that each task runs where it can.
+
+use mainstem_jobs::workers::Worker as Member;
+use mainstem_security::Site;
+
+use crate::ownership::CHECKS_OWNERS;
+use crate::topics::configs::Definition;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Abilities {
+    pub(crate) checks_owners: bool,
+    pub(crate) site: Site,
+}
+
+impl Abilities {
+    pub(crate) fn encode(&self) -> String {
+        let site = serde_json::to_string(&self.site).unwrap_or_default(); // all keys are text
+        match (self.checks_owners, self.site.is_in_cluster()) {
+            (true, true) => format!("{CHECKS_OWNERS}{site}"),
+            // Workers of earlier releases compare the whole text.
+            (true, false) => CHECKS_OWNERS.to_owned(),
+            (false, _) if self.site.is_empty() => String::new(),
+            (false, _) => site,
+        }
+    }
+
+    pub(crate) fn of(worker: &Member) -> Self {
+        let rest = worker.abilities.strip_prefix(CHECKS_OWNERS);
+        Self {
+            checks_owners: rest.is_some(),
+            site: serde_json::from_str(rest.unwrap_or(&worker.abilities)).unwrap_or_default(),
+        }
+    }
+}
+
+/// Whether a connector suits a worker. If no worker has what it needs, any takes its tasks, and their statuses explain that.
+pub(crate) fn suits(team: &[Abilities], worker: usize, definition: &Definition) -> bool {
+    let is_able = |one: &Abilities| {
+        (one.checks_owners || definition.runs_as.is_none()) && definition.away(&one.site).is_none()
+    };
+    team.get(worker).is_some_and(is_able) || !team.iter().any(is_able)
+}
