@@ -37,6 +37,8 @@ impl Visible<'_> {
             at_ms: all.at_ms,
             cluster_id: all.cluster_id.clone(),
             nodes: all.nodes.iter().map(node).collect(),
+            quorum: all.quorum.clone().filter(|_| sees_cluster),
+            own_node: all.own_node,
             topics: all
                 .topics
                 .iter()

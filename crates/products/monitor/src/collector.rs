@@ -20,14 +20,19 @@ use crate::connect::{ConnectClient, ConnectError, ConnectorCollector};
 use crate::jobs::JobCollector;
 use crate::lag::time_to_cover;
 use crate::limits::{DISK_WINDOW_MS, PART_TIMEOUT, REQUEST_TIMEOUT};
-use crate::model::{Disk, Job, JobState, Node, Part, Snapshot};
+use crate::model::{Disk, Job, JobState, Node, NodeState, Part, Quorum, Snapshot};
 use crate::scrape::Scraper;
 use crate::slope::Slope;
 use groups::GroupCollector;
 use topics::TopicCollector;
 
+/// The cause for the parts that are skipped while the cluster is stalled.
+const STALLED: &str = "nodes are down, and no quorum can move their partitions";
+
 pub struct Collector {
     pub(crate) cluster: Cluster,
+    /// The node that runs this collector. The first bootstrap address is its own.
+    pub(crate) own_node: Option<i32>,
     topics: TopicCollector,
     groups: GroupCollector,
     /// With the id of the topic of definitions that it follows.
@@ -70,6 +75,7 @@ impl Collector {
         };
         let scraper = |url| Scraper::new(url, options.http.clone());
         Ok(Self {
+            own_node: None,
             topics: TopicCollector::default(),
             groups: GroupCollector::default(),
             jobs: None,
@@ -84,15 +90,26 @@ impl Collector {
     /// Rates need an earlier snapshot that is a second old. Trends need three seconds.
     pub async fn collect(&mut self) -> Result<Snapshot, ClientError> {
         let (cluster, mut failures) = (self.cluster.clone(), Failures::default());
-        let (detail, topics) = (cluster.describe().await?, cluster.topics().await?);
-        let usage = failures
-            .attempt(Part::Disks, cluster.log_usage())
-            .await
-            .unwrap_or_default();
-        let at_ms = now_ms();
+        // Only the node itself can tell whether it reaches the quorum.
+        let own_address = self.own_node.and(cluster.bootstrap().split(',').next());
+        let detail = cluster.describe_with_quorum(own_address).await?;
+        let topics = cluster.topics().await?;
+        let usage = if detail.nodes.iter().any(|it| detail.is_unreachable(it.id)) {
+            failures.0.push((Part::Disks, STALLED.to_owned()));
+            None
+        } else {
+            failures.attempt(Part::Disks, cluster.log_usage()).await
+        };
+        let (usage, at_ms) = (usage.unwrap_or_default(), now_ms());
         let mut snapshot = Snapshot {
             at_ms,
             nodes: self.nodes(at_ms, &detail, &usage),
+            quorum: detail.quorum.map(|quorum| Quorum {
+                leader: quorum.leader,
+                epoch: quorum.epoch,
+                voters: quorum.voters,
+            }),
+            own_node: self.own_node,
             cluster_id: detail.id,
             topics: self
                 .topics
@@ -100,10 +117,29 @@ impl Collector {
                 .await,
             ..Snapshot::default()
         };
-        snapshot.groups = self
-            .groups
-            .collect(&cluster, &snapshot, &mut failures)
-            .await;
+        if snapshot.is_stalled() {
+            // Their timeouts would delay the alert about the quorum.
+            let skipped = [Part::Groups, Part::Jobs, Part::Connectors];
+            failures
+                .0
+                .extend(skipped.map(|it| (it, STALLED.to_owned())));
+        } else {
+            self.add_workloads(&mut snapshot, &mut failures).await;
+        }
+        if let Some(scraper) = &mut self.scraper {
+            snapshot.health = failures.attempt(Part::Health, scraper.scrape()).await;
+        }
+        snapshot.failures = failures.0;
+        add_readers(&mut snapshot);
+        add_traffic(&mut snapshot);
+        add_lag_of_jobs(&mut snapshot);
+        Ok(snapshot)
+    }
+
+    /// Adds the groups, jobs and connectors.
+    async fn add_workloads(&mut self, snapshot: &mut Snapshot, failures: &mut Failures) {
+        let at_ms = snapshot.at_ms;
+        snapshot.groups = self.groups.collect(&self.cluster, snapshot, failures).await;
         if let Some(definitions) = snapshot.topic(mainstem_sql::DEFINITIONS) {
             snapshot.jobs = failures
                 .attempt(Part::Jobs, self.jobs(at_ms, &definitions.id))
@@ -126,14 +162,6 @@ impl Collector {
                 .await
                 .unwrap_or_default();
         }
-        if let Some(scraper) = &mut self.scraper {
-            snapshot.health = failures.attempt(Part::Health, scraper.scrape()).await;
-        }
-        snapshot.failures = failures.0;
-        add_readers(&mut snapshot);
-        add_traffic(&mut snapshot);
-        add_lag_of_jobs(&mut snapshot);
-        Ok(snapshot)
     }
 
     /// Starts anew after a failure, and if the topic was replaced. The tables in memory would stay stale otherwise.
@@ -169,14 +197,22 @@ impl Collector {
                 ..disk
             })
         };
-        let nodes = cluster.nodes.iter().map(|node| Node {
-            id: node.id,
-            name: node.id.to_string(),
-            address: node.address.clone(),
-            rack: node.rack.clone(),
-            is_controller: node.id == cluster.controller,
-            disk: fullest_disk(node.id),
-        });
+        let nodes = cluster
+            .all_nodes()
+            .into_iter()
+            .map(|(node, is_fenced)| Node {
+                id: node.id,
+                name: node.id.to_string(),
+                address: node.address.clone(),
+                rack: node.rack.clone(),
+                is_controller: Some(node.id) == cluster.active_controller(),
+                state: match (is_fenced, cluster.is_unreachable(node.id)) {
+                    (true, _) => NodeState::Fenced,
+                    (false, true) => NodeState::Unreachable,
+                    (false, false) => NodeState::Running,
+                },
+                disk: fullest_disk(node.id),
+            });
         nodes.collect()
     }
 }
@@ -202,7 +238,7 @@ fn add_readers(snapshot: &mut Snapshot) {
 
 /// A node counts better than offsets do: it skips the transaction markers that arrive, and knows the readers that commit nothing.
 fn add_traffic(snapshot: &mut Snapshot) {
-    // One of several nodes sees only its share.
+    // One of several nodes sees only the partitions that it leads, even while its peers are down.
     let (Some(health), [_]) = (&snapshot.health, &*snapshot.nodes) else {
         return;
     };

@@ -35,7 +35,11 @@ impl LagHistory {
             .iter()
             .filter_map(|partition| partition.behind_seconds)
             .reduce(f64::max);
-        let growth = records.and_then(|records| self.records.add(at_ms, records as f64));
+        // While a leader moves, the sums lack its partitions. That dip must not enter the trends.
+        let is_whole = (partitions.iter()).all(|it| it.committed.is_none() || it.lag.is_some());
+        let growth = records
+            .filter(|_| is_whole)
+            .and_then(|records| self.records.add(at_ms, records as f64));
         let lost = partitions
             .iter()
             .map(|partition| partition.lost)
@@ -51,6 +55,7 @@ impl LagHistory {
             read_rate: records.and_then(|_| self.committed.count(at_ms, offsets().sum())),
             // A steeper rise comes from a reset, or from old timestamps. It won't continue.
             trend: behind
+                .filter(|_| is_whole)
                 .and_then(|behind| self.behind.add(at_ms, behind))
                 .map(|trend| trend.min(1.0)),
             catch_up_seconds: match records {

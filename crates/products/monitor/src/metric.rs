@@ -77,6 +77,7 @@ macro_rules! metrics {
 metrics! {
     ClusterUp "cluster_up" Cluster Count "1 if the cluster responds, else 0.";
     PartUp "part_up" Cluster Count "1 if the monitor can read a part of the cluster, such as its groups or connectors, else 0.";
+    QuorumUp "quorum_up" Cluster Count "1 if the node that is asked reaches a leader of the metadata quorum, else 0. A lone node has no value.";
     TotalIn "total_in" Cluster PerSecond "Records that arrive in all topics, except internal ones.";
     TotalOut "total_out" Cluster PerSecond "Records that are read from those topics.";
     TotalDeadLetters "total_dead_letters" Cluster PerSecond "New dead letters of all jobs and connectors.";
@@ -91,6 +92,7 @@ metrics! {
     CpuCores "cpu_cores" Cluster Count "The node's busy cores.";
     DescriptorsUsed "descriptors_used" Cluster Share "Open file descriptors, as a share of their limit.";
     Connections "connections" Cluster Count "Open connections.";
+    NodeUp "node_up" Node Count "0 if the node is fenced or unreachable, else 1. A lone node has no value.";
     DiskUsed "disk_used" Node Share "How full the disk is.";
     DiskFreeBytes "disk_free_bytes" Node Bytes "The free space. It is 0 while the node refuses writes.";
     DiskFullInSeconds "disk_full_in_seconds" Node Seconds "The time until the disk is full.";
@@ -102,6 +104,7 @@ metrics! {
     Violations "violations" Topic PerSecond "Violations of the topic's contract.";
     OfflinePartitions "offline_partitions" Topic Count "Partitions without a leader.";
     UnderReplicated "under_replicated" Topic Count "Partitions with a replica outside the ISR.";
+    UnderMinIsr "under_min_isr" Topic Count "Partitions with a leader, but fewer replicas in sync than min.insync.replicas.";
     BehindSeconds "behind_seconds" Group Seconds "The age of the oldest unread record.";
     LagRecords "lag_records" Group Count "Unread records.";
     ReadRate "read_rate" Group PerSecond "Records that the group commits.";

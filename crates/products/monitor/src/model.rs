@@ -18,7 +18,7 @@ pub use int64::Int64;
 pub use job::{
     Job, JobDeadLetters, JobEventTime, JobGuarantee, JobInput, JobKind, JobOutput, JobState,
 };
-pub use node::{Disk, Node};
+pub use node::{Disk, Node, NodeState, Quorum};
 pub use snapshot::{Part, Snapshot};
 pub use topic::{Partition, Topic, TopicSettings};
 

@@ -12,7 +12,7 @@ use mainstem_schema::client::HttpSecurity;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};
 
-use crate::alerts::{Alerts, Observation, RULES_TOPIC};
+use crate::alerts::{Alerts, Observation, RULES_TOPIC, Role};
 use crate::limits::{PAUSE_MAX, PAUSE_UNWATCHED, PAUSE_WATCHED, SAVE_INTERVAL, SNAPSHOT_GRACE};
 use crate::series::SeriesStore;
 use crate::{Collector, MonitorOptions, Snapshot};
@@ -28,6 +28,7 @@ struct Round {
 
 struct Shared {
     options: MonitorOptions,
+    node: Option<i32>,
     alerts: Alerts,
     /// Read from disk on first use, so that it doesn't delay the start.
     series: OnceLock<SeriesStore>,
@@ -44,8 +45,16 @@ struct Shared {
 pub struct Monitor(Arc<Shared>);
 
 impl Monitor {
-    pub fn new(mut options: MonitorOptions) -> Self {
+    pub fn new(options: MonitorOptions) -> Self {
+        Self::on_node(options, None)
+    }
+
+    /// The monitors of a cluster's nodes share the notifications. One without a node sends them all.
+    ///
+    /// The first bootstrap address must be that of the node.
+    pub fn on_node(mut options: MonitorOptions, node: Option<i32>) -> Self {
         Self(Arc::new(Shared {
+            node,
             alerts: Alerts::new(
                 std::mem::take(&mut options.alerts),
                 options.directory.as_deref(),
@@ -171,6 +180,7 @@ impl Monitor {
             Some(collector) => collector,
             None => collector.insert(Collector::connect(&self.0.options).await?),
         };
+        collector.own_node = self.0.node;
         let snapshot = collector.collect().await?;
         self.0
             .alerts
@@ -189,6 +199,7 @@ impl Monitor {
         let seen = Observation::new(snapshot.at_ms, samples)
             .without(failed)
             .with_unreadable(&unreadable);
+        self.0.alerts.set_role(Role::of(&snapshot));
         self.0.alerts.evaluate(&seen.with_feeds(&feeds));
         Ok(Arc::new(snapshot))
     }

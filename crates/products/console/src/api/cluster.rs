@@ -6,7 +6,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use mainstem_monitor::Snapshot;
-use mainstem_monitor::model::{Node, NodeHealth, Part, Partition, Throughput};
+use mainstem_monitor::model::{Node, NodeHealth, Part, Partition, Quorum, Throughput, Topic};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -27,9 +27,16 @@ pub(super) fn routes(routes: Routes) -> Routes {
 struct ClusterReport {
     id: String,
     partitions: PartitionSafety,
-    /// The first 200 partitions that are offline or under-replicated, in that order.
+    /// The first 200 partitions that are offline, below their minimum ISR or under-replicated, in that order.
     at_risk: Vec<PartitionAtRisk>,
+    /// With those that are down.
     nodes: Vec<ClusterNode>,
+    /// Null for a lone node, and if the caller may not see it.
+    quorum: Option<Quorum>,
+    /// The partitions that refuse `acks=all`. They also count as under-replicated.
+    under_min_isr: usize,
+    /// The node that serves this console, and that `health` describes. Null if the console runs by itself.
+    own_node: Option<i32>,
     /// Why the disks are unknown, if reading them failed.
     disks_failure: Option<String>,
     /// Null without a Mainstem node's metrics. It has only the 200 busiest topics and clients.
@@ -54,6 +61,7 @@ struct PartitionSafety {
 struct PartitionAtRisk {
     topic: String,
     partition: Partition,
+    is_under_min_isr: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -82,6 +90,8 @@ fn report(snapshot: &Snapshot) -> ClusterReport {
     let offline = partitions(snapshot).filter(|(_, it)| it.leader.is_none());
     let under_replicated =
         partitions(snapshot).filter(|(_, it)| it.leader.is_some() && it.is_under_replicated());
+    let is_short = |(topic, partition): &(&Topic, &Partition)| topic.is_under_min_isr(partition);
+    let under_min_isr = under_replicated.clone().filter(is_short);
     let clients = snapshot.health.as_ref().map_or(0, |it| it.clients.len());
     ClusterReport {
         id: snapshot.cluster_id.clone(),
@@ -90,11 +100,16 @@ fn report(snapshot: &Snapshot) -> ClusterReport {
             offline: offline.clone().count(),
             under_replicated: under_replicated.clone().count(),
         },
+        quorum: snapshot.quorum.clone(),
+        under_min_isr: under_min_isr.clone().count(),
+        own_node: snapshot.own_node,
         at_risk: offline
-            .chain(under_replicated)
+            .chain(under_min_isr)
+            .chain(under_replicated.filter(|it| !is_short(it)))
             .take(CLUSTER_ROWS_MAX)
             .map(|(topic, partition)| PartitionAtRisk {
-                topic: topic.to_owned(),
+                topic: topic.name.clone(),
+                is_under_min_isr: topic.is_under_min_isr(partition),
                 partition: partition.clone(),
             })
             .collect(),
@@ -112,9 +127,9 @@ fn report(snapshot: &Snapshot) -> ClusterReport {
     }
 }
 
-fn partitions(snapshot: &Snapshot) -> impl Iterator<Item = (&str, &Partition)> + Clone {
+fn partitions(snapshot: &Snapshot) -> impl Iterator<Item = (&Topic, &Partition)> + Clone {
     let topics = snapshot.topics.iter();
-    topics.flat_map(|topic| topic.partitions.iter().map(|it| (&*topic.name, it)))
+    topics.flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
 }
 
 fn nodes(snapshot: &Snapshot) -> Vec<ClusterNode> {

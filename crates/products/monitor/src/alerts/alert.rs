@@ -85,6 +85,10 @@ pub struct AlertReceipt {
     pub state: AlertState,
     /// Why the attempt failed.
     pub error: Option<String>,
+    /// True if another node had to send it. Only the saved state has such receipts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(skip)]
+    pub is_assumed: bool,
 }
 
 impl Severity {
@@ -102,6 +106,23 @@ impl Alert {
     /// False if it is silenced or only informs.
     pub fn needs_attention(&self) -> bool {
         self.severity > Severity::Info && self.silenced_until_ms.is_none()
+    }
+
+    pub(super) fn receipt(&self, receiver: &str) -> Option<&AlertReceipt> {
+        self.notified.iter().find(|it| it.receiver == receiver)
+    }
+
+    /// Replaces the receipt of the same receiver.
+    pub(super) fn set_receipt(&mut self, receipt: AlertReceipt) {
+        self.notified.retain(|it| it.receiver != receipt.receiver);
+        self.notified.push(receipt);
+    }
+
+    /// A copy with only the deliveries that this process made.
+    pub(super) fn shown(&self) -> Self {
+        let mut shown = self.clone();
+        shown.notified.retain(|receipt| !receipt.is_assumed);
+        shown
     }
 
     /// Sorts the worst alert first.

@@ -8,6 +8,22 @@ rules:
     summary: "The cluster doesn't respond."
     remedy: "Check that the nodes run, then try `mainstem doctor`"
 
+  - name: quorum-lost
+    metric: quorum_up
+    below: 1
+    for: 30s
+    severity: critical
+    summary: "The quorum has no leader that this node can reach, so no partition can fail over and no topic can change."
+    remedy: "Start or reconnect a majority of the nodes: `mainstem cluster`"
+
+  - name: node-down
+    metric: node_up
+    below: 1
+    for: 2m
+    severity: critical
+    summary: "Node {subject} is down."
+    remedy: "Start it, or read its log if it runs. See the other nodes: `mainstem cluster`"
+
   - name: part-unreadable
     metric: part_up
     below: 1
@@ -22,6 +38,14 @@ rules:
     for: 30s
     severity: critical
     summary: "Topic {subject} has no leader for {value} of its partitions."
+    remedy: "Start the nodes that hold them: `mainstem topic describe {subject}`"
+
+  - name: partitions-under-min-isr
+    metric: under_min_isr
+    above: 0
+    for: 1m
+    severity: critical
+    summary: "Topic {subject} has too few replicas in sync in {value} of its partitions, so they refuse acks=all."
     remedy: "Start the nodes that hold them: `mainstem topic describe {subject}`"
 
   - name: partitions-under-replicated

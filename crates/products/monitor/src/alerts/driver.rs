@@ -19,7 +19,8 @@ use super::observation::Observation;
 use super::tracker::{Tracker, is_due};
 use super::webhook::Webhook;
 use super::{
-    Alert, AlertOptions, RuleDefinition, RuleSet, RuleStore, Silence, UnreadableEntry, payload,
+    Alert, AlertOptions, Role, RuleDefinition, RuleSet, RuleStore, Silence, UnreadableEntry,
+    payload,
 };
 use crate::Snapshot;
 use crate::limits::REQUESTS_IN_FLIGHT;
@@ -82,14 +83,26 @@ impl Alerts {
 
     /// The firing and pending alerts, worst first. Silenced alerts come last.
     pub fn active(&self) -> Vec<Alert> {
-        let mut alerts: Vec<_> = self.state().saved.tracker.alerts().cloned().collect();
+        let mut alerts: Vec<_> = self
+            .state()
+            .saved
+            .tracker
+            .alerts()
+            .map(Alert::shown)
+            .collect();
         alerts.sort_by_key(Alert::rank);
         alerts
     }
 
     /// The resolved alerts, newest first.
     pub fn history(&self) -> Vec<Alert> {
-        self.state().saved.tracker.history.iter().cloned().collect()
+        self.state()
+            .saved
+            .tracker
+            .history
+            .iter()
+            .map(Alert::shown)
+            .collect()
     }
 
     /// The rules in effect.
@@ -208,6 +221,11 @@ impl Alerts {
             .collect()
     }
 
+    /// Sets this monitor's share of the notifications. Every node still logs all alerts.
+    pub(crate) fn set_role(&self, role: Role) {
+        self.state().saved.tracker.role = role;
+    }
+
     /// Applies the rules to new values. It checks the authors only now, so no record that arrived after a revocation reaches an alert.
     pub fn evaluate(&self, seen: &Observation) {
         {
@@ -215,6 +233,9 @@ impl Alerts {
             rules.check_authors(&self.options.owners, &saved.authors);
             saved.tracker.step(rules, &saved.silences, seen);
             log(&mut saved.tracker, seen.at_ms);
+            for webhook in &self.options.webhooks {
+                saved.tracker.assume(&webhook.name, seen.at_ms);
+            }
         }
         self.save();
         self.evaluated_ms.send_replace(seen.at_ms);
@@ -243,7 +264,9 @@ impl Alerts {
                 evaluations.changed().await.expect("`self` owns the sender");
                 continue;
             }
-            let body = payload::of(&alerts, self.options.console_url.as_deref());
+            let role = self.state().saved.tracker.role;
+            let node = alerts.first().and_then(|alert| role.owner(alert));
+            let body = payload::of(&alerts, node, self.options.console_url.as_deref());
             let error = webhook
                 .post(&body)
                 .await

@@ -22,6 +22,8 @@ pub(super) const CLEAR_MS: i64 = 30_000;
 pub(super) const MISSING_MS: i64 = 120_000;
 /// Receivers get a firing alert again after this long. It is Alertmanager's default.
 pub(super) const REPEAT_MS: i64 = 4 * 3_600_000;
+/// A node assumes that the notifying node has sent a change once it is this old.
+pub(super) const HANDOVER_MS: i64 = 60_000;
 /// The first pause after a failed delivery.
 pub(super) const RETRY_FIRST: Duration = Duration::from_secs(1);
 /// The longest pause after a failed delivery.

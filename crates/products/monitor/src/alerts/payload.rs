@@ -12,9 +12,23 @@ const NO_TIME: &str = "0001-01-01T00:00:00Z";
 
 type Pairs<'a> = BTreeMap<&'a str, &'a str>;
 
-/// Describes alerts of one rule.
-pub(super) fn of(alerts: &[Alert], console_url: Option<&str>) -> Value {
+/// Describes alerts of one rule. Those about one node's health get its id as a label and form their own group, so that one node's recovery
+/// doesn't close another's incident.
+pub(super) fn of(alerts: &[Alert], node: Option<i32>, console_url: Option<&str>) -> Value {
+    let (node, mut alerts) = (node.map(|id| id.to_string()), alerts.to_vec());
+    for alert in &mut alerts {
+        alert
+            .labels
+            .extend(node.clone().map(|id| ("node".to_owned(), id)));
+    }
+    let alerts = alerts.as_slice();
     let rule = alerts.first().map_or("", |alert| &alert.rule);
+    let mut group = Pairs::from([("alertname", rule)]);
+    group.extend(node.as_deref().map(|id| ("node", id)));
+    let key: Vec<_> = group
+        .iter()
+        .map(|(name, value)| format!("{name}={value:?}"))
+        .collect();
     let link = console_url
         .map(|url| format!("{}/alerts", url.trim_end_matches('/')))
         .unwrap_or_default();
@@ -33,12 +47,12 @@ pub(super) fn of(alerts: &[Alert], console_url: Option<&str>) -> Value {
         "receiver": "mainstem",
         "status": status(alerts),
         "alerts": entries.collect::<Vec<_>>(),
-        "groupLabels": { "alertname": rule },
+        "groupLabels": group,
         "commonLabels": shared(alerts.iter().map(labels)),
         "commonAnnotations": shared(alerts.iter().map(annotations)),
         "externalURL": console_url.unwrap_or_default(),
         "version": "4",
-        "groupKey": format!("{{}}:{{alertname={rule:?}}}"),
+        "groupKey": format!("{{}}:{{{}}}", key.join(", ")),
         "truncatedAlerts": 0,
     })
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::limits::{ALERTS, ALERTS_PER_RULE, CLEAR_MS, HISTORY, MISSING_MS, REPEAT_MS};
 use super::observation::Observation;
 use super::rhythm::Rhythms;
-use super::{Alert, AlertReceipt, AlertState, Rule, RuleSet, Silence, silence};
+use super::{Alert, AlertReceipt, AlertState, Role, Rule, RuleSet, Silence, silence};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Tracker {
@@ -22,6 +22,8 @@ pub(super) struct Tracker {
     pub(super) history: VecDeque<Alert>,
     #[serde(skip)]
     rhythms: Rhythms,
+    #[serde(skip)]
+    pub(super) role: Role,
     /// Whether an alert has fired, resolved or been delivered since the last save.
     #[serde(skip)]
     pub(super) is_unsaved: bool,
@@ -111,16 +113,29 @@ impl Tracker {
     /// rule closes it only with the last alert. The rule that has waited longest goes first: a rejected request can't block the others.
     pub(super) fn due(&self, receiver: &str, now_ms: i64) -> Vec<Alert> {
         let all = || self.history.iter().rev().chain(self.alerts());
-        let due = all().filter(|alert| is_due(alert, receiver, now_ms));
-        let Some(first) =
-            due.min_by_key(|alert| receipt(alert, receiver).map(|receipt| receipt.at_ms))
-        else {
+        let is_due =
+            |alert: &Alert| self.role.sends(alert, receiver) && is_due(alert, receiver, now_ms);
+        let due = all().filter(|alert| is_due(alert));
+        let Some(first) = due.min_by_key(|alert| alert.receipt(receiver).map(|it| it.at_ms)) else {
             return Vec::new();
         };
         let group = all().filter(|alert| {
-            alert.rule == first.rule && (is_audible(alert) || is_due(alert, receiver, now_ms))
+            alert.rule == first.rule
+                && self.role.scope(alert) == self.role.scope(first)
+                && (is_audible(alert) || is_due(alert))
         });
         group.cloned().collect()
+    }
+
+    /// Notes what another node must have sent by now, so that this one doesn't repeat it as its successor.
+    pub(super) fn assume(&mut self, receiver: &str, now_ms: i64) {
+        let active = self.active.values_mut().flat_map(BTreeMap::values_mut);
+        for alert in active.map(|it| &mut it.alert).chain(&mut self.history) {
+            if let Some(receipt) = self.role.assume(alert, receiver, now_ms) {
+                alert.set_receipt(receipt);
+                self.is_unsaved = true;
+            }
+        }
     }
 
     /// Stores the result of a delivery. The alerts may have resolved while it was in flight.
@@ -145,14 +160,12 @@ impl Tracker {
                     == (sent.since_ms, &sent.rule, &sent.subject)
             });
             if let Some(alert) = found {
-                alert
-                    .notified
-                    .retain(|receipt| receipt.receiver != receiver);
-                alert.notified.push(AlertReceipt {
+                alert.set_receipt(AlertReceipt {
                     receiver: receiver.to_owned(),
                     at_ms,
                     state: sent.state,
                     error: error.map(str::to_owned),
+                    is_assumed: false,
                 });
                 self.is_unsaved = true;
             }
@@ -211,20 +224,13 @@ impl Tracked {
     }
 }
 
-fn receipt<'a>(alert: &'a Alert, receiver: &str) -> Option<&'a AlertReceipt> {
-    alert
-        .notified
-        .iter()
-        .find(|receipt| receipt.receiver == receiver)
-}
-
 fn is_audible(alert: &Alert) -> bool {
     alert.state == AlertState::Firing && alert.silenced_until_ms.is_none()
 }
 
 /// Whether the receiver lacks news of this alert.
 pub(super) fn is_due(alert: &Alert, receiver: &str, now_ms: i64) -> bool {
-    let receipt = receipt(alert, receiver);
+    let receipt = alert.receipt(receiver);
     let is_stale = |receipt: &AlertReceipt| receipt.error.is_some() || receipt.state != alert.state;
     let is_old = |at_ms: i64| now_ms.saturating_sub(at_ms) >= REPEAT_MS;
     match alert.state {

@@ -137,18 +137,18 @@ fn describe(detail: TopicDetail, starts: &Offsets, ends: &Offsets, usage: &LogUs
         }
     });
     let partitions: Vec<Partition> = partitions.collect();
+    let is_missing = |it: &Partition| it.leader.is_none() && it.bytes.is_none();
     Topic {
         is_internal,
         name: detail.name,
         id: detail.id,
-        records: partitions
-            .iter()
-            .filter_map(Partition::records)
-            .reduce(u64::saturating_add),
+        records: (partitions.iter())
+            .try_fold(0, |sum: u64, it| Some(sum.saturating_add(it.records()?))),
         bytes: partitions
             .iter()
             .filter_map(|partition| partition.bytes)
-            .reduce(u64::saturating_add),
+            .reduce(u64::saturating_add)
+            .filter(|_| !partitions.iter().any(is_missing)),
         partitions,
         ..Topic::default()
     }
@@ -175,6 +175,7 @@ fn settings(entries: &[ConfigEntry]) -> TopicSettings {
         retention_ms: limit("retention.ms"),
         retention_bytes: limit("retention.bytes"),
         is_compacted: policy.contains("compact"),
+        min_isr: value("min.insync.replicas").parse().ok(),
         uses_append_time: value("message.timestamp.type") == "LogAppendTime",
         changed: changed
             .filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?)))

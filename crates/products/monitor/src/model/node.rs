@@ -1,4 +1,4 @@
-//! Nodes and their disks.
+//! Nodes, their disks and their quorum.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -14,8 +14,31 @@ pub struct Node {
     pub address: String,
     pub rack: Option<String>,
     pub is_controller: bool,
+    pub state: NodeState,
     /// Its fullest disk.
     pub disk: Option<Disk>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeState {
+    /// It serves clients.
+    #[default]
+    Running,
+    /// It is registered but doesn't serve: it has stopped, is starting, or is cut off.
+    Fenced,
+    /// It accepts no connection, and there is no quorum to fence it.
+    Unreachable,
+}
+
+/// The metadata quorum, as the node that was asked sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct Quorum {
+    /// Null if that node reaches no leader. Then the leaders and replicas of partitions may be stale.
+    pub leader: Option<i32>,
+    pub epoch: Option<i32>,
+    /// Empty without a leader.
+    pub voters: Vec<i32>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, JsonSchema)]
@@ -29,10 +52,12 @@ pub struct Disk {
 }
 
 impl Node {
-    pub(super) fn samples(&self) -> impl Iterator<Item = Sample<'_>> {
+    pub(super) fn samples(&self, has_peers: bool) -> impl Iterator<Item = Sample<'_>> {
+        let is_up = self.state == NodeState::Running;
         known(
             &self.name,
             [
+                (Metric::NodeUp, has_peers.then_some(f64::from(is_up))),
                 (Metric::DiskUsed, self.disk.map(|disk| disk.used)),
                 (
                     Metric::DiskFreeBytes,

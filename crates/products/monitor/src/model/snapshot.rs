@@ -2,7 +2,7 @@
 
 use mainstem_metadata::config::{DIVERT_TOPIC, default_divert_topic};
 
-use super::{Connector, Group, Job, Node, NodeHealth, Sample, Topic, known};
+use super::{Connector, Group, Job, Node, NodeHealth, NodeState, Quorum, Sample, Topic, known};
 use crate::{Metric, SubjectKind};
 
 /// Topics and groups are sorted by name.
@@ -10,7 +10,12 @@ use crate::{Metric, SubjectKind};
 pub struct Snapshot {
     pub at_ms: i64,
     pub cluster_id: String,
+    /// By id, with those that are down.
     pub nodes: Vec<Node>,
+    /// `None` for a lone node, and if the monitor may not see it.
+    pub quorum: Option<Quorum>,
+    /// The node that runs the monitor.
+    pub own_node: Option<i32>,
     pub topics: Vec<Topic>,
     pub groups: Vec<Group>,
     pub jobs: Vec<Job>,
@@ -49,6 +54,8 @@ impl Part {
         use Metric as M;
         let parts: &[Self] = match (metric, metric.kind()) {
             (M::ClusterUp | M::PartUp | M::OfflinePartitions | M::UnderReplicated, _) => &[],
+            (M::NodeUp | M::QuorumUp, _) => &[],
+            (M::UnderMinIsr, _) => &[Self::Configs],
             (M::LostInSeconds, _) => &[Self::Groups, Self::Offsets, Self::Configs],
             (M::TotalDeadLetters, _) => &[Self::Jobs, Self::Connectors],
             (M::MaxBehindSeconds, _) | (_, SubjectKind::Group) => &[Self::Groups, Self::Offsets],
@@ -110,10 +117,20 @@ impl Snapshot {
             .map(|(_, cause)| cause.as_str())
     }
 
+    /// Whether nodes are gone and no quorum moves their partitions. Whatever needs one of those partitions would wait in vain.
+    pub fn is_stalled(&self) -> bool {
+        (self.nodes.iter()).any(|node| node.state == NodeState::Unreachable)
+    }
+
     pub fn samples(&self) -> impl Iterator<Item = Sample<'_>> {
+        let has_peers = self.nodes.len() > 1;
         self.totals()
             .chain(self.health.iter().flat_map(NodeHealth::samples))
-            .chain(self.nodes.iter().flat_map(Node::samples))
+            .chain(
+                self.nodes
+                    .iter()
+                    .flat_map(move |node| node.samples(has_peers)),
+            )
             .chain(self.jobs.iter().flat_map(|job| job.samples(self.at_ms)))
             .chain(self.connectors.iter().flat_map(Connector::samples))
             .chain(self.groups.iter().flat_map(Group::samples))
@@ -123,6 +140,9 @@ impl Snapshot {
     fn totals(&self) -> impl Iterator<Item = Sample<'_>> {
         let add = |sum, value| sum + value;
         let topics = || self.topics.iter().filter(|topic| !topic.is_internal);
+        // A sum without the topics of a lost leader would look like a drop in traffic.
+        let is_whole = self.nodes.len() < 2 || topics().all(|topic| topic.records.is_some());
+        let quorum_up = (self.quorum.as_ref()).map(|quorum| f64::from(quorum.leader.is_some()));
         let letters = self.jobs.iter().filter_map(|job| job.dead_letters.rate);
         let letters = letters.chain(
             self.connectors
@@ -133,13 +153,20 @@ impl Snapshot {
             "",
             [
                 (Metric::ClusterUp, Some(1.0)),
+                (Metric::QuorumUp, quorum_up),
                 (
                     Metric::TotalIn,
-                    topics().filter_map(|topic| topic.in_rate).reduce(add),
+                    topics()
+                        .filter_map(|topic| topic.in_rate)
+                        .reduce(add)
+                        .filter(|_| is_whole),
                 ),
                 (
                     Metric::TotalOut,
-                    topics().filter_map(|topic| topic.out_rate).reduce(add),
+                    topics()
+                        .filter_map(|topic| topic.out_rate)
+                        .reduce(add)
+                        .filter(|_| is_whole),
                 ),
                 (Metric::TotalDeadLetters, letters.reduce(add)),
                 (

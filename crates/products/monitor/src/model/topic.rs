@@ -15,8 +15,9 @@ pub struct Topic {
     /// True if it belongs to the cluster or to one of Mainstem's products.
     pub is_internal: bool,
     pub partitions: Vec<Partition>,
-    /// The offsets in use. With compaction or transactions, there are fewer records.
+    /// The offsets in use. With compaction or transactions, there are fewer records. Null if a partition's offsets are unknown.
     pub records: Option<u64>,
+    /// The size of one copy: the sum of each partition's largest replica.
     pub bytes: Option<u64>,
     /// Records that arrive per second.
     pub in_rate: Option<f64>,
@@ -48,6 +49,8 @@ pub struct TopicSettings {
     /// Per partition. Null if size deletes nothing.
     pub retention_bytes: Option<u64>,
     pub is_compacted: bool,
+    /// The value of `min.insync.replicas`.
+    pub min_isr: Option<usize>,
     /// True if the broker sets the timestamps. Otherwise producers do, and lag in time trusts them.
     pub uses_append_time: bool,
     /// The values that were set on this topic.
@@ -92,7 +95,20 @@ impl Topic {
             .count()
     }
 
+    /// Whether a partition has a leader that refuses `acks=all`. As in Kafka, the minimum is at most the number of replicas.
+    pub fn is_under_min_isr(&self, partition: &Partition) -> bool {
+        let min_isr = self.config.as_ref().and_then(|config| config.min_isr);
+        partition.leader.is_some()
+            && min_isr.is_some_and(|min| partition.isr.len() < min.min(partition.replicas.len()))
+    }
+
+    pub fn under_min_isr(&self) -> usize {
+        let partitions = self.partitions.iter();
+        partitions.filter(|it| self.is_under_min_isr(it)).count()
+    }
+
     pub(super) fn samples(&self) -> impl Iterator<Item = Sample<'_>> {
+        let is_replicated = self.partitions.iter().any(|it| it.replicas.len() > 1);
         known(
             &self.name,
             [
@@ -111,6 +127,10 @@ impl Topic {
                 (
                     Metric::UnderReplicated,
                     Some(self.under_replicated() as f64),
+                ),
+                (
+                    Metric::UnderMinIsr,
+                    (is_replicated && self.config.is_some()).then(|| self.under_min_isr() as f64),
                 ),
             ],
         )

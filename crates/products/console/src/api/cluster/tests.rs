@@ -1,6 +1,6 @@
 //! States that a single healthy node can't have.
 
-use mainstem_monitor::model::Topic;
+use mainstem_monitor::model::TopicSettings;
 
 use super::*;
 
@@ -27,10 +27,15 @@ fn a_lost_node_puts_partitions_at_risk() {
             .into(),
         topics: vec![Topic {
             partitions,
+            config: Some(TopicSettings {
+                min_isr: Some(2),
+                ..TopicSettings::default()
+            }),
             ..Topic::default()
         }],
         ..Snapshot::default()
     });
+    assert_eq!(report.under_min_isr, 1);
     let counts = report.partitions;
     assert_eq!(
         (counts.total, counts.offline, counts.under_replicated),

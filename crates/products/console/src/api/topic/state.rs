@@ -19,6 +19,8 @@ pub(super) struct TopicState {
     users: Vec<TopicUser>,
     /// Null without a node's metrics, as on Apache Kafka.
     clients: Option<Vec<ClientTraffic>>,
+    /// The node whose traffic `clients` covers, if it is one of several.
+    clients_node: Option<i32>,
     /// Why groups, jobs or connectors may be missing.
     failures: Vec<String>,
     /// Whether the caller may produce to it.
@@ -74,6 +76,7 @@ pub(super) async fn get(
             .health
             .as_ref()
             .map(|health| health.clients.iter().filter(is_client).cloned().collect()),
+        clients_node: snapshot.own_node.filter(|_| snapshot.nodes.len() > 1),
         failures: parts
             .filter_map(|part| snapshot.failure(part))
             .map(str::to_owned)

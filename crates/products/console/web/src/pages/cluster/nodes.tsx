@@ -16,10 +16,12 @@ const NODE_COLUMNS: Column<Api["ClusterNode"]>[] = [
     id: "stops",
     title: "If it stops",
     wide: true,
-    cell: ({ sole_copies }) =>
-      sole_copies
-        ? `${format.plural(sole_copies, "partition")} ${sole_copies === 1 ? "goes" : "go"} offline`
-        : "no partition goes offline",
+    cell: ({ sole_copies, state }) =>
+      state !== "running"
+        ? "–"
+        : sole_copies
+          ? `${format.plural(sole_copies, "partition")} ${sole_copies === 1 ? "goes" : "go"} offline`
+          : "no partition goes offline",
   },
   {
     id: "leaders",
@@ -71,6 +73,16 @@ const NODE_COLUMNS: Column<Api["ClusterNode"]>[] = [
   },
 ];
 
+/** A lone node always runs, so only a cluster has this column. */
+const STATE_COLUMN: Column<Api["ClusterNode"]> = {
+  id: "state",
+  title: "State",
+  width: 180,
+  cell: ({ state, is_controller }) => (
+    <Status level={state === "running" ? "ok" : "bad"}>{is_controller ? `${state}, controller` : state}</Status>
+  ),
+};
+
 const RISK_COLUMNS: Column<Api["PartitionAtRisk"]>[] = [
   { id: "topic", title: "Topic", cell: (row) => row.topic },
   { id: "partition", title: "Partition", numeric: true, width: 90, cell: (row) => row.partition.index },
@@ -81,6 +93,8 @@ const RISK_COLUMNS: Column<Api["PartitionAtRisk"]>[] = [
     cell: (row) =>
       row.partition.leader === null ? (
         <Status level="bad">offline</Status>
+      ) : row.is_under_min_isr ? (
+        <Status level="bad">below min ISR</Status>
       ) : (
         <Status level="warn">under-replicated</Status>
       ),
@@ -90,14 +104,22 @@ const RISK_COLUMNS: Column<Api["PartitionAtRisk"]>[] = [
 ];
 
 export function Nodes({ report }: Props) {
+  const { quorum, nodes } = report;
+  const columns =
+    nodes.length > 1 ? [...NODE_COLUMNS.slice(0, 1), STATE_COLUMN, ...NODE_COLUMNS.slice(1)] : NODE_COLUMNS;
   return (
     <Section title="Nodes" note={`cluster id ${safe(report.id)}`}>
+      {quorum?.leader != null && (
+        <p class="soft">
+          Node {quorum.leader} leads the quorum in epoch {quorum.epoch}. The voters are {quorum.voters.join(", ")}.
+        </p>
+      )}
       {report.disks_failure && <Note level="warn">The disks can't be read: {safe(report.disks_failure)}</Note>}
       <Table
         label="Nodes"
         rows={report.nodes}
         rowKey={(node) => node.name}
-        columns={NODE_COLUMNS}
+        columns={columns}
         secondary={report.at_risk.length > 0}
       />
     </Section>

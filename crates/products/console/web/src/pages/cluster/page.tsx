@@ -49,6 +49,13 @@ export default function Cluster({ tab }: PageProps) {
             {report.health_failure && (
               <Note level="warn">The node's metrics can't be read: {safe(report.health_failure)}</Note>
             )}
+            {report.health && report.nodes.length > 1 && (
+              <p class="soft">
+                Health, requests and clients cover only{" "}
+                {report.own_node == null ? "one node" : `node ${report.own_node}`}. Each node serves a console with its
+                own figures.
+              </p>
+            )}
             <View view={view} report={report} />
           </div>
         )}
@@ -82,13 +89,33 @@ function View({ view, report }: { view: string; report: Report }) {
   );
 }
 
-function Verdict({ report: { partitions, nodes } }: { report: Report }) {
+function Verdict({ report: { partitions, nodes, quorum, under_min_isr } }: { report: Report }) {
   const { total, offline, under_replicated } = partitions;
-  if (!total) return <>The cluster has {format.plural(nodes.length, "node")} and no partitions yet.</>;
+  const down = nodes.filter((node) => node.state !== "running").map((node) => node.name);
+  const outage = down.length > 0 && (
+    <b class="failed">{down.length === 1 ? `Node ${down[0]} is` : `Nodes ${down.join(", ")} are`} down. </b>
+  );
+  if (quorum && quorum.leader == null) {
+    return (
+      <>
+        <b class="failed">The quorum has no leader. </b>
+        {outage}
+        The states of partitions may be stale. Start or reconnect a majority of the nodes.
+      </>
+    );
+  }
+  if (!total)
+    return (
+      <>
+        {outage}The cluster has {format.plural(nodes.length, "node")} and no partitions yet.
+      </>
+    );
   const are = (count: number) => `${format.plural(count, "partition")} ${count === 1 ? "is" : "are"}`;
   return (
     <>
+      {outage}
       {offline > 0 && <b class="failed">{are(offline)} offline. </b>}
+      {under_min_isr > 0 && <b class="failed">{are(under_min_isr)} below min ISR. </b>}
       {under_replicated > 0 && <b>{are(under_replicated)} under-replicated. </b>}
       {offline + under_replicated === 0 && <b>Every partition is online. </b>}
       {tolerance(nodes)}

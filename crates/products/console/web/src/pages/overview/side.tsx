@@ -125,8 +125,8 @@ function Nodes({ cluster }: Props) {
         {cluster.nodes.map(({ node, severity }) => (
           <tr key={node.id}>
             <td class="grow">
-              <Status level={severity ? SEVERITIES[severity].level : "ok"}>
-                {node.name} <span class="dim">{safe(node.address)}</span>
+              <Status level={node.state !== "running" ? "bad" : severity ? SEVERITIES[severity].level : "ok"}>
+                {node.name} <span class="dim">{node.state === "running" ? safe(node.address) : node.state}</span>
               </Status>
             </td>
             <td class="fit">{node.disk && <Meter share={node.disk.used} kind="store" />}</td>

@@ -12,6 +12,7 @@ export function Partitions({ topic }: Api["TopicState"]) {
   const total = topic.records ?? 0;
   const mean = total / topic.partitions.length;
   const most = topic.partitions.reduce((most, partition) => Math.max(most, size(partition) ?? 0), 0);
+  const isReplicated = topic.partitions.some((partition) => partition.replicas.length > 1);
   const isSkewed = (records: number | null) => mean >= MEAN_MIN && (records ?? 0) > mean * SKEW;
   return (
     <>
@@ -56,15 +57,26 @@ export function Partitions({ topic }: Api["TopicState"]) {
           { id: "start", title: "First offset", numeric: true, wide: true, cell: (row) => format.count(row.start) },
           { id: "end", title: "Next offset", numeric: true, wide: true, cell: (row) => format.count(row.end) },
           { id: "leader", title: "Leader", numeric: true, wide: true, cell: (row) => row.leader ?? "–" },
-          { id: "replicas", title: "Replicas", cell: replicas },
+          {
+            id: "replicas",
+            title: "Replicas",
+            width: isReplicated ? 300 : undefined,
+            cell: (row) => replicas(row, topic.config?.min_isr ?? 1),
+          },
         ]}
       />
     </>
   );
 }
 
-function replicas({ leader, isr, replicas }: Api["Partition"]) {
+function replicas({ leader, isr, replicas }: Api["Partition"], minIsr: number) {
   const text = `${isr.length} of ${replicas.length} in sync`;
   if (leader == null) return <Status level="bad">offline</Status>;
-  return isr.length < replicas.length ? <Status level="warn">{text}</Status> : text;
+  const missing = replicas.filter((node) => !isr.includes(node)).join(", ");
+  if (!missing) return replicas.length > 1 ? `${text}: nodes ${replicas.join(", ")}` : text;
+  return (
+    <Status level={isr.length < minIsr ? "bad" : "warn"}>
+      {text}, without node {missing}
+    </Status>
+  );
 }

@@ -59,7 +59,7 @@ const CLIENTS: Column<Api["ClientTraffic"]>[] = [
   },
 ];
 
-export function Readers({ topic, groups, users, clients, failures }: Api["TopicState"]) {
+export function Readers({ topic, groups, users, clients, clients_node, failures }: Api["TopicState"]) {
   return (
     <div class="body topic-readers">
       {failures.map((cause) => (
@@ -96,7 +96,7 @@ export function Readers({ topic, groups, users, clients, failures }: Api["TopicS
           />
         </Section>
       )}
-      <Section title="Clients">
+      <Section title="Clients" note={clients_node == null ? undefined : `only the traffic of node ${clients_node}`}>
         <Table
           label="Clients of this topic"
           secondary
