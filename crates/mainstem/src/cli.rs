@@ -271,6 +271,30 @@ pub(crate) struct ServerOptions {
     /// The address for /healthz, /readyz and /metrics. On loopback or with logins, it also serves the console and /sql [default: 127.0.0.1:8080]
     #[arg(long, value_name = "HOST:PORT|off", env = "MAINSTEM_HTTP", value_parser = crate::address::listen)]
     pub(crate) http: Option<Listen>,
+    /// Be a node of a cluster. Give every node the same list of the first three or five. The default port is 9093.
+    #[arg(
+        long,
+        value_name = "HOST[:PORT],…",
+        env = "MAINSTEM_CLUSTER",
+        conflicts_with = "secure"
+    )]
+    pub(crate) cluster: Option<String>,
+    /// The address for the other nodes [default: port 9093, on all addresses unless the list has only loopback]
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        env = "MAINSTEM_CLUSTER_LISTEN",
+        requires = "cluster"
+    )]
+    pub(crate) cluster_listen: Option<String>,
+    /// The host that other nodes and clients are told [default: the listed one at which the node finds itself]
+    #[arg(
+        long,
+        value_name = "HOST",
+        env = "MAINSTEM_ADVERTISE",
+        requires = "cluster"
+    )]
+    pub(crate) advertise: Option<String>,
     #[cfg(feature = "products")]
     #[command(flatten)]
     pub(crate) services: ServiceOptions,

@@ -166,8 +166,9 @@ impl From<StartError> for Failure {
     fn from(error: StartError) -> Self {
         let hint = match &error {
             StartError::Listen { .. } => {
-                "choose another address: --listen HOST:PORT for Kafka clients, --http HOST:PORT for /metrics"
+                "choose another address: --listen HOST:PORT for Kafka clients, --http HOST:PORT for /metrics, --cluster-listen HOST:PORT for other nodes"
             }
+            StartError::Cluster(error) => cluster_hint(error),
             StartError::DataDir(mainstem_broker::DataDirError::Dir(
                 mainstem_broker::LogDirError::Locked { .. },
             )) => "stop that node, or choose another directory: --data-dir DIR",
@@ -189,6 +190,35 @@ impl From<StartError> for Failure {
             StartError::Thread { .. } => "the limit of threads is reached; raise it: ulimit -u",
         };
         Self::with_hint(error.to_string(), hint)
+    }
+}
+
+fn cluster_hint(error: &mainstem_broker::ClusterError) -> &'static str {
+    use mainstem_broker::ClusterError;
+    match error {
+        ClusterError::LoneData { .. } => {
+            "choose an empty directory: --data-dir DIR   ·   or run this one alone, without --cluster"
+        }
+        ClusterError::NotAlone { .. } => "add the cluster's list: --cluster HOST,HOST,HOST",
+        ClusterError::OtherList { .. } | ClusterError::TwoClusters { .. } => {
+            "give every node the same list: --cluster HOST,HOST,HOST"
+        }
+        ClusterError::SameNode { .. } => {
+            "list each node once, and give each its own, empty data directory"
+        }
+        ClusterError::SameId { .. } => "leave node.id out, and the cluster chooses it",
+        ClusterError::Cloned { .. } => {
+            "start this node with an empty directory, and it copies what it needs: --data-dir DIR"
+        }
+        ClusterError::Thread(_) => {
+            "the limit of threads or files is reached; raise it: ulimit -u, ulimit -n"
+        }
+        ClusterError::Config(_)
+        | ClusterError::File { .. }
+        | ClusterError::NotAdmitted(_)
+        | ClusterError::NotRegistered(_)
+        | ClusterError::Store(_)
+        | ClusterError::Halted(_) => "read more: docs/cluster.md",
     }
 }
 

@@ -248,5 +248,13 @@ fn write_headers(out: &mut impl Write, record: &Record) -> io::Result<()> {
     Ok(())
 }
 
+/// How many nodes a command starts. An even number would survive no more deaths than the odd one below it.
+pub(crate) fn node_count(text: &str) -> Result<usize, String> {
+    match text.parse() {
+        Ok(count @ (1 | 3 | 5)) => Ok(count),
+        _ => Err("expected 1, 3 or 5".to_owned()),
+    }
+}
+
 #[cfg(test)]
 mod tests;

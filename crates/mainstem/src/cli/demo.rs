@@ -9,6 +9,7 @@ use mainstem_pipeline::Template;
   mainstem demo --duration 10s --rate 5000 --headless
   mainstem demo --template anomaly-detection
   mainstem demo --duration 30s --chaos
+  mainstem demo --nodes 3 --chaos
   mainstem demo --postgres postgres://user:password@localhost/shop
   mainstem demo --bootstrap 127.0.0.1:9092 --keep")]
 pub(crate) struct DemoOptions {
@@ -27,7 +28,10 @@ pub(crate) struct DemoOptions {
     /// Write the live table to a PostgreSQL database instead of SQLite. For cdc-to-warehouse: the server to use.
     #[arg(long, value_name = "URL")]
     pub(crate) postgres: Option<String>,
-    /// Kill the node and the worker again and again with kill -9, and disturb the database.
+    /// How many nodes to start: 1, or a cluster of 3 or 5. Not with --bootstrap.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = crate::spelling::node_count)]
+    pub(crate) nodes: usize,
+    /// Kill the nodes and the worker again and again with kill -9, and disturb the database.
     #[arg(long)]
     pub(crate) chaos: bool,
     /// The console's address [default: a free port on 127.0.0.1]

@@ -6,12 +6,16 @@ use clap::Args;
 #[command(before_help = "Examples:
   mainstem verify
   mainstem verify --duration 1m --chaos
+  mainstem verify --nodes 3 --chaos
   mainstem verify --bootstrap 127.0.0.1:9092 --json")]
 pub(crate) struct VerifyOptions {
     /// How long records are sent.
     #[arg(long = "duration", alias = "seconds", value_name = "TIME", default_value = "20s", value_parser = crate::spelling::seconds)]
     pub(crate) seconds: u64,
-    /// Kill the node every three seconds, and start it again. Not with --bootstrap.
+    /// How many nodes to start: 1, or a cluster of 3 or 5. Not with --bootstrap.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = crate::spelling::node_count)]
+    pub(crate) nodes: usize,
+    /// Kill the node every three seconds, and start it again. In a cluster, kill one node after the other. Not with --bootstrap.
     #[arg(long)]
     pub(crate) chaos: bool,
 }

@@ -21,7 +21,8 @@ use mainstem_pipeline::Template;
 use mainstem_protocol::Str;
 use mainstem_sql::Session;
 
-use super::own_process::{Node, OwnProcess, Scratch, free_address};
+use super::own_nodes::{self, Nodes};
+use super::own_process::{OwnProcess, Scratch, free_address};
 use crate::cli::{DemoOptions, Global};
 use crate::failure::Failure;
 use crate::output::narrate;
@@ -33,8 +34,8 @@ const DRAIN_MAX: Duration = Duration::from_secs(120);
 
 /// The state of a run.
 struct Run {
-    /// The demo's own node. `None` with `--bootstrap`.
-    node: Option<Node>,
+    /// The demo's own nodes. `None` with `--bootstrap`.
+    nodes: Option<Nodes>,
     /// Runs views and sinks beside the node's own worker. With `--bootstrap`, it may be the only one.
     worker: Option<OwnProcess>,
     /// With `--bootstrap`, the console is a process of its own.
@@ -83,28 +84,30 @@ impl Run {
         };
         let dir = Scratch::new("demo", options.keep)?;
         let http = free_address(options.http)?;
-        let (node, bootstrap, prefix) = if global.names_cluster() {
+        let (nodes, bootstrap, prefix) = if global.names_cluster() {
+            own_nodes::check_unused(options.nodes)?;
             crate::address::check_bootstrap(&global.bootstrap)?;
             let prefix = format!("demo-{}.", std::process::id());
             (None, global.bootstrap.clone(), prefix)
         } else {
-            let node = Node::start(&dir.path, Some(http))?;
-            let address = node.address.clone();
-            (Some(node), address, String::new())
+            let nodes = Nodes::start(&dir.path, options.nodes, Some(http))?;
+            let bootstrap = nodes.bootstrap();
+            (Some(nodes), bootstrap, String::new())
         };
-        if let Some(node) = &node {
-            node.connect().await?; // waits until it listens
+        if let Some(nodes) = &nodes {
+            nodes.connect().await?; // waits until they serve
         }
         // Without a cluster on the command line, no credentials were loaded.
         let security = global.profile.security.clone();
         let login = || {
-            node.as_ref()
+            nodes
+                .as_ref()
                 .map_or_else(|| global.login_variables(), |_| Vec::new())
         };
         let cluster = Cluster::connect(cluster_options(&bootstrap, &security)).await?;
-        let needs_worker = options.chaos || node.is_none();
+        let needs_worker = options.chaos || nodes.is_none();
         let worker = needs_worker.then(|| OwnProcess::worker(&dir.path, &bootstrap, login()));
-        let console = node
+        let console = nodes
             .is_none()
             .then(|| OwnProcess::console(&dir.path, &bootstrap, login(), http));
         Ok(Self {
@@ -114,7 +117,7 @@ impl Run {
             live: Live::new(&dir.path, options.postgres.as_deref()),
             worker: worker.transpose()?,
             dir,
-            node,
+            nodes,
             cluster,
             bootstrap,
             security,
@@ -135,11 +138,11 @@ impl Run {
     }
 
     fn introduce(&self) {
-        match &self.node {
-            Some(node) => narrate(&format!(
-                "node {}, process {}: kill -9 it if you like, nothing is lost",
-                node.address,
-                node.process.id()
+        match &self.nodes {
+            Some(nodes) => narrate(&format!(
+                "{}: kill -9 {} if you like, nothing is lost",
+                nodes.introduction(),
+                if nodes.is_lone() { "it" } else { "one" },
             )),
             None if self.dir.is_kept => {
                 narrate(&format!("topics {}* on {}", self.prefix, self.bootstrap));
@@ -157,16 +160,20 @@ impl Run {
 
     /// Cleans up, or tells the user where the data is.
     async fn finish(&self) -> Result<(), Failure> {
-        let processes = [
-            ("node", self.node.as_ref().map(|node| &node.process)),
-            ("worker", self.worker.as_ref()),
-        ];
-        for (name, process) in processes {
-            let restarts = process.map_or(0, OwnProcess::restarts);
-            if restarts > 0 {
-                narrate(&format!(
-                    "the {name} was killed and started again: {restarts}"
-                ));
+        let nodes = self.nodes.as_ref();
+        let node = match nodes.is_some_and(Nodes::is_lone) {
+            true => "the node",
+            false => "a node",
+        };
+        for (name, deaths) in [
+            (node, nodes.map_or(0, Nodes::deaths)),
+            (
+                "the worker",
+                self.worker.as_ref().map_or(0, OwnProcess::deaths),
+            ),
+        ] {
+            if deaths > 0 {
+                narrate(&format!("{name} was killed and started again: {deaths}"));
             }
         }
         if self.dir.is_kept {
@@ -181,7 +188,7 @@ impl Run {
             }
             return Ok(());
         }
-        if self.node.is_none() {
+        if self.nodes.is_none() {
             self.delete().await?;
         }
         self.live.drop().await

@@ -24,7 +24,13 @@ const TRANSACTION_IDLE: Duration = Duration::from_secs(15 * 60);
 pub(crate) async fn run(global: &Global, options: &DoctorOptions) -> Result<(), Failure> {
     let rules = RuleSet::load(options.alerts.as_deref()).map_err(failed)?;
     let cluster = connect(global).await?;
-    let detail = cluster.describe().await?;
+    let mut detail = cluster.describe_with_quorum(None).await?;
+    // The alert rules report the nodes that are down. Their addresses aren't at fault.
+    let (down, up) =
+        (detail.nodes.iter().cloned()).partition::<Vec<_>, _>(|it| detail.is_unreachable(it.id));
+    let is_stalled = !down.is_empty();
+    detail.nodes = up;
+    detail.fenced.extend(down);
     let mut findings = addresses(global, &detail).await;
     if findings.is_empty() {
         for (check, result) in [
@@ -33,7 +39,7 @@ pub(crate) async fn run(global: &Global, options: &DoctorOptions) -> Result<(), 
                 rules::check(global, options, &cluster, rules).await,
             ),
             ("settings", settings::check(&cluster, &detail).await),
-            ("transactions", transactions(&cluster).await),
+            ("transactions", transactions(&cluster, is_stalled).await),
         ] {
             findings
                 .extend(result.unwrap_or_else(|failure| vec![Finding::unchecked(check, failure)]));
@@ -89,7 +95,10 @@ async fn addresses(global: &Global, detail: &ClusterDetail) -> Vec<Finding> {
     findings
 }
 
-async fn transactions(cluster: &Cluster) -> Result<Vec<Finding>, Failure> {
+async fn transactions(cluster: &Cluster, is_stalled: bool) -> Result<Vec<Finding>, Failure> {
+    if is_stalled {
+        return Err(Failure::no("there is no quorum"));
+    }
     let options = HangingOptions {
         topic: None,
         partition: None,

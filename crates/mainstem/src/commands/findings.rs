@@ -82,8 +82,12 @@ pub(super) async fn alerts(
     rules: RuleSet,
     snapshot: &Snapshot,
 ) -> Result<Vec<Alert>, StoreError> {
-    let (stored, silences, unreadable) = RuleStore::open(cluster)
-        .await?
+    // The leader of the stored rules may be gone, and waiting for it would hide the outage.
+    let store = match snapshot.is_stalled() {
+        true => None,
+        false => RuleStore::open(cluster).await?,
+    };
+    let (stored, silences, unreadable) = store
         .map(|store| (store.rules(), store.silences(), store.unreadable()))
         .unwrap_or_default();
     let seen = Observation::new(snapshot.at_ms, snapshot.samples()).with_unreadable(&unreadable);

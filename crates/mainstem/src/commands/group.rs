@@ -251,7 +251,7 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
         let records = counted(deleted, "record");
         say(
             global,
-            &format!("{name} has missed {records}, deleted before it could read that far"),
+            &format!("{name} has missed up to {records}, deleted before it could read that far"),
         );
     }
     Ok(())

@@ -21,6 +21,7 @@ mod log;
 mod man;
 #[cfg(feature = "products")]
 mod monitoring;
+mod own_nodes;
 mod own_process;
 #[cfg(feature = "products")]
 mod pipeline;

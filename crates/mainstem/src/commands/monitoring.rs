@@ -1,5 +1,7 @@
 //! The monitor and the console, as `server` and `console` run them. Each has a thread, so a busy console doesn't delay alerts.
 
+use std::path::Path;
+
 use mainstem_broker::MetricsText;
 use mainstem_console::{Console, ConsoleOptions, Requests};
 use mainstem_monitor::alerts::AlertOptions;
@@ -35,7 +37,8 @@ impl Monitoring {
         shown: ConsoleOptions,
         requests: Option<Requests>,
     ) -> std::io::Result<Self> {
-        let monitor = Monitor::new(options);
+        let node = options.directory.as_deref().and_then(node_id);
+        let monitor = Monitor::on_node(options, node);
         let console = Console::new(shown, monitor.clone());
         let serve = |requests: Requests| {
             ServiceThread::spawn("console", Priority::Low, async |stop| {
@@ -55,6 +58,13 @@ impl Monitoring {
             })?,
         })
     }
+}
+
+/// The id of the node that owns a directory. The directory of a console that runs by itself has none.
+fn node_id(directory: &Path) -> Option<i32> {
+    let text = std::fs::read_to_string(directory.join("meta.properties")).ok()?;
+    let id = text.lines().find_map(|it| it.strip_prefix("node.id="))?;
+    id.trim().parse().ok()
 }
 
 pub(super) fn read_alerts(sources: &AlertSources) -> Result<AlertOptions, Failure> {

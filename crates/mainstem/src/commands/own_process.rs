@@ -1,13 +1,13 @@
 //! Processes that belong to a command: nodes, workers and consoles. They are restarted when they're killed, and end with the command.
 
 use std::ffi::OsString;
+#[cfg(feature = "products")]
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use mainstem_client::{Cluster, ClusterOptions};
 use mainstem_stdx::lock;
 
 use crate::defaults::{CA_VARIABLE, CONFIG_VARIABLE, PASSWORD_VARIABLE, USER_VARIABLE};
@@ -18,7 +18,6 @@ pub(super) type Login = Vec<(&'static str, OsString)>;
 
 /// How often to check whether a process still runs.
 const GLANCE: Duration = Duration::from_millis(20);
-const START_MAX: Duration = Duration::from_secs(30);
 
 /// A directory for the data of a command.
 pub(super) struct Scratch {
@@ -55,11 +54,17 @@ struct Process {
     log: PathBuf,
     child: Child,
     restarts: u64,
+    /// When it may start again. `None` once it has.
+    down_until: Option<Instant>,
     is_over: bool,
 }
 
 impl OwnProcess {
-    fn start(arguments: Vec<OsString>, login: Login, log: PathBuf) -> Result<Self, Failure> {
+    pub(super) fn start(
+        arguments: Vec<OsString>,
+        login: Login,
+        log: PathBuf,
+    ) -> Result<Self, Failure> {
         let program = std::env::current_exe()?;
         let process = Arc::new(Mutex::new(Process {
             child: spawn(&program, &arguments, &login, &log)?,
@@ -68,6 +73,7 @@ impl OwnProcess {
             login,
             log,
             restarts: 0,
+            down_until: None,
             is_over: false,
         }));
         let supervised = process.clone();
@@ -122,8 +128,25 @@ impl OwnProcess {
         let _ = lock(&self.0).child.kill();
     }
 
-    pub(super) fn restarts(&self) -> u64 {
-        lock(&self.0).restarts
+    /// `kill -9`. The process starts again at that time.
+    pub(super) fn kill_until(&self, until: Instant) {
+        let mut process = lock(&self.0);
+        process.down_until = Some(until);
+        let _ = process.child.kill();
+    }
+
+    pub(super) fn is_down(&self) -> bool {
+        lock(&self.0).down_until.is_some()
+    }
+
+    pub(super) fn deaths(&self) -> u64 {
+        let process = lock(&self.0);
+        process.restarts + u64::from(process.down_until.is_some())
+    }
+
+    /// What it has printed.
+    pub(super) fn log(&self) -> String {
+        std::fs::read_to_string(&lock(&self.0).log).unwrap_or_default()
     }
 }
 
@@ -133,10 +156,12 @@ impl Process {
         let has_died = matches!(self.child.try_wait(), Ok(Some(_)));
         if has_died
             && !self.is_over
+            && self.down_until.is_none_or(|until| until <= Instant::now())
             && let Ok(child) = spawn(&self.program, &self.arguments, &self.login, &self.log)
         {
             self.child = child;
             self.restarts += 1;
+            self.down_until = None;
         }
         !self.is_over
     }
@@ -186,82 +211,9 @@ fn spawn(
 }
 
 /// Checks that an address is free, or finds one. A process that restarts must come back on the same port.
+#[cfg(feature = "products")]
 pub(super) fn free_address(wanted: Option<SocketAddr>) -> Result<SocketAddr, Failure> {
     let wanted = wanted.unwrap_or((Ipv4Addr::LOCALHOST, 0).into());
     let bound = TcpListener::bind(wanted).and_then(|listener| listener.local_addr());
     bound.map_err(|error| Failure::no(format!("cannot listen on {wanted}: {error}")))
-}
-
-/// A node with its data in a directory.
-pub(super) struct Node {
-    pub(super) address: String,
-    pub(super) process: OwnProcess,
-    /// The addresses of the registry and of Connect.
-    #[cfg(feature = "products")]
-    services: Option<[String; 2]>,
-}
-
-impl Node {
-    /// With an address for the console, the node also runs the services that the console shows.
-    pub(super) fn start(dir: &Path, console: Option<SocketAddr>) -> Result<Self, Failure> {
-        let address = free_address(None)?.to_string();
-        let http = console.map_or_else(|| "off".to_owned(), |http| http.to_string());
-        let mut arguments = vec!["server", "--with-parent", "--http", &http];
-        let services = match console {
-            Some(_) => {
-                Some([free_address(None)?, free_address(None)?].map(|free| free.to_string()))
-            }
-            None => None,
-        };
-        if let Some([registry, connect]) = &services {
-            arguments.extend(["--registry", registry, "--connect", connect]);
-        }
-        let arguments = arguments.into_iter().chain(["--listen", &address]);
-        // Chaos kills the node every three seconds. With Kafka's default delay, no group would ever form.
-        let arguments = arguments.chain(["-o", "group.initial.rebalance.delay.ms=0"]);
-        let mut arguments: Vec<OsString> = arguments.map(OsString::from).collect();
-        arguments.extend(["--data-dir".into(), dir.join("node").into()]);
-        let process = OwnProcess::start(arguments, Login::new(), dir.join("node.log"))?;
-        Ok(Self {
-            address,
-            process,
-            #[cfg(feature = "products")]
-            services,
-        })
-    }
-
-    #[cfg(feature = "products")]
-    pub(super) fn endpoints(&self) -> mainstem_pipeline::deploy::Endpoints {
-        let mut urls = self
-            .services
-            .iter()
-            .flatten()
-            .map(|address| format!("http://{address}"));
-        mainstem_pipeline::deploy::Endpoints {
-            bootstrap: self.address.clone(),
-            registry: urls.next(),
-            connect: urls.next(),
-            ..Default::default()
-        }
-    }
-
-    /// Connects, once the node accepts connections.
-    pub(super) async fn connect(&self) -> Result<Cluster, Failure> {
-        let deadline = Instant::now() + START_MAX;
-        loop {
-            let options = ClusterOptions {
-                bootstrap: self.address.clone(),
-                ..ClusterOptions::default()
-            };
-            match Cluster::connect(options).await {
-                Ok(cluster) => return Ok(cluster),
-                Err(error) if Instant::now() > deadline => {
-                    let log = std::fs::read_to_string(&lock(&self.process.0).log);
-                    let log = log.unwrap_or_default();
-                    return Err(Failure::from(error).after(log.trim()));
-                }
-                Err(_) => tokio::time::sleep(Duration::from_millis(2)).await,
-            }
-        }
-    }
 }

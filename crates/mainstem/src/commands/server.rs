@@ -1,6 +1,7 @@
 //! `mainstem server`: starts a node and stops it cleanly.
 
 mod banner;
+mod cluster;
 #[cfg(feature = "products")]
 mod contracts;
 #[cfg(feature = "products")]
@@ -12,7 +13,10 @@ mod shared_files;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use mainstem_broker::{ConfigError, NodeConfig, Pages, Properties, PropertyError};
+use mainstem_broker::{
+    ClusterError, ConfigError, Halt, Halted, NodeConfig, Pages, Properties, PropertyError,
+    RunningNode, StartError,
+};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::address::{Listen, check_host, host_and_port, is_local};
@@ -83,8 +87,18 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
         .build()?;
     // Catch signals before the node starts, so that none is lost in between.
     let mut signals = runtime.block_on(async { Signals::begin() })?;
-    let node = mainstem_broker::start(config)?;
     let format = options.log_format;
+    let halt = config.cluster.as_ref().map(|cluster| cluster.halt.clone());
+    let node = match &halt {
+        None => mainstem_broker::start(config)?,
+        Some(halt) => match runtime.block_on(start_member(config, halt, &mut signals))? {
+            Some(node) => node,
+            None => {
+                tell(format, &Halted::Requested.to_string());
+                return Ok(());
+            }
+        },
+    };
     #[cfg(feature = "products")]
     let (products, apis) = products.start(&node, options)?;
     #[cfg(not(feature = "products"))]
@@ -94,7 +108,12 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
         .transpose()?;
     banner::show(&node, &wanted, &apis, format)?;
     guide.map_or(Ok(()), |guide| guide.show(format))?;
-    runtime.block_on(signals.next());
+    // The process ends as in a crash. A node in this state can't hand over, and the others notice its closed connections.
+    if let Some(fault) = runtime.block_on(signal_or_fault(&mut signals, halt.unwrap_or_default())) {
+        #[cfg(feature = "products")]
+        std::mem::forget(products);
+        return Err(StartError::Cluster(fault.into()).into());
+    }
     tell(format, "stopping (Ctrl-C again stops at once)");
     std::thread::spawn(move || {
         runtime.block_on(async move {
@@ -111,6 +130,35 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
     node.stop()?;
     tell(format, "stopped cleanly");
     Ok(())
+}
+
+/// A member may wait for other nodes for a long time. Returns `None` if a signal ends that.
+async fn start_member(
+    config: NodeConfig,
+    halt: &Halt,
+    signals: &mut Signals,
+) -> Result<Option<RunningNode>, Failure> {
+    let mut start = tokio::task::spawn_blocking(|| mainstem_broker::start(config));
+    let (started, is_wanted) = tokio::select! {
+        started = &mut start => (started, true),
+        () = signals.next() => {
+            halt.request();
+            (start.await, false)
+        }
+    };
+    match started.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic())) {
+        Ok(node) if is_wanted => Ok(Some(node)),
+        Ok(node) => Ok(node.stop().map(|()| None)?),
+        Err(StartError::Cluster(ClusterError::Halted(Halted::Requested))) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+async fn signal_or_fault(signals: &mut Signals, halt: Halt) -> Option<Halted> {
+    tokio::select! {
+        () = signals.next() => None,
+        fault = halt.wait() => Some(fault),
+    }
 }
 
 /// Reports what the node does, as text or as a line of the JSON log.
@@ -173,7 +221,8 @@ pub(super) fn data_dir(given: Option<&Path>, properties: &Properties) -> PathBuf
 fn configure(options: &ServerOptions) -> Result<NodeConfig, Failure> {
     let properties = read_properties(options.config.as_deref(), &options.options)?;
     let http = options.http.map_or(Some(HTTP.into()), Listen::address);
-    let config = NodeConfig {
+    let mut config = NodeConfig {
+        cluster: None,
         disk: None,
         data_dir: data_dir(options.data_dir.as_deref(), &properties),
         listen: options.listen.as_deref().map(host_and_port).transpose()?,
@@ -182,6 +231,7 @@ fn configure(options: &ServerOptions) -> Result<NodeConfig, Failure> {
         pages: Pages::default(),
         properties,
     };
+    cluster::configure(&mut config, options)?;
     check_listeners(&config, options)?;
     if !options.insecure {
         check_http(&config)?;

@@ -49,13 +49,16 @@ impl Socket {
         })
     }
 
-    /// Takes a port, unless the user has chosen. Returns a warning if that fails.
-    fn bind_default(&mut self, port: u16) -> Option<String> {
+    /// Takes a port, unless the user has chosen. Returns a warning if that fails. A service that `is_needed` takes any port instead.
+    fn bind_default(&mut self, port: u16, is_needed: bool) -> Option<String> {
         if self.wanted.is_some() {
             return None;
         }
         let (name, address) = (self.name, SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
         self.listener = TcpListener::bind(address).ok();
+        if self.listener.is_none() && is_needed {
+            self.listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).ok();
+        }
         self.listener.is_none().then(|| format!("{name} is off, because another program uses {address}; choose another address: --{name} HOST:PORT"))
     }
 
@@ -101,10 +104,12 @@ impl Sockets {
     }
 
     /// Takes the usual ports for the others. A second node on a machine must start, too, so this only returns warnings.
-    pub(super) fn bind_defaults(&mut self) -> Vec<String> {
+    ///
+    /// Every node of a cluster needs both, because connectors move to it.
+    pub(super) fn bind_defaults(&mut self, is_in_cluster: bool) -> Vec<String> {
         [
-            self.registry.bind_default(8081),
-            self.connect.bind_default(8083),
+            self.registry.bind_default(8081, is_in_cluster),
+            self.connect.bind_default(8083, is_in_cluster),
         ]
         .into_iter()
         .flatten()
@@ -149,12 +154,12 @@ impl Sockets {
         // A node that serves other machines shares no directory by default. Anybody there may be able to write a configuration.
         let is_private = !gate.has_logins()
             && !matches!(&worker.files, Files::Below(shared) if shared.is_empty());
-        let connect = Connect::new(ConnectOptions {
+        let options = ConnectOptions {
             cluster: worker.cluster.clone(),
             topic_prefix: self.topic_prefix,
             id: worker.id.clone(),
             keeps_seat: worker.keeps_seat,
-            address: listener.local_addr()?.to_string(),
+            address: worker_address(node, listener.local_addr()?),
             connectors: mainstem_connectors::CONNECTORS,
             files: worker.files.clone(),
             variables: match self.variables {
@@ -166,7 +171,11 @@ impl Sockets {
             registry: services.registry_api.clone(),
             topics: worker.topics.clone(),
             set_log_filter: crate::logging::set_filter,
-        });
+        };
+        let connect = match worker.site.clone() {
+            Some(site) => Connect::at(site, options),
+            None => Connect::new(options),
+        };
         services.connect = Some(connect.clone());
         let thread = ServiceThread::spawn("connect", Priority::Normal, async move |stop| {
             connect
@@ -175,6 +184,15 @@ impl Sockets {
         })?;
         services.threads.insert(0, thread);
         Ok(services)
+    }
+}
+
+/// What Connect's statuses call this worker. The nodes of a cluster all listen on the same address, but advertise different hosts.
+fn worker_address(node: Option<&RunningNode>, socket: SocketAddr) -> String {
+    match node.and_then(RunningNode::advertised_host) {
+        Some(host) if host.contains(':') => format!("[{host}]:{}", socket.port()),
+        Some(host) => format!("{host}:{}", socket.port()),
+        None => socket.to_string(),
     }
 }
 

@@ -88,14 +88,21 @@ fn is_spike(alert: &Alert) -> bool {
     alert.state == AlertState::Pending && alert.metric.unit() == Unit::PerSecond
 }
 
-/// Adds the jobs and connectors that are down, and the nodes that refuse writes. The console's snapshot may be older, or lack the connectors.
+/// Adds whatever is down, lacks replicas or refuses writes. The console's snapshot may be older, or lack the connectors.
 fn with_outages(mut alerts: Vec<Alert>, snapshot: &Snapshot) -> Vec<Alert> {
     let mut outages = by_default_rules(snapshot);
     outages.retain(|outage| {
         let is_same = |old: &Alert| old.metric == outage.metric && old.subject == outage.subject;
         matches!(
             outage.metric,
-            Metric::JobUp | Metric::ConnectorUp | Metric::DiskFreeBytes
+            Metric::JobUp
+                | Metric::ConnectorUp
+                | Metric::DiskFreeBytes
+                | Metric::NodeUp
+                | Metric::QuorumUp
+                | Metric::OfflinePartitions
+                | Metric::UnderMinIsr
+                | Metric::UnderReplicated
         ) && !alerts.iter().any(is_same)
     });
     alerts.extend(outages);
@@ -133,6 +140,10 @@ impl Report {
         snapshot: &Snapshot,
     ) -> Vec<Status> {
         if self.is_restricted || snapshot.topic(PIPELINES).is_none() {
+            return Vec::new();
+        }
+        if snapshot.is_stalled() {
+            self.unseen("pipelines", Failure::no("there is no quorum"), false);
             return Vec::new();
         }
         let read = async {

@@ -1,8 +1,11 @@
 //! `mainstem topic …`
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use mainstem_client::{ClientError, Cluster, ConfigChange, NewTopic, OffsetSpec, TopicDetail};
+use mainstem_client::{
+    ClientError, Cluster, ConfigChange, NewTopic, OffsetSpec, PartitionDetail, TopicDetail,
+};
 use mainstem_protocol::Str;
 use serde_json::{Value, json};
 
@@ -11,7 +14,11 @@ use crate::advice::Asked;
 use crate::cli::{Global, TopicCommand, retention_ms};
 use crate::confirm::confirm;
 use crate::failure::Failure;
-use crate::output::{Column, bytes, counted, rows, say};
+use crate::output::{Column, bytes, counted, rows, say, warn};
+
+/// How long a command waits for the offsets of a partition whose leader is gone. A failover takes less.
+const FAILOVER_WAIT: Duration = Duration::from_secs(3);
+pub(super) const MIN_ISR: &str = "min.insync.replicas";
 
 pub(crate) async fn run(global: &Global, command: TopicCommand) -> Result<(), Failure> {
     let cluster = connect(global).await?;
@@ -120,6 +127,7 @@ pub(super) fn split(option: &str, config: &str) -> Result<(String, String), Fail
 /// Log start offset and log end offset of each partition.
 type Bounds = BTreeMap<(Str, i32), (i64, i64)>;
 
+/// On a cluster, it leaves out the partitions whose leaders are gone, and warns.
 async fn bounds(cluster: &Cluster, topics: &[TopicDetail]) -> Result<Bounds, Failure> {
     let places: Vec<(Str, i32)> = topics
         .iter()
@@ -129,13 +137,65 @@ async fn bounds(cluster: &Cluster, topics: &[TopicDetail]) -> Result<Bounds, Fai
             partitions.map(move |partition| (name.clone(), partition.index))
         })
         .collect();
-    let starts = cluster.offsets(&places, OffsetSpec::Earliest).await?;
-    let mut ends = cluster.offsets(&places, OffsetSpec::Latest).await?;
-    let both = starts.into_iter().map(|(place, start)| {
-        let end = ends.remove(&place).unwrap_or(start);
-        (place, (start, end))
+    let exact = async {
+        let starts = cluster.offsets(&places, OffsetSpec::Earliest).await?;
+        let mut ends = cluster.offsets(&places, OffsetSpec::Latest).await?;
+        let both = starts.into_iter().map(|(place, start)| {
+            let end = ends.remove(&place).unwrap_or(start);
+            (place, (start, end))
+        });
+        Ok::<Bounds, ClientError>(both.collect())
+    };
+    if cluster.describe().await?.is_lone() {
+        return Ok(exact.await?);
+    }
+    match tokio::time::timeout(FAILOVER_WAIT, exact).await {
+        Ok(Err(error)) if error.is_retriable() => {}
+        Ok(found) => return Ok(found?),
+        Err(_) => {}
+    }
+    let available = async |spec| {
+        cluster
+            .available_offsets(topics, spec)
+            .await
+            .unwrap_or_default()
+    };
+    let starts = available(OffsetSpec::Earliest).await;
+    let ends = available(OffsetSpec::Latest).await;
+    let both = starts.into_iter().filter_map(|(place, start)| {
+        let end = *ends.get(&place)?;
+        Some((place, (start, end)))
     });
-    Ok(both.collect())
+    let found: Bounds = both.collect();
+    if let Ok(missing @ 1..) = i64::try_from(places.len().saturating_sub(found.len())) {
+        let missing = counted(missing, "partition");
+        warn(&format!(
+            "no leader responds for {missing}, so those records aren't counted; see the nodes: mainstem cluster"
+        ));
+    }
+    Ok(found)
+}
+
+/// Whether there is a figure for each partition that `needs` one.
+fn is_whole<T>(
+    all: &BTreeMap<(Str, i32), T>,
+    topic: &TopicDetail,
+    needs: fn(&PartitionDetail) -> bool,
+) -> bool {
+    let name = Str::from(&topic.name);
+    let mut needed = topic.partitions.iter().filter(|it| needs(it));
+    needed.all(|it| all.contains_key(&(name.clone(), it.index)))
+}
+
+/// The worst that is true of a partition. As in Kafka, the minimum ISR is at most the number of replicas.
+pub(super) fn state(partition: &PartitionDetail, min_isr: Option<&str>) -> &'static str {
+    let min_isr: usize = min_isr.and_then(|it| it.parse().ok()).unwrap_or(1);
+    match partition.isr.len() {
+        _ if partition.leader < 0 => "offline",
+        in_sync if in_sync >= partition.replicas.len() => "online",
+        in_sync if in_sync < min_isr => "under-min-isr",
+        _ => "under-replicated",
+    }
 }
 
 fn sum_of<T>(all: &BTreeMap<(Str, i32), T>, name: &str, each: impl Fn(&T) -> i64) -> i64 {
@@ -148,11 +208,15 @@ fn record_count(bounds: &Bounds, name: &str) -> i64 {
     sum_of(bounds, name, |(start, end)| end - start)
 }
 
-/// The size of each partition on disk. `None` if this user isn't allowed to see it.
+/// The size of one copy of each partition. `None` if this user isn't allowed to see it, or if a node doesn't respond.
 async fn sizes(cluster: &Cluster) -> Result<Option<BTreeMap<(Str, i32), i64>>, Failure> {
     match cluster.partition_sizes().await {
         Ok(sizes) => Ok(Some(sizes)),
         Err(ClientError::Refused { .. } | ClientError::Unsupported { .. }) => Ok(None),
+        Err(error) if error.is_retriable() => {
+            warn(&format!("the sizes are unknown: {error}"));
+            Ok(None)
+        }
         Err(error) => Err(error.into()),
     }
 }
@@ -176,13 +240,17 @@ async fn list(global: &Global, cluster: &Cluster, internal: bool) -> Result<(), 
             .partitions
             .first()
             .map_or(0, |partition| partition.replicas.len());
-        let records = record_count(&bounds, &topic.name);
+        let records =
+            is_whole(&bounds, &topic, |_| true).then(|| record_count(&bounds, &topic.name));
+        let sizes = sizes
+            .as_ref()
+            .filter(|sizes| is_whole(sizes, &topic, |it| it.leader < 0));
         table.push(vec![
             json!(topic.name),
             json!(topic.partitions.len()),
             json!(replicas),
             json!(records),
-            sizes.as_ref().map_or(Value::Null, |sizes| {
+            sizes.map_or(Value::Null, |sizes| {
                 bytes(global, sum_of(sizes, &topic.name, |size| *size))
             }),
         ]);
@@ -230,23 +298,30 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
         Column("START", "start", true),
         Column("END", "end", true),
         Column("RECORDS", "records", true),
+        Column("STATE", "state", false),
     ];
+    // With one replica, the leader's column already shows the state.
+    let is_replicated = topic.partitions.iter().any(|it| it.replicas.len() > 1);
+    let shown = columns.len() - usize::from(!is_replicated);
+    let min_isr = configs.iter().find(|(name, ..)| name == MIN_ISR);
+    let min_isr = min_isr.map(|(_, value, _)| value.as_str());
     let mut table = Vec::new();
     let bounds = bounds(cluster, std::slice::from_ref(&topic)).await?;
     for partition in &topic.partitions {
-        let place = (Str::from(name), partition.index);
-        let (start, end) = bounds.get(&place).copied().unwrap_or_default();
-        table.push(vec![
+        let found = bounds.get(&(Str::from(name), partition.index));
+        let row = [
             json!(partition.index),
             json!(partition.leader),
             json!(partition.replicas),
             json!(partition.isr),
-            json!(start),
-            json!(end),
-            json!(end - start),
-        ]);
+            json!(found.map(|(start, _)| start)),
+            json!(found.map(|(_, end)| end)),
+            json!(found.map(|(start, end)| end - start)),
+            json!(state(partition, min_isr)),
+        ];
+        table.push(row[..shown].to_vec());
     }
-    Ok(rows(global, &columns, &table)?)
+    Ok(rows(global, &columns[..shown], &table)?)
 }
 
 async fn alter(
@@ -277,6 +352,9 @@ async fn alter(
     if let Some(count) = partitions {
         let added = cluster.add_partitions(name, count).await;
         added.map_err(failed)?;
+        warn(
+            "keys move to other partitions, so readers can get a key's new records before its old ones",
+        );
     }
     say(global, &format!("topic {name} changed"));
     Ok(())

@@ -8,7 +8,8 @@ use std::time::{Duration, SystemTime};
 use mainstem_client::Cluster;
 use mainstem_verify::{Options, Phase, Progress, VerifyError};
 
-use super::own_process::{Node, Scratch};
+use super::own_nodes::{self, Nodes};
+use super::own_process::Scratch;
 use crate::cli::{Global, VerifyOptions};
 use crate::failure::Failure;
 use screen::Screen;
@@ -20,25 +21,26 @@ const PARTITIONS: u16 = 3;
 /// With `--chaos`, the time between two kills.
 const KILL_EVERY: Duration = Duration::from_secs(3);
 
-/// The cluster to check. Fields are dropped in order, so the node stops before its directory is deleted.
+/// The cluster to check. Fields are dropped in order, so the nodes stop before their directory is deleted.
 struct Subject {
-    node: Option<Node>,
+    nodes: Option<Nodes>,
     cluster: Cluster,
     _dir: Option<Scratch>,
 }
 
 impl Subject {
-    /// Connects to the given cluster, or starts a new node.
+    /// Connects to the given cluster, or starts a new one.
     async fn find(global: &Global, options: &VerifyOptions) -> Result<Self, Failure> {
         if !global.names_cluster() {
             let dir = Scratch::new("verify", false)?;
-            let node = Node::start(&dir.path, None)?;
+            let nodes = Nodes::start(&dir.path, options.nodes, None)?;
             return Ok(Self {
-                cluster: node.connect().await?,
-                node: Some(node),
+                cluster: nodes.connect().await?,
+                nodes: Some(nodes),
                 _dir: Some(dir),
             });
         }
+        own_nodes::check_unused(options.nodes)?;
         if options.chaos {
             return Err(Failure::usage(
                 "--chaos doesn't kill nodes of a cluster that is in use",
@@ -46,21 +48,21 @@ impl Subject {
             ));
         }
         Ok(Self {
-            node: None,
+            nodes: None,
             cluster: super::connect(global).await?,
             _dir: None,
         })
     }
 
     fn introduce(&self, global: &Global, options: &VerifyOptions) {
-        let place = match &self.node {
-            Some(node) => format!("node {}, process {}", node.address, node.process.id()),
+        let place = match &self.nodes {
+            Some(nodes) => nodes.introduction(),
             None => format!("cluster at {}", global.bootstrap),
         };
-        let and = if options.chaos {
-            ", with kill -9 every 3 s"
-        } else {
-            ""
+        let and = match (options.chaos, options.nodes) {
+            (false, _) => "",
+            (true, 1) => ", with kill -9 every 3 s",
+            (true, _) => ", with kill -9 of one node after the other",
         };
         let seconds = options.seconds;
         crate::output::say(global, &format!("{place}: {seconds} s of work{and}"));
@@ -96,11 +98,11 @@ async fn run_rounds(
         let mut next_kill = KILL_EVERY;
         let mut each_second = |progress: Progress| {
             let is_due = progress.phase == Phase::Sending && progress.elapsed >= next_kill;
-            if let Some(node) = subject.node.as_ref().filter(|_| options.chaos && is_due) {
-                node.process.kill();
+            let nodes = subject.nodes.as_ref();
+            if options.chaos && is_due && nodes.is_some_and(Nodes::kill_one) {
                 next_kill += KILL_EVERY;
             }
-            screen.show(&verdict.including(progress));
+            screen.show(&verdict.including(progress), nodes.and_then(Nodes::states));
         };
         let recording = mainstem_verify::run(&subject.cluster, &workload, &mut each_second).await?;
         verdict.add(
@@ -108,10 +110,7 @@ async fn run_rounds(
             recording.sent_for,
         );
     }
-    verdict.kills = subject
-        .node
-        .as_ref()
-        .map_or(0, |node| node.process.restarts());
+    verdict.kills = subject.nodes.as_ref().map_or(0, Nodes::deaths);
     Ok(verdict)
 }
 

@@ -29,6 +29,13 @@ fn everything_counts_once_while_everything_is_killed() {
 }
 
 #[test]
+fn everything_counts_once_while_nodes_of_a_cluster_die() {
+    let out = check(&["--nodes", "3", "--chaos", "--seconds", "6"]);
+    assert!(out.contains("node 1 up · node 2 up · node 3 up"), "{out}");
+    assert!(out.contains("a node was killed"), "{out}");
+}
+
+#[test]
 fn the_demo_writes_its_own_files_if_the_node_must_not() {
     let dir = tempfile::tempdir().unwrap();
     let mut server = Command::new(BINARY);

@@ -255,7 +255,7 @@ fn lag_leaves_out_deleted_records_and_mentions_them() {
     let line: serde_json::Value = serde_json::from_str(described.trim()).unwrap();
     assert_eq!((&line["lag"], &line["deleted"]), (&1.into(), &2.into()));
     let said = node.must("group describe g").err;
-    let note = "g has missed 2 records, deleted before it could read that far";
+    let note = "g has missed up to 2 records, deleted before it could read that far";
     assert!(said.contains(note), "{said}");
 }
 

@@ -39,7 +39,7 @@ fn usual(port: u16) -> String {
 }
 
 /// Keeps a free port from other tests, also while a node restarts. The node can still use it, because this socket doesn't listen.
-fn reserve_port() -> TcpSocket {
+pub(crate) fn reserve_port() -> TcpSocket {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_reuseaddr(true).unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
@@ -133,6 +133,8 @@ impl Reader {
         if let Some(mut node) = self.node.take() {
             node.terminal.press("\x1c");
             assert!(!node.process.wait().unwrap().success());
+            // That process is the shell. The node may still be dying, and hold the lock of its directory.
+            node.terminal.rest();
         }
         let mut node = self.paste(command);
         let shown = node.terminal.read_until(|shown| {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::connect::{JSON, request, until};
 use crate::node::Node;
 
 /// The threads of the products that the test doesn't use.
@@ -31,6 +32,14 @@ fn wake_ups(node: &Node, names: &[&str]) -> BTreeMap<String, u64> {
 async fn unused_products_never_wake_up_while_the_monitor_works() {
     let dir = tempfile::tempdir().unwrap();
     assert_asleep(&Node::start(dir.path()), &UNUSED).await;
+}
+
+/// Waits until a page of the console has this text. The monitor behind it connects to the node only a second after the start.
+pub(crate) fn await_monitor(node: &Node, path: &str, expected: &str) {
+    let (console, line) = (node.url("console").unwrap(), format!("GET {path}"));
+    until("the monitor", || {
+        request(console, &line, JSON).contains(expected)
+    });
 }
 
 /// Fails unless these threads sleep through some seconds in a row.

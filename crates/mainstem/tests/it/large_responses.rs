@@ -329,7 +329,8 @@ fn incomplete_small_frames_are_counted_and_limited() {
     let dir = tempfile::tempdir().unwrap();
     let (node, _said) = start(&dir);
     let mut other = Wire::to(&node);
-    let before = node.status("VmRSS:") * 1024;
+    // `VmRSS` would count the 9 MiB of code that the node loads in its first second.
+    let before = node.status("RssAnon:") * 1024;
     let mut frame = (64 * 1024_i32).to_be_bytes().to_vec();
     frame.resize(4 + 64 * 1024 - 1, 0);
     let mut crowd = Vec::new();
@@ -347,7 +348,7 @@ fn incomplete_small_frames_are_counted_and_limited() {
         }
     }
     charged = charged.max(metric(&node, "mainstem_request_memory_bytes"));
-    let grown = node.status("VmRSS:") * 1024 - before;
+    let grown = node.status("RssAnon:") * 1024 - before;
     assert!(
         charged > 32 * MIB && charged < 80 * MIB,
         "{charged} charged"

@@ -9,6 +9,8 @@ mod alerts;
 mod charts;
 #[cfg(feature = "products")]
 mod client_certificates;
+#[cfg(feature = "products")]
+mod cluster;
 mod committed;
 mod completions;
 #[cfg(feature = "products")]
@@ -26,6 +28,8 @@ mod examples;
 #[cfg(feature = "products")]
 mod formats;
 mod help;
+#[cfg(feature = "products")]
+mod homes;
 #[cfg(feature = "products")]
 mod http_rights;
 mod http_sql;

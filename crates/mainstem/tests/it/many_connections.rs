@@ -225,11 +225,22 @@ fn requests_that_decode_to_much_memory_share_one_limit() {
     check_kept(node, &dir, 20);
 }
 
+/// The node's monitor counts against the limit. It gets its one connection first, so that it can't take one of the five later.
+fn start_with_room_for_five(
+    dir: &tempfile::TempDir,
+    property: &str,
+) -> (Node, std::thread::JoinHandle<String>) {
+    let limit = 5 + usize::from(cfg!(feature = "products"));
+    let (node, said) = start(dir, &[&format!("{property}={limit}")]);
+    #[cfg(feature = "products")]
+    crate::idle::await_monitor(&node, "/api/counts", r#""topics":1"#);
+    (node, said)
+}
+
 #[test]
 fn connections_are_limited_in_total_and_per_address() {
     let dir = tempfile::tempdir().unwrap();
-    let options = ["max.connections.per.ip=5"];
-    let (node, said) = start(&dir, &options);
+    let (node, said) = start_with_room_for_five(&dir, "max.connections.per.ip");
     let versions = versions();
     let answered = |wire: &mut Wire| wire.send(&versions) && wire.frame().is_some();
     // There is room for only four until the node notices that the client that created the topic is gone.
@@ -261,7 +272,7 @@ fn connections_are_limited_in_total_and_per_address() {
     );
 
     let dir = tempfile::tempdir().unwrap();
-    let (node, _said) = start(&dir, &["max.connections=5"]);
+    let (node, _said) = start_with_room_for_five(&dir, "max.connections");
     let mut open: Vec<Wire> = (0..5).map(|_| Wire::to(&node)).collect();
     assert!(open.iter_mut().all(answered));
     // The sixth connection isn't rejected. It waits until another one ends.

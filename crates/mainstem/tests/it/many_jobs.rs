@@ -8,7 +8,7 @@ use mainstem_client::{Cluster, ClusterOptions};
 use mainstem_protocol::Str;
 
 use crate::connect::{self, request, until};
-use crate::idle::assert_asleep;
+use crate::idle::{assert_asleep, await_monitor};
 use crate::node::Node;
 use crate::sql::{check, check_error, sql};
 use crate::sql_jobs::await_jobs;
@@ -71,6 +71,8 @@ fn a_view_takes_one_connection() {
     node.run_with(&["produce", "e"], "{}\n");
     // These open what all jobs share.
     check(&node, &format!("{SOURCE}{}", views(0..4)), &[]);
+    // The monitor starts later. It has all its connections once it has read a job's report.
+    await_monitor(&node, "/api/pipelines/v0", r#""state":"running""#);
     let before = sockets_and_pollers(&node);
     check(&node, &views(4..12), &[]);
     // The connections of the last command may still be open.

@@ -6,13 +6,26 @@ use std::path::{Path, PathBuf};
 use crate::connect::{JSON, request, until};
 use crate::node::Node;
 
+/// Only members of a cluster have these. The broker's tests check them.
+const OF_MEMBERS: [&str; 9] = [
+    "mainstem_cluster_nodes",
+    "mainstem_cluster_partitions",
+    "mainstem_follower_lag_records",
+    "mainstem_metadata_age_seconds",
+    "mainstem_metadata_offset",
+    "mainstem_node_fenced",
+    "mainstem_quorum_epoch",
+    "mainstem_quorum_leader",
+    "mainstem_quorum_voters",
+];
+
 fn path(relative: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../..")
         .join(relative)
 }
 
-/// The metric families of a node that runs a view and a connector.
+/// The metric families of a node that runs a view and a connector, and those of members.
 fn families() -> BTreeSet<String> {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
@@ -32,7 +45,7 @@ fn families() -> BTreeSet<String> {
     let names = page
         .lines()
         .filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
-    names.map(str::to_owned).collect()
+    names.chain(OF_MEMBERS).map(str::to_owned).collect()
 }
 
 /// The metric families that a file names.

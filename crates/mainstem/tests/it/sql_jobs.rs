@@ -85,6 +85,37 @@ fn two_sinks_never_share_a_table() {
 }
 
 #[test]
+fn a_sink_with_a_new_name_does_not_double_rows() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&dir.path().join("data"));
+    node.run_with(&["produce", "t"], r#"{"id":1}"#);
+    check(
+        &node,
+        "CREATE SOURCE t (id INT); SELECT id FROM t",
+        &[r#"{"id":1}"#],
+    );
+    for (connector, option) in [("sqlite", "path"), ("iceberg", "warehouse")] {
+        let place = dir.path().join(connector);
+        let create = |name: &str, more: &str| {
+            format!(
+                "CREATE SINK {connector}_{name} FROM t WITH (connector = '{connector}', {option} = '{}', table = 'copy'{more})",
+                place.display()
+            )
+        };
+        assert_eq!(sql(&node, &["--wait"], &create("a", "")).code, Some(0));
+        let again = format!("DROP SINK {connector}_a; {}", create("b", ""));
+        check_error(&node, &again, "rows would be there twice");
+        let accepted = create("b", ", existing.rows = 'keep'");
+        assert_eq!(sql(&node, &["--wait"], &accepted).code, Some(0));
+    }
+    check(
+        &node,
+        "SELECT count(*) AS n FROM iceberg_b",
+        &[r#"{"n":2}"#],
+    );
+}
+
+#[test]
 fn a_view_moves_when_its_worker_dies() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());

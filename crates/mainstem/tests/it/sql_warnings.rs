@@ -1,7 +1,7 @@
 //! Warnings about declarations that don't fit their topics reach the users of queries and views.
 
 use crate::node::Node;
-use crate::sql::{check, sql};
+use crate::sql::{check, check_error, sql};
 
 /// The warnings of a script that succeeds.
 fn warnings(node: &Node, script: &str) -> String {
@@ -42,6 +42,30 @@ fn a_view_doubts_a_column_until_a_record_has_it() {
 }
 
 #[test]
+fn syntax_that_postgresql_reads_differently_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    node.run_with(&["produce", "o"], r#"{"n":1}"#);
+    warnings(&node, "CREATE SOURCE o (n INT)");
+    #[rustfmt::skip]
+    let cases = [
+        ("WITH q AS (SELECT n FROM o ORDER BY n) SELECT * FROM q LIMIT 1", "has no effect"),
+        ("CREATE MATERIALIZED VIEW v AS SELECT n FROM (SELECT n FROM o ORDER BY n) q", "has no effect"),
+        ("SELECT n FROM (SELECT n FROM o ORDER BY n LIMIT 1) q ORDER BY n", ""),
+        ("SELECT coalesce(n, 0) AS n FROM o ORDER BY n IS NULL", "rename the alias"),
+        ("SELECT DISTINCT ON (n) abs(n) AS n FROM o", "rename the alias"),
+        ("SELECT abs(n) AS n FROM o ORDER BY n", ""),
+    ];
+    for (script, wanted) in cases {
+        let found = warnings(&node, script);
+        let is_right = found.contains(wanted) && found.is_empty() == wanted.is_empty();
+        assert!(is_right, "{script}: {found}");
+    }
+    let growing = "WITH RECURSIVE r AS (SELECT 1.0 AS x UNION ALL SELECT x * 1.25 FROM r WHERE x < 2) SELECT * FROM r";
+    check_error(&node, growing, "more digits than its first part");
+}
+
+#[test]
 fn the_command_in_the_warning_keeps_a_tables_rows() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
@@ -55,7 +79,7 @@ fn the_command_in_the_warning_keeps_a_tables_rows() {
             found.contains(&format!("mainstem topic create {topic}")),
             "{found}"
         );
-        node.run_with(&["produce", topic], "{\"id\":1}");
+        node.run_with(&["produce", topic, "--key-separator", "|"], "1|{\"id\":1}");
         let (found, command) = (
             warnings(&node, &table),
             format!("topic alter {topic} {cure}"),
@@ -67,6 +91,60 @@ fn the_command_in_the_warning_keeps_a_tables_rows() {
         node.run_with(&Vec::from_iter(command.split(' ')), "");
         assert_eq!(warnings(&node, &table), "");
     }
+}
+
+#[test]
+fn a_table_warns_if_compaction_can_merge_its_rows() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    // The record key of the row 7, and whether other rows can have it.
+    let cases = [
+        ("7", false),
+        (r#"{"id":7}"#, false),
+        ("order-007", false),
+        ("\0\0\0\x07", false),
+        ("anna", true),
+        ("17", true),
+        (r#"{"customer":3}"#, true),
+    ];
+    for (at, (key, is_shared)) in cases.into_iter().enumerate() {
+        let topic = format!("t{at}");
+        node.must(&format!(
+            "topic create {topic} --set cleanup.policy=compact"
+        ));
+        let produce = ["produce", &topic, "--raw", "--key-separator", "|"];
+        node.run_with(&produce, &format!(r#"{key}|{{"id":7}}"#));
+        let table = format!("CREATE TABLE {topic} (id INT PRIMARY KEY)");
+        for script in [table, format!("SELECT * FROM {topic}")] {
+            let found = warnings(&node, &script);
+            let is_warned = found.contains("lose rows if they share a record key");
+            assert_eq!(is_warned, is_shared, "{key}: {script}: {found}");
+        }
+    }
+    node.must("topic alter t4 --set cleanup.policy=delete --retention forever");
+    assert_eq!(warnings(&node, "SELECT * FROM t4"), "");
+    // The key has both primary keys by chance.
+    let produce = ["produce", "t2", "--key-separator", "|"];
+    node.run_with(&produce, r#"2026-01-31|{"id":31}"#);
+    assert!(warnings(&node, "SELECT * FROM t2").contains("share a record key"));
+}
+
+#[test]
+fn a_table_warns_if_its_record_keys_mislead() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    node.must("topic create t --partitions 2 --retention forever");
+    let produce = |partition, line| {
+        let command = ["produce", "t", "-K", "|", "-Z", "--partition", partition];
+        node.run_with(&command, line);
+        warnings(
+            &node,
+            "CREATE TABLE t (id TEXT PRIMARY KEY); SELECT * FROM t",
+        )
+    };
+    assert_eq!(produce("0", r#"user:a|{"id":"a"}"#), "");
+    assert!(produce("0", "user:a|").contains("a deletion misses its row"));
+    assert!(produce("1", r#"user:a|{"id":"a"}"#).contains("in several partitions"));
 }
 
 #[test]

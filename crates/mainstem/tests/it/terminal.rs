@@ -71,7 +71,9 @@ impl Terminal {
         let mut some = [0; 1_024];
         let mut shown = Vec::new();
         while !std::str::from_utf8(&shown).is_ok_and(&is_there) {
-            let count = self.ours.read(&mut some).unwrap();
+            let count = self.ours.read(&mut some).unwrap_or_else(|error| {
+                panic!("{error}, after: {}", String::from_utf8_lossy(&shown))
+            });
             shown.extend_from_slice(&some[..count]);
         }
         String::from_utf8(shown).unwrap()

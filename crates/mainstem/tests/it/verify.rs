@@ -1,4 +1,4 @@
-//! `mainstem verify` on a node that is killed.
+//! `mainstem verify` on nodes that are killed.
 
 use std::process::Command;
 
@@ -8,9 +8,19 @@ use crate::node::{BINARY, run};
 
 #[test]
 fn a_killed_node_passes_every_check() {
+    check("1");
+}
+
+#[test]
+fn a_cluster_passes_every_check_while_a_node_dies() {
+    check("3");
+}
+
+fn check(nodes: &str) {
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new(BINARY);
     command.args(["verify", "--chaos", "--seconds", "5", "--json"]);
+    command.args(["--nodes", nodes]);
     command.env("TMPDIR", dir.path());
     let done = run(command, "");
     assert_eq!(done.code, Some(0), "{done:?}");

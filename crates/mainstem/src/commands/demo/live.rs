@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use mainstem_sql::{PostgresOptions, query_postgres};
+use mainstem_sql::{PostgresServer, query_postgres};
 use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 
 use super::events::{Checksum, Row};
@@ -41,11 +41,11 @@ impl Live {
     }
 
     async fn query(&self, statement: &str) -> Result<Vec<Vec<String>>, Failure> {
-        let Self::Postgres { url, table } = self else {
+        let Self::Postgres { url, .. } = self else {
             return Ok(Vec::new());
         };
-        let options = PostgresOptions::from_url(url, table.clone()).map_err(failed)?;
-        query_postgres(&options, statement).await.map_err(failed)
+        let server = PostgresServer::from_url(url, None).map_err(failed)?;
+        query_postgres(&server, statement).await.map_err(failed)
     }
 
     /// The rows of the table.
@@ -83,8 +83,8 @@ impl Live {
                     "SELECT pg_terminate_backend(pid) FROM pg_stat_activity
                      WHERE application_name = '{table}' AND pid <> pg_backend_pid()"
                 );
-                if let Ok(options) = PostgresOptions::from_url(url, table.clone()) {
-                    tokio::spawn(async move { query_postgres(&options, &cut).await });
+                if let Ok(server) = PostgresServer::from_url(url, None) {
+                    tokio::spawn(async move { query_postgres(&server, &cut).await });
                 }
             }
         }

@@ -63,7 +63,7 @@ impl Run {
         let is_wanted = |path| path != "sql/live.sql" || matches!(self.live, Live::Sqlite(_));
         let folder = Folder::from_files(template.files().filter(|(path, _)| is_wanted(*path)));
         let mut pipeline = Pipeline::load(&folder, &vars).map_err(failed)?;
-        if self.node.is_none() {
+        if self.nodes.is_none() {
             // Another cluster may have no registry.
             pipeline
                 .topics
@@ -74,8 +74,8 @@ impl Run {
     }
 
     async fn target(&self) -> Result<Target, Failure> {
-        let endpoints = match &self.node {
-            Some(node) => node.endpoints(),
+        let endpoints = match &self.nodes {
+            Some(nodes) => nodes.endpoints(),
             None => Endpoints {
                 bootstrap: self.bootstrap.clone(),
                 security: self.security.clone(),

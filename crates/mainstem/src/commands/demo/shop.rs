@@ -12,11 +12,12 @@ use super::chaos::Chaos;
 use super::clicks::{self, Clicks};
 use super::events::{Event, Generator};
 use super::reconcile::{self, failed};
-use super::screen::{Flow, Screen};
+use super::screen::{Flow, Panel, Screen};
 use super::stages::Stages;
 use super::traffic::Traffic;
 use super::{DRAIN_MAX, Run};
 use crate::cli::DemoOptions;
+use crate::commands::own_nodes::Nodes;
 use crate::failure::Failure;
 
 /// Events are sent in this many steps per second.
@@ -139,6 +140,11 @@ impl<'a> Shop<'a> {
             self.shown = flow;
         }
         panels.extend(self.traffic.as_ref().map(Traffic::panel));
+        let states = self.run.nodes.as_ref().and_then(Nodes::states);
+        panels.extend(states.map(|line| Panel {
+            block: vec![line.clone()],
+            line,
+        }));
         self.screen.show(&panels);
     }
 

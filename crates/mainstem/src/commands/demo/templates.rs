@@ -13,7 +13,8 @@ use mainstem_sql::Session;
 use super::reconcile::{Line, failed, verdict};
 use super::{DRAIN_MAX, cluster_options};
 use crate::cli::{DemoOptions, Global};
-use crate::commands::own_process::{Node, Scratch, free_address};
+use crate::commands::own_nodes::Nodes;
+use crate::commands::own_process::{Scratch, free_address};
 use crate::failure::Failure;
 use crate::output::narrate;
 
@@ -23,7 +24,7 @@ pub(super) use fanout::run as microservice_fanout;
 /// The workload runs in this many steps per second. Each step is a database transaction.
 const TICKS: u64 = 10;
 const TICK: Duration = Duration::from_millis(1000 / TICKS);
-/// Chaos kills the node every three seconds.
+/// Chaos kills a node every three seconds.
 const TICKS_PER_KILL: u64 = 3 * TICKS;
 
 /// The systems around a pipeline, with a ledger of the expected results.
@@ -41,11 +42,11 @@ trait Scenario {
     async fn compare(&self) -> Result<Vec<Line>, Failure>;
 }
 
-/// A node that runs a template.
+/// The nodes that run a template.
 struct Deployment {
     cluster: Cluster,
     session: Session,
-    node: Node,
+    nodes: Nodes,
 }
 
 /// Creates the directory of a run.
@@ -71,29 +72,30 @@ impl Deployment {
         options: &DemoOptions,
     ) -> Result<Self, Failure> {
         let http = free_address(options.http)?;
-        let node = Node::start(&dir.path, Some(http))?;
+        let nodes = Nodes::start(&dir.path, options.nodes, Some(http))?;
         let pipeline = Pipeline::load(&template.folder(), vars).map_err(failed)?;
-        let cluster = node.connect().await?;
-        let target = Target::connect(node.endpoints()).await.map_err(failed)?;
+        let cluster = nodes.connect().await?;
+        let target = Target::connect(nodes.endpoints()).await.map_err(failed)?;
         let applied = target.apply(&pipeline, Consent::default(), |_| {}).await;
         applied.map_err(failed)?;
         narrate(&format!(
-            "node {}   ·   console http://{http} until the demo ends",
-            node.address
+            "{} {}   ·   console http://{http} until the demo ends",
+            if nodes.is_lone() { "node" } else { "nodes" },
+            nodes.bootstrap()
         ));
         narrate(&format!(
             "{}   ·   get its files: mainstem pipeline init --template {}\n",
             template.summary, template.name
         ));
         let mut session = Session::new(
-            cluster_options(&node.address, &Default::default()),
+            cluster_options(&nodes.bootstrap(), &Default::default()),
             dir.path.clone(),
         );
         session.follow(pipeline.places.into_keys());
         Ok(Self {
             session,
             cluster,
-            node,
+            nodes,
         })
     }
 
@@ -111,9 +113,13 @@ impl Deployment {
             if tick % TICKS == 0 {
                 show(scenario, began);
             }
-            if options.chaos && tick % TICKS_PER_KILL == 0 {
-                announce("the node is killed, and starts again");
-                self.node.process.kill();
+            if options.chaos && tick % TICKS_PER_KILL == 0 && self.nodes.kill_one() {
+                let states = self.nodes.states();
+                announce(
+                    states
+                        .as_deref()
+                        .unwrap_or("the node is killed, and starts again"),
+                );
             }
         }
         let drained = tokio::time::timeout(DRAIN_MAX, self.drain(scenario)).await;

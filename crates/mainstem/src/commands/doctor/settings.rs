@@ -45,7 +45,20 @@ pub(super) async fn check(
             }
         }
     }
-    if detail.nodes.len() > 1 {
+    if let Some(quorum) = detail.quorum.as_ref().filter(|it| it.voters.len() == 2) {
+        let (first, second) = (quorum.voters[0], quorum.voters[1]);
+        let summary = format!(
+            "The quorum has two voters, so it stops if node {first} or node {second} does."
+        );
+        findings.push(finding(
+            String::new(),
+            summary,
+            "Run three nodes.".to_owned(),
+        ));
+    }
+    // A lone node can't have a second replica.
+    if !detail.is_lone() {
+        let replicas = detail.all_nodes().len().min(3);
         for topic in cluster.topics().await? {
             if topic
                 .partitions
@@ -59,7 +72,9 @@ pub(super) async fn check(
                 findings.push(finding(
                     topic.name,
                     summary,
-                    "Add replicas with a partition reassignment.".to_owned(),
+                    format!(
+                        "Move to a topic with more replicas: `mainstem topic create NAME --replication-factor {replicas}`. On Apache Kafka, a partition reassignment adds replicas."
+                    ),
                 ));
             }
         }

@@ -82,6 +82,9 @@ fn text(
             )?;
         }
     }
+    if let Some((address, nodes)) = node.cluster() {
+        writeln!(out, "  cluster    {address}  {nodes} nodes")?;
+    }
     if let Some(mut http) = node.http_address {
         let scheme = node.gate.scheme();
         // No certificate names 0.0.0.0.
@@ -101,6 +104,9 @@ fn text(
         writeln!(out, "  WARNING    {warning}")?;
     }
     let promise = match wanted.durability {
+        Durability::Disk if node.cluster().is_some() => {
+            "acks=all waits for the disks of all in-sync replicas"
+        }
         Durability::Disk => "acks=all waits for the disk",
         Durability::PageCache => "acks=all waits for the page cache only",
     };
@@ -155,6 +161,7 @@ fn log(node: &RunningNode, apis: &Apis, warnings: &[String]) {
         kafka = %node.kafka_address,
         listeners = listeners.join(","),
         http = node.http_address.map(|address| address.to_string()),
+        cluster = node.cluster().map(|(address, _)| address),
         registry = url("registry"),
         connect = url("connect"),
         took_ms = u64::try_from(report.took.as_millis()).unwrap_or(u64::MAX),

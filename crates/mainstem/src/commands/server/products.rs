@@ -10,7 +10,7 @@ use mainstem_console::{ConsoleOptions, Requests};
 use mainstem_monitor::alerts::AlertOptions;
 use mainstem_monitor::{Monitor, MonitorOptions};
 use mainstem_sql::{
-    Files, JobState, Owners, Report, Reports, TimeReport, TopicWatch, Worker, WorkerOptions,
+    Files, JobState, Owners, Report, Reports, Site, TimeReport, TopicWatch, Worker, WorkerOptions,
 };
 use mainstem_stdx::lock;
 
@@ -77,12 +77,7 @@ impl Products {
         }
     }
 
-    /// Starts the products. Until they are used, they cost nothing.
-    pub(super) fn start(
-        mut self,
-        node: &RunningNode,
-        options: &ServerOptions,
-    ) -> std::io::Result<(Running, Apis)> {
+    fn worker(&self, node: &RunningNode, options: &ServerOptions) -> WorkerOptions {
         let cluster = match node.own_login() {
             Some(own) => ClusterOptions::own_login(own.address, &own.user, own.password),
             None => ClusterOptions {
@@ -91,20 +86,33 @@ impl Products {
             },
         };
         let node_id = node.report.node_id;
-        let worker = WorkerOptions {
+        let name = format!("node {node_id}");
+        let is_in_cluster = node.advertised_host().is_some();
+        WorkerOptions {
             cluster,
-            files: self.files,
+            files: self.files.clone(),
+            site: is_in_cluster.then(|| Site::of_node(&name, &self.files)),
             owners: Owners::OfNode(node.authority()),
             state_memory: options.state_memory,
             helps_out: false,
-            keeps_seat: true,
+            // A worker that keeps its seat doesn't leave its group, so its jobs would wait after a polite stop.
+            keeps_seat: !is_in_cluster,
             id: format!("node-{node_id}"),
-            name: format!("node {node_id}"),
+            name,
             reports: self.reports.clone(),
             topics: TopicWatch::on_node(node.topic_check(), node.metadata_changes()),
-        };
+        }
+    }
+
+    /// Starts the products. Until they are used, they cost nothing.
+    pub(super) fn start(
+        mut self,
+        node: &RunningNode,
+        options: &ServerOptions,
+    ) -> std::io::Result<(Running, Apis)> {
+        let worker = self.worker(node, options);
         // Only now, because the user may have given one of their ports to the node.
-        let warnings = self.sockets.bind_defaults();
+        let warnings = self.sockets.bind_defaults(worker.site.is_some());
         let http = node.http_address.map(|http| endpoint(Some(node), http));
         let requests = self.requests.filter(|_| http.is_some());
         self.alerts.console_url = requests

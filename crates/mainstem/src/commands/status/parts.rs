@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use indicatif::HumanBytes;
 use mainstem_client::when::span;
 use mainstem_monitor::alerts::Alert;
-use mainstem_monitor::model::{Connector, Group, Job, JobKind, Node, Topic};
+use mainstem_monitor::model::{Connector, Group, Job, JobKind, Node, Quorum, Topic};
 use mainstem_monitor::{Snapshot, SubjectKind};
 use mainstem_pipeline::deploy::{Health, Status};
 use serde::Serialize;
@@ -33,6 +33,7 @@ const COLUMNS: &[Column] = &[
 #[serde(rename_all = "lowercase")]
 pub(super) enum Kind {
     Node,
+    Quorum,
     Topic,
     Group,
     View,
@@ -95,6 +96,7 @@ pub(super) fn of(snapshot: &Snapshot, pipelines: &[Status], alerts: &[Alert]) ->
     let jobs = snapshot.jobs.iter().map(|one| job(one, snapshot));
     let connectors = snapshot.connectors.iter();
     let mut all: Vec<_> = nodes.map(|row| marked(SubjectKind::Node, row)).collect();
+    all.extend(snapshot.quorum.iter().map(quorum));
     all.extend(topics.map(|one| marked(SubjectKind::Topic, topic(one))));
     all.extend(groups.map(|one| marked(SubjectKind::Group, group(one))));
     all.extend(jobs.map(|row| marked(SubjectKind::Job, row)));
@@ -111,13 +113,30 @@ fn node(node: &Node) -> Row {
     });
     Row {
         detail: Some(format!("{}{disk}", node.address)),
-        ..Row::new(Kind::Node, &node.name, "running")
+        ..Row::new(Kind::Node, &node.name, &word(node.state))
+    }
+}
+
+fn quorum(quorum: &Quorum) -> Row {
+    let voters: Vec<_> = quorum.voters.iter().map(i32::to_string).collect();
+    let (state, detail) = match quorum.leader {
+        Some(id) => (
+            "running",
+            format!("leader {id} · voters {}", voters.join(",")),
+        ),
+        None => ("no leader", "the states of topics may be stale".to_owned()),
+    };
+    Row {
+        detail: Some(detail),
+        has_problem: quorum.leader.is_none(),
+        ..Row::new(Kind::Quorum, "metadata", state)
     }
 }
 
 fn topic(topic: &Topic) -> Row {
     let state = match (topic.offline(), topic.under_replicated()) {
         (0, 0) => "online",
+        (0, _) if topic.under_min_isr() > 0 => "under-min-isr",
         (0, _) => "under-replicated",
         _ => "offline",
     };
@@ -195,7 +214,7 @@ pub(super) fn count(number: impl TryInto<i64>, what: &str) -> String {
 /// Example: `cluster Vp3k · 1 node · 12 topics · 2 views`.
 pub(super) fn headline(cluster_id: &str, parts: &[Row]) -> String {
     let kinds = parts.chunk_by(|left, right| left.kind == right.kind);
-    let kinds = kinds.filter(|same| same[0].kind != Kind::Service);
+    let kinds = kinds.filter(|same| !matches!(same[0].kind, Kind::Quorum | Kind::Service));
     let counts = kinds.map(|same| count(same.len(), &word(same[0].kind)));
     let counts = counts.collect::<Vec<_>>().join(" · ");
     format!("cluster {} · {counts}", printable(cluster_id))
@@ -249,7 +268,7 @@ fn cells(row: &Row, is_terminal: bool) -> Vec<Value> {
 /// The command that lists everything of a kind.
 fn listing(kind: Kind) -> &'static str {
     match kind {
-        Kind::Node | Kind::Service => "mainstem cluster",
+        Kind::Node | Kind::Quorum | Kind::Service => "mainstem cluster",
         Kind::Topic => "mainstem topic list",
         Kind::Group => "mainstem group list",
         Kind::View | Kind::Insert | Kind::Sink => "mainstem sql -e 'SHOW JOBS'",

@@ -27,12 +27,15 @@ impl Screen {
         Self::Terminal(bar)
     }
 
-    pub(super) fn show(&self, progress: &Progress) {
+    /// `nodes` says what each node of the command's own cluster does.
+    pub(super) fn show(&self, progress: &Progress, nodes: Option<String>) {
+        let mut line = line(progress);
+        line.extend(nodes.map(|nodes| format!(" · {nodes}")));
         match self {
             Self::Hidden => {}
-            Self::Lines => note(&line(progress)),
+            Self::Lines => note(&line),
             Self::Terminal(bar) => {
-                bar.set_message(line(progress));
+                bar.set_message(line);
                 bar.tick();
             }
         }

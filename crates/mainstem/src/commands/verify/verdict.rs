@@ -21,7 +21,7 @@ pub(super) struct Verdict {
     rounds: u64,
     has_stalled: bool,
     sent_for: Duration,
-    /// How often the node was killed.
+    /// How often a node was killed.
     pub(super) kills: u64,
 }
 

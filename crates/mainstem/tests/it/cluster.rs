@@ -1,0 +1,140 @@
+//! Three processes with all their products: what a user types, and what goes on when one of them dies.
+
+use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+
+use tokio::net::TcpSocket;
+
+use crate::connect::until;
+use crate::examples::reserve_port;
+use crate::node::{BINARY, Node, run, signal};
+use crate::sql::{check, sql};
+
+struct Nodes {
+    dir: tempfile::TempDir,
+    /// The ports of each node: for clients, and for the cluster.
+    ports: [[TcpSocket; 2]; 3],
+}
+
+fn address(socket: &TcpSocket) -> String {
+    socket.local_addr().unwrap().to_string()
+}
+
+impl Nodes {
+    fn new() -> Self {
+        Self {
+            dir: tempfile::tempdir().unwrap(),
+            ports: std::array::from_fn(|_| [reserve_port(), reserve_port()]),
+        }
+    }
+
+    fn command(&self, at: usize) -> Command {
+        let [kafka, cluster] = &self.ports[at];
+        let list = self.ports.each_ref().map(|[_, cluster]| address(cluster));
+        let mut command = Node::server(&self.dir.path().join(at.to_string()), &address(kafka));
+        command.args(["--cluster", &list.join(",")]);
+        command.args(["--cluster-listen", &address(cluster)]);
+        for option in [
+            // A loaded machine must not look like a death.
+            "broker.session.timeout.ms=8000",
+            "offsets.topic.num.partitions=3",
+            "transaction.state.log.num.partitions=3",
+        ] {
+            command.args(["-o", option]);
+        }
+        command
+    }
+
+    fn start(&self, at: usize) -> Node {
+        let mut node = Node::spawn(self.command(at));
+        node.listen();
+        node
+    }
+
+    fn start_all(&self) -> Vec<Node> {
+        std::thread::scope(|scope| {
+            let starts = [0, 1, 2].map(|at| scope.spawn(move || self.start(at)));
+            starts.map(|start| start.join().unwrap()).into()
+        })
+    }
+}
+
+fn produce(node: &Node, ids: std::ops::Range<u32>) {
+    let lines: String = ids.map(|id| format!("{{\"id\":{id}}}\n")).collect();
+    let done = node.run_with(&["produce", "e"], &lines);
+    assert_eq!(done.code, Some(0), "{done:?}");
+}
+
+fn await_count(node: &Node, count: u32) {
+    let row = format!(r#"{{"n":{count}}}"#);
+    until(&row, || {
+        sql(node, &["--json"], "SELECT n FROM v").lines() == [&row]
+    });
+}
+
+#[test]
+fn records_and_a_view_outlive_a_node_and_then_all() {
+    let cluster = Nodes::new();
+    let mut nodes = cluster.start_all();
+    assert!(
+        nodes[1].banner.contains("· node 2 ·"),
+        "{}",
+        nodes[1].banner
+    );
+    nodes[0].must("topic create e --partitions 3");
+    produce(&nodes[1], 0..100);
+    let view = "CREATE SOURCE e (id INT);
+        CREATE MATERIALIZED VIEW v AS SELECT 'all' AS name, count(*) AS n FROM e;";
+    check(&nodes[2], view, &[]);
+    await_count(&nodes[0], 100);
+
+    nodes.remove(0).kill();
+    produce(&nodes[0], 100..200);
+    await_count(&nodes[1], 200);
+    let shown = nodes[0].run("cluster").out;
+    assert!(shown.contains("quorum"), "{shown}");
+
+    drop(nodes);
+    let nodes = cluster.start_all();
+    produce(&nodes[0], 200..300);
+    await_count(&nodes[0], 300);
+    let ids = sql(&nodes[2], &["--json"], "SELECT id FROM e");
+    let distinct: BTreeSet<_> = ids.lines().into_iter().collect();
+    assert_eq!((ids.lines().len(), distinct.len()), (300, 300), "{ids:?}");
+}
+
+#[test]
+fn a_waiting_node_names_its_peers_and_stops_on_a_signal() {
+    let cluster = Nodes::new();
+    let mut child = cluster.command(0).stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
+    let missing = address(&cluster.ports[2][1]);
+    assert!(lines.any(|line| line.unwrap().contains(&missing)));
+    signal("TERM", child.id());
+    assert!(lines.any(|line| line.unwrap().contains("stopped before it had joined")));
+    assert_eq!(child.wait().unwrap().code(), Some(0));
+}
+
+#[test]
+fn wrong_lists_are_refused_before_anything_starts() {
+    let dir = tempfile::tempdir().unwrap();
+    let cases = [
+        ("127.0.0.1:1,127.0.0.1:2", "needs at least 3 nodes"),
+        (
+            "127.0.0.1:1,127.0.0.1:2,127.0.0.1:1",
+            "has 127.0.0.1:1 twice",
+        ),
+        ("127.0.0.1:1,127.0.0.1:2,a b", "\"a b\" in --cluster isn't"),
+        ("a.invalid,b.invalid,c.invalid", "add --insecure"),
+    ];
+    for (list, words) in cases {
+        let mut command = Command::new(BINARY);
+        command.args(["server", "--cluster", list, "--data-dir", "data"]);
+        command.args(["--cluster-listen", "127.0.0.1:1", "--http", "off"]);
+        command.args(["--listen", "127.0.0.1:0"]).current_dir(&dir);
+        let done = run(command, "");
+        assert!(done.code != Some(0) && done.err.contains(words), "{done:?}");
+    }
+    assert!(!dir.path().join("data").exists());
+}
