@@ -35,6 +35,8 @@ enum Task {
     Tidy,
     /// Run Kafka clients and tools against Mainstem and Apache Kafka, and compare the results.
     Interop(interop::Options),
+    /// Kill the nodes of a cluster under Java's and librdkafka's clients, and check that nothing is lost.
+    Cluster(interop::cluster::Options),
     /// Check the schema registry and the connectors with real databases and other people's clients.
     Connect(connect::Options),
     /// Check and build the console's pages, and test them in a browser.
@@ -56,6 +58,7 @@ fn main() -> Result<()> {
         Task::Codegen(options) => codegen::run(&options),
         Task::Tidy => tidy::run(),
         Task::Interop(options) => interop::run(&options),
+        Task::Cluster(options) => interop::cluster::run(&options),
         Task::Connect(options) => connect::run(&options),
         Task::Console(options) => console::run(&options),
         Task::Judges(options) => judges::run(&options),

@@ -2,12 +2,14 @@
 //! producing and consuming, `transactions` covers exactly-once producing, and `load` covers the offsets of groups after a start. `sql`
 //! compares views with Flink, and `connect` compares connectors with Apache Kafka Connect. `console` measures what the
 //! console costs producers, `security` what TLS, logins and ACLs cost, and `idle` what an unused node costs. `builds` compares `release` with `dist`.
+//! `cluster` compares three nodes with three brokers.
 //!
 //! All contenders run at the same time and take turns with each load. Compare CPU seconds: on shared cores they vary by less than a
 //! tenth, but wall-clock times vary more. `docs/performance.md` says how to read the table.
 
 mod apache;
 mod builds;
+mod cluster;
 mod connect;
 mod console;
 mod idle;
@@ -50,6 +52,8 @@ enum Bench {
     Load(Beside),
     /// Compare the price of TLS, logins and ACLs with Apache Kafka.
     Security(Beside),
+    /// Compare three nodes with three brokers of Apache Kafka, also while one is killed or stopped.
+    Cluster(Beside),
     /// Compare views with Flink SQL on the same node.
     Sql(sql::Options),
     /// Compare connectors with Apache Kafka Connect and Debezium on the same node.
@@ -159,6 +163,7 @@ pub fn run(options: &Options) -> Result<()> {
             }
         }
         Bench::Security(beside) => run = security::run(beside)?,
+        Bench::Cluster(beside) => run = cluster::run(beside)?,
         Bench::Builds(options) => run = builds::run(options)?,
         Bench::Connect(options) => return connect::run(options),
         Bench::Console(options) => return console::run(options),

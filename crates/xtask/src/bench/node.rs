@@ -1,4 +1,4 @@
-//! A node under measurement: its topics, and the resources it uses.
+//! A node or a cluster under measurement: its topics, and the resources it uses.
 
 use std::collections::VecDeque;
 use std::io::{Read, Write};
@@ -32,6 +32,8 @@ pub struct Contender {
 pub struct Node {
     pub contender: Contender,
     pub system: System,
+    /// The other nodes, if the contender is a cluster.
+    peers: Vec<System>,
     dir: PathBuf,
     topics: VecDeque<String>,
     topics_created: usize,
@@ -77,6 +79,14 @@ pub fn owned(properties: &[(&str, &str)]) -> Vec<(String, String)> {
     properties.collect()
 }
 
+fn settings_of(contender: Contender) -> Result<Settings> {
+    let mut settings = Settings::of(Profile::Dist);
+    settings.heap = &["-Xms1g", "-Xmx1g", "-XX:+UseG1GC"];
+    settings.properties = owned(contender.properties);
+    settings.binary = Some(contender.binary.map_or_else(binary, Ok)?.to_owned());
+    Ok(settings)
+}
+
 impl Node {
     /// Starts the contender with a new directory.
     pub fn start(contender: Contender, dir: PathBuf) -> Result<Self> {
@@ -90,20 +100,57 @@ impl Node {
         adjust: impl FnOnce(&mut Settings),
     ) -> Result<Self> {
         std::fs::create_dir_all(&dir)?;
-        let mut settings = Settings::of(Profile::Dist);
-        settings.heap = &["-Xms1g", "-Xmx1g", "-XX:+UseG1GC"];
-        settings.properties = owned(contender.properties);
-        settings.binary = Some(contender.binary.map_or_else(binary, Ok)?.to_owned());
+        let mut settings = settings_of(contender)?;
         adjust(&mut settings);
         Ok(Self {
             contender,
             // With more listeners, the node has logins, and `/metrics` demands one.
             counts_syncs: contender.which == Which::Mainstem && settings.listeners.is_empty(),
             system: System::start(contender.which, dir.clone(), settings)?,
+            peers: Vec::new(),
             dir,
             topics: VecDeque::new(),
             topics_created: 0,
         })
+    }
+
+    /// Starts the contender as a cluster, with its default features.
+    pub fn start_cluster(contender: Contender, dir: PathBuf, count: usize) -> Result<Self> {
+        let mut settings = settings_of(contender)?;
+        settings.features = &[];
+        let mut peers = System::start_cluster(contender.which, &dir, count, &settings)?;
+        Ok(Self {
+            contender,
+            counts_syncs: false,
+            system: peers.remove(0),
+            peers,
+            dir,
+            topics: VecDeque::new(),
+            topics_created: 0,
+        })
+    }
+
+    /// All nodes, in the order of their ids.
+    pub fn members(&self) -> impl Iterator<Item = &System> {
+        std::iter::once(&self.system).chain(&self.peers)
+    }
+
+    /// The node with this id.
+    pub fn member(&mut self, id: i32) -> Result<&mut System> {
+        let all = std::iter::once(&mut self.system).chain(&mut self.peers);
+        let found = (1..).zip(all).find(|(other, _)| *other == id);
+        Ok(found.with_context(|| format!("there is no node {id}"))?.1)
+    }
+
+    /// CPU time of all nodes so far.
+    fn cpu_time(&self) -> Result<process::CpuTime> {
+        let (mut user, mut system) = (0.0, 0.0);
+        for member in self.members() {
+            let time = process::cpu_time(member.process())?;
+            user += time.user;
+            system += time.system;
+        }
+        Ok(process::CpuTime { user, system })
     }
 
     fn topic_command(&self, arguments: &[&str]) -> Result<()> {
@@ -133,7 +180,7 @@ impl Node {
 
     /// The directory with the node's data.
     pub fn data(&self) -> PathBuf {
-        self.dir.join("data")
+        self.system.data()
     }
 
     fn delete_old_topics(&mut self) -> Result<()> {
@@ -147,13 +194,12 @@ impl Node {
 
     /// Runs `work` and returns the resources it used.
     pub fn measure<R>(&mut self, work: impl FnOnce() -> Result<R>) -> Result<(Usage, R)> {
-        let process = self.system.process();
         let syncs = self.syncs()?;
         let threads = process::kernel_threads()?;
-        let cpu = process::cpu_time(process)?;
+        let cpu = self.cpu_time()?;
         self.delete_old_topics()?;
         let result = work()?;
-        let cpu_after = process::cpu_time(process)?;
+        let cpu_after = self.cpu_time()?;
         // The kernel writes pages back later. Wait for it, or the next contender would pay for it.
         must(Command::new("sync").arg("--file-system").arg(&self.dir))?;
         let threads_after = process::kernel_threads()?;

@@ -8,6 +8,8 @@ use anyhow::{Result, bail};
 const PRODUCE: (i16, i16) = (0, 3);
 /// API key and version of Fetch: the oldest version that Apache Kafka 4 supports.
 const FETCH: (i16, i16) = (1, 4);
+const METADATA: (i16, i16) = (3, 4);
+const DESCRIBE_QUORUM: (i16, i16) = (55, 0);
 const OFFSET_FETCH: (i16, i16) = (9, 1);
 const FIND_COORDINATOR: (i16, i16) = (10, 1);
 const API_VERSIONS: (i16, i16) = (18, 0);
@@ -181,7 +183,8 @@ impl Cursor<'_> {
 
     pub(super) fn skip_string(&mut self) -> Result<()> {
         let length = i16::from_be_bytes(self.take()?);
-        self.skip(usize::try_from(length)?)
+        // Null has the length -1.
+        self.skip(usize::try_from(length.max(0))?)
     }
 }
 
@@ -202,6 +205,89 @@ pub fn check_produced(response: &[u8]) -> Result<()> {
 
 pub fn api_versions() -> Vec<u8> {
     frame(API_VERSIONS, |_| {})
+}
+
+/// Asks for the metadata of a topic, without creating it.
+pub fn metadata(topic: &str) -> Vec<u8> {
+    frame(METADATA, |frame| {
+        frame.extend(1i32.to_be_bytes());
+        string(frame, topic);
+        frame.push(0);
+    })
+}
+
+/// What Metadata says about a partition.
+#[derive(Debug, Clone, Copy)]
+pub struct Placement {
+    pub partition: i32,
+    /// -1 if there is none.
+    pub leader: i32,
+    pub in_sync: usize,
+}
+
+/// Reads the number of unfenced brokers and the partitions of one topic. An unknown topic has none.
+pub fn placements(response: &[u8]) -> Result<(usize, Vec<Placement>)> {
+    let mut cursor = Cursor(response);
+    cursor.skip(4 + 4)?;
+    let brokers = usize::try_from(cursor.int()?)?;
+    for _ in 0..brokers {
+        cursor.skip(4)?;
+        cursor.skip_string()?; // host
+        cursor.skip(4)?;
+        cursor.skip_string()?; // rack
+    }
+    cursor.skip_string()?; // cluster id
+    cursor.skip(4 + 4 + 2)?;
+    cursor.skip_string()?; // topic
+    cursor.skip(1)?;
+    let mut all = Vec::new();
+    for _ in 0..cursor.int()? {
+        cursor.skip(2)?;
+        let (partition, leader) = (cursor.int()?, cursor.int()?);
+        let replicas = usize::try_from(cursor.int()?)?;
+        cursor.skip(4 * replicas)?;
+        let in_sync = usize::try_from(cursor.int()?)?;
+        cursor.skip(4 * in_sync)?;
+        all.push(Placement {
+            partition,
+            leader,
+            in_sync,
+        });
+    }
+    Ok((brokers, all))
+}
+
+/// Asks for the state of the metadata quorum.
+pub fn describe_quorum() -> Vec<u8> {
+    const TOPIC: &[u8] = b"__cluster_metadata";
+    frame(DESCRIBE_QUORUM, |frame| {
+        // The header's tags, one topic, its name, and one partition. Lengths and counts are stored plus one.
+        frame.extend([0, 2, TOPIC.len() as u8 + 1]);
+        frame.extend(TOPIC);
+        frame.push(2);
+        frame.extend(0i32.to_be_bytes());
+        frame.extend([0, 0, 0]);
+    })
+}
+
+/// Reads the id of the quorum's leader.
+pub fn quorum_leader(response: &[u8]) -> Result<i32> {
+    let mut cursor = Cursor(response);
+    cursor.skip(4)?;
+    cursor.skip_tags()?;
+    let mut code = cursor.short()?;
+    if code == 0 {
+        cursor.uvarint()?;
+        let name = cursor.uvarint()?;
+        cursor.skip(name.saturating_sub(1))?;
+        cursor.uvarint()?;
+        cursor.skip(4)?;
+        code = cursor.short()?;
+    }
+    if code != 0 {
+        bail!("DescribeQuorum failed with error {code}");
+    }
+    cursor.int()
 }
 
 /// The coordinators that a node has.

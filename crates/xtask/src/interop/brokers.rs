@@ -1,4 +1,4 @@
-//! `cargo xtask interop brokers`: the demo on three brokers of Apache Kafka. One is killed meanwhile and stays dead.
+//! `cargo xtask interop brokers`: the demo on three nodes of each system. One is killed meanwhile and stays dead.
 
 use std::process::Command;
 
@@ -8,19 +8,15 @@ use super::running::Run;
 use super::systems::{Profile, Settings, System, TempDir, Which, binary};
 
 const BROKERS: usize = 3;
-/// How long the demo sends events. The brokers notice a dead one after 9 seconds.
+/// How long the demo sends events. Apache Kafka's brokers notice a dead one after 9 seconds.
 const SECONDS: &str = "30";
 /// The demo prints a line every second. The broker is killed after this many.
 const KILL_AFTER: usize = 8;
 
 pub fn run(which: Which, profile: Profile) -> Result<()> {
-    if which == Which::Mainstem {
-        println!("  skipped: Mainstem runs on one node so far");
-        return Ok(());
-    }
     let dir = TempDir::new("brokers")?;
     let settings = Settings::of(profile);
-    let mut brokers = System::start_cluster(dir.path(), BROKERS, &settings)?;
+    let mut brokers = System::start_cluster(which, dir.path(), BROKERS, &settings)?;
     let addresses: Vec<String> = brokers.iter().map(System::bootstrap).collect();
     let mut demo = Command::new(binary(profile)?);
     demo.args(["demo", "--headless", "--seconds", SECONDS, "--bootstrap"]);

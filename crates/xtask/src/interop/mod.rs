@@ -7,6 +7,7 @@
 mod attacks;
 mod brokers;
 mod cli;
+pub mod cluster;
 mod compaction;
 mod copier;
 mod deadline;

@@ -52,7 +52,7 @@ pub enum Program {
     Postgres,
     /// Windows and joins beside Flink's SQL, and the demo's join while a task manager is killed.
     Flink,
-    /// The demo on three brokers of Apache Kafka, while one is killed.
+    /// The demo on three nodes, while one is killed.
     Brokers,
     /// Floods and tricks against the Kafka port of a secured node.
     Attacks,

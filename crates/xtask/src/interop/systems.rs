@@ -1,4 +1,4 @@
-//! Starts, kills and stops the two systems under test.
+//! Starts, kills and stops the two systems under test, as lone nodes or as clusters.
 
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
@@ -61,6 +61,8 @@ pub struct Settings {
     pub logged_voters: bool,
     /// Feature levels that Apache Kafka doesn't use by default, as `NAME=LEVEL`.
     pub features: &'static [&'static str],
+    /// More options for `mainstem server`.
+    pub options: Vec<String>,
 }
 
 impl Settings {
@@ -76,7 +78,39 @@ impl Settings {
             logged_voters: false,
             // Otherwise Apache Kafka stores a value for min.insync.replicas as if a user had set it.
             features: &["eligible.leader.replicas.version=0"],
+            options: Vec::new(),
         }
+    }
+
+    /// These settings for one node of a cluster.
+    fn for_member(&self, which: Which, all: &[Ports], index: usize) -> Self {
+        let mut settings = self.clone();
+        let addresses = all.iter().map(|one| format!("127.0.0.1:{}", one.cluster));
+        let addresses: Vec<String> = addresses.collect();
+        let own = &addresses[index];
+        if which == Which::Mainstem {
+            let options = ["--cluster", &addresses.join(","), "--cluster-listen", own];
+            settings.options.extend(options.map(str::to_owned));
+            return settings;
+        }
+        let voters = (1..).zip(&addresses).map(|(id, at)| format!("{id}@{at}"));
+        let voters: Vec<String> = voters.collect();
+        let listeners = self.client_listeners(all[index].clients);
+        let (every, most) = (all.len().to_string(), (all.len() - 1).to_string());
+        // Of two lines for the same property, the last one counts.
+        let properties = [
+            ("node.id", (index + 1).to_string()),
+            ("controller.quorum.voters", voters.join(",")),
+            ("listeners", format!("{listeners},CONTROLLER://{own}")),
+            ("default.replication.factor", every.clone()),
+            ("min.insync.replicas", most.clone()),
+            ("offsets.topic.replication.factor", every.clone()),
+            ("transaction.state.log.replication.factor", every),
+            ("transaction.state.log.min.isr", most),
+        ];
+        let properties = properties.map(|(key, value)| (key.to_owned(), value));
+        settings.properties.extend(properties);
+        settings
     }
 
     /// The value of `listeners`, without the controller's.
@@ -133,6 +167,29 @@ pub struct System {
 /// A port that is free now.
 pub fn free_port() -> Result<u16> {
     Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
+}
+
+/// The ports of one node of a cluster. They stay the same over restarts.
+#[derive(Debug, Clone, Copy)]
+struct Ports {
+    clients: u16,
+    cluster: u16,
+}
+
+/// Ports that are free now, and all different.
+fn free_ports(nodes: usize) -> Result<Vec<Ports>> {
+    let mut held = Vec::new();
+    let mut next = || -> Result<u16> {
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let port = listener.local_addr()?.port();
+        held.push(listener);
+        Ok(port)
+    };
+    let ports = (0..nodes).map(|_| {
+        let (clients, cluster) = (next()?, next()?);
+        Ok(Ports { clients, cluster })
+    });
+    ports.collect()
 }
 
 /// The Mainstem binary. Builds it only once, so that restarts don't wait for a build.
@@ -196,6 +253,7 @@ fn spawn(which: Which, dir: &Path, settings: &Settings, port: u16) -> Result<Chi
             for (key, value) in &settings.properties {
                 command.arg("-o").arg(format!("{key}={value}"));
             }
+            command.args(&settings.options);
             command
         }
         Which::Kafka => {
@@ -282,50 +340,53 @@ impl System {
         Self::launch(which, dir, settings, port)
     }
 
-    /// Starts several nodes of Apache Kafka as one cluster, and waits until they accept connections. Each partition has a replica on all of
-    /// them, and needs all but one.
-    pub fn start_cluster(dir: &Path, count: usize, settings: &Settings) -> Result<Vec<Self>> {
-        let (cluster, mut nodes) = (cluster_id()?, Vec::new());
-        let ports = (0..count).map(|_| Ok((free_port()?, free_port()?)));
-        let ports: Vec<(u16, u16)> = ports.collect::<Result<_>>()?;
-        let voters = ports.iter().enumerate();
-        let voters: Vec<String> = voters
-            .map(|(at, (_, controller))| format!("{}@127.0.0.1:{controller}", at + 1))
-            .collect();
-        for (at, (port, controller)) in ports.into_iter().enumerate() {
-            let dir = dir.join(format!("node-{}", at + 1));
+    /// Starts several nodes as one cluster, and waits until they accept connections. Node N, counted from 1, has the directory `node-N`.
+    /// On Apache Kafka, each partition has a replica on all nodes and needs all but one. With three nodes, that is Mainstem's default.
+    pub fn start_cluster(
+        which: Which,
+        dir: &Path,
+        count: usize,
+        settings: &Settings,
+    ) -> Result<Vec<Self>> {
+        let cluster = (which == Which::Kafka).then(cluster_id).transpose()?;
+        let (ports, mut nodes) = (free_ports(count)?, Vec::new());
+        for (index, own) in ports.iter().enumerate() {
+            let dir = dir.join(format!("node-{}", index + 1));
             std::fs::create_dir_all(&dir)?;
-            let mut settings = settings.clone();
-            // Of two lines for the same property, the last one counts.
-            let listeners =
-                format!("PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}");
-            let (all, most) = (count.to_string(), (count - 1).to_string());
-            let properties = [
-                ("node.id", (at + 1).to_string()),
-                ("controller.quorum.voters", voters.join(",")),
-                ("listeners", listeners),
-                ("default.replication.factor", all.clone()),
-                ("min.insync.replicas", most.clone()),
-                ("offsets.topic.replication.factor", all.clone()),
-                ("transaction.state.log.replication.factor", all),
-                ("transaction.state.log.min.isr", most),
-            ];
-            let properties = properties.into_iter();
-            settings
-                .properties
-                .extend(properties.map(|(key, value)| (key.to_owned(), value)));
-            write_properties(&dir, port, &settings)?;
-            format(&dir, &settings, &cluster)?;
+            let settings = settings.for_member(which, &ports, index);
+            if let Some(cluster) = &cluster {
+                write_properties(&dir, own.clients, &settings)?;
+                format(&dir, &settings, cluster)?;
+            }
             nodes.push(Self {
-                which: Which::Kafka,
-                child: spawn(Which::Kafka, &dir, &settings, port)?,
+                which,
+                child: spawn(which, &dir, &settings, own.clients)?,
                 dir,
                 settings,
-                port,
+                port: own.clients,
             });
         }
         nodes.iter_mut().try_for_each(Self::wait_until_it_listens)?;
         Ok(nodes)
+    }
+
+    /// Starts nodes that were killed or stopped. All start before the first is awaited, because a member needs a majority.
+    pub fn start_again(nodes: &mut [&mut Self]) -> Result<()> {
+        for node in nodes.iter_mut() {
+            node.child = spawn(node.which, &node.dir, &node.settings, node.port)?;
+        }
+        for node in nodes {
+            node.wait_until_it_listens()?;
+            lost_markers::look_in(&node.log()?);
+        }
+        Ok(())
+    }
+
+    /// Kills nodes with SIGKILL, all before the first is awaited. Fails if one has already exited by itself.
+    pub fn kill_together(nodes: &mut [&mut Self]) -> Result<()> {
+        nodes.iter_mut().try_for_each(|node| node.must_run())?;
+        nodes.iter_mut().try_for_each(|node| node.child.kill())?;
+        nodes.iter_mut().try_for_each(|node| node.kill())
     }
 
     /// Starts Apache Kafka on a new directory that `mainstem storage format` formatted.
@@ -387,13 +448,24 @@ impl System {
         self.child.id()
     }
 
+    /// The directory with the system's data.
+    pub fn data(&self) -> PathBuf {
+        self.dir.join("data")
+    }
+
+    /// Fails, with the system's output, if it has exited.
+    pub fn must_run(&mut self) -> Result<()> {
+        if let Some(status) = self.child.try_wait()? {
+            let log = self.log().unwrap_or_default();
+            bail!("{:?} exited with {status}:\n{log}", self.which);
+        }
+        Ok(())
+    }
+
     fn wait_until_it_listens(&mut self) -> Result<()> {
         let deadline = Instant::now() + START;
         while TcpStream::connect(("127.0.0.1", self.port)).is_err() {
-            if let Some(status) = self.child.try_wait()? {
-                let log = std::fs::read_to_string(self.dir.join(LOG)).unwrap_or_default();
-                bail!("{:?} exited with {status}:\n{log}", self.which);
-            }
+            self.must_run()?;
             if Instant::now() > deadline {
                 bail!(
                     "{:?} doesn't accept connections after {} s",
@@ -416,10 +488,7 @@ impl System {
     /// Kills the system with SIGKILL and starts it again on the same directory.
     pub fn restart(&mut self) -> Result<()> {
         self.kill()?;
-        self.child = spawn(self.which, &self.dir, &self.settings, self.port)?;
-        self.wait_until_it_listens()?;
-        lost_markers::look_in(&self.log()?);
-        Ok(())
+        Self::start_again(&mut [self])
     }
 
     /// Stops the system cleanly, and starts it again with other properties in addition to the default ones.
