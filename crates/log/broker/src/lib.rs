@@ -20,6 +20,7 @@ mod controller;
 mod coordinators;
 mod descriptors;
 mod fetch_sessions;
+mod follow;
 mod format;
 mod handlers;
 mod housekeeping;

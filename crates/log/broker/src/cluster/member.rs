@@ -19,7 +19,8 @@ use super::limits::{
 };
 use super::voter::{Voter, VoterThreads, until_fault};
 use crate::config::Durability;
-use crate::controller::{Applier, Controller};
+use crate::controller::Controller;
+use crate::follow::Applier;
 use crate::net::Entrance;
 use crate::node::Node;
 use crate::peers::hello::Purpose;

@@ -19,7 +19,7 @@ use tokio::sync::SetOnce;
 
 use super::limits::{CONTROL_CALL, OBSERVER_BYTES, OBSERVER_WAIT_MS};
 use crate::config::address_text;
-use crate::controller::Applier;
+use crate::follow::Applier;
 use crate::peers::hello::Purpose;
 use crate::peers::{Backoff, Dialer, Link, Peers, QuorumView};
 

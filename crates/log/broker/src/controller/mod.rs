@@ -12,7 +12,6 @@
 //! - If the disk is full, all decisions of the batch are rejected.
 //! - Any other failure to append or sync ends the role: metadata can't change until the node restarts.
 
-mod applying;
 mod import;
 mod metadata_log;
 mod replay;
@@ -32,7 +31,6 @@ use mainstem_protocol::{ErrorCode, Uuid};
 use mainstem_quorum::{Reply, Step};
 use tokio::sync::oneshot;
 
-pub(crate) use applying::Applier;
 pub use import::{ImportError, ImportedSecurity};
 pub(crate) use metadata_log::{
     MetadataLog, MetadataLogError, mark_as_replicated, write_first_snapshot,
@@ -40,6 +38,7 @@ pub(crate) use metadata_log::{
 pub(crate) use upkeep::SnapshotLimits;
 
 use crate::audit::Auditor;
+use crate::follow::Applier;
 use crate::limits::{CHECKPOINT, CONTROLLER_MAILBOX, DISK_LOOK};
 
 /// The maximum number of commands that share one sync.

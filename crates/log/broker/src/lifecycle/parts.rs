@@ -6,7 +6,7 @@ use tokio::sync::Semaphore;
 
 use crate::audit::AuditWriter;
 use crate::compaction::Compactor;
-use crate::controller::Applier;
+use crate::follow::Applier;
 use crate::housekeeping::Housekeeper;
 use crate::http::MetricsPage;
 use crate::limits::METRICS_PAGES_MAX;

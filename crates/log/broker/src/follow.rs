@@ -1,4 +1,6 @@
-//! Applies a changed metadata image to the node. The order of the steps in [`Applier::apply`] matters.
+//! Makes the node follow committed metadata. A lone node's controller and a member's observer both feed it, and it decides nothing.
+//!
+//! The order of the steps in [`Applier::apply`] matters.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
