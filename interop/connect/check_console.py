@@ -10,7 +10,7 @@ from harness import MAINSTEM, Cluster, Console, check, wait
 MESSAGES = "/topics/orders/messages"
 HOUR = 3600
 
-cluster = Cluster()
+cluster = Cluster(nodes=1)
 console = Console("console", "--bootstrap", cluster.bootstrap)
 producer = Producer({"bootstrap.servers": cluster.bootstrap, "compression.type": "zstd", "log_level": 0})
 began = time.time()

@@ -14,7 +14,7 @@ from confluent_kafka import Producer
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.serialization import SerializationContext
-from harness import AGAINST, DIR, JAVA, KAFKA, ROOT, Cluster, Worker, check, jars
+from harness import AGAINST, DIR, JAVA, KAFKA_CLASS_PATH, ROOT, Cluster, Worker, check
 
 PROGRAMS = Path(__file__).resolve().parent / "contracts"
 SCHEMA = Schema(json.dumps({"type": "object", "properties": {"amount": {"type": "number", "minimum": 0}}}), "JSON")
@@ -30,7 +30,7 @@ def clients():
     subprocess.run(["go", "build", "-o", DIR / "franz-go", PROGRAMS / "client.go"], cwd=ROOT / "interop/franz-go", check=True)
     python = [sys.executable, PROGRAMS / "client.py"]
     return [
-        ("java", [*JAVA, "-cp", f"{jars(*KAFKA)}/*", PROGRAMS / "Client.java"], "field amount"),
+        ("java", [*JAVA, "-cp", KAFKA_CLASS_PATH, PROGRAMS / "Client.java"], "field amount"),
         ("librdkafka", [*python, "librdkafka"], "INVALID_RECORD"),
         ("kafka-python", [*python, "kafka-python"], "field amount"),
         ("franz-go", [DIR / "franz-go"], "INVALID_RECORD"),
@@ -88,5 +88,5 @@ if AGAINST == "mainstem":
     registry = SchemaRegistryClient({"url": Worker(cluster).registry_url})
     for client in clients():
         check_client(*client)
-    check("the node logs a reason", "field amount" in cluster.log.read_text())
+    check("the node logs a reason", "field amount" in cluster.logs())
     check_transactions()

@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 
 from apache import DEBEZIUM
-from harness import JAVA, KAFKA, ROOT, check, jars
+from harness import JAVA, KAFKA_CLASS_PATH, ROOT, check, jars
 
 
 def read_cases():
@@ -41,7 +41,7 @@ cases = list(read_cases())
 debezium = jars(DEBEZIUM)
 settings = ["-Dfile.encoding=UTF-8", "-Duser.timezone=UTC", "-Duser.language=en", "-Dlog4j2.level=OFF"]
 outputs = subprocess.check_output(
-    [*JAVA, *settings, "-cp", f"{jars(*KAFKA)}/*:{debezium}/*", Path(__file__).with_name("RunCases.java")],
+    [*JAVA, *settings, "-cp", f"{KAFKA_CLASS_PATH}:{debezium}/*", Path(__file__).with_name("RunCases.java")],
     input="\n\n".join(command for _, command, _ in cases),
     encoding="utf-8",
 )

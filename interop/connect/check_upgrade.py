@@ -5,7 +5,6 @@ PREVIOUS names the binary of an earlier version. Without it, the node only resta
 
 import json
 import os
-import signal
 import sqlite3
 import threading
 from collections import Counter
@@ -29,10 +28,9 @@ SCRIPT = f"""
 
 
 def replace(binary):
-    """Stops the node, and starts another binary in its place."""
-    cluster.kill(signal.SIGTERM)
-    check("the node stops cleanly", cluster.process.returncode, 0)
-    cluster.command[0] = binary
+    """Stops the node cleanly, and starts another binary in its place."""
+    cluster.order("STOP", 1)
+    cluster.order("USE", binary)
     cluster.start()
 
 
@@ -116,12 +114,10 @@ def wait_for_progress():
 
 sent, results, consumed = [], [], []
 stopping, finished = threading.Event(), threading.Event()
-postgres, cluster, connect = Postgres(), Cluster(binary=PREVIOUS), ConnectApi()
-postgres.sql("CREATE TABLE t (id int PRIMARY KEY)")
 address = f"127.0.0.1:{free_port()}"
+postgres, cluster, connect = Postgres(), Cluster(binary=PREVIOUS, options=("--connect", address), nodes=1), ConnectApi()
+postgres.sql("CREATE TABLE t (id int PRIMARY KEY)")
 connect.url = f"http://{address}"
-cluster.command[-1] = address  # after --connect
-replace(PREVIOUS)
 cluster.run("topic", "create", "orders", "--partitions", PARTITIONS)
 cluster.produce("customers", [(str(number), json.dumps({"id": number, "name": f"c{number}", "pad": "-"})) for number in range(CUSTOMERS)])
 cluster.run("sql", "-e", SCRIPT)

@@ -4,6 +4,8 @@
 
     MAINSTEM    the binary
     AGAINST     whose log to use: mainstem or kafka
+    NODES       how many nodes it has
+    XTASK       the program that starts them
     KILLS, SEED how often to kill something, and what decides when
 
 Every process ends with the script. Their logs are printed if a check fails.
@@ -31,17 +33,13 @@ ROOT = Path(__file__).resolve().parents[2]
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "mainstem"
 MAINSTEM = os.environ.get("MAINSTEM", str(ROOT / "target/release/mainstem"))
 AGAINST = os.environ.get("AGAINST", "mainstem")
-KAFKA = ("org.apache.kafka:kafka_2.13:4.4.0", "org.apache.kafka:kafka-tools:4.4.0", "org.slf4j:slf4j-nop:1.7.36")
+NODES = int(os.environ.get("NODES", "1"))
+KAFKA_CLASS_PATH = os.environ.get("KAFKA_CLASS_PATH")
 KILLS = int(os.environ.get("KILLS", "3"))
 SEED = int(os.environ.get("SEED", "1"))
 JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
-# A killed Apache Kafka may lose transaction markers. See `crates/xtask/src/interop/lost_markers.rs`.
-MARKERS_LOGGING = [
-    "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
-    "-Dorg.slf4j.simpleLogger.log.kafka.coordinator.transaction.TransactionMarkerChannelManager=info",
-]
-MARKERS_SKIPPED = "likely deleted already and hence can be skipped"
-EXIT_MARKERS_LOST = 75
+# A killed broker can register again only after its session has ended. Few partitions load sooner.
+QUICK_KAFKA = {"broker.heartbeat.interval.ms": 500, "broker.session.timeout.ms": 3000, "offsets.topic.num.partitions": 3, "transaction.state.log.num.partitions": 3}
 
 RANDOM = random.Random(SEED)
 DIR = Path(tempfile.mkdtemp(prefix="mainstem-connect-"))
@@ -51,12 +49,12 @@ signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
 
 
 def _show_logs(*error):
-    for log in sorted(DIR.glob("*.log")):
+    for log in sorted([*DIR.glob("*.log"), *DIR.glob("cluster-*/*/log")]):
         lines = log.read_text(errors="replace").splitlines()[-15:]
-        print(f"--- {log.name}", *(line[:400] for line in lines), sep="\n", file=sys.stderr)
+        print(f"--- {log.relative_to(DIR)}", *(line[:400] for line in lines), sep="\n", file=sys.stderr)
     sys.__excepthook__(*error)
-    if any(MARKERS_SKIPPED in log.read_text(errors="replace") for log in DIR.glob("node-*.log")):
-        sys.exit(EXIT_MARKERS_LOST)
+    # A launcher's exit code tells if Apache Kafka has lost markers. See `crates/xtask/src/interop/lost_markers.rs`.
+    sys.exit(max([1, *(cluster.close() for cluster in Cluster.started)]))
 
 
 sys.excepthook = _show_logs
@@ -142,41 +140,8 @@ class Server:
         self.start()
 
 
-class Cluster(Server):
-    """One node of Mainstem or Apache Kafka. It runs no connectors: start a `Worker`."""
-
-    def __init__(self, properties=None, binary=MAINSTEM):
-        port = free_port()
-        self.bootstrap = f"127.0.0.1:{port}"
-        properties = {"log.dirs": DIR / f"data-{port}", "listeners": f"PLAINTEXT://{self.bootstrap}", "group.initial.rebalance.delay.ms": 0, **(properties or {})}
-        if AGAINST == "kafka":
-            controller = f"127.0.0.1:{free_port()}"
-            properties |= {
-                "node.id": 1,
-                "process.roles": "broker,controller",
-                "listeners": f"PLAINTEXT://{self.bootstrap},CONTROLLER://{controller}",
-                "controller.listener.names": "CONTROLLER",
-                "controller.quorum.voters": f"1@{controller}",
-                # A killed broker can register again only after its session has ended.
-                "broker.heartbeat.interval.ms": 500,
-                "broker.session.timeout.ms": 3000,
-                "offsets.topic.num.partitions": 3,
-                "offsets.topic.replication.factor": 1,
-                "transaction.state.log.num.partitions": 3,
-                "transaction.state.log.replication.factor": 1,
-                "transaction.state.log.min.isr": 1,
-            }
-        file = DIR / f"server-{port}.properties"
-        file.write_text("".join(f"{name}={value}\n" for name, value in properties.items()))
-        if AGAINST == "kafka":
-            java = [*JAVA, "-cp", f"{jars(*KAFKA)}/*"]
-            subprocess.run([*java, "kafka.tools.StorageTool", "format", "-t", "bWFpbnN0ZW0tY29ubmVjdA", "-c", file], check=True, stdout=subprocess.DEVNULL)
-            # The first logger on the class path wins.
-            class_path = f"{jars('org.slf4j:slf4j-simple:1.7.36')}/*:{jars(*KAFKA)}/*"
-            command = [*JAVA, *MARKERS_LOGGING, "-cp", class_path, "kafka.Kafka", file]
-        else:
-            command = [binary, "server", "--config", file, "--http", "off", "--registry", "off", "--connect", "off"]
-        super().__init__("node", command, port)
+class Clients:
+    """Commands and clients for the nodes at `self.bootstrap`."""
 
     def run(self, *arguments, input=None):
         """Runs a `mainstem` command, and returns its output."""
@@ -213,6 +178,47 @@ class Cluster(Server):
                 unread.discard(record.partition())
         consumer.close()
         return records
+
+
+class Cluster(Clients):
+    """Nodes of Mainstem or Apache Kafka, in `cargo xtask nodes`. They run no connectors: start a `Worker`."""
+
+    started: list["Cluster"] = []
+
+    def __init__(self, properties: dict | None = None, binary: str = MAINSTEM, options: tuple[str, ...] = (), nodes: int = NODES) -> None:
+        self.dir, self.ids, self.down = DIR / f"cluster-{len(self.started)}", range(1, nodes + 1), 1
+        properties = {"group.initial.rebalance.delay.ms": 0, **(properties or {}), **(QUICK_KAFKA if AGAINST == "kafka" else {})}
+        command = [os.environ["XTASK"], "nodes", self.dir, f"--of={AGAINST}", f"--count={nodes}", f"--built={binary}"]
+        command += [*(f"-o{name}={value}" for name, value in properties.items()), "--", "--http=off", *options]
+        self.launcher = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, cwd=DIR, start_new_session=True)
+        self.started.append(self)
+        atexit.register(self.close)
+        self.bootstrap = self.launcher.stdout.readline().strip()
+        assert self.bootstrap, "the nodes didn't start"
+
+    def order(self, *words: object) -> None:
+        """See `crates/xtask/src/interop/launcher.rs`."""
+        print(*words, file=self.launcher.stdin, flush=True)
+        assert self.launcher.stdout.readline(), f"the order {words} failed"
+
+    def kill(self) -> None:
+        """`kill -9` for one node. The nodes take turns."""
+        self.down = self.ids[self.down % len(self.ids)]
+        self.order("KILL", self.down)
+
+    def start(self) -> None:
+        self.order("START", self.down)
+
+    def restart(self) -> None:
+        self.kill()
+        self.start()
+
+    def logs(self) -> str:
+        return "".join(log.read_text(errors="replace") for log in self.dir.glob("*/log"))
+
+    def close(self) -> int:
+        self.launcher.stdin.close()
+        return self.launcher.wait()
 
 
 class ConnectApi:

@@ -7,13 +7,13 @@ import subprocess
 
 import requests
 from confluent_kafka import Consumer, Producer
-from harness import DIR, MAINSTEM, ROOT, Cluster, ConnectApi, Server, check, free_port, wait
+from harness import DIR, MAINSTEM, ROOT, Clients, ConnectApi, Server, check, free_port, wait
 
 MONITORING = ROOT / "monitoring"
 HOSTILE = 'a"} 1\n\\ü'
 
 
-class Node(Cluster, ConnectApi):
+class Node(Server, Clients, ConnectApi):
     """A node with /metrics and Connect."""
 
     def __init__(self):

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::interop::{Against, Profile, Which, binary, lost_markers, python_with};
+use crate::interop::{Against, Profile, Which, binary, class_path, lost_markers, python_with};
 
 const FOLDER: &str = "interop/connect";
 /// These check something that Apache Kafka doesn't have, or that doesn't depend on the log.
@@ -33,6 +33,9 @@ pub struct Options {
     /// Whose log to use.
     #[arg(long, default_value = "mainstem")]
     against: Against,
+    /// How many nodes the log has. In a cluster, a kill hits one of them.
+    #[arg(long, default_value_t = 1)]
+    nodes: u8,
     /// How often a check kills a worker, a node or a database.
     #[arg(long, default_value_t = 5)]
     kills: u32,
@@ -72,6 +75,7 @@ pub fn run(options: &Options) -> Result<()> {
             println!("{title}");
             let mut script = script(&format!("check_{check}.py"), &mainstem)?;
             script
+                .env("NODES", options.nodes.to_string())
                 .env("KILLS", options.kills.to_string())
                 .env("SEED", options.seed.to_string());
             if *which == Which::Kafka {
@@ -106,6 +110,8 @@ pub fn script(file: &str, mainstem: &Path) -> Result<Command> {
     let mut command = Command::new(python_with(FOLDER)?);
     command.arg(crate::root().join(FOLDER).join(file));
     command.env("MAINSTEM", std::path::absolute(mainstem)?);
+    command.env("XTASK", std::env::current_exe()?);
+    command.env("KAFKA_CLASS_PATH", class_path()?);
     Ok(command)
 }
 

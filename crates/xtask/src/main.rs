@@ -37,6 +37,8 @@ enum Task {
     Interop(interop::Options),
     /// Kill the nodes of a cluster under Java's and librdkafka's clients, and check that nothing is lost.
     Cluster(interop::cluster::Options),
+    /// Start nodes of Mainstem or Apache Kafka, and kill and restart them as the standard input says.
+    Nodes(interop::launcher::Options),
     /// Check the schema registry and the connectors with real databases and other people's clients.
     Connect(connect::Options),
     /// Check and build the console's pages, and test them in a browser.
@@ -59,6 +61,7 @@ fn main() -> Result<()> {
         Task::Tidy => tidy::run(),
         Task::Interop(options) => interop::run(&options),
         Task::Cluster(options) => interop::cluster::run(&options),
+        Task::Nodes(options) => interop::launcher::run(options),
         Task::Connect(options) => connect::run(&options),
         Task::Console(options) => console::run(&options),
         Task::Judges(options) => judges::run(&options),

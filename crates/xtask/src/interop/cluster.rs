@@ -1,7 +1,7 @@
 //! `cargo xtask cluster`: three nodes are killed and stopped under Java's and librdkafka's clients.
 //!
-//! `interop/cluster/check.py` decides what happens and judges the result. This file owns the processes. The script prints `KILL`, `STOP` or
-//! `START` with node ids, and continues when it reads a line.
+//! `interop/cluster/check.py` decides what happens and judges the result. This file owns the processes. The script prints the orders of
+//! [`launcher`], and continues when it reads a line.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use super::deadline::Deadline;
 use super::programs::{class_path, python};
 use super::running::Process;
 use super::systems::{Profile, Settings, System, TempDir, Which};
-use super::{Against, dump, lost_markers};
+use super::{Against, dump, launcher, lost_markers};
 
 const NODES: usize = 3;
 /// Time limit for each round of the script.
@@ -94,21 +94,10 @@ fn serve(script: &mut Command, nodes: &mut [System], limit: Duration) -> Result<
     let output = script.0.stdout.take().context("the script has an output")?;
     for line in BufReader::new(output).lines() {
         let line = line?;
-        let (verb, ids) = line.split_once(' ').unwrap_or_default();
-        let named = (1u8..).zip(nodes.iter_mut());
-        let named = named.filter(|(id, _)| ids.split(' ').any(|word| word == id.to_string()));
-        let mut named: Vec<&mut System> = named.map(|(_, node)| node).collect();
-        let done = match verb {
-            "KILL" => System::kill_together(&mut named),
-            "STOP" => named.into_iter().try_for_each(System::terminate),
-            "START" => System::start_again(&mut named),
-            _ => {
-                println!("  {line}");
-                continue;
-            }
-        };
-        done.context(line)?;
-        input.write_all(b"\n")?;
+        match launcher::obey(&line, nodes)? {
+            true => input.write_all(b"\n")?,
+            false => println!("  {line}"),
+        }
     }
     let status = script.0.wait()?;
     let seconds = limit.as_secs();

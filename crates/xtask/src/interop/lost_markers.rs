@@ -9,12 +9,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Result;
 
-/// JVM options that make a broker log nothing but the work on markers. `interop/connect/harness.py` has them, too.
+/// JVM options that make a broker log nothing but the work on markers.
 pub(super) const LOGGING: [&str; 2] = [
     "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
     "-Dorg.slf4j.simpleLogger.log.kafka.coordinator.transaction.TransactionMarkerChannelManager=info",
 ];
-/// A script exits with this code if it has failed after Apache Kafka skipped markers.
+/// The launcher exits with this code if Apache Kafka skipped markers. A script that has failed passes it on.
 pub const EXIT_CODE: i32 = 75;
 const SKIPPED: &str = "likely deleted already and hence can be skipped";
 /// The bug strikes in about one of three runs of `copier`.
@@ -31,6 +31,12 @@ pub(super) fn look_in(log: &str) {
 
 pub fn note() {
     ARE_LOST.store(true, Ordering::Relaxed);
+}
+
+pub(super) fn exit_if_lost() {
+    if ARE_LOST.load(Ordering::Relaxed) {
+        std::process::exit(EXIT_CODE);
+    }
 }
 
 /// Runs one check. No other may run at the same time.

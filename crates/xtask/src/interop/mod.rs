@@ -15,9 +15,11 @@ mod duckdb;
 mod dump;
 pub mod flink;
 mod kills;
+pub mod launcher;
 pub mod logins;
 pub mod lost_markers;
 mod permissions;
+mod ports;
 mod postgres;
 mod programs;
 mod quotas;
@@ -40,9 +42,10 @@ use clap::ValueEnum;
 pub use cli::Mainstem;
 pub use deadline::Deadline;
 pub use permissions::AUTHORIZER;
+pub use ports::free_port;
 use programs::Program;
 pub use programs::{class_path, must, python, python_with, target_dir};
-pub use systems::{Profile, Settings, System, TempDir, Which, binary, free_port};
+pub use systems::{Profile, Settings, System, TempDir, Which, binary};
 use transcript::Transcript;
 
 /// Time limit per program. The slowest takes minutes.

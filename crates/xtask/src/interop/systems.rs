@@ -1,6 +1,6 @@
 //! Starts, kills and stops the two systems under test, as lone nodes or as clusters.
 
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
@@ -11,6 +11,7 @@ use clap::ValueEnum;
 
 use super::deadline::Deadline;
 use super::lost_markers;
+use super::ports::free_port;
 use super::programs::{class_path, target_dir, telling_class_path};
 
 /// The file with a system's output, in its directory.
@@ -164,11 +165,6 @@ pub struct System {
     child: Child,
 }
 
-/// A port that is free now.
-pub fn free_port() -> Result<u16> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
-}
-
 /// The ports of one node of a cluster. They stay the same over restarts.
 #[derive(Debug, Clone, Copy)]
 struct Ports {
@@ -176,17 +172,9 @@ struct Ports {
     cluster: u16,
 }
 
-/// Ports that are free now, and all different.
 fn free_ports(nodes: usize) -> Result<Vec<Ports>> {
-    let mut held = Vec::new();
-    let mut next = || -> Result<u16> {
-        let listener = TcpListener::bind("127.0.0.1:0")?;
-        let port = listener.local_addr()?.port();
-        held.push(listener);
-        Ok(port)
-    };
     let ports = (0..nodes).map(|_| {
-        let (clients, cluster) = (next()?, next()?);
+        let (clients, cluster) = (free_port()?, free_port()?);
         Ok(Ports { clients, cluster })
     });
     ports.collect()
@@ -229,7 +217,6 @@ fn spawn(which: Which, dir: &Path, settings: &Settings, port: u16) -> Result<Chi
             let mut command = Command::new(settings.binary()?);
             command.arg("server").arg("--config");
             command.arg(dir.join(PROPERTIES));
-            command.args(["--http", "127.0.0.1:0"]);
             command
         }
         Which::Mainstem => {
@@ -238,12 +225,7 @@ fn spawn(which: Which, dir: &Path, settings: &Settings, port: u16) -> Result<Chi
                 .arg("server")
                 .arg("--data-dir")
                 .arg(dir.join("data"));
-            command.args([
-                "--listen",
-                &format!("127.0.0.1:{port}"),
-                "--http",
-                "127.0.0.1:0",
-            ]);
+            command.args(["--listen", &format!("127.0.0.1:{port}")]);
             if !settings.listeners.is_empty() {
                 command.args([
                     "-o",
@@ -267,7 +249,9 @@ fn spawn(which: Which, dir: &Path, settings: &Settings, port: u16) -> Result<Chi
             command
         }
     };
+    // These are variables, so that `Settings::options` can override them.
     let child = command
+        .env("MAINSTEM_HTTP", "127.0.0.1:0")
         .envs([("MAINSTEM_REGISTRY", "off"), ("MAINSTEM_CONNECT", "off")])
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
@@ -500,6 +484,11 @@ impl System {
         }
         self.child = spawn(self.which, &self.dir, &self.settings, self.port)?;
         self.wait_until_it_listens()
+    }
+
+    /// Makes the next start use another build of Mainstem.
+    pub fn use_binary(&mut self, binary: PathBuf) {
+        self.settings.binary = Some(binary);
     }
 
     pub fn which(&self) -> Which {

@@ -9,9 +9,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
+use crate::interop::ports::free_port;
 use crate::interop::programs::{Program, flink_class_path, java};
 use crate::interop::running::{Process, wait};
-use crate::interop::systems::free_port;
 
 /// Time limits: for the processes to start, and for the job to stop.
 const START: Duration = Duration::from_secs(120);

@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 
 use super::{Server, feed, is_root};
+use crate::interop::ports::free_port;
 use crate::interop::programs::must;
-use crate::interop::systems::{Profile, Settings, System, TempDir, Which, binary, free_port};
+use crate::interop::systems::{Profile, Settings, System, TempDir, Which, binary};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const ROOTS: &str = ", sslrootcert = 'ca.pem'";
