@@ -59,8 +59,11 @@ impl<'a> Placer<'a> {
         let ring = alternate_racks(active);
         // The id is random, so topics with one partition spread over the brokers too.
         let start: usize = self.topic_id.0.iter().copied().map(usize::from).sum();
+        // Laps count from the topic's first partition, so that each lap gives all brokers the same share.
+        let size = ring.len();
+        let turn = |at: usize| (start / size + at / size) * size + (start + at) % size;
         let placed =
-            partitions.map(|at| self.assign(at, stripe(&ring, &inactive, start + at, factor)));
+            partitions.map(|at| self.assign(at, stripe(&ring, &inactive, turn(at), factor)));
         placed.collect()
     }
 

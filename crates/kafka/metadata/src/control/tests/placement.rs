@@ -50,6 +50,28 @@ fn replicas_spread_over_brokers_and_racks() {
 }
 
 #[test]
+fn brokers_get_equal_shares_wherever_a_topic_starts() {
+    for (racks, partitions, factor) in [("aabb", 8, 2), ("aabbcc", 18, 3), ("-----", 5, 2)] {
+        let mut cluster = Cluster::new(racks);
+        for name in 0..12 {
+            cluster.create(replicated(&format!("t{name}"), partitions, factor));
+        }
+        assert_eq!(cluster.image.topics().count(), 12);
+        for topic in cluster.image.topics() {
+            let share = |id| {
+                topic
+                    .partitions
+                    .iter()
+                    .filter(|it| it.replicas.contains(&id))
+                    .count()
+            };
+            let shares = BTreeSet::from_iter(cluster.image.brokers().map(|it| share(it.id)));
+            assert_eq!(shares.len(), 1, "{racks}: {shares:?}");
+        }
+    }
+}
+
+#[test]
 fn topics_start_on_different_brokers() {
     let mut cluster = Cluster::new("---");
     for name in ["a", "b", "c"] {
