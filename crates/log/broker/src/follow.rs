@@ -221,6 +221,7 @@ impl Applier {
             let start = match self.incarnation {
                 Some(_) => Start::Idle {
                     high_watermark: opened.high_watermark,
+                    lag_ms_max: self.properties.number("replica.lag.time.max.ms"),
                 },
                 None => Start::Alone {
                     leader_epoch: topic.partition(index).map_or(0, |it| it.leader_epoch),

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use mainstem_protocol::ErrorCode;
 
 use crate::isr::{Isr, Proposal};
-use crate::limits::LAG_MS_MAX;
 use crate::{Ends, EpochEnd, Fetch};
 
 /// A partition as the metadata image has it.
@@ -53,9 +52,8 @@ struct Progress {
 }
 
 impl Progress {
-    fn is_recent(&self, now_ms: i64) -> bool {
-        self.caught_up_ms
-            .is_some_and(|then| now_ms - then <= LAG_MS_MAX)
+    fn has_caught_up_since(&self, time_ms: i64) -> bool {
+        self.caught_up_ms >= Some(time_ms)
     }
 
     fn may_join(&self, id: i32, brokers: &impl Brokers) -> bool {
@@ -71,6 +69,7 @@ pub(crate) struct Leader {
     /// The log end at the election.
     pub(crate) epoch_start: i64,
     min_isr: usize,
+    lag_ms_max: i64,
     /// The partition epoch in which the controller waits for the end of a recovery.
     recovers_in: Option<i32>,
     pub(crate) isr: Isr,
@@ -78,12 +77,19 @@ pub(crate) struct Leader {
 }
 
 impl Leader {
-    pub(crate) fn new(id: i32, assignment: &Assignment, ends: &Ends, now_ms: i64) -> Self {
+    pub(crate) fn new(
+        id: i32,
+        lag_ms_max: i64,
+        assignment: &Assignment,
+        ends: &Ends,
+        now_ms: i64,
+    ) -> Self {
         let mut leader = Self {
             id,
             epoch: assignment.leader_epoch,
             epoch_start: ends.log_end,
             min_isr: 0,
+            lag_ms_max,
             recovers_in: None,
             isr: Isr::new(assignment.isr.clone(), assignment.partition_epoch),
             followers: BTreeMap::new(),
@@ -198,7 +204,8 @@ impl Leader {
     /// Decides again which followers the high watermark waits for.
     pub(crate) fn review(&mut self, brokers: &impl Brokers, now_ms: i64) {
         for (id, progress) in &mut self.followers {
-            progress.is_joining = progress.is_recent(now_ms) && progress.may_join(*id, brokers);
+            progress.is_joining = progress.has_caught_up_since(now_ms - self.lag_ms_max)
+                && progress.may_join(*id, brokers);
         }
     }
 
@@ -225,7 +232,9 @@ impl Leader {
         brokers: &impl Brokers,
         now_ms: i64,
     ) -> Option<Proposal> {
-        let is_in_sync = |it: &Progress| it.end == Some(ends.log_end) || it.is_recent(now_ms);
+        let is_in_sync = |it: &Progress| {
+            it.end == Some(ends.log_end) || it.has_caught_up_since(now_ms - self.lag_ms_max)
+        };
         let mut members = self.isr.committed().to_vec();
         members.retain(|id| self.followers.get(id).is_none_or(is_in_sync));
         let is_recovering = self.recovers_in == Some(self.isr.partition_epoch());

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use mainstem_protocol::ErrorCode;
 
 use crate::leader::Leader;
+use crate::limits::LAG_MS_MAX;
 use crate::{Altered, Assignment, Brokers, Ends, EpochEnd, Fetch, Proposal, Safety, Served};
 
 #[derive(Debug)]
@@ -13,6 +14,7 @@ pub struct Replica {
     high_watermark: i64,
     leader_epoch: i32,
     role: Role,
+    lag_ms_max: i64,
 }
 
 #[derive(Debug)]
@@ -49,6 +51,7 @@ impl Replica {
             high_watermark,
             leader_epoch,
             role: Role::Alone,
+            lag_ms_max: LAG_MS_MAX,
         }
     }
 
@@ -60,7 +63,13 @@ impl Replica {
                 .max(ends.log_start),
             leader_epoch: -1,
             role: Role::Idle,
+            lag_ms_max: LAG_MS_MAX,
         }
+    }
+
+    /// Sets `replica.lag.time.max.ms`.
+    pub fn with_lag_limit(self, lag_ms_max: i64) -> Self {
+        Self { lag_ms_max, ..self }
     }
 
     pub fn high_watermark(&self) -> i64 {
@@ -104,7 +113,7 @@ impl Replica {
         let leader = assignment.leader;
         let (role, change) = match leader {
             Some(leader) if leader == id => {
-                let leader = Leader::new(id, assignment, ends, now_ms);
+                let leader = Leader::new(id, self.lag_ms_max, assignment, ends, now_ms);
                 (Role::Leader(Box::new(leader)), Change::Lead { epoch })
             }
             Some(_) => (Role::Follower { reported: 0 }, Change::Follow { leader }),

@@ -62,7 +62,10 @@ pub(crate) enum Start {
     /// On a lone node, it leads this epoch.
     Alone { leader_epoch: i32 },
     /// In a cluster, it waits for its role. Records above the stored high watermark may never have been committed.
-    Idle { high_watermark: i64 },
+    Idle {
+        high_watermark: i64,
+        lag_ms_max: i64,
+    },
 }
 
 #[derive(Debug)]
@@ -169,7 +172,13 @@ impl Partition {
                 log.begin_epoch(leader_epoch);
                 (Replica::alone(leader_epoch, &ends), leader_epoch)
             }
-            Start::Idle { high_watermark } => (Replica::recovered(high_watermark, &ends), NOT_LED),
+            Start::Idle {
+                high_watermark,
+                lag_ms_max,
+            } => (
+                Replica::recovered(high_watermark, &ends).with_lag_limit(lag_ms_max),
+                NOT_LED,
+            ),
         };
         log.on_committed(replica.high_watermark());
         Self {

@@ -128,6 +128,16 @@ fn a_follower_outside_its_leaders_offsets_cuts_or_empties_its_log() {
 }
 
 #[test]
+fn the_limit_of_a_followers_lag_can_be_set() {
+    let mut leader = Node::new(0, &[], 0);
+    leader.replica = leader.replica.with_lag_limit(100);
+    leader.assign(&assignment(0, 1, &[0, 1, 2]), 0);
+    let state = (&leader.ends(), &ALIVE);
+    assert_eq!(leader.replica.tick(state, 100), None);
+    assert_eq!(leader.replica.tick(state, 101).unwrap().isr, [(0, 7)]);
+}
+
+#[test]
 fn a_lagging_follower_counts_until_the_controller_has_removed_it() {
     let [mut leader, mut follower, _] = cluster([&[]; 3], &assignment(0, 1, &[0, 1, 2]));
     leader.produce(true).unwrap();

@@ -44,7 +44,10 @@ impl Holder {
         log.on_synced(&ticket);
         let name = (Str::from_static("orders"), Uuid::default(), 0);
         let queue = Arc::new(SyncQueue::new(Arc::new(Wakeups::new(1))));
-        let start = Start::Idle { high_watermark };
+        let start = Start::Idle {
+            high_watermark,
+            lag_ms_max: 30_000,
+        };
         let partition = Arc::new(Partition::new(name, start, log, Durability::Disk, queue));
         Self {
             id,
