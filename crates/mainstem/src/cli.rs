@@ -470,7 +470,7 @@ pub(crate) enum StorageCommand {
         /// directory that holds it. It is only read.
         #[arg(long, value_name = "DIR")]
         security_from: Option<PathBuf>,
-        /// Accepted for scripts: every node is its own quorum so far.
+        /// Accepted for scripts: a formatted node is always its own quorum.
         #[arg(long, short = 's')]
         standalone: bool,
     },

@@ -92,8 +92,9 @@ fn records_and_a_view_outlive_a_node_and_then_all() {
     nodes.remove(0).kill();
     produce(&nodes[0], 100..200);
     await_count(&nodes[1], 200);
-    let shown = nodes[0].run("cluster").out;
-    assert!(shown.contains("quorum"), "{shown}");
+    let shown = nodes[0].run("cluster");
+    assert!(shown.err.contains("voters 1,2,3"), "{shown:?}");
+    assert!(shown.lines()[0].ends_with("fenced"), "{shown:?}");
 
     drop(nodes);
     let nodes = cluster.start_all();
@@ -120,12 +121,12 @@ fn a_waiting_node_names_its_peers_and_stops_on_a_signal() {
 fn wrong_lists_are_refused_before_anything_starts() {
     let dir = tempfile::tempdir().unwrap();
     let cases = [
-        ("127.0.0.1:1,127.0.0.1:2", "needs at least 3 nodes"),
+        ("127.0.0.1:1,127.0.0.2:1", "needs at least 3 nodes"),
         (
-            "127.0.0.1:1,127.0.0.1:2,127.0.0.1:1",
+            "127.0.0.1:1,127.0.0.2:1,127.0.0.1:1",
             "has 127.0.0.1:1 twice",
         ),
-        ("127.0.0.1:1,127.0.0.1:2,a b", "\"a b\" in --cluster isn't"),
+        ("127.0.0.1:1,127.0.0.2:1,a b", "\"a b\" in --cluster isn't"),
         ("a.invalid,b.invalid,c.invalid", "add --insecure"),
     ];
     for (list, words) in cases {

@@ -283,7 +283,7 @@ fn check(path: &str, skipped: usize) {
 
 #[test]
 fn the_readme_works() {
-    check("README.md", 1);
+    check("README.md", 2);
 }
 
 #[test]

@@ -233,8 +233,8 @@ fn the_longest_prefix_wins() {
 fn a_clusters_replication_factors_are_reported() {
     for topics in ["default", "offsets.topic", "transaction.state.log"] {
         let name = format!("{topics}.replication.factor");
-        assert!(given(&format!("{name}=1")).warnings().is_empty());
-        let warnings = given(&format!("{name}=3")).warnings();
+        assert_eq!(given(&format!("{name}=1")).missing_replicas().count(), 0);
+        let warnings = Vec::from_iter(given(&format!("{name}=3")).missing_replicas());
         assert!(warnings.concat().starts_with(&name), "{warnings:?}");
     }
 }
