@@ -19,6 +19,7 @@ mod contract;
 mod controller;
 mod coordinators;
 mod descriptors;
+mod disk_watch;
 mod fetch_sessions;
 mod follow;
 mod format;

@@ -93,8 +93,8 @@ pub const DISK_LOOK_MIN: Duration = Duration::from_millis(100);
 pub const DISK_FULL_WARNING: Duration = Duration::from_secs(60);
 /// Threads that sync logs.
 pub const SYNC_THREADS: usize = 8;
-/// A member of a cluster gives up its partitions if a sync takes longer.
-pub const SYNC_STUCK_MS: i64 = 5_000;
+/// A member of a cluster gives up its partitions and the quorum if a write or a sync takes longer.
+pub const DISK_HANG_MS: i64 = 5_000;
 /// How long ListOffsets on a member of a cluster waits for earlier records to be committed.
 pub const LIST_OFFSETS_WAIT: Duration = Duration::from_millis(500);
 /// Commands that may wait for the controller.

@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Instant;
@@ -21,7 +21,8 @@ use tokio::sync::Notify;
 
 use crate::clock::uptime_ms;
 use crate::descriptors::MaybeNoDescriptor;
-use crate::limits::{DESCRIPTOR_RETRY, SYNC_STUCK_MS, SYNC_THREADS, UNDURABLE_BYTES_MAX};
+use crate::disk_watch::DiskWatch;
+use crate::limits::{DESCRIPTOR_RETRY, SYNC_THREADS, UNDURABLE_BYTES_MAX};
 use crate::metrics::Histogram;
 use crate::wakeups::Wakeups;
 use crate::warnings::Warnings;
@@ -41,9 +42,6 @@ pub(crate) trait Syncable: Debug + Send + Sync {
     fn end_sync(&self, ticket: &SyncTicket, result: std::io::Result<()>) -> bool;
 }
 
-/// The start time of a thread that isn't syncing.
-const IDLE: i64 = i64::MAX;
-
 /// A partition to sync. If its sync couldn't start, the ticket is kept for the retry.
 type Due = (Arc<dyn Syncable>, Option<SyncTicket>);
 
@@ -60,8 +58,8 @@ pub(crate) struct SyncQueue {
     stopping: AtomicBool,
     undurable_bytes: AtomicU64,
     room: Notify,
-    /// When each thread began its sync.
-    began_ms: [AtomicI64; SYNC_THREADS],
+    /// Covers the appends and syncs of all partitions.
+    pub(crate) watch: DiskWatch,
     has_failure: AtomicBool,
 }
 
@@ -76,16 +74,14 @@ impl SyncQueue {
             stopping: AtomicBool::new(false),
             undurable_bytes: AtomicU64::new(0),
             room: Notify::new(),
-            began_ms: std::array::from_fn(|_| AtomicI64::new(IDLE)),
+            watch: DiskWatch::default(),
             has_failure: AtomicBool::new(false),
         }
     }
 
-    /// True while a sync hangs, and from the failure of a log until the node restarts. It takes no lock.
+    /// True while the disk hangs, and from the failure of a log until the node restarts. It takes no lock.
     pub(crate) fn is_stuck(&self) -> bool {
-        let limit = uptime_ms() - SYNC_STUCK_MS;
-        let hangs = |began: &AtomicI64| began.load(Ordering::Relaxed) < limit;
-        self.has_failure.load(Ordering::Relaxed) || self.began_ms.iter().any(hangs)
+        self.has_failure.load(Ordering::Relaxed) || self.watch.hangs(uptime_ms())
     }
 
     /// Records that a log is offline.
@@ -160,20 +156,20 @@ pub(crate) fn start(queue: &Arc<SyncQueue>) -> std::io::Result<Vec<JoinHandle<()
             let queue = queue.clone();
             std::thread::Builder::new()
                 .name(format!("sync-{at}"))
-                .spawn(move || run(&queue, &queue.began_ms[at]))
+                .spawn(move || run(&queue))
         })
         .collect()
 }
 
-fn run(queue: &SyncQueue, began_ms: &AtomicI64) {
+fn run(queue: &SyncQueue) {
     while let Some((partition, tried)) = queue.pop() {
         let Some(ticket) = tried.or_else(|| partition.begin_sync()) else {
             continue;
         };
         let began = Instant::now();
-        began_ms.store(uptime_ms(), Ordering::Relaxed);
+        let watched = queue.watch.begin();
         let result = partition.sync(&ticket);
-        began_ms.store(IDLE, Ordering::Relaxed);
+        drop(watched);
         if let Err(error) = &result
             && error.is_no_descriptor()
             && !queue.stopping.load(Ordering::Acquire)

@@ -91,7 +91,7 @@ impl Heartbeats {
 
     fn request(&self, phase: Phase) -> BrokerHeartbeatRequest {
         // Otherwise acks=all would wait for this node's disk until it drops out of every ISR.
-        let is_stuck = self.node.sync.is_stuck();
+        let is_stuck = self.node.sync.is_stuck() || self.voter.is_stuck();
         if is_stuck {
             self.voter.tell(Input::HandOver);
         }

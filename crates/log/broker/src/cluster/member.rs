@@ -240,7 +240,7 @@ impl Member {
             *phase != Phase::Released
                 && std::mem::replace(phase, Phase::Stopping) != Phase::Stopping
         });
-        let (done, wait) = mpsc::channel();
+        let (done, wait) = mpsc::sync_channel(1);
         let (phase, peers, voter) = (
             self.phase.subscribe(),
             self.peers.clone(),

@@ -13,8 +13,9 @@ use tokio::sync::{oneshot, watch};
 
 use super::limits::VOTER_BURST;
 use super::transport::Outboxes;
-use crate::clock::now_ms;
+use crate::clock::{now_ms, uptime_ms};
 use crate::config::Halt;
+use crate::disk_watch::DiskWatch;
 use crate::peers::Dialer;
 use crate::threads::spawn;
 
@@ -35,16 +36,22 @@ enum Event {
     Stop,
 }
 
-/// Sends to the voter's thread. The queue is short: a connection has one request in it, and Raft limits the messages in flight.
+/// Sends to the voter's thread.
 #[derive(Clone, Debug)]
 pub(super) struct Voter {
     events: Sender<Event>,
     pub(super) status: watch::Receiver<Status>,
+    writes: Arc<DiskWatch>,
 }
 
 impl Voter {
     pub(super) fn tell(&self, input: Input) {
         let _ = self.events.send(Event::Input(input));
+    }
+
+    /// True while a write of its store hangs.
+    pub(super) fn is_stuck(&self) -> bool {
+        self.writes.hangs(uptime_ms())
     }
 
     pub(super) fn learn(&self, seat: Seat) {
@@ -80,12 +87,15 @@ impl VoterThreads {
         runtime: Handle,
         halt: &Halt,
     ) -> std::io::Result<Self> {
+        // Bound: a connection has one request in it, and Raft limits the messages in flight.
         let (events, inbox) = channel();
+        // Bound: while the disk hangs, only elections and the entries that Raft has in flight add writes.
         let (writes, to_write) = channel();
         let status = watch::Sender::new(quorum.status());
         let voter = Voter {
             events,
             status: status.subscribe(),
+            writes: Arc::default(),
         };
         let driver = Driver {
             quorum,
@@ -130,6 +140,7 @@ fn write(
     voter: &Voter,
 ) -> Result<(), mainstem_quorum::StoreError> {
     for write in writes {
+        let _watched = voter.writes.begin();
         voter.tell(Input::Written(store.write(write)?));
     }
     Ok(())

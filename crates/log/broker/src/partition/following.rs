@@ -82,6 +82,7 @@ impl Partition {
         let first = batches.first().filter(overlaps);
         let _alone = first.map(|_| self.files.write().unwrap_or_else(PoisonError::into_inner));
         let (now_ms, mut enqueue) = (now_ms(), false);
+        let _watched = self.queue.watch.begin();
         let appended = self.with(|state| {
             self.check_awaited(state, sent)?;
             for batch in &batches {

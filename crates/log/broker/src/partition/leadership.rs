@@ -112,6 +112,7 @@ impl Leadership {
         now_ms: i64,
     ) -> Result<(Appended, i64), PartitionError> {
         let mut woken = Woken::default();
+        let _watched = self.queue.watch.begin();
         let (appended, log_start, enqueue) = self.with(|state| {
             if state.repair.is_some() {
                 // The replica was elected during a repair, whose checkpoints aren't written yet.

@@ -1,6 +1,8 @@
 //! Several real nodes in one process. Each has a loopback address of its own, so its ports stay free while it is down.
 
 mod coordinators;
+mod disks;
+mod faults;
 mod forming;
 mod replication;
 mod routing;
@@ -9,7 +11,6 @@ mod transactions;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
 
 use mainstem_broker::{ClusterConfig, Halt, NodeConfig, RunningNode, StartError, random_id, start};
 use mainstem_protocol::messages::create_topics_request::{
@@ -27,19 +28,11 @@ use crate::wire::{self, Wire};
 
 /// A loaded machine must not look like a death. A node that is killed is still noticed at once, by its closed connection.
 const SESSION: &str = "broker.session.timeout.ms=8000";
-const PATIENCE: Duration = Duration::from_secs(90);
 
 /// Waits until `look` finds something.
 #[track_caller]
 pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let began = Instant::now();
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(began.elapsed() < PATIENCE, "waited in vain for {what}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    routing::eventually(|| look().ok_or_else(|| format!("waiting for {what}")))
 }
 
 /// A start that may wait for other nodes.

@@ -1,13 +1,10 @@
 //! Tests that partitions replicate: what is acknowledged survives, and the replicas end up with equal batches.
 
-use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
-use std::sync::{Arc, Condvar, Mutex};
 
 use bytes::Bytes;
-use mainstem_broker::NodeConfig;
 use mainstem_broker::disk::{Disk, MemDisk};
 use mainstem_protocol::batch::{BatchHeader, batches};
 use mainstem_protocol::frame::decode_response_header;
@@ -19,84 +16,17 @@ use mainstem_protocol::messages::{
 };
 use mainstem_protocol::{ApiKey, Decoder, ErrorCode, Message, Str};
 
+use super::faults::{Fault, Faults, restart_on, start_faulty};
 use super::{Nodes, until};
-use crate::hooked_disk::{Access, HookedDisk, Hooks};
 use crate::offsets::list_offset;
 use crate::power_failure::delete_records;
 use crate::wire::{Wire, batch, code, produce, produce_request, request_bytes, sequenced};
 
-const TOPIC: &str = "orders";
-
-/// What a node's disk does to the files of a partition.
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum Fault {
-    Full,
-    WritesHang,
-    SyncsFail,
-}
-
-#[derive(Debug, Default)]
-struct Faults {
-    active: Mutex<Vec<(&'static str, Fault)>>,
-    healed: Condvar,
-    is_hanging: AtomicBool,
-}
-
-/// Ends a fault when it is dropped.
-struct Injected(Arc<Faults>, &'static str);
-
-impl Faults {
-    fn inject(self: &Arc<Self>, partition: &'static str, fault: Fault) -> Injected {
-        self.active.lock().unwrap().push((partition, fault));
-        Injected(self.clone(), partition)
-    }
-}
-
-impl Drop for Injected {
-    fn drop(&mut self) {
-        self.0.active.lock().unwrap().retain(|it| it.0 != self.1);
-        self.0.healed.notify_all();
-    }
-}
-
-impl Hooks for Faults {
-    fn before(&self, access: Access, path: &Path) -> io::Result<()> {
-        let mut active = self.active.lock().unwrap();
-        loop {
-            let found = active
-                .iter()
-                .find(|it| path.iter().any(|part| part == it.0));
-            match (found.map(|it| it.1), access) {
-                (Some(Fault::Full), Access::Write) => return Err(io::ErrorKind::StorageFull.into()),
-                (Some(Fault::SyncsFail), Access::Sync) => {
-                    return Err(io::Error::other("a bad sector"));
-                }
-                (Some(Fault::WritesHang), Access::Write) => {
-                    self.is_hanging.store(true, Ordering::Release);
-                    active = self.healed.wait(active).unwrap();
-                }
-                _ => return Ok(()),
-            }
-        }
-    }
-}
-
-fn restart_on(nodes: &mut Nodes, disks: impl IntoIterator<Item = (i32, Arc<dyn Disk>)>) {
-    let config = |(id, disk)| NodeConfig {
-        disk: Some(disk),
-        ..nodes.config(id)
-    };
-    let configs = disks.into_iter().map(config).collect();
-    nodes.restart_with(configs);
-}
+pub(super) const TOPIC: &str = "orders";
 
 /// Three nodes with faults that a test can turn on, and a topic that node 1 leads.
 fn faulty() -> (Nodes, [Arc<Faults>; 3]) {
-    let (mut nodes, faults) = (Nodes::new(&[]), [(); 3].map(|()| Arc::<Faults>::default()));
-    let disks = faults
-        .iter()
-        .map(|it| Arc::new(HookedDisk(it.clone())) as Arc<dyn Disk>);
-    restart_on(&mut nodes, Nodes::IDS.into_iter().zip(disks));
+    let (nodes, faults) = start_faulty();
     nodes.create(TOPIC, &[&[1, 2, 3]]);
     (nodes, faults)
 }
@@ -108,7 +38,7 @@ fn with_topic(replicas: &[i32]) -> Nodes {
 }
 
 /// Sends a batch to the live nodes until one acknowledges it. Returns its offset.
-fn commit(nodes: &Nodes, records: &Bytes) -> i64 {
+pub(super) fn commit(nodes: &Nodes, records: &Bytes) -> i64 {
     until("an acknowledgement", || {
         let responses = nodes
             .live()
@@ -121,7 +51,7 @@ fn commit(nodes: &Nodes, records: &Bytes) -> i64 {
     })
 }
 
-fn produce_with(wire: &mut Wire, topic: &str, acks: i16, value: &[u8]) -> ErrorCode {
+pub(super) fn produce_with(wire: &mut Wire, topic: &str, acks: i16, value: &[u8]) -> ErrorCode {
     let mut request = produce_request(topic, batch(value));
     (request.acks, request.timeout_ms) = (acks, 300);
     code(&wire.ask(9, &request).responses[0].partition_responses[0])
@@ -179,7 +109,7 @@ fn stored(nodes: &Nodes, id: i32) -> Bytes {
 
 /// Waits until the live nodes have the same bytes, and returns their batches.
 #[track_caller]
-fn await_equal_logs(nodes: &Nodes) -> Vec<BatchHeader> {
+pub(super) fn await_equal_logs(nodes: &Nodes) -> Vec<BatchHeader> {
     until("equal logs", || {
         let logs: Vec<_> = nodes
             .live()
@@ -192,7 +122,7 @@ fn await_equal_logs(nodes: &Nodes) -> Vec<BatchHeader> {
     })
 }
 
-fn await_isr(nodes: &Nodes, size: usize) -> i32 {
+pub(super) fn await_isr(nodes: &Nodes, size: usize) -> i32 {
     nodes
         .await_partition(TOPIC, 0, |it| {
             it.isr_nodes.len() == size && nodes.live().contains(&it.leader_id)

@@ -28,7 +28,7 @@ pub(super) fn eventually<T, E: Debug>(mut attempt: impl FnMut() -> Result<T, E>)
             Ok(value) => return value,
             Err(error) => assert!(Instant::now() < deadline, "still {error:?}"),
         }
-        std::thread::sleep(Duration::from_millis(20));
+        std::thread::yield_now();
     }
 }
 

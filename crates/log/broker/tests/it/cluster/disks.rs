@@ -1,0 +1,78 @@
+//! Tests that one bad disk doesn't stop a cluster.
+
+use std::sync::Arc;
+
+use mainstem_broker::disk::{Disk, MemDisk};
+use mainstem_protocol::ErrorCode;
+use mainstem_protocol::messages::MetadataRequest;
+
+use super::faults::{Fault, restart_on, start_faulty};
+use super::replication::{TOPIC, await_equal_logs, await_isr, commit, produce_with};
+use super::{Nodes, until};
+use crate::wire::batch;
+
+/// The disk of the active controller hangs, but its heartbeats go on.
+fn check_hanging(fault: Fault) {
+    let (nodes, faults) = start_faulty();
+    let stuck = nodes.quorum().leader_id;
+    let (leader, third) = (stuck % 3 + 1, (stuck + 1) % 3 + 1);
+    nodes.create(TOPIC, &[&[leader, stuck, third]]);
+    commit(&nodes, &batch(b"before"));
+    let at = usize::try_from(stuck - 1).unwrap();
+    let hanging = faults[at].inject(["node-1", "node-2", "node-3"][at], fault);
+    let send = || produce_with(&mut nodes.wire(leader), TOPIC, -1, b"during");
+    until("an acknowledgement", || {
+        (send() == ErrorCode::None).then_some(())
+    });
+    // Its lag would take it out of this ISR too, but it would go on leading other partitions.
+    until("a fence", || {
+        let unfenced = nodes
+            .wire(leader)
+            .ask(12, &MetadataRequest::default())
+            .brokers;
+        unfenced.iter().all(|it| it.node_id != stuck).then_some(())
+    });
+    drop(hanging);
+    await_isr(&nodes, 3);
+    await_equal_logs(&nodes);
+}
+
+#[test]
+fn producers_go_on_without_a_node_whose_syncs_hang() {
+    check_hanging(Fault::SyncsHang);
+}
+
+#[test]
+fn producers_go_on_without_a_node_whose_writes_hang() {
+    check_hanging(Fault::WritesHang);
+}
+
+#[test]
+fn an_idle_controller_whose_disk_hangs_hands_over() {
+    let (nodes, faults) = start_faulty();
+    let stuck = nodes.quorum().leader_id;
+    let at = usize::try_from(stuck - 1).unwrap();
+    let _hanging = faults[at].inject("__mainstem_quorum-0", Fault::SyncsHang);
+    nodes.create(TOPIC, &[&[1, 2, 3]]);
+    until("another controller", || {
+        (nodes.quorum().leader_id != stuck).then_some(())
+    });
+}
+
+#[test]
+fn the_quorum_elects_leaders_on_disks_that_clients_have_filled() {
+    let (mut nodes, disks) = (Nodes::new(&[]), [(); 3].map(|()| MemDisk::new()));
+    let small = disks.iter().map(|disk| {
+        disk.set_capacity(Some(4 << 20));
+        Arc::new(disk.clone()) as Arc<dyn Disk>
+    });
+    restart_on(&mut nodes, Nodes::IDS.into_iter().zip(small));
+    nodes.create(TOPIC, &[&[1, 2, 3]]);
+    let mut wire = nodes.wire(1);
+    until("a full disk", || {
+        let code = produce_with(&mut wire, TOPIC, -1, &vec![7; 64 << 10]);
+        (code == ErrorCode::KafkaStorageError).then_some(())
+    });
+    nodes.kill(1);
+    assert_ne!(await_isr(&nodes, 2), 1);
+}
