@@ -44,7 +44,7 @@ impl Host {
         ClusterLog::sharing(narrow(&self.connections), &self.topics)
     }
 
-    /// See [`RunningJob::start`]. Whenever the job runs, it ends the worker's [`Self::rest`].
+    /// See [`RunningJob::start`]. Whenever the job runs, it wakes the worker.
     pub fn start<F, E>(
         &self,
         name: &str,
@@ -69,7 +69,7 @@ impl Host {
     }
 
     /// Waits until the worker should look at its jobs again. `is_quiet` is true if its last look found nothing new.
-    pub async fn rest(&self, is_quiet: bool) {
+    pub(crate) async fn rest(&self, is_quiet: bool) {
         if is_quiet {
             // Rights and retries depend on more than the jobs, so the worker looks anyway.
             let _ = tokio::time::timeout(IDLE_GLANCE, self.activity.notified()).await;

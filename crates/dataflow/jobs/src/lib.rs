@@ -3,8 +3,8 @@
 //! A job computes in steps. A [`Body`] gets the next records, and changes its [`State`] and its [`Output`]. Everything that a step read and
 //! wrote is committed in one transaction. So after a crash, a job continues as if nothing had happened.
 //!
-//! [`run`] runs a job on any [`Log`]: a cluster, or a [`MemoryLog`] that fails as planned. [`RunningJob`] gives it a thread. The jobs of a worker
-//! share a [`Host`].
+//! [`run`] runs a job on any [`Log`]: a cluster, or a [`MemoryLog`] that fails as planned. [`RunningJob`] gives it a thread. A [`worker`] decides
+//! which tasks of SQL or Connect run in this process. They share a [`Host`].
 
 pub mod background;
 mod body;
@@ -28,16 +28,19 @@ mod progress;
 mod query;
 mod reactor;
 pub mod redrive;
+mod retry;
 mod running;
+mod service_thread;
 mod session;
 mod share;
 mod sink;
 mod state;
 mod status;
 mod task;
+pub mod team;
 mod topic_watch;
 mod upstream;
-pub mod workers;
+pub mod worker;
 
 pub use body::{Body, SamePartitions};
 pub use clock::{Clock, EventTime, Timing};
@@ -50,7 +53,9 @@ pub use memory::{Faults, MemoryClient, MemoryLog};
 pub use output::{Output, OutputRecord, Rejected};
 pub use progress::Position;
 pub use query::run;
+pub use retry::Retry;
 pub use running::RunningJob;
+pub use service_thread::{Priority, ServiceThread};
 pub use share::{Reserved, Share, StepMemory};
 pub use sink::copy::{Book, Copying, Moment};
 pub use sink::in_state::run_sink;

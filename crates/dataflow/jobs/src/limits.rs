@@ -52,8 +52,10 @@ pub const OFFSETS_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 pub const TRANSACTION_TIME: Duration = Duration::from_secs(60);
 /// Open problems that a job remembers, and so doesn't log again.
 pub const OPEN_PROBLEMS: usize = 16;
-/// The shortest and the longest wait before a job starts again.
+/// The shortest and the longest wait before a task starts again, or a worker connects again.
 pub const RESTART: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
+/// How long a worker tries to leave its team.
+pub const LEAVE_TIME: Duration = Duration::from_secs(2);
 /// How long a sink may take for a commit before the job reports it.
 pub const SINK_SLOW: Duration = Duration::from_secs(10);
 /// Records that a sink decodes at once. Decoded, they may be many times as large.

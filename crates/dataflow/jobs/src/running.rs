@@ -68,6 +68,11 @@ impl RunningJob {
     pub fn status(&self) -> &Arc<Status> {
         &self.status
     }
+
+    /// After this, dropping the job doesn't wait for its thread.
+    pub(crate) fn detach(&mut self) {
+        self.thread = None;
+    }
 }
 
 impl Drop for RunningJob {

@@ -266,11 +266,8 @@ impl Status {
         let Some(share) = self.share.get() else {
             return Ok(Reserved::default());
         };
-        tokio::select! {
-            biased;
-            () = self.stopped() => Err(JobError::Stopped),
-            reserved = share.reserve() => Ok(reserved),
-        }
+        let reserved = self.unless_stopped(share.reserve()).await;
+        reserved.ok_or(JobError::Stopped)
     }
 
     pub(crate) fn is_memory_scarce(&self) -> bool {
@@ -294,6 +291,15 @@ impl Status {
     pub async fn stopped(&self) {
         let mut wanted = self.wanted();
         let _ = wanted.wait_for(|wanted| wanted.mode == Mode::Stopped).await; // the sender is in `self`
+    }
+
+    /// Drops `work` and returns `None` if the job has to stop first.
+    pub async fn unless_stopped<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased; // so that tests can be repeated
+            () = self.stopped() => None,
+            done = work => Some(done),
+        }
     }
 
     /// Called when the job has processed everything that existed when `request` was made. Returns true if that was the last request.

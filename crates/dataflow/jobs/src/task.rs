@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 
 use mainstem_protocol::Str;
-use mainstem_stdx::Backoff;
 
 use crate::clock::Timing;
 use crate::inputs::Inputs;
@@ -16,6 +15,7 @@ use crate::ledger::Ledger;
 use crate::limits::RESTART;
 use crate::log::{Log, LogError, Topic};
 use crate::progress::{Position, Stored};
+use crate::retry::Retry;
 use crate::session::Session;
 use crate::status::Status;
 
@@ -59,29 +59,24 @@ pub(crate) async fn run<L: Log, W: Work>(
     mut work: impl FnMut() -> W,
     status: &Status,
 ) -> Result<(), JobError> {
-    let mut backoff = Backoff::new(RESTART.0, RESTART.1);
+    let mut retry = Retry::new(job.name.to_string(), status, RESTART.1);
     let mut fenced = None;
-    loop {
+    while !status.is_stopped() {
         let before = status.committed_at();
         let done = attempt(log, job, work(), status, &mut fenced).await;
         status.note_released();
-        match done {
-            Err(JobError::Stopped) => return Ok(()),
+        let error = match done {
+            Err(JobError::Stopped) => break,
             Err(JobError::NewPartitions) => continue,
-            Err(error) if error.is_retriable() => {
-                status.interrupt(format!("{}: {error}; retrying", job.name));
-            }
+            Err(error) if error.is_retriable() => error,
             done => return done,
-        }
+        };
         if status.committed_at() != before {
-            backoff.reset();
+            retry.reset();
         }
-        tokio::select! {
-            biased; // so that tests can be repeated
-            () = status.stopped() => return Ok(()),
-            () = log.sleep(backoff.next(0)) => {}
-        }
+        retry.pause(log, &error.to_string()).await;
     }
+    Ok(())
 }
 
 /// Runs a job until something fails. `fenced` is the number of this worker, after another one has claimed the job.
@@ -101,10 +96,8 @@ async fn attempt<W: Work>(
         *fenced = None;
         start(log, job, &mut work, status).await
     };
-    let (mut session, intake) = tokio::select! {
-        biased;
-        () = status.stopped() => return Ok(()),
-        started = starting => started?,
+    let Some((mut session, intake)) = status.unless_stopped(starting).await.transpose()? else {
+        return Ok(());
     };
     status.note_started();
     let done = work.run(log, &mut session, intake).await;

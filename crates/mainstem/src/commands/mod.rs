@@ -31,8 +31,6 @@ mod quota;
 mod schema;
 pub(crate) mod server;
 #[cfg(feature = "products")]
-mod service_thread;
-#[cfg(feature = "products")]
 mod services;
 #[cfg(feature = "products")]
 mod sql;

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use mainstem_broker::MetricsText;
 use mainstem_console::{Console, ConsoleOptions, Requests};
+use mainstem_jobs::{Priority, ServiceThread};
 use mainstem_monitor::alerts::AlertOptions;
 use mainstem_monitor::{Metric, Monitor, MonitorOptions};
 
-use super::service_thread::{Priority, ServiceThread};
 use crate::cli::AlertSources;
 use crate::failure::Failure;
 use crate::limits::MONITOR_SERIES_MAX;

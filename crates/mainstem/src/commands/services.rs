@@ -5,11 +5,11 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 use mainstem_broker::RunningNode;
 use mainstem_connect::{Connect, ConnectOptions, Variables};
+use mainstem_jobs::{Priority, ServiceThread};
 use mainstem_registry::Registry;
 use mainstem_sql::{Files, WorkerOptions};
 use mainstem_web::{Endpoint, Gate};
 
-use super::service_thread::{Priority, ServiceThread};
 use crate::address::Listen;
 use crate::cli::ServiceOptions;
 use crate::failure::Failure;

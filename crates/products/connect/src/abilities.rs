@@ -1,6 +1,6 @@
 //! What the workers know about each other, so that each task runs where it can.
 
-use mainstem_jobs::workers::Worker as Member;
+use mainstem_jobs::team::Member;
 use mainstem_security::Site;
 
 use crate::ownership::CHECKS_OWNERS;

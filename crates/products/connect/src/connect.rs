@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 use crate::metrics::TaskMetrics;
 use crate::options::ConnectOptions;
 use crate::service::Service;
-use crate::worker::Worker;
+use crate::worker::Connectors;
 
 /// A worker of Connect. Clones share it.
 #[derive(Clone)]
@@ -34,16 +34,15 @@ impl Connect {
         listener: TcpListener,
         stop: impl Future<Output = ()>,
     ) -> std::io::Result<()> {
-        let mut worker = Worker::new(self.0.clone());
         let router = crate::rest::router(self.0.clone());
         let gate = self.0.options.gate.clone();
-        let served = tokio::select! {
-            served = mainstem_web::serve(listener, router, Limits::default(), gate, Surface::Connect) => served,
-            never = worker.run() => match never {},
-            () = stop => Ok(()),
+        let serving = async {
+            tokio::select! {
+                served = mainstem_web::serve(listener, router, Limits::default(), gate, Surface::Connect) => served,
+                () = stop => Ok(()),
+            }
         };
-        worker.leave().await;
-        served
+        Connectors::worker(self.0.clone()).run_until(serving).await
     }
 
     /// The figures of this worker's tasks, for the connectors that a caller may see.

@@ -18,10 +18,10 @@ pub(crate) const TOPICS_MAX: usize = 10_000;
 pub(crate) const STEP_BYTES: usize = 4 * 1024 * 1024;
 /// Offsets of dead letters that a sink remembers for each partition. After a crash, letters beyond these may be written again.
 pub(crate) const LETTERS_REMEMBERED: usize = 10_000;
-/// The first pause before a task or a worker starts again.
+/// The first pause before an internal topic is read or written again.
 pub(crate) const RETRY_FIRST: Duration = Duration::from_millis(50);
-/// The longest pause before a worker connects again.
-pub(crate) const RECONNECT_MAX: Duration = Duration::from_secs(2);
+/// The longest such pause.
+pub(crate) const RETRY_LONGEST: Duration = Duration::from_secs(2);
 /// How often a worker without tasks checks the cluster.
 pub(crate) const IDLE_TICK: Duration = Duration::from_secs(1);
 /// How often a worker checks that its topics still exist.

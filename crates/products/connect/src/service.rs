@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use mainstem_client::{Cluster, OffsetSpec};
 use mainstem_jobs::Host;
-use mainstem_jobs::workers::Worker as Member;
+use mainstem_jobs::team::Member;
 use mainstem_security::Site;
 use mainstem_stdx::Secret;
 use tokio::sync::{Notify, OnceCell};

@@ -17,13 +17,13 @@ use std::time::Duration;
 
 use mainstem_access::{Denied, Rights};
 use mainstem_jobs::limits::IDLE_WAIT;
-use mainstem_jobs::{JobError, Log, LogError, Status};
+use mainstem_jobs::{JobError, Log, LogError, Retry, Status};
 use mainstem_plugin::{Context, Direction, Error, Files};
 use mainstem_protocol::Str;
-use mainstem_stdx::{Backoff, lock};
+use mainstem_stdx::lock;
 
 use crate::error::RequestError;
-use crate::limits::{RETRY_FIRST, TOPICS_MAX};
+use crate::limits::TOPICS_MAX;
 use crate::plan::Plan;
 use crate::topics::offsets::Offsets;
 use crate::topics::{Fold, Names, TaskId};
@@ -116,7 +116,7 @@ impl Task {
     ) -> Result<(), TaskError> {
         let patience: i64 = self.plan.errors.number("errors.retry.timeout");
         let longest = Duration::from_millis(self.plan.errors.number("errors.retry.delay.max.ms"));
-        let mut backoff = Backoff::new(RETRY_FIRST, longest.max(RETRY_FIRST));
+        let mut retry = Retry::new(self.id.to_string(), &self.status, longest);
         let mut failing_since = None;
         while !self.status.is_stopped() {
             let error = match self.attempt(log, &is_current).await {
@@ -131,7 +131,7 @@ impl Task {
             };
             // A task that has worked in between has cleared its problem.
             if self.status.trouble().is_none() {
-                backoff.reset();
+                retry.reset();
                 failing_since = None;
             }
             // As in Kafka Connect, the timeout doesn't apply to an outage of the cluster.
@@ -141,9 +141,7 @@ impl Task {
             {
                 return Err(TaskError::GaveUp(Box::new(error)));
             }
-            self.status
-                .interrupt(format!("{}: {}; retrying", self.id, self.describe(&error)));
-            self.unless_stopped(log.sleep(backoff.next(0))).await;
+            retry.pause(log, &self.describe(&error)).await;
         }
         Ok(())
     }
@@ -154,24 +152,25 @@ impl Task {
         log: &mut impl Log,
         is_current: impl AsyncFn() -> Result<bool, RequestError>,
     ) -> Result<(), TaskError> {
-        let Some(offsets) = self.unless_stopped(self.claim(log)).await.transpose()? else {
+        let status = &self.status;
+        let Some(offsets) = status.unless_stopped(self.claim(log)).await.transpose()? else {
             return Ok(());
         };
         // A stale task could undo its fencing with that claim (KIP-618).
         if !is_current().await? {
-            self.status.stop();
+            status.stop();
             return Ok(());
         }
         self.plan.permit(&self.rights)?;
         match self.plan.connector.direction {
-            Direction::Source(start) => match self
+            Direction::Source(start) => match status
                 .unless_stopped(start(self.context(), offsets.all()))
                 .await
             {
                 Some(source) => source::run(self, log, source?, &offsets).await,
                 None => Ok(()),
             },
-            Direction::Sink(start) => match self.unless_stopped(start(self.context())).await {
+            Direction::Sink(start) => match status.unless_stopped(start(self.context())).await {
                 Some(sink) => sink::run(self, log, sink?, &offsets).await,
                 None => Ok(()),
             },
@@ -215,14 +214,6 @@ impl Task {
             tasks: self.tasks,
             config: self.plan.config.clone(),
             files: self.files.clone(),
-        }
-    }
-
-    async fn unless_stopped<T>(&self, work: impl Future<Output = T>) -> Option<T> {
-        tokio::select! {
-            biased; // so that tests can be repeated
-            () = self.status.stopped() => None,
-            done = work => Some(done),
         }
     }
 

@@ -18,9 +18,9 @@ use serde_json::Value as Json;
 use tokio::sync::{Mutex, OnceCell};
 
 use crate::error::RequestError;
-use crate::limits::{RECONNECT_MAX, RETRY_FIRST, TOPICS_CHECK, WRITE_ATTEMPTS};
+use crate::limits::{RETRY_FIRST, RETRY_LONGEST, TOPICS_CHECK, WRITE_ATTEMPTS};
 use configs::{Configs, OUR_HEADER, Owner};
-pub(crate) use follower::Follower;
+pub(crate) use follower::{Folded, Follower};
 use statuses::Statuses;
 
 /// Small segments, so that compaction soon removes old offsets. Every start of a task reads them all.
@@ -208,7 +208,7 @@ impl Topics {
         mut decide: impl FnMut(&Configs) -> Result<Vec<Entry>, RequestError>,
     ) -> Result<(), RequestError> {
         let _turn = self.writing.lock().await;
-        let mut backoff = Backoff::new(RETRY_FIRST, RECONNECT_MAX);
+        let mut backoff = Backoff::new(RETRY_FIRST, RETRY_LONGEST);
         for _ in 0..WRITE_ATTEMPTS {
             match self.try_change(&mut decide).await {
                 Err(RequestError::Write(TransactionError::Fenced { .. })) => {}

@@ -1,202 +1,192 @@
-//! A worker follows the configurations and its team, runs its share of the tasks, and reports on them.
-//!
-//! It compares what should be with what is, again and again. So a missed event or a stale status corrects itself.
+//! Connect's part of a [`Worker`]. It has work only while the topics exist and Apache's workers don't use them.
 
+mod news;
 mod slot;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
-use mainstem_client::{ClientError, GroupError};
-use mainstem_jobs::workers::{Seat, Team, Worker as Member};
-use mainstem_stdx::{Backoff, lock};
+use mainstem_client::Cluster;
+use mainstem_jobs::team::Team;
+use mainstem_jobs::worker::{
+    Definitions, Handover, Joining, Lost, NextRound, Product, Slot, Slots, Worker,
+};
+use mainstem_stdx::lock;
+use tokio::sync::watch;
 
 use crate::abilities::{self, Abilities};
 use crate::error::RequestError;
-use crate::limits::{IDLE_TICK, RECONNECT_MAX, RETRY_FIRST};
+use crate::limits::IDLE_TICK;
 use crate::loggers::Logger;
 use crate::ownership::Audience;
 use crate::service::Service;
 use crate::topics::configs::{self, Configs};
-use crate::topics::statuses::{self, Report, Statuses};
-use crate::topics::{Entry, TaskId, Topics};
-use slot::Slot;
+use crate::topics::{Folded, TaskId, Topics};
+use news::news;
+use slot::Run;
 pub(crate) use slot::spawn;
 
-/// Why a worker lost touch with the cluster.
-#[derive(Debug, thiserror::Error)]
-enum Lost {
-    #[error(transparent)]
-    Topics(#[from] RequestError),
-    #[error(transparent)]
-    Request(#[from] ClientError),
-    #[error(transparent)]
-    Group(#[from] GroupError),
-}
-
-pub(crate) struct Worker {
+pub(crate) struct Connectors {
     service: Arc<Service>,
-    seat: Option<Seat>,
-    /// The topics that the slots were started from. Their positions mean nothing in others.
-    topics: Weak<Topics>,
-    slots: BTreeMap<TaskId, Slot>,
+    /// The topics that the tasks were started from. Their positions mean nothing in others.
+    topics: Option<Arc<Topics>>,
 }
 
-impl Worker {
-    pub(crate) fn new(service: Arc<Service>) -> Self {
-        Self {
-            service,
-            seat: None,
-            topics: Weak::new(),
-            slots: BTreeMap::new(),
-        }
-    }
-
-    pub(crate) async fn run(&mut self) -> Infallible {
-        let mut backoff = Backoff::new(RETRY_FIRST, RECONNECT_MAX);
-        let mut last_error = String::new();
-        loop {
-            if let Err(error) = self.work().await {
-                if std::mem::replace(&mut last_error, error.to_string()) != last_error {
-                    tracing::warn!(%error, "the worker for connectors lost touch with the cluster, and keeps trying");
-                }
-                tokio::time::sleep(backoff.next(0)).await;
-                continue;
-            }
-            self.leave().await;
-            tokio::select! {
-                () = self.service.created.notified() => {}
-                () = tokio::time::sleep(IDLE_TICK) => {}
-            }
-        }
-    }
-
-    /// Ends all tasks, then leaves the team.
-    pub(crate) async fn leave(&mut self) {
-        self.slots.values().for_each(Slot::stop);
-        for slot in self.slots.values() {
-            slot.end().await;
-        }
-        self.slots.clear();
-        lock(&self.service.metrics).clear();
-        if let Some(mut seat) = self.seat.take() {
-            // If the cluster doesn't respond, the others notice after the session.
-            let _ = tokio::time::timeout(RECONNECT_MAX, seat.leave()).await;
-        }
-    }
-
-    /// Works as long as the topics exist and are ours.
-    async fn work(&mut self) -> Result<(), Lost> {
-        let Some(topics) = self.service.topics().await? else {
-            self.leave().await;
-            let Service { options, names, .. } = &*self.service;
-            options.topics.until_it_may_exist(&names.configs).await;
-            return Ok(());
+impl Connectors {
+    pub(crate) fn worker(service: Arc<Service>) -> Worker<Self> {
+        let joining = Joining {
+            group: service.names.group.clone(),
+            me: service.member(),
+            keeps_seat: service.options.keeps_seat,
+            is_in_cluster: service.site.is_in_cluster(),
         };
-        if self.topics.as_ptr() != Arc::as_ptr(&topics) {
-            self.leave().await;
-            self.topics = Arc::downgrade(&topics);
+        let host = service.host.clone();
+        Worker::new(
+            Self {
+                service,
+                topics: None,
+            },
+            host,
+            joining,
+        )
+    }
+}
+
+impl Product for Connectors {
+    type Id = TaskId;
+    type Task = Run;
+    type Definitions = Following;
+
+    const JOBS: &str = "connectors";
+    const HANDOVER: Handover = Handover::AfterEnd;
+
+    async fn open(&mut self) -> Result<Option<Following>, Lost> {
+        self.topics = match &self.topics {
+            Some(known) => {
+                let topics = self.service.topics().await?;
+                topics.filter(|now| Arc::ptr_eq(now, known) && now.configs.read(Configs::are_ours))
+            }
+            None => Some(wait_for_topics(&self.service).await?),
+        };
+        Ok(self.topics.clone().map(|topics| Following {
+            service: self.service.clone(),
+            changes: topics.configs.changes(),
+            // Levels from before the start don't apply, as in Kafka Connect.
+            loggers: topics.configs.read(|configs| configs.loggers.clone()),
+            topics,
+        }))
+    }
+
+    async fn withdrawn(&self) {
+        if let Some(topics) = &self.topics {
+            topics.lost().await;
         }
+    }
+
+    fn close(&mut self) {
+        self.topics = None;
+        lock(&self.service.metrics).clear();
+    }
+}
+
+/// Waits until the topics exist and are ours.
+async fn wait_for_topics(service: &Service) -> Result<Arc<Topics>, RequestError> {
+    let Service { options, names, .. } = service;
+    loop {
+        match service.topics().await? {
+            Some(topics) if become_ours(&topics).await => return Ok(topics),
+            Some(_) => {}
+            None => options.topics.until_it_may_exist(&names.configs).await,
+        }
+        let _ = tokio::time::timeout(IDLE_TICK, service.created.notified()).await; // another worker may create them
+    }
+}
+
+/// Returns false if the topics are lost first.
+async fn become_ours(topics: &Topics) -> bool {
+    let mut changes = topics.configs.changes();
+    while !topics.configs.read(Configs::are_ours) {
         tokio::select! {
-            followed = self.follow(&topics) => followed,
-            () = topics.lost() => Ok(()),
+            changed = changes.changed() => if changed.is_err() { return false },
+            () = topics.lost() => return false,
         }
     }
+    true
+}
 
-    async fn follow(&mut self, topics: &Arc<Topics>) -> Result<(), Lost> {
-        let mut changes = topics.configs.changes();
-        while !topics.configs.read(Configs::are_ours) {
-            self.leave().await;
-            if changes.changed().await.is_err() {
-                return Ok(());
-            }
-        }
-        let (me, group) = (self.service.member(), &topics.names.group);
-        // A new group forms slowly. Without other workers, there is nothing to wait for. But the nodes of a cluster all come at once.
-        let others = topics.cluster.describe_group(group).await?;
-        let is_first = others.is_none_or(|group| group.members.is_empty());
-        let is_alone = is_first && !self.service.site.is_in_cluster();
-        let mut team = is_alone.then(|| Team::alone(&me));
-        self.seat = Some(Seat::take(
-            &topics.cluster,
-            group,
-            &me,
-            self.service.options.keeps_seat,
-        ));
-        // Levels from before the start don't apply, as in Kafka Connect.
-        let mut loggers = topics.configs.read(|configs| configs.loggers.clone());
-        while topics.configs.read(Configs::are_ours) {
-            topics
-                .configs
-                .read(|configs| self.follow_loggers(configs, &mut loggers));
-            let is_quiet = match &team {
-                Some(team) => self.reconcile(topics, team).await?,
-                None => true,
-            };
-            let seat = self.seat.as_mut().expect("it was taken before the loop");
-            tokio::select! {
-                next = seat.next() => team = Some(next?),
-                changed = changes.changed() => if changed.is_err() { return Ok(()) },
-                () = self.service.host.rest(is_quiet) => {}
-            }
-        }
-        tracing::warn!(
-            "Apache Kafka Connect has written to topic {}, so this worker stops its connectors. To run both, use --connect-topics PREFIX; to take them back, stop it and resume any connector",
-            topics.names.configs
-        );
-        Ok(())
-    }
+/// The configurations, while the worker follows them.
+pub(crate) struct Following {
+    service: Arc<Service>,
+    topics: Arc<Topics>,
+    changes: watch::Receiver<Folded<Configs>>,
+    /// The [`Configs::loggers`] of the last round.
+    loggers: BTreeMap<String, (i64, String)>,
+}
 
-    fn follow_loggers(&self, configs: &Configs, seen: &mut BTreeMap<String, (i64, String)>) {
-        for (name, record) in &configs.loggers {
-            if seen.insert(name.clone(), record.clone()).as_ref() != Some(record)
-                && let Ok(logger) = Logger::parse(name, &record.1)
-            {
-                lock(&self.service.loggers).set(name, logger);
+impl Following {
+    fn set_loggers(&mut self) {
+        self.topics.configs.read(|configs| {
+            for (name, record) in &configs.loggers {
+                if self.loggers.insert(name.clone(), record.clone()).as_ref() != Some(record)
+                    && let Ok(logger) = Logger::parse(name, &record.1)
+                {
+                    lock(&self.service.loggers).set(name, logger);
+                }
             }
-        }
-    }
-
-    /// Returns true if there was nothing to report, and no task is about to end.
-    async fn reconcile(&mut self, topics: &Arc<Topics>, team: &Team) -> Result<bool, RequestError> {
-        let mine = topics.configs.read(|configs| {
-            let mine = share(configs, team);
-            // A slot stays until its thread has ended, so a task never runs twice on one worker.
-            self.slots.retain(|task, slot| {
-                slot.follow(configs.get(&task.connector).filter(|_| mine.contains(task)))
-            });
-            mine
         });
-        for task in mine {
-            if !self.slots.contains_key(&task) {
-                self.start(topics, task).await?;
-            }
-        }
-        *lock(&self.service.metrics) = topics.configs.read(|configs| {
-            let metrics = self
-                .slots
-                .iter()
-                .filter_map(|(TaskId { connector, .. }, slot)| {
-                    Some(slot.metrics(Audience::of(topics, connector, configs.get(connector)?)))
-                });
+    }
+
+    fn set_metrics(&self, slots: &Slots<TaskId, Run>) {
+        let all: BTreeMap<_, _> = slots.current().chain(slots.stopping()).collect();
+        *lock(&self.service.metrics) = self.topics.configs.read(|configs| {
+            let metrics = all.into_iter().filter_map(|(task, slot)| {
+                let name = &task.connector;
+                let audience = Audience::of(&self.topics, name, configs.get(name)?);
+                Some(slot::metrics(task, slot, audience))
+            });
             metrics.collect()
         });
-        let entries = topics.configs.read(|configs| {
-            topics
-                .statuses
-                .read(|statuses| self.news(configs, statuses, team))
-        });
-        topics.report(&entries).await?;
-        Ok(entries.is_empty() && !self.slots.values().any(Slot::is_leaving))
+    }
+}
+
+impl Definitions for Following {
+    type Id = TaskId;
+    type Task = Run;
+
+    fn cluster(&self) -> &Cluster {
+        &self.topics.cluster
     }
 
-    async fn start(&mut self, topics: &Arc<Topics>, task: TaskId) -> Result<(), RequestError> {
-        let name = &task.connector;
+    fn begin_round(&mut self) -> bool {
+        if !self.topics.configs.read(Configs::are_ours) {
+            tracing::warn!(
+                "Apache Kafka Connect has written to topic {}, so this worker stops its connectors. To run both, use --connect-topics PREFIX; to take them back, stop it and resume any connector",
+                self.topics.names.configs
+            );
+            return false;
+        }
+        self.set_loggers();
+        // An error means that the reader of the topic has ended.
+        self.changes.has_changed().is_ok()
+    }
+
+    fn share(&self, team: &Team) -> BTreeSet<TaskId> {
+        self.topics.configs.read(|configs| share(configs, team))
+    }
+
+    fn update(&self, task: &TaskId, slot: &mut Slot<Run>) -> bool {
+        self.topics.configs.read(|configs| {
+            let definition = configs.get(&task.connector);
+            definition.is_some_and(|definition| slot::update(task, slot, definition))
+        })
+    }
+
+    async fn start(&mut self, task: &TaskId) -> Result<Option<Slot<Run>>, Lost> {
+        let (name, topics) = (&task.connector, &self.topics);
         let definition = topics.configs.read(|configs| configs.get(name).cloned());
         let Some(definition) = definition.filter(|definition| task.index < definition.tasks())
         else {
-            return Ok(());
+            return Ok(None);
         };
         // With another number of tasks, their shares change. So a task must fence more than its own predecessor (KIP-618).
         if definition.check_readable().is_ok() && definition.unfenced_tasks != definition.tasks() {
@@ -215,61 +205,34 @@ impl Worker {
                 })
                 .await?;
         }
-        self.slots.insert(
-            task.clone(),
-            Slot::start(&self.service, topics, task, definition),
-        );
+        Ok(Some(slot::start(&self.service, topics, task, definition)))
+    }
+
+    async fn report(
+        &mut self,
+        slots: &mut Slots<TaskId, Run>,
+        team: Option<&Team>,
+    ) -> Result<NextRound, Lost> {
+        let Some(team) = team else {
+            return Ok(NextRound::OnActivity);
+        };
+        self.set_metrics(slots);
+        let (me, statuses) = (self.service.member(), &self.topics.statuses);
+        let entries = self
+            .topics
+            .configs
+            .read(|configs| statuses.read(|stored| news(&me, slots, configs, stored, team)));
+        self.topics.report(&entries).await?;
+        // Even a worker without tasks keeps looking, because it corrects stale statuses.
+        Ok(match entries.is_empty() {
+            true => NextRound::OnActivity,
+            false => NextRound::Soon,
+        })
+    }
+
+    async fn changed(&mut self) -> Result<(), Lost> {
+        let _ = self.changes.changed().await; // `begin_round` gets the same error
         Ok(())
-    }
-
-    /// The statuses that differ from what this worker sees.
-    fn news(&self, configs: &Configs, stored: &Statuses, team: &Team) -> Vec<Entry> {
-        let address = &worker_id(&self.service.member(), team);
-        let mut entries = Vec::new();
-        for (task, slot) in self.slots.iter().filter(|(_, slot)| !slot.is_leaving()) {
-            let report = slot.report(address);
-            if stored.tasks.get(task) != Some(&report) {
-                entries.push(statuses::task(task, Some(&report)));
-            }
-            let new = slot
-                .take_topics()
-                .into_iter()
-                .filter(|(topic, _)| !stored.topics(&task.connector).contains(topic.as_str()));
-            entries.extend(new.map(|(topic, used_at)| statuses::topic(&topic, task, used_at)));
-        }
-        // One worker does what concerns no running task.
-        let is_first = team
-            .workers
-            .first()
-            .is_some_and(|first| first.id == team.me);
-        for (task, report) in &stored.tasks {
-            let is_removed = configs
-                .get(&task.connector)
-                .is_none_or(|definition| task.index >= definition.tasks());
-            let is_orphan = team
-                .workers
-                .iter()
-                .all(|worker| worker_id(worker, team) != report.worker_id);
-            if is_removed
-                && !self.slots.contains_key(task)
-                && (report.worker_id == *address || (is_orphan && is_first))
-            {
-                entries.push(statuses::task(task, None));
-            }
-        }
-        if is_first {
-            entries.extend(connector_news(configs, stored, address));
-        }
-        entries
-    }
-}
-
-/// What statuses call a worker. The API listens on loopback, so workers on different machines may have the same address.
-fn worker_id(worker: &Member, team: &Team) -> String {
-    let mut others = team.workers.iter().filter(|other| other.id != worker.id);
-    match others.any(|other| other.name == worker.name) {
-        true => format!("{}@{}", worker.id, worker.name),
-        false => worker.name.clone(),
     }
 }
 
@@ -292,54 +255,4 @@ fn share(configs: &Configs, team: &Team) -> BTreeSet<TaskId> {
         .into_iter()
         .filter_map(|name| tasks.remove(name))
         .collect()
-}
-
-/// A connector has no code of its own that runs, so its status follows from what the user wants.
-fn connector_news(configs: &Configs, stored: &Statuses, address: &str) -> Vec<Entry> {
-    let mut entries = Vec::new();
-    for (name, definition) in configs.all() {
-        let is_stopping = definition.tasks() == 0 && stored.has_tasks(name);
-        let report = Report {
-            state: definition.target.into(),
-            trace: None,
-            is_warning: false,
-            worker_id: address.to_owned(),
-            generation: definition.generation,
-        };
-        if !is_stopping && stored.connectors.get(name) != Some(&report) {
-            entries.push(statuses::connector(name, Some(&report)));
-        }
-    }
-    for name in stored
-        .connectors
-        .keys()
-        .filter(|name| configs.get(name).is_none() && !stored.has_tasks(name))
-    {
-        entries.extend(stored.reset_topics(name));
-        entries.push(statuses::connector(name, None));
-    }
-    entries
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn workers_with_the_same_address_get_different_ids() {
-        let workers =
-            [("a", "host:1"), ("b", "host:1"), ("c", "host:2")].map(|(id, name)| Member {
-                id: id.to_owned(),
-                name: name.to_owned(),
-                abilities: String::new(),
-            });
-        let team = Team {
-            me: "a".to_owned(),
-            workers: workers.to_vec(),
-        };
-        assert_eq!(
-            workers.map(|worker| worker_id(&worker, &team)),
-            ["a@host:1", "b@host:1", "host:2"]
-        );
-    }
 }

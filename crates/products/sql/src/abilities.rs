@@ -3,7 +3,7 @@
 use std::path::{Component, Path};
 
 use mainstem_client::Member as GroupMember;
-use mainstem_jobs::workers::{Worker, assign, decode};
+use mainstem_jobs::team::{Member, assign, decode};
 use mainstem_security::{Files, Site};
 use serde::{Deserialize, Serialize};
 
@@ -50,7 +50,7 @@ impl Abilities {
         serde_json::to_string(self).unwrap_or_default()
     }
 
-    pub(crate) fn of(worker: &Worker) -> Self {
+    pub(crate) fn of(worker: &Member) -> Self {
         serde_json::from_str(&worker.abilities).unwrap_or(Self {
             files: Files::Below(Vec::new()),
             helps_out: false,
@@ -200,7 +200,7 @@ mod tests {
                 files,
                 helps_out: true,
             };
-            let worker = mainstem_jobs::workers::Worker {
+            let worker = mainstem_jobs::team::Member {
                 id: "a".to_owned(),
                 name: "a".to_owned(),
                 abilities: abilities.encode(),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use mainstem_client::Cluster;
-use mainstem_jobs::workers::WORKERS;
+use mainstem_jobs::team::WORKERS;
 
 use crate::definitions::{Definition, Definitions};
 use crate::error::SqlError;

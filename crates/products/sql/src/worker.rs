@@ -1,29 +1,26 @@
-//! Runs the jobs of a cluster: its views and sinks.
-//!
-//! A worker follows the definitions, and runs those that belong to it in the [team](mainstem_jobs::workers) of all workers. If the cluster
-//! can't be reached, its jobs wait and continue by themselves.
+//! SQL's part of a [worker](mainstem_jobs::worker). Each view, sink or `INSERT` is a job with one task.
 
 mod excess;
 mod homes;
 mod jobs;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::{Arc, Mutex};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime};
 
-use mainstem_client::{ClientError, Cluster, ClusterOptions, GroupError, LogTable, TableError};
-use mainstem_jobs::workers::{Seat, Team, WORKERS, Worker as Member};
-use mainstem_jobs::{TopicWatch, background};
+use mainstem_client::{Cluster, ClusterOptions, LogTable};
+use mainstem_jobs::team::{Member, Team, WORKERS};
+use mainstem_jobs::worker::{
+    self, Definitions, Handover, Joining, Lost, NextRound, Product, Slot, Slots,
+};
+use mainstem_jobs::{Priority, ServiceThread, TopicWatch};
 use mainstem_security::{Files, Site};
-use mainstem_stdx::{Backoff, lock};
-use tokio::sync::Notify;
+use mainstem_stdx::lock;
 
-use self::jobs::Jobs;
-use crate::abilities::Abilities;
+use self::jobs::{Context, Run};
+use crate::abilities::{self, Abilities};
 use crate::definitions::{Catalog, DEFINITIONS};
-use crate::error::SqlError;
-use crate::memory;
 use crate::owners::Owners;
 use crate::report::{Report, Reporter};
 
@@ -31,8 +28,6 @@ use crate::report::{Report, Reporter};
 const COUNTERS: Duration = Duration::from_secs(1);
 /// How often a worker looks for the first definition.
 const LOOK: Duration = Duration::from_millis(250);
-/// The pause after an error.
-const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
 
 /// The newest reports of a worker's jobs, for metrics.
 pub type Reports = Arc<Mutex<BTreeMap<String, Report>>>;
@@ -93,138 +88,171 @@ impl WorkerOptions {
 
 /// A worker on a thread of its own. It stops its jobs when it is dropped.
 pub struct Worker {
-    stop: Arc<Notify>,
-    thread: Option<JoinHandle<()>>,
+    _thread: ServiceThread,
 }
 
 impl Worker {
     pub fn start(options: WorkerOptions) -> std::io::Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
-        let stop = Arc::new(Notify::new());
-        let stopped = stop.clone();
-        let body = move || {
-            let mut jobs = Jobs::new(&options);
-            let mut seat = None;
-            runtime.block_on(async {
-                tokio::select! {
-                    () = follow(&options, &mut jobs, &mut seat) => {}
-                    () = stopped.notified() => {}
-                }
-                if let Some(seat) = &mut seat {
-                    seat.leave().await;
-                }
-            });
+        let thread = ServiceThread::spawn("jobs", Priority::Normal, async |stop| {
+            let _ = Sql::worker(options).run_until(stop).await; // dropping the sender is the signal
+            Ok(())
+        })?;
+        Ok(Self { _thread: thread })
+    }
+}
+
+struct Sql(Rc<Context>);
+
+impl Sql {
+    fn worker(options: WorkerOptions) -> worker::Worker<Self> {
+        let context = Rc::new(Context::new(options));
+        let options = &context.options;
+        let abilities = Abilities {
+            files: options.files.clone(),
+            helps_out: options.helps_out,
+            knows_owners: options.owners.are_known(),
+            site: context.site.clone(),
         };
-        Ok(Self {
-            stop,
-            thread: Some(background::spawn("jobs", body)?),
+        let joining = Joining {
+            group: WORKERS.to_owned(),
+            me: Member {
+                id: options.id.clone(),
+                name: options.name.clone(),
+                abilities: abilities.encode(),
+            },
+            keeps_seat: options.keeps_seat,
+            is_in_cluster: options.site.is_some(),
+        };
+        let host = context.host.clone();
+        worker::Worker::new(Self(context), host, joining)
+    }
+}
+
+impl Product for Sql {
+    type Id = String;
+    type Task = Run;
+    type Definitions = Following;
+
+    const JOBS: &str = "views and sinks";
+    const HANDOVER: Handover = Handover::AtOnce;
+
+    async fn open(&mut self) -> Result<Option<Following>, Lost> {
+        let options = &self.0.options;
+        options.topics.until_it_may_exist(DEFINITIONS).await;
+        let cluster = Cluster::connect(ClusterOptions {
+            client_id: options.id.clone(), // tells sessions that the worker lives
+            ..options.cluster.clone()
+        });
+        let cluster = cluster.await?;
+        while cluster.find_topic(DEFINITIONS).await?.is_none() {
+            tokio::time::sleep(LOOK).await;
+        }
+        let table = LogTable::open(&cluster, DEFINITIONS).await?;
+        Ok(Some(Following {
+            context: self.0.clone(),
+            position: table.position()?,
+            catalog: Catalog::read(&table),
+            table,
+            homeless: Vec::new(),
+            reporter: Reporter::new(&cluster),
+            counted: Instant::now(),
+            cluster,
+        }))
+    }
+}
+
+/// The definitions, while the worker follows them.
+struct Following {
+    context: Rc<Context>,
+    cluster: Cluster,
+    table: LogTable,
+    /// The catalogue has the table's records at least up to here.
+    position: i64,
+    catalog: Catalog,
+    /// The sinks of this round that can't start before their home is stored.
+    homeless: Vec<String>,
+    reporter: Reporter,
+    /// When counters were last published.
+    counted: Instant,
+}
+
+impl Definitions for Following {
+    type Id = String;
+    type Task = Run;
+
+    fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    fn has_same_rights(&self, name: &String, run: &Run) -> bool {
+        self.context.has_same_rights(name, run, &self.catalog)
+    }
+
+    fn share(&self, team: &Team) -> BTreeSet<String> {
+        let jobs = self.catalog.jobs();
+        let names: Vec<&str> = jobs.iter().map(|(name, _)| *name).collect();
+        let all: Vec<Abilities> = team.workers.iter().map(Abilities::of).collect();
+        let ids: Vec<&str> = team.workers.iter().map(|it| it.id.as_str()).collect();
+        let suited: BTreeMap<&str, Vec<usize>> = jobs
+            .iter()
+            .map(|(name, job)| (*name, abilities::suited(&all, &ids, job)))
+            .collect();
+        let mine = team.mine(&names, |worker, job| {
+            suited.get(job).is_some_and(|all| all.contains(&worker))
+        });
+        mine.into_iter().map(str::to_owned).collect()
+    }
+
+    fn update(&self, name: &String, slot: &mut Slot<Run>) -> bool {
+        let definition = self.catalog.get(name);
+        definition.is_some_and(|definition| jobs::update(slot, definition))
+    }
+
+    async fn start(&mut self, name: &String) -> Result<Option<Slot<Run>>, Lost> {
+        let definition = self
+            .catalog
+            .get(name)
+            .expect("the share is from this catalogue");
+        if homes::missing(&self.context.site, definition).is_some() {
+            self.homeless.push(name.clone());
+            return Ok(None);
+        }
+        Ok(Some(self.context.start((name, definition), &self.catalog)))
+    }
+
+    async fn report(
+        &mut self,
+        slots: &mut Slots<String, Run>,
+        _: Option<&Team>,
+    ) -> Result<NextRound, Lost> {
+        let context = &self.context;
+        if !self.homeless.is_empty() {
+            homes::store(&self.cluster, &context.site, &self.homeless).await?;
+            self.homeless.clear();
+        }
+        context.limit_states(slots);
+        context.limit_records(slots);
+        let with_counters = self.counted.elapsed() >= COUNTERS;
+        let reports = context.reports(slots);
+        jobs::log_failures(slots, &reports);
+        let has_news = context.options.share(&reports);
+        self.reporter.publish(reports, with_counters).await?;
+        let ended = slots.ended().iter();
+        let removed = ended.filter(|name| self.catalog.get(name).is_none());
+        self.reporter.remove(removed.cloned().collect()).await?;
+        if with_counters {
+            self.counted = Instant::now();
+        }
+        Ok(match slots.current().next() {
+            None => NextRound::OnChange,
+            Some(_) if has_news => NextRound::Soon,
+            Some(_) => NextRound::OnActivity,
         })
     }
-}
 
-impl Drop for Worker {
-    fn drop(&mut self) {
-        self.stop.notify_one();
-        if let Some(thread) = self.thread.take() {
-            // After a panic, there is nothing left to stop.
-            let _ = thread.join();
-        }
-    }
-}
-
-/// Why a worker lost touch with the cluster.
-#[derive(Debug, thiserror::Error)]
-enum Lost {
-    #[error(transparent)]
-    Request(#[from] ClientError),
-    #[error(transparent)]
-    Table(#[from] TableError),
-    #[error(transparent)]
-    Group(#[from] GroupError),
-    #[error(transparent)]
-    Definitions(#[from] SqlError),
-}
-
-/// Follows the definitions until the worker stops.
-async fn follow(options: &WorkerOptions, jobs: &mut Jobs, seat: &mut Option<Seat>) {
-    let mut backoff = Backoff::new(RETRY.0, RETRY.1);
-    loop {
-        options.topics.until_it_may_exist(DEFINITIONS).await;
-        let began = Instant::now();
-        if let Err(error) = work(options, jobs, seat).await {
-            tracing::warn!(%error, "the worker lost touch with the cluster; its jobs go on when they can");
-        }
-        if began.elapsed() > RETRY.1 {
-            backoff.reset();
-        }
-        tokio::time::sleep(backoff.next(0)).await;
-    }
-}
-
-async fn work(
-    options: &WorkerOptions,
-    jobs: &mut Jobs,
-    seat: &mut Option<Seat>,
-) -> Result<(), Lost> {
-    let cluster = Cluster::connect(ClusterOptions {
-        client_id: options.id.clone(), // tells sessions that the worker lives
-        ..options.cluster.clone()
-    });
-    let cluster = cluster.await?;
-    while cluster.find_topic(DEFINITIONS).await?.is_none() {
-        tokio::time::sleep(LOOK).await;
-    }
-    let definitions = LogTable::open(&cluster, DEFINITIONS).await?;
-    let abilities = Abilities {
-        files: options.files.clone(),
-        helps_out: options.helps_out,
-        knows_owners: options.owners.are_known(),
-        site: jobs.site.clone(),
-    };
-    let me = Member {
-        id: options.id.clone(),
-        name: options.name.clone(),
-        abilities: abilities.encode(),
-    };
-    // A new group forms slowly. Without other workers, there is nothing to wait for. But the nodes of a cluster all come at once.
-    let group = cluster.describe_group(WORKERS).await?;
-    let is_alone = options.site.is_none() && group.is_none_or(|group| group.members.is_empty());
-    let mut team = is_alone.then(|| Team::alone(&me));
-    let seat = seat.insert(Seat::take(&cluster, WORKERS, &me, options.keeps_seat));
-    let mut reporter = Reporter::new(&cluster);
-    let mut position = definitions.position()?;
-    let mut counted = Instant::now();
-    let state_memory = options.state_memory.unwrap_or_else(memory::for_states);
-    let record_memory = memory::for_records();
-    let mut catalog = Catalog::read(&definitions);
-    loop {
-        jobs.check_owners(&catalog);
-        if let Some(team) = &team {
-            let homeless = jobs.adapt(&catalog, team);
-            if !homeless.is_empty() {
-                homes::store(&cluster, &jobs.site, &homeless).await?;
-            }
-        }
-        jobs.limit_states(state_memory);
-        jobs.limit_records(record_memory);
-        let with_counters = counted.elapsed() >= COUNTERS;
-        let reports = jobs.reports();
-        jobs.log_failures(&reports);
-        let is_quiet = !options.share(&reports);
-        reporter.publish(reports, with_counters).await?;
-        reporter.remove(jobs.take_removed(&catalog)).await?;
-        if with_counters {
-            counted = Instant::now();
-        }
-        tokio::select! {
-            next = seat.next() => team = Some(next?),
-            changed = definitions.changed(position) => {
-                position = changed?;
-                catalog = Catalog::read(&definitions);
-            }
-            () = jobs.rest(is_quiet), if !jobs.is_empty() => {}
-        }
+    async fn changed(&mut self) -> Result<(), Lost> {
+        self.position = self.table.changed(self.position).await?;
+        self.catalog = Catalog::read(&self.table);
+        Ok(())
     }
 }

@@ -45,7 +45,12 @@ pub(super) async fn run(
     };
     task.status.note_started();
     // A commit isn't interrupted: an open transaction would hold back all readers until it times out.
-    while let Some(step) = task.unless_stopped(running.gather(log)).await.transpose()? {
+    while let Some(step) = task
+        .status
+        .unless_stopped(running.gather(log))
+        .await
+        .transpose()?
+    {
         running.commit(log, &step).await?;
         if step.is_drained {
             log.sleep(COMMIT_PAUSE).await;

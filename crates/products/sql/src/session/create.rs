@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use datafusion::sql::sqlparser::ast;
 use mainstem_client::{ClientError, Cluster, OffsetSpec};
-use mainstem_jobs::workers::WORKERS;
+use mainstem_jobs::team::WORKERS;
 use mainstem_jobs::{Body, Job, grow_topic};
 use mainstem_plugin::Guarantee;
 use mainstem_protocol::ErrorCode;

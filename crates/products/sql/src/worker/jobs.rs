@@ -1,52 +1,43 @@
-//! The jobs on one worker: it starts, stops and limits them, and reports on them.
+//! How a worker starts the jobs of SQL, limits their memory, and reports on them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
-use std::thread::JoinHandle;
 use std::time::Instant;
 
 use mainstem_access::{Caller, Principal, Rights};
-use mainstem_jobs::workers::Team;
-use mainstem_jobs::{Descriptors, Host, JobError, Needs, NoDescriptors, RunningJob, Status};
+use mainstem_jobs::limits::RESTART;
+use mainstem_jobs::worker::{Activity, Slot, Slots};
+use mainstem_jobs::{Host, JobError, Needs, RunningJob, Status};
 use mainstem_registry::Registry;
-use mainstem_security::{Files, Site};
+use mainstem_security::Site;
 
 use super::excess::{Held, excess};
-use super::{RETRY, WorkerOptions, homes};
-use crate::abilities::{self, Abilities};
+use super::{WorkerOptions, homes};
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
 use crate::memory;
-use crate::owners::Owners;
 use crate::report::{JobState, Report};
 use crate::secret::{check_secret, hide_passwords};
 use crate::sink::SinkJob;
 use crate::statement::{self, Kind, Statement};
 use crate::view::View;
 
-/// The jobs of this worker.
-pub(super) struct Jobs {
-    /// The id and the name of this worker.
-    worker: (String, String),
-    host: Host,
+/// What the jobs of one worker share.
+pub(super) struct Context {
+    pub(super) options: WorkerOptions,
+    pub(super) host: Host,
+    pub(super) site: Site,
     /// One for all jobs, because it has connections and a copy of every schema.
     registry: Registry,
-    files: Files,
-    pub(super) site: Site,
-    owners: Owners,
-    running: BTreeMap<String, Running>,
-    /// Jobs that may still be in their last step.
-    stopping: Vec<(String, JoinHandle<()>)>,
+    state_memory: u64,
+    record_memory: u64,
 }
 
-struct Running {
+/// One start of a job.
+pub(super) struct Run {
     definition: Definition,
-    /// An error if it couldn't start.
-    job: Result<RunningJob, String>,
     /// Why its owner's rights kept it from starting.
     objection: Option<String>,
-    /// An error if the job waits for file descriptors.
-    descriptors: Result<Descriptors, NoDescriptors>,
     /// Set by the job's thread.
     setback: Arc<OnceLock<(Setback, Instant)>>,
     is_failure_logged: bool,
@@ -62,13 +53,13 @@ enum Setback {
     Crowded,
 }
 
-impl Running {
+impl Run {
     /// Whether this is still what the definition asks for.
     fn is_current(&self, definition: &Definition) -> bool {
         let is_due = self
             .setback
             .get()
-            .is_some_and(|(_, at)| at.elapsed() > RETRY.1);
+            .is_some_and(|(_, at)| at.elapsed() > RESTART.1);
         self.definition.run() == definition.run()
             && self.definition.unreadable == definition.unreadable
             && self.definition.home == definition.home
@@ -80,112 +71,62 @@ impl Running {
     }
 }
 
-impl Jobs {
-    pub(super) fn new(options: &WorkerOptions) -> Self {
+impl Context {
+    pub(super) fn new(options: WorkerOptions) -> Self {
+        let site = options.site.clone();
         Self {
-            worker: (options.id.clone(), options.name.clone()),
             host: Host::new(options.cluster.clone(), options.topics.clone()),
+            site: site.unwrap_or_else(|| Site::read(&options.files)),
             registry: Registry::new(options.cluster.clone()),
-            files: options.files.clone(),
-            site: options
-                .site
-                .clone()
-                .unwrap_or_else(|| Site::read(&options.files)),
-            owners: options.owners.clone(),
-            running: BTreeMap::new(),
-            stopping: Vec::new(),
+            state_memory: options.state_memory.unwrap_or_else(memory::for_states),
+            record_memory: memory::for_records(),
+            options,
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.running.is_empty() && self.stopping.is_empty()
+    /// False if the owner has lost a right since the start, or has got it back.
+    pub(super) fn has_same_rights(&self, name: &str, run: &Run, catalog: &Catalog) -> bool {
+        let owner = self.options.owners.admit((name, &run.definition), catalog);
+        owner.err() == run.objection
     }
 
-    /// See [`Host::rest`].
-    pub(super) async fn rest(&self, is_quiet: bool) {
-        self.host.rest(is_quiet && self.stopping.is_empty()).await;
-    }
-
-    /// Ends the jobs whose owners have lost a right, or have got it back. [`Self::adapt`] then starts them, or reports why not.
-    pub(super) fn check_owners(&mut self, catalog: &Catalog) {
-        let changed = self.running.extract_if(.., |name, running| {
-            self.owners
-                .admit((name, &running.definition), catalog)
-                .err()
-                != running.objection
+    pub(super) fn start(
+        &self,
+        job @ (_, definition): (&str, &Definition),
+        catalog: &Catalog,
+    ) -> Slot<Run> {
+        let owner = self.options.owners.admit(job, catalog);
+        let descriptors = self.host.admit(Needs {
+            has_owner: owner.as_ref().is_ok_and(|owner| owner.caller().is_some()),
+            reaches_outside: definition.kind == Kind::Sink,
         });
-        self.stopping.extend(changed.map(stop));
+        let task = Run {
+            definition: definition.clone(),
+            objection: owner.as_ref().err().cloned(),
+            setback: Arc::default(),
+            is_failure_logged: false,
+        };
+        let activity = match (homes::check(&self.site, definition), owner, &descriptors) {
+            (Err(absence), owner, _) => Activity::Away(owner.err().unwrap_or(absence)),
+            (_, Err(objection), _) => Activity::Failed(objection),
+            (_, _, Err(lack)) => Activity::Failed(lack.to_string()),
+            (_, Ok(owner), _) => spawn(self, job, catalog, owner, task.setback.clone())
+                .map_or_else(Activity::Failed, Activity::Started),
+        };
+        let mut slot = Slot {
+            task,
+            activity,
+            descriptors,
+        };
+        set_paused(&mut slot, definition.is_paused);
+        slot
     }
 
-    /// Starts, stops, pauses and resumes jobs, so that this worker runs what belongs to it.
-    ///
-    /// Returns the sinks that can't start before their home is stored.
-    pub(super) fn adapt(&mut self, catalog: &Catalog, team: &Team) -> Vec<String> {
-        let mut wanted = share(catalog, team);
-        let homeless = wanted.extract_if(.., |_, job| homes::missing(&self.site, job).is_some());
-        let homeless = homeless.map(|(name, _)| name.to_owned()).collect();
-        // Before any job ends, so that one that starts again gets its descriptors back.
-        self.running.retain(|_, running| {
-            !running
-                .descriptors
-                .as_ref()
-                .is_err_and(NoDescriptors::is_over)
-        });
-        let ended = self.running.extract_if(.., |name, running| {
-            let definition = wanted.get(name.as_str());
-            definition.is_none_or(|definition| !running.is_current(definition))
-        });
-        self.stopping.extend(ended.map(stop));
-        for (name, definition) in wanted {
-            let running = self.running.entry(name.to_owned()).or_insert_with(|| {
-                let setback = Arc::new(OnceLock::new());
-                let owner = self.owners.admit((name, definition), catalog);
-                let worker = (&self.host, &self.registry, &self.files);
-                let descriptors = self.host.admit(Needs {
-                    has_owner: owner.as_ref().is_ok_and(|owner| owner.caller().is_some()),
-                    reaches_outside: definition.kind == Kind::Sink,
-                });
-                Running {
-                    definition: definition.clone(),
-                    objection: owner.as_ref().err().cloned(),
-                    job: owner.and_then(|owner| {
-                        homes::check(&self.site, definition)?;
-                        descriptors.as_ref().map_err(ToString::to_string)?;
-                        start((name, definition), catalog, worker, owner, setback.clone())
-                    }),
-                    descriptors,
-                    setback,
-                    is_failure_logged: false,
-                }
-            });
-            if let Ok(job) = &running.job {
-                match definition.is_paused {
-                    true => job.status().pause(),
-                    false => job.status().resume(),
-                }
-            }
-            running.definition.is_paused = definition.is_paused;
-        }
-        homeless
-    }
-
-    /// The jobs that must end, so that what the others hold fits into `limit`.
-    fn excess(&self, bytes: fn(&Status) -> u64, limit: u64) -> Vec<Held<(&Running, &Status)>> {
-        let held = self.running.values().filter_map(|running| {
-            let status: &Status = running.job.as_ref().ok()?.status();
-            status.failure().is_none().then(|| Held {
-                job: (running, status),
-                owner: principal(&running.definition),
-                bytes: bytes(status),
-            })
-        });
-        excess(held.collect(), limit)
-    }
-
-    /// Fails jobs if all states together exceed `limit`. Otherwise the system would kill the whole process.
-    pub(super) fn limit_states(&self, limit: u64) {
-        for Held { job, bytes, .. } in self.excess(Status::state_bytes, limit) {
-            let (own, limit, worker) = (bytes >> 20, limit >> 20, &self.worker.1);
+    /// Fails jobs if all states together exceed their limit. Otherwise the system would kill the whole process.
+    pub(super) fn limit_states(&self, slots: &Slots<String, Run>) {
+        let limit = self.state_memory;
+        for Held { job, bytes, .. } in over_limit(slots, Status::state_bytes, limit) {
+            let (own, limit, worker) = (bytes >> 20, limit >> 20, &self.options.name);
             job.1.fail(format!(
                 "its state has reached {own} MiB, and {worker} has {limit} MiB for all jobs; \
                  nothing is lost: raise --state-memory or add a worker, then RESTART the job"
@@ -193,104 +134,100 @@ impl Jobs {
         }
     }
 
-    /// Ends jobs if all together hold more records than `limit`. They start again later, unless they wouldn't fit alone.
-    pub(super) fn limit_records(&self, limit: u64) {
-        for Held { job, bytes, .. } in self.excess(Status::record_bytes, limit) {
-            let (running, status) = job;
+    /// Ends jobs if all together hold too many records. They start again later, unless they wouldn't fit alone.
+    pub(super) fn limit_records(&self, slots: &Slots<String, Run>) {
+        let limit = self.record_memory;
+        for Held { job, bytes, .. } in over_limit(slots, Status::record_bytes, limit) {
+            let (run, status) = job;
             let remedy = if bytes <= limit {
-                running
-                    .setback
+                run.setback
                     .get_or_init(|| (Setback::Crowded, Instant::now()));
                 "it starts again by itself"
             } else {
                 "run it on a machine with more memory, then RESTART the job"
             };
-            let (own, limit, worker) = (bytes >> 20, limit >> 20, &self.worker.1);
+            let (own, limit, worker) = (bytes >> 20, limit >> 20, &self.options.name);
             status.fail(format!(
                 "it holds {own} MiB of records, and {worker} has {limit} MiB for those of all jobs; nothing is lost: {remedy}"
             ));
         }
     }
 
-    /// Logs each failure once, unless the worker retries by itself. A report is gone after RESTART, but the log keeps the cause.
-    pub(super) fn log_failures(&mut self, reports: &BTreeMap<String, Report>) {
-        for (job, running) in &mut self.running {
-            if let Some(cause) = reports.get(job).and_then(Report::failure)
-                && running.setback.get().is_none()
-                && !std::mem::replace(&mut running.is_failure_logged, true)
-            {
-                let cause = hide_passwords(cause);
-                tracing::error!(
-                    ?job,
-                    ?cause,
-                    "a job has failed; fix the cause, then RESTART it in SQL"
-                );
-            }
-        }
-    }
-
-    /// Jobs that have stopped since the last call, and whose definitions are gone.
-    pub(super) fn take_removed(&mut self, catalog: &Catalog) -> Vec<String> {
-        let stopped = self
-            .stopping
-            .extract_if(.., |(_, stopping)| stopping.is_finished());
-        let removed = stopped.filter(|(name, _)| catalog.get(name).is_none());
-        removed.map(|(name, _)| name).collect()
-    }
-
-    pub(super) fn reports(&self) -> BTreeMap<String, Report> {
-        let jobs = self.running.iter();
-        let jobs = jobs.filter(|(_, running)| !running.is_taken());
-        let report = |(name, running): (&String, &Running)| {
-            let report = match &running.job {
-                Ok(job) => Report::new(&self.worker, &running.definition, job.status()),
-                Err(cause) => {
-                    let status = Status::default();
-                    let state = match homes::check(&self.site, &running.definition) {
-                        Ok(()) => JobState::Failed,
-                        Err(_) if running.definition.is_paused => JobState::Paused,
-                        Err(_) => JobState::Retrying,
-                    };
-                    Report {
-                        state,
-                        problem: Some(cause.clone()),
-                        ..Report::new(&self.worker, &running.definition, &status)
-                    }
-                }
-            };
-            (name.clone(), report)
-        };
-        jobs.map(report).collect()
+    pub(super) fn reports(&self, slots: &Slots<String, Run>) -> BTreeMap<String, Report> {
+        let worker = (self.options.id.clone(), self.options.name.clone());
+        let jobs = slots.current().filter(|(_, slot)| !slot.task.is_taken());
+        jobs.map(|(name, slot)| (name.clone(), report(&worker, slot)))
+            .collect()
     }
 }
 
-impl Drop for Jobs {
-    /// Stops all jobs together. Otherwise each would wait for the one before it.
-    fn drop(&mut self) {
-        for running in self.running.values() {
-            if let Ok(job) = &running.job {
-                job.status().stop();
-            }
+/// Pauses or resumes a job. Returns false if it has to start again instead.
+pub(super) fn update(slot: &mut Slot<Run>, definition: &Definition) -> bool {
+    let is_current = slot.task.is_current(definition);
+    if is_current {
+        set_paused(slot, definition.is_paused);
+    }
+    is_current
+}
+
+/// A paused job keeps its thread and its state.
+fn set_paused(slot: &mut Slot<Run>, is_paused: bool) {
+    slot.task.definition.is_paused = is_paused;
+    match slot.status() {
+        Some(status) if is_paused => status.pause(),
+        Some(status) => status.resume(),
+        None => {}
+    }
+}
+
+fn report(worker: &(String, String), slot: &Slot<Run>) -> Report {
+    let definition = &slot.task.definition;
+    let (state, problem) = match &slot.activity {
+        Activity::Started(job) => return Report::new(worker, definition, job.status()),
+        Activity::Paused => (JobState::Paused, None),
+        Activity::Away(cause) if definition.is_paused => (JobState::Paused, Some(cause)),
+        Activity::Away(cause) => (JobState::Retrying, Some(cause)),
+        Activity::Failed(cause) => (JobState::Failed, Some(cause)),
+    };
+    Report {
+        state,
+        problem: problem.cloned(),
+        ..Report::new(worker, definition, &Status::default())
+    }
+}
+
+/// Logs each failure once, unless the worker retries by itself. A report is gone after RESTART, but the log keeps the cause.
+pub(super) fn log_failures(slots: &mut Slots<String, Run>, reports: &BTreeMap<String, Report>) {
+    for (job, slot) in slots.current_mut() {
+        if let Some(cause) = reports.get(job).and_then(Report::failure)
+            && slot.task.setback.get().is_none()
+            && !std::mem::replace(&mut slot.task.is_failure_logged, true)
+        {
+            let cause = hide_passwords(cause);
+            tracing::error!(
+                ?job,
+                ?cause,
+                "a job has failed; fix the cause, then RESTART it in SQL"
+            );
         }
     }
 }
 
-/// The jobs that belong to this worker.
-fn share<'a>(catalog: &'a Catalog, team: &Team) -> BTreeMap<&'a str, &'a Definition> {
-    let jobs = catalog.jobs();
-    let names: Vec<&str> = jobs.iter().map(|(name, _)| *name).collect();
-    let all: Vec<Abilities> = team.workers.iter().map(Abilities::of).collect();
-    let ids: Vec<&str> = team.workers.iter().map(|it| it.id.as_str()).collect();
-    let suited: BTreeMap<&str, Vec<usize>> = jobs
-        .iter()
-        .map(|(name, job)| (*name, abilities::suited(&all, &ids, job)))
-        .collect();
-    let mine = team.mine(&names, |worker, job| {
-        suited.get(job).is_some_and(|all| all.contains(&worker))
+/// The jobs that must end, so that what the others hold fits into `limit`.
+fn over_limit(
+    slots: &Slots<String, Run>,
+    bytes: fn(&Status) -> u64,
+    limit: u64,
+) -> Vec<Held<(&Run, &Status)>> {
+    let held = slots.current().filter_map(|(_, slot)| {
+        let status = slot.status()?;
+        status.failure().is_none().then(|| Held {
+            job: (&slot.task, status),
+            owner: principal(&slot.task.definition),
+            bytes: bytes(status),
+        })
     });
-    jobs.into_iter()
-        .filter(|(name, _)| mine.contains(name))
-        .collect()
+    excess(held.collect(), limit)
 }
 
 /// The owner of a job, without the address that it came from.
@@ -298,20 +235,15 @@ fn principal(definition: &Definition) -> Option<Principal> {
     Some(Caller::parse(definition.owner.as_deref()?)?.principal)
 }
 
-/// A job's last step may take a while. If the job starts again meanwhile, that fences it.
-fn stop((name, running): (String, Running)) -> (String, JoinHandle<()>) {
-    let job = running.job; // its descriptors are free at once, for that start
-    (name, std::thread::spawn(move || drop(job)))
-}
-
 /// Starts a job from its statement.
-fn start(
+fn spawn(
+    context: &Context,
     (name, definition): (&str, &Definition),
     catalog: &Catalog,
-    (host, registry, files): (&Host, &Registry, &Files),
     owner: Rights,
     setback: Arc<OnceLock<(Setback, Instant)>>,
 ) -> Result<RunningJob, String> {
+    let (host, registry, files) = (&context.host, &context.registry, &context.options.files);
     let explain = |error: SqlError| error.message;
     catalog.check_runnable(name).map_err(explain)?;
     let parsed = statement::parse(&definition.statement).map_err(explain)?;

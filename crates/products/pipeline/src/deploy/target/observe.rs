@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use mainstem_client::{ConfigTarget, NewTopic, OffsetSpec, TopicDetail};
 use mainstem_jobs::Job;
-use mainstem_jobs::workers::WORKERS;
+use mainstem_jobs::team::WORKERS;
 use mainstem_monitor::alerts::RuleStore;
 use mainstem_protocol::ErrorCode;
 use reqwest::Method;

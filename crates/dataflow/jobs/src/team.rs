@@ -24,9 +24,9 @@ pub const WORKERS: &str = "mainstem-jobs";
 const SESSION: Duration = Duration::from_secs(6);
 const HEARTBEAT: Duration = Duration::from_secs(1);
 
-/// A worker.
+/// A worker, as the others see it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Worker {
+pub struct Member {
     /// Unique.
     pub id: String,
     /// For people: where it runs.
@@ -40,12 +40,12 @@ pub struct Worker {
 pub struct Team {
     pub me: String,
     /// In an order that all workers agree on.
-    pub workers: Vec<Worker>,
+    pub workers: Vec<Member>,
 }
 
 impl Team {
     /// A worker without others.
-    pub fn alone(worker: &Worker) -> Self {
+    pub fn alone(worker: &Member) -> Self {
         Self {
             me: worker.id.clone(),
             workers: vec![worker.clone()],
@@ -71,13 +71,13 @@ impl Team {
 /// A worker's place in the team.
 #[derive(Debug)]
 pub struct Seat {
-    worker: Worker,
+    worker: Member,
     membership: Membership,
 }
 
 impl Seat {
     /// Joins the other workers of a group. If it `keeps_seat`, a worker that starts again with the same id gets its jobs back at once.
-    pub fn take(cluster: &Cluster, group: &str, worker: &Worker, keeps_seat: bool) -> Self {
+    pub fn take(cluster: &Cluster, group: &str, worker: &Member, keeps_seat: bool) -> Self {
         let options = MemberOptions {
             instance: keeps_seat.then(|| worker.id.clone()),
             session_timeout: SESSION,
@@ -142,7 +142,7 @@ impl Assignor for Everybody {
 }
 
 /// A worker's id, name and abilities, with tabs between them.
-fn line(worker: &Worker) -> String {
+fn line(worker: &Member) -> String {
     let plain = |text: &str| text.replace(['\n', '\t'], " ");
     let (name, abilities) = (plain(&worker.name), plain(&worker.abilities));
     format!("{}\t{name}\t{abilities}\n", worker.id)
@@ -156,11 +156,11 @@ fn encode(members: &[GroupMember]) -> Bytes {
 }
 
 /// The workers that an assignment of the group names.
-pub fn decode(everybody: &[u8]) -> Vec<Worker> {
+pub fn decode(everybody: &[u8]) -> Vec<Member> {
     let text = String::from_utf8_lossy(everybody);
     let worker = |line: &str| {
         let mut parts = line.splitn(3, '\t').map(str::to_owned);
-        Some(Worker {
+        Some(Member {
             id: parts.next()?,
             name: parts.next()?,
             abilities: parts.next().unwrap_or_default(),
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn every_worker_learns_who_the_workers_are() {
-        let worker = |id: &str, name: &str| Worker {
+        let worker = |id: &str, name: &str| Member {
             id: id.to_owned(),
             name: name.to_owned(),
             abilities: "flies".to_owned(),

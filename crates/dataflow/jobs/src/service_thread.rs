@@ -3,21 +3,22 @@
 use std::io;
 use std::thread::JoinHandle;
 
-use mainstem_sql::background;
 use tokio::sync::oneshot;
 
+use crate::background;
+
 #[derive(Clone, Copy)]
-pub(super) enum Priority {
+pub enum Priority {
     Normal,
     /// Producers and consumers go first.
     Low,
 }
 
 /// Dropping this tells the service to stop, and waits for it.
-pub(super) struct ServiceThread(Option<(oneshot::Sender<()>, JoinHandle<()>)>);
+pub struct ServiceThread(Option<(oneshot::Sender<()>, JoinHandle<()>)>);
 
 impl ServiceThread {
-    pub(super) fn spawn(
+    pub fn spawn(
         name: &'static str,
         priority: Priority,
         serve: impl AsyncFnOnce(oneshot::Receiver<()>) -> io::Result<()> + Send + 'static,
