@@ -30,9 +30,6 @@ pub(crate) const SCHEMA_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// How many unknown schema ids `consume` stores, so that it requests each only once.
 #[cfg(feature = "products")]
 pub(crate) const UNUSABLE_SCHEMAS_MAX: usize = 10_000;
-/// Series in each family that the monitor adds to `/metrics`.
-#[cfg(feature = "products")]
-pub(crate) const MONITOR_SERIES_MAX: usize = 10_000;
 /// The longest password.
 pub(crate) const PASSWORD_BYTES_MAX: usize = 1_024;
 /// How often `server --secure` checks whether its certificate has to be replaced.

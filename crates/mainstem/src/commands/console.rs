@@ -1,14 +1,9 @@
 //! `mainstem console`: the console and its alerts for Apache Kafka, or for a node on another machine.
 
-use axum::extract::Request;
-use axum::routing::get;
-use mainstem_access::Surface;
-use mainstem_broker::MetricsText;
-use mainstem_broker::limits::{HTTP_CONNECTIONS_MAX, HTTP_TIMEOUT};
-use mainstem_monitor::{Monitor, MonitorOptions};
-use mainstem_web::{Door, Endpoint, LimitedListener, PageError};
+use mainstem_monitor::MonitorOptions;
+use mainstem_server::LoneConsole;
 
-use super::monitoring::{self, Monitoring};
+use super::products::read_alerts;
 use crate::cli::{ConsoleOptions, Global, LogFormat};
 use crate::failure::Failure;
 use crate::output::{print, say};
@@ -16,12 +11,12 @@ use crate::profile::http::Service;
 
 pub(crate) async fn run(global: &Global, options: ConsoleOptions) -> Result<(), Failure> {
     if options.openapi {
-        return print(&format!("{:#}\n", mainstem_console::openapi()));
+        return print(&format!("{:#}\n", mainstem_server::openapi()));
     }
     if options.with_parent {
         super::end_with_parent()?;
     }
-    let mut alerts = monitoring::read_alerts(&options.alerts)?;
+    let mut alerts = read_alerts(&options.alerts)?;
     // Fail at once if the address is wrong.
     super::connect(global).await?;
     let listener = tokio::net::TcpListener::bind(options.http)
@@ -51,37 +46,11 @@ pub(crate) async fn run(global: &Global, options: ConsoleOptions) -> Result<(), 
         http: http.security,
         alerts,
     };
-    let (router, requests) = mainstem_console::gateway();
-    let shown = mainstem_console::ConsoleOptions {
-        cluster: watched.cluster.clone(),
-        bootstrap: global.bootstrap.clone(),
-        registry: registry_url.map(Endpoint::foreign),
-        connect: watched.connect_url.clone().map(Endpoint::foreign),
-        connect_configs: None,
-        // It serves only its own machine, like a node that shares all files.
-        files: mainstem_sql::Files::Anywhere,
-    };
-    let monitoring = Monitoring::start(watched, shown, Some(requests))?;
-    let monitor = monitoring.monitor.clone();
-    let router = router.route("/healthz", get("ok\n")).route(
-        "/metrics",
-        get(async move |request| metrics(request, &monitor).await),
-    );
+    let console = LoneConsole::start(watched, global.bootstrap.clone(), registry_url)?;
     say(global, &format!("console    {url}"));
     say(
         global,
         &format!("watching {}   ·   Ctrl-C stops", global.bootstrap),
     );
-    Ok(
-        LimitedListener::new(listener, HTTP_CONNECTIONS_MAX, HTTP_TIMEOUT)
-            .serve(router)
-            .await?,
-    )
-}
-
-async fn metrics(request: Request, monitor: &Monitor) -> Result<String, PageError> {
-    mainstem_web::admit(request, Door::private(Surface::Console, 0)).await?;
-    let mut text = MetricsText::default();
-    monitoring::write_metrics(&mut text, monitor);
-    Ok(text.finish())
+    Ok(console.serve(listener).await?)
 }

@@ -19,19 +19,17 @@ mod findings;
 mod group;
 mod log;
 mod man;
-#[cfg(feature = "products")]
-mod monitoring;
 mod own_nodes;
 mod own_process;
 #[cfg(feature = "products")]
 mod pipeline;
 mod produce;
+#[cfg(feature = "products")]
+mod products;
 mod quota;
 #[cfg(feature = "products")]
 mod schema;
 pub(crate) mod server;
-#[cfg(feature = "products")]
-mod services;
 #[cfg(feature = "products")]
 mod sql;
 #[cfg(feature = "products")]

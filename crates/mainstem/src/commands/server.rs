@@ -2,13 +2,7 @@
 
 mod banner;
 mod cluster;
-#[cfg(feature = "products")]
-mod contracts;
-#[cfg(feature = "products")]
-mod products;
 mod secure;
-#[cfg(feature = "products")]
-mod shared_files;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -75,7 +69,7 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
         .then(|| Secure::prepare(&config))
         .transpose()?;
     #[cfg(feature = "products")]
-    let mut products = products::Products::new(options, &config)?;
+    let mut products = super::products::of_node(options, &config, http_lacks(&config).is_none())?;
     #[cfg(feature = "products")]
     let config = products.add_pages(config);
     let wanted = Wanted {
@@ -100,7 +94,12 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
         },
     };
     #[cfg(feature = "products")]
-    let (products, apis) = products.start(&node, options)?;
+    let products = products.start(&node)?;
+    #[cfg(feature = "products")]
+    let apis = banner::Apis {
+        urls: products.urls.clone(),
+        warnings: products.warnings.clone(),
+    };
     #[cfg(not(feature = "products"))]
     let apis = banner::Apis::default();
     let guide = secure

@@ -1,8 +1,9 @@
 //! `mainstem worker`: runs views, sinks, connectors and a schema registry for Apache Kafka, or for a node that needs help.
 
-use mainstem_sql::{DEFINITIONS, Files, Worker, WorkerOptions};
+use mainstem_server::{WorkerOptions, WorkerProducts};
+use mainstem_sql::DEFINITIONS;
 
-use super::services::Sockets;
+use super::products::services;
 use crate::cli::{self, Global};
 use crate::failure::Failure;
 use crate::output::say;
@@ -13,24 +14,15 @@ pub(crate) async fn run(global: &Global, options: &cli::WorkerOptions) -> Result
     }
     // Fail at once if the address is wrong.
     let definitions = super::connect(global).await?.find_topic(DEFINITIONS).await;
-    let cluster = global.cluster_options()?;
-    let mut directories = Vec::new();
-    for directory in &options.files {
-        directories.push(std::path::absolute(directory)?);
-    }
-    if directories.is_empty() {
-        directories.push(std::env::current_dir()?);
-    }
-    let mut worker = WorkerOptions::of_process(cluster, Files::Below(directories));
-    worker.state_memory = options.state_memory;
-    if let Some(name) = &options.name {
-        worker.id = format!("worker-{name}");
-        worker.name.clone_from(name);
-        worker.keeps_seat = true;
-    }
-    let line = format!("{} works for {}", worker.name, global.bootstrap);
-    let sockets = Sockets::bind(&options.services, false)?;
-    let urls = sockets.urls(None);
+    let products = WorkerProducts::prepare(WorkerOptions {
+        cluster: global.cluster_options()?,
+        name: options.name.clone(),
+        files: options.files.clone(),
+        state_memory: options.state_memory,
+        services: services(&options.services),
+    })?;
+    let line = format!("{} works for {}", products.name(), global.bootstrap);
+    let urls = products.urls();
     if urls.is_empty() && definitions.is_err_and(|error| error.is_denied()) {
         return Err(Failure::with_hint(
             format!("a worker needs topic {DEFINITIONS}, and you may not read it"),
@@ -41,10 +33,9 @@ pub(crate) async fn run(global: &Global, options: &cli::WorkerOptions) -> Result
     for (name, url) in urls {
         say(global, &format!("{name:<10} {url}"));
     }
-    let _services = sockets.start(&worker, None)?;
-    let worker = Worker::start(worker)?;
+    let running = products.start()?;
     say(global, &format!("{line}   ·   Ctrl-C stops"));
     tokio::signal::ctrl_c().await?;
-    drop(worker);
+    drop(running);
     Ok(())
 }

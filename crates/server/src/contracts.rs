@@ -4,7 +4,7 @@ use mainstem_broker::{Breach, CatchUp, Contract, ContractChecker, RecordCheck};
 use mainstem_registry::Registry;
 
 #[derive(Debug)]
-pub(super) struct RegistryChecker(pub(super) Registry);
+pub(crate) struct RegistryChecker(pub(super) Registry);
 
 impl ContractChecker for RegistryChecker {
     fn begin<'a>(&'a self, topic: &'a str, contract: &'a Contract) -> RecordCheck<'a> {

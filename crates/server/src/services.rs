@@ -1,4 +1,4 @@
-//! The schema registry and Connect, as `server` and `worker` run them. Each has a thread, so a huge schema doesn't delay a connector.
+//! The schema registry and Connect of a node or a worker. Each has a thread, so a huge schema doesn't delay a connector.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -10,48 +10,65 @@ use mainstem_registry::Registry;
 use mainstem_sql::{Files, WorkerOptions};
 use mainstem_web::{Endpoint, Gate};
 
-use crate::address::Listen;
-use crate::cli::ServiceOptions;
-use crate::failure::Failure;
+use crate::error::PrepareError;
+
+/// Where a service listens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Port {
+    /// On a node, the service's usual port if it is free. On a worker, off.
+    Default,
+    At(SocketAddr),
+    Off,
+}
+
+pub struct ServiceOptions {
+    pub registry: Port,
+    /// If it is off, no connectors run in this process.
+    pub connect: Port,
+    /// See [`ConnectOptions::topic_prefix`].
+    pub topic_prefix: String,
+    /// The environment variables that connectors may read: names, or prefixes such as `DB_*`.
+    pub variables: Vec<String>,
+    /// See [`ConnectOptions::set_log_filter`].
+    pub set_log_filter: fn(&str),
+}
 
 /// The socket of a REST API.
 struct Socket {
     /// Also the name of its option.
     name: &'static str,
-    wanted: Option<Listen>,
+    wanted: Port,
     listener: Option<TcpListener>,
 }
 
 impl Socket {
-    fn bind(name: &'static str, wanted: Option<Listen>, is_secured: bool) -> Result<Self, Failure> {
-        let bind = |address: SocketAddr| {
+    fn bind(service: &'static str, wanted: Port, is_secured: bool) -> Result<Self, PrepareError> {
+        let listener = match wanted {
             // Not even with --insecure: a connector reads and writes this machine's files.
-            if !is_secured && !address.ip().is_loopback() {
-                return Err(Failure::usage(
-                    format!("without TLS and logins, --{name} listens on loopback only"),
-                    format!(
-                        "serve this machine only: --{name} 127.0.0.1:{}   ·   serve others: mainstem server --secure",
-                        address.port()
-                    ),
-                ));
+            Port::At(address) if !is_secured && !address.ip().is_loopback() => {
+                let port = address.port();
+                return Err(PrepareError::Exposed { service, port });
             }
-            let hint = format!(
-                "choose another address: --{name} HOST:PORT   ·   do without: --{name} off"
-            );
-            TcpListener::bind(address).map_err(|error| {
-                Failure::with_hint(format!("cannot listen on {address}: {error}"), hint)
-            })
+            Port::At(address) => {
+                let refused = |cause| PrepareError::Listen {
+                    service,
+                    address,
+                    cause,
+                };
+                Some(TcpListener::bind(address).map_err(refused)?)
+            }
+            Port::Default | Port::Off => None,
         };
         Ok(Self {
-            name,
+            name: service,
             wanted,
-            listener: wanted.and_then(Listen::address).map(bind).transpose()?,
+            listener,
         })
     }
 
     /// Takes a port, unless the user has chosen. Returns a warning if that fails. A service that `is_needed` takes any port instead.
     fn bind_default(&mut self, port: u16, is_needed: bool) -> Option<String> {
-        if self.wanted.is_some() {
+        if self.wanted != Port::Default {
             return None;
         }
         let (name, address) = (self.name, SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
@@ -68,7 +85,7 @@ impl Socket {
 }
 
 /// The API on one of this process's sockets. On all addresses, it has the name that the node advertises.
-pub(super) fn endpoint(node: Option<&RunningNode>, socket: SocketAddr) -> Endpoint {
+pub(crate) fn endpoint(node: Option<&RunningNode>, socket: SocketAddr) -> Endpoint {
     let endpoint = Endpoint::own(&gate(node), socket);
     let first = node.and_then(|node| node.listeners().next());
     match first.and_then(|(listener, _)| listener.advertised.as_ref()) {
@@ -85,28 +102,26 @@ fn gate(node: Option<&RunningNode>) -> Gate {
 }
 
 /// The services before their start.
-pub(super) struct Sockets {
+pub(crate) struct Sockets {
     registry: Socket,
     connect: Socket,
-    topic_prefix: String,
-    variables: Vec<String>,
+    options: ServiceOptions,
 }
 
 impl Sockets {
     /// Takes the ports that the user asked for. `is_secured` is true for a node with TLS and logins.
-    pub(super) fn bind(options: &ServiceOptions, is_secured: bool) -> Result<Self, Failure> {
+    pub(crate) fn bind(options: ServiceOptions, is_secured: bool) -> Result<Self, PrepareError> {
         Ok(Self {
             registry: Socket::bind("registry", options.registry, is_secured)?,
             connect: Socket::bind("connect", options.connect, is_secured)?,
-            topic_prefix: options.connect_topics.clone(),
-            variables: options.connect_env.clone(),
+            options,
         })
     }
 
     /// Takes the usual ports for the others. A second node on a machine must start, too, so this only returns warnings.
     ///
     /// Every node of a cluster needs both, because connectors move to it.
-    pub(super) fn bind_defaults(&mut self, is_in_cluster: bool) -> Vec<String> {
+    pub(crate) fn bind_defaults(&mut self, is_in_cluster: bool) -> Vec<String> {
         [
             self.registry.bind_default(8081, is_in_cluster),
             self.connect.bind_default(8083, is_in_cluster),
@@ -117,7 +132,7 @@ impl Sockets {
     }
 
     /// The name and the URL of each service that listens.
-    pub(super) fn urls(&self, node: Option<&RunningNode>) -> Vec<(&'static str, String)> {
+    pub(crate) fn urls(&self, node: Option<&RunningNode>) -> Vec<(&'static str, String)> {
         [&self.registry, &self.connect]
             .into_iter()
             .filter_map(|socket| Some((socket.name, socket.endpoint(node)?.url().to_owned())))
@@ -125,7 +140,7 @@ impl Sockets {
     }
 
     /// Starts the services, with the identity and the files of SQL's worker.
-    pub(super) fn start(
+    pub(crate) fn start(
         self,
         worker: &WorkerOptions,
         node: Option<&RunningNode>,
@@ -137,7 +152,7 @@ impl Sockets {
             registry_api: self.registry.endpoint(node),
             connect: None,
             connect_api: self.connect.endpoint(node),
-            connect_configs: format!("{}-configs", self.topic_prefix),
+            connect_configs: format!("{}-configs", self.options.topic_prefix),
             threads: Vec::new(),
         };
         let thread = ServiceThread::spawn("registry", Priority::Normal, async move |stop| {
@@ -156,13 +171,13 @@ impl Sockets {
             && !matches!(&worker.files, Files::Below(shared) if shared.is_empty());
         let options = ConnectOptions {
             cluster: worker.cluster.clone(),
-            topic_prefix: self.topic_prefix,
+            topic_prefix: self.options.topic_prefix,
             id: worker.id.clone(),
             keeps_seat: worker.keeps_seat,
             address: worker_address(node, listener.local_addr()?),
             connectors: mainstem_connectors::CONNECTORS,
             files: worker.files.clone(),
-            variables: match self.variables {
+            variables: match self.options.variables {
                 names if names.is_empty() && is_private => Variables::All,
                 names => Variables::Only(names),
             },
@@ -170,7 +185,7 @@ impl Sockets {
             is_on_node: node.is_some(),
             registry: services.registry_api.clone(),
             topics: worker.topics.clone(),
-            set_log_filter: crate::logging::set_filter,
+            set_log_filter: self.options.set_log_filter,
         };
         let connect = match worker.site.clone() {
             Some(site) => Connect::at(site, options),
@@ -202,13 +217,13 @@ fn asynchronous(listener: TcpListener) -> io::Result<tokio::net::TcpListener> {
 }
 
 /// The running services. They end when this is dropped.
-pub(super) struct Services {
+pub(crate) struct Services {
     /// Exists without a socket, too: contracts use it.
-    pub(super) registry: Registry,
-    pub(super) registry_api: Option<Endpoint>,
-    pub(super) connect: Option<Connect>,
-    pub(super) connect_api: Option<Endpoint>,
-    pub(super) connect_configs: String,
+    pub(crate) registry: Registry,
+    pub(crate) registry_api: Option<Endpoint>,
+    pub(crate) connect: Option<Connect>,
+    pub(crate) connect_api: Option<Endpoint>,
+    pub(crate) connect_configs: String,
     /// They stop in this order. Connect is first, because its last commits may need the registry.
     threads: Vec<ServiceThread>,
 }

@@ -1,36 +1,43 @@
-//! Which files of the node's machine connectors and sinks may use.
+//! Which files of this machine connectors and sinks may use.
 //!
 //! Invariant: with logins, they can't reach the node's data, keys or properties. Those would bypass every ACL.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use mainstem_broker::NodeConfig;
+use mainstem_security::Files;
 use mainstem_security::tls::CRL_FILE;
-use mainstem_sql::Files;
 
-use crate::address::is_local;
-use crate::cli::ServerOptions;
-use crate::failure::Failure;
+use crate::error::PrepareError;
+
+/// What decides which files a node shares, besides its [`NodeConfig`].
+pub struct FileOptions {
+    pub directories: Vec<PathBuf>,
+    /// The file that the node's properties are from.
+    pub properties: Option<PathBuf>,
+    /// True if no other machine can reach a listener of the node.
+    pub is_private: bool,
+}
 
 /// A node shares all files only if it serves nobody but its own machine, and treats all users there alike.
-pub(super) fn choose(options: &ServerOptions, config: &NodeConfig) -> Result<Files, Failure> {
-    let directories = options.files.iter().map(std::path::absolute);
-    let directories: Vec<PathBuf> = directories.collect::<Result<_, _>>()?;
-    let listeners = config.listeners().unwrap_or_default();
+pub(crate) fn of_node(options: &FileOptions, config: &NodeConfig) -> Result<Files, PrepareError> {
+    let directories = absolute(&options.directories)?;
     if !config.has_logins() {
-        let is_private = listeners
-            .iter()
-            .all(|listener| is_local(&listener.host, listener.port));
-        return Ok(match directories.is_empty() && is_private {
+        return Ok(match directories.is_empty() && options.is_private {
             true => Files::Anywhere,
             false => Files::Below(directories),
         });
     }
+    let listeners = config.listeners().unwrap_or_default();
     let stores = listeners.iter().flat_map(|listener| {
         let options = ["ssl.keystore.location", "ssl.truststore.location", CRL_FILE];
         options.map(|option| config.properties.of_listener(&listener.name, option))
     });
-    let own = [Some(config.data_dir.as_path()), options.config.as_deref()];
+    let own = [
+        Some(config.data_dir.as_path()),
+        options.properties.as_deref(),
+    ];
     let secrets = config.properties.secret_files();
     for private in stores
         .flatten()
@@ -40,17 +47,24 @@ pub(super) fn choose(options: &ServerOptions, config: &NodeConfig) -> Result<Fil
     {
         let overlaps = |shared: &&PathBuf| contains(shared, private) || contains(private, shared);
         if let Some(shared) = directories.iter().find(overlaps) {
-            return Err(Failure::usage(
-                format!(
-                    "--files {} would let connectors and sinks reach {}",
-                    shared.display(),
-                    private.display()
-                ),
-                "share a directory apart from the node's data, keys and properties",
-            ));
+            return Err(PrepareError::PrivateFile {
+                shared: shared.clone(),
+                private: private.to_owned(),
+            });
         }
     }
     Ok(Files::Below(directories))
+}
+
+pub(crate) fn of_worker(directories: &[PathBuf]) -> io::Result<Files> {
+    Ok(Files::Below(match directories {
+        [] => vec![std::env::current_dir()?],
+        _ => absolute(directories)?,
+    }))
+}
+
+fn absolute(directories: &[PathBuf]) -> io::Result<Vec<PathBuf>> {
+    directories.iter().map(std::path::absolute).collect()
 }
 
 /// Follows links, as a connector would.

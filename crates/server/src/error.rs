@@ -1,0 +1,23 @@
+//! Why products can't run with their options.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+/// A `service` is `registry` or `connect`, which is also the name of its option.
+#[derive(Debug, thiserror::Error)]
+pub enum PrepareError {
+    #[error("without TLS and logins, --{service} listens on loopback only")]
+    Exposed { service: &'static str, port: u16 },
+    #[error("cannot listen on {address}: {cause}")]
+    Listen {
+        service: &'static str,
+        address: SocketAddr,
+        cause: io::Error,
+    },
+    #[error("--files {} would let connectors and sinks reach {}", shared.display(), private.display())]
+    PrivateFile { shared: PathBuf, private: PathBuf },
+    /// A shared directory has no absolute path.
+    #[error(transparent)]
+    Directory(#[from] io::Error),
+}

@@ -1,0 +1,25 @@
+//! Assembles the products of a process: [`NodeProducts`] in a node, [`WorkerProducts`] or a [`LoneConsole`] beside a cluster.
+//!
+//! Products are prepared, then started. Preparing checks the options and takes the chosen ports, so a mistake fails before a node touches
+//! its data. This crate parses no arguments, prints nothing and handles no signals.
+
+mod console;
+mod contracts;
+mod error;
+mod limits;
+mod metrics;
+mod monitoring;
+mod node;
+mod running;
+mod services;
+mod shared_files;
+mod worker;
+
+pub use console::LoneConsole;
+pub use error::PrepareError;
+pub use mainstem_console::openapi;
+pub use node::{NodeOptions, NodeProducts};
+pub use running::Running;
+pub use services::{Port, ServiceOptions};
+pub use shared_files::FileOptions;
+pub use worker::{WorkerOptions, WorkerProducts};

@@ -1,0 +1,190 @@
+//! What jobs, connectors and the monitor add to `/metrics`.
+
+use mainstem_broker::MetricsText;
+use mainstem_connect::TaskMetrics;
+use mainstem_monitor::{Metric, Monitor};
+use mainstem_sql::{JobState, Report, TimeReport};
+
+use crate::limits::MONITOR_SERIES_MAX;
+
+/// The figures that only the monitor knows, with their names in `/metrics`.
+const MONITOR_FAMILIES: [(&str, Metric); 4] = [
+    ("mainstem_group_lost_in_seconds", Metric::LostInSeconds),
+    ("mainstem_group_catch_up_seconds", Metric::CatchUpSeconds),
+    ("mainstem_topic_idle_seconds", Metric::IdleSeconds),
+    (
+        "mainstem_topic_under_replicated_partitions",
+        Metric::UnderReplicated,
+    ),
+];
+
+pub(crate) fn write_monitor(text: &mut MetricsText, monitor: &Monitor) {
+    let snapshot = monitor.latest().unwrap_or_default();
+    for (name, metric) in MONITOR_FAMILIES {
+        text.family(name, "gauge", metric.description());
+        for (_, subject, value) in snapshot
+            .samples()
+            .filter(|sample| sample.0 == metric)
+            .take(MONITOR_SERIES_MAX)
+        {
+            text.sample(name, &[(metric.kind().name(), subject)], value);
+        }
+    }
+}
+
+pub(crate) fn write_jobs<'a>(
+    text: &mut MetricsText,
+    reports: impl ExactSizeIterator<Item = (&'a String, &'a Report)> + Clone,
+) {
+    type Value = fn(&Report) -> f64;
+    #[allow(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
+    let families: [(&str, &str, &str, Value); 7] = [
+        (
+            "mainstem_job_up",
+            "gauge",
+            "1 if a view or sink works, 0 if it is starting, retrying, paused or failed.",
+            |report| f64::from(u8::from(report.state == JobState::Running)),
+        ),
+        (
+            "mainstem_job_read_records_total",
+            "counter",
+            "Records read since the job started.",
+            |report| report.read as f64,
+        ),
+        (
+            "mainstem_job_written_records_total",
+            "counter",
+            "Records or rows written since the job started.",
+            |report| report.written as f64,
+        ),
+        (
+            "mainstem_job_lag_records",
+            "gauge",
+            "Records that the job hasn't processed yet.",
+            // A job that doesn't read doesn't know what it has missed.
+            |report| match report.state {
+                JobState::Running => report.lag as f64,
+                _ => f64::NAN,
+            },
+        ),
+        (
+            "mainstem_job_delay_seconds",
+            "gauge",
+            "How old a record was when its result was committed.",
+            |report| report.delay_ms as f64 / 1000.0,
+        ),
+        (
+            "mainstem_job_state_bytes",
+            "gauge",
+            "Memory that the job's state uses.",
+            |report| report.state_bytes as f64,
+        ),
+        (
+            "mainstem_job_dead_letters_total",
+            "counter",
+            "Records that couldn't be processed, since the job was created.",
+            |report| report.dead_letters.values().sum::<u64>() as f64,
+        ),
+    ];
+    if reports.len() == 0 {
+        return;
+    }
+    for (name, kind, help, value) in families {
+        text.family(name, kind, help);
+        for (job, report) in reports.clone() {
+            text.sample(name, &[("job", job)], value(report));
+        }
+    }
+    let times = reports.filter_map(|(job, report)| Some((job, report.event_time.as_ref()?)));
+    write_times(text, &times.collect::<Vec<_>>());
+}
+
+#[allow(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
+fn write_times(text: &mut MetricsText, times: &[(&String, &TimeReport)]) {
+    let name = "mainstem_job_late_records_total";
+    text.family(name, "counter", "Late records since the job was created.");
+    for (job, time) in times {
+        text.sample(name, &[("job", job)], time.late as f64);
+    }
+    let name = "mainstem_job_watermark_timestamp_seconds";
+    text.family(name, "gauge", "The job's watermark, since 1970.");
+    for (job, time) in times {
+        if let Some(ms) = time.watermark_ms {
+            text.sample(name, &[("job", job)], ms as f64 / 1000.0);
+        }
+    }
+    let name = "mainstem_job_waits_for";
+    text.family(
+        name,
+        "gauge",
+        "1 for the partition that holds the watermark back.",
+    );
+    for (job, time) in times {
+        if let Some((topic, index)) = &time.waits_for {
+            let index = index.to_string();
+            text.sample(
+                name,
+                &[("job", job), ("topic", topic), ("partition", &index)],
+                1.0,
+            );
+        }
+    }
+}
+
+pub(crate) fn write_tasks(text: &mut MetricsText, tasks: &[TaskMetrics]) {
+    type Value = fn(&TaskMetrics) -> u64;
+    let families: [(&str, &str, &str, Value); 6] = [
+        (
+            "mainstem_connector_up",
+            "gauge",
+            "1 if a task works, 0 if it has failed, retries or is paused.",
+            |task| task.is_up.into(),
+        ),
+        (
+            "mainstem_connector_read_records_total",
+            "counter",
+            "Records read since the task started.",
+            |task| task.read,
+        ),
+        (
+            "mainstem_connector_written_records_total",
+            "counter",
+            "Records written since the task started.",
+            |task| task.written,
+        ),
+        (
+            "mainstem_connector_bad_records_total",
+            "counter",
+            "Records that couldn't be processed, since the task started.",
+            |task| task.bad_records,
+        ),
+        (
+            "mainstem_connector_dropped_records_total",
+            "counter",
+            "Records that a sink left out without a dead letter, since the task started.",
+            |task| task.dropped,
+        ),
+        (
+            "mainstem_connector_lag_records",
+            "gauge",
+            "Records that a sink hasn't stored yet.",
+            |task| task.lag,
+        ),
+    ];
+    if tasks.is_empty() {
+        return;
+    }
+    for (name, kind, help, value) in families {
+        text.family(name, kind, help);
+        for task in tasks {
+            text.sample(
+                name,
+                &[
+                    ("connector", &task.connector),
+                    ("task", &task.task.to_string()),
+                ],
+                value(task),
+            );
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! What runs on the node besides the log: views, sinks, connectors, their metrics, the schema registry, alerts and the console.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Arc, OnceLock};
+
+use mainstem_broker::{MetricsText, MoreMetrics, NodeConfig, Pages, RunningNode};
+use mainstem_client::ClusterOptions;
+use mainstem_connect::Connect;
+use mainstem_console::{ConsoleOptions, Requests};
+use mainstem_monitor::alerts::AlertOptions;
+use mainstem_monitor::{Monitor, MonitorOptions};
+use mainstem_sql::{Files, Owners, Reports, Site, TopicWatch, Worker, WorkerOptions};
+use mainstem_stdx::lock;
+
+use crate::contracts::RegistryChecker;
+use crate::error::PrepareError;
+use crate::metrics;
+use crate::monitoring::Monitoring;
+use crate::running::Running;
+use crate::services::{ServiceOptions, Sockets, endpoint};
+use crate::shared_files::{self, FileOptions};
+
+pub struct NodeOptions {
+    pub alerts: AlertOptions,
+    pub services: ServiceOptions,
+    /// True for a node with TLS and logins. Only then may services listen beyond loopback.
+    pub is_secured: bool,
+    pub files: FileOptions,
+    /// See [`WorkerOptions::state_memory`].
+    pub state_memory: Option<u64>,
+}
+
+/// The parts of the products that exist before the node starts.
+pub struct NodeProducts {
+    alerts: AlertOptions,
+    /// `None` if the node doesn't serve the console.
+    requests: Option<Requests>,
+    reports: Reports,
+    sockets: Sockets,
+    files: Files,
+    state_memory: Option<u64>,
+    /// What else has metrics, once the node runs.
+    started: Arc<OnceLock<(Option<Connect>, Monitor)>>,
+}
+
+impl NodeProducts {
+    pub fn prepare(options: NodeOptions, config: &NodeConfig) -> Result<Self, PrepareError> {
+        Ok(Self {
+            alerts: options.alerts,
+            requests: None,
+            reports: Reports::default(),
+            sockets: Sockets::bind(options.services, options.is_secured)?,
+            files: shared_files::of_node(&options.files, config)?,
+            state_memory: options.state_memory,
+            started: Arc::default(),
+        })
+    }
+
+    /// Adds pages to the node's HTTP server. Without logins, only this machine gets more than metrics.
+    pub fn add_pages(&mut self, config: NodeConfig) -> NodeConfig {
+        let is_local = config.http.is_some_and(|http| http.ip().is_loopback());
+        let has_console = is_local || config.has_logins();
+        let (router, requests) = has_console.then(mainstem_console::gateway).unzip();
+        self.requests = requests;
+        let (reports, started) = (self.reports.clone(), self.started.clone());
+        let metrics = move |text: &mut MetricsText| {
+            metrics::write_jobs(text, lock(&reports).iter());
+            let Some((connect, monitor)) = started.get() else {
+                return;
+            };
+            if let Some(connect) = connect {
+                metrics::write_tasks(text, &connect.metrics(text.reader()));
+            }
+            metrics::write_monitor(text, monitor);
+        };
+        let metrics = Some(MoreMetrics(Arc::new(metrics)));
+        NodeConfig {
+            pages: Pages { router, metrics },
+            ..config
+        }
+    }
+
+    fn worker(&self, node: &RunningNode) -> WorkerOptions {
+        let cluster = match node.own_login() {
+            Some(own) => ClusterOptions::own_login(own.address, &own.user, own.password),
+            None => ClusterOptions {
+                bootstrap: reachable(node.kafka_address).to_string(),
+                ..ClusterOptions::default()
+            },
+        };
+        let node_id = node.report.node_id;
+        let name = format!("node {node_id}");
+        let is_in_cluster = node.advertised_host().is_some();
+        WorkerOptions {
+            cluster,
+            files: self.files.clone(),
+            site: is_in_cluster.then(|| Site::of_node(&name, &self.files)),
+            owners: Owners::OfNode(node.authority()),
+            state_memory: self.state_memory,
+            helps_out: false,
+            // A worker that keeps its seat doesn't leave its group, so its jobs would wait after a polite stop.
+            keeps_seat: !is_in_cluster,
+            id: format!("node-{node_id}"),
+            name,
+            reports: self.reports.clone(),
+            topics: TopicWatch::on_node(node.topic_check(), node.metadata_changes()),
+        }
+    }
+
+    /// Starts the products. Until they are used, they cost nothing.
+    pub fn start(mut self, node: &RunningNode) -> std::io::Result<Running> {
+        let worker = self.worker(node);
+        // Only now, because the user may have given one of their ports to the node.
+        let warnings = self.sockets.bind_defaults(worker.site.is_some());
+        let http = node.http_address.map(|http| endpoint(Some(node), http));
+        let requests = self.requests.filter(|_| http.is_some());
+        self.alerts.console_url = requests
+            .as_ref()
+            .and(http.as_ref())
+            .map(|http| http.url().to_owned());
+        let console = self
+            .alerts
+            .console_url
+            .iter()
+            .map(|url| ("console", url.clone()));
+        let urls = console.chain(self.sockets.urls(Some(node))).collect();
+        let services = self.sockets.start(&worker, Some(node))?;
+        node.check_contracts_with(Arc::new(RegistryChecker(services.registry.clone())));
+        self.alerts.owners = worker.owners.clone();
+        let watched = MonitorOptions {
+            cluster: worker.cluster.clone(),
+            directory: Some(node.report.data_dir.clone()),
+            connect_url: services
+                .connect_api
+                .as_ref()
+                .map(|api| api.url_for_node().reveal().to_owned()),
+            connect_configs: Some(services.connect_configs.clone()),
+            metrics_url: http.map(|api| format!("{}/metrics", api.url_for_node().reveal())),
+            alerts: self.alerts,
+            ..MonitorOptions::default()
+        };
+        let shown = ConsoleOptions {
+            cluster: worker.cluster.clone(),
+            bootstrap: bootstrap(node),
+            registry: services.registry_api.clone(),
+            connect: services.connect_api.clone(),
+            connect_configs: Some(services.connect_configs.clone()),
+            files: worker.files.clone(),
+        };
+        let monitoring = Monitoring::start(watched, shown, requests)?;
+        self.started
+            .get_or_init(|| (services.connect.clone(), monitoring.monitor.clone()));
+        Ok(Running {
+            urls,
+            warnings,
+            _monitoring: Some(monitoring),
+            _worker: Worker::start(worker)?,
+            _services: services,
+        })
+    }
+}
+
+/// The address that people give their clients.
+fn bootstrap(node: &RunningNode) -> String {
+    let first = node.listeners().next();
+    match first.and_then(|(listener, _)| listener.advertised.as_ref()) {
+        Some((host, port)) if host.contains(':') => format!("[{host}]:{port}"),
+        Some((host, port)) if !host.is_empty() => format!("{host}:{port}"),
+        _ => reachable(node.kafka_address).to_string(),
+    }
+}
+
+/// How this process reaches one of its own sockets.
+fn reachable(mut address: SocketAddr) -> SocketAddr {
+    if address.ip().is_unspecified() {
+        address.set_ip(Ipv4Addr::LOCALHOST.into());
+    }
+    address
+}
