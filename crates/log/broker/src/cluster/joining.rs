@@ -89,12 +89,16 @@ impl Joined {
         let base =
             Base::start(card, sockets, cluster.halt.clone()).map_err(ClusterError::Thread)?;
         let (dialer, port) = (base.front.dialer.clone(), cluster.listen.1);
-        let (seats, cluster_id, found_at) =
-            base.wait(base.meet(file.content.address.clone(), port))?;
-        let address = cluster
+        let advertised = cluster
             .advertise
             .as_ref()
-            .map_or(found_at, |host| address_text(host, port));
+            .map(|host| address_text(host, port));
+        let stored = file.content.address.clone();
+        let (seats, cluster_id, found_at) = base.wait(base.meet(stored.clone(), port))?;
+        if advertised.is_none() && stored.as_ref() == Some(&found_at) {
+            base.wait(base.find_itself(&found_at))?;
+        }
+        let address = advertised.unwrap_or(found_at);
         if let Some(seats) = seats {
             drop(store);
             Store::found(
@@ -360,6 +364,24 @@ impl Base {
         }
     }
 
+    /// A node that has moved could serve, but nobody would reach its voter. The cluster would then not survive another death.
+    async fn find_itself(&self, address: &str) -> Result<(), ClusterError> {
+        let dialer = &self.front.dialer;
+        loop {
+            let cause = match dialer.dial(address, Purpose::Probe).await {
+                Ok(link) if link.welcome.card.incarnation == dialer.card().incarnation => {
+                    return Ok(());
+                }
+                Ok(_) => "another node is there".to_owned(),
+                Err(error) => error.to_string(),
+            };
+            self.say(format!(
+                "itself at {address}, its last address ({cause}); if it has moved, add --advertise HOST"
+            ));
+            tokio::time::sleep(PROBE).await;
+        }
+    }
+
     /// Returns this node's id, and the epoch of the controller that has confirmed it.
     async fn take_seat(&self) -> Result<(i32, i32), ClusterError> {
         let explain = async {
@@ -375,6 +397,8 @@ impl Base {
                         .is_ok_and(|card| card.cluster_id.is_some() && card.cluster_id != own)
                     {
                         *card = Err(Refusal::OtherCluster.to_string());
+                    } else if card.as_ref().is_ok_and(|card| card.node_id.is_none()) {
+                        *card = Err("its directory is new, so it has no vote".to_owned());
                     }
                 }
                 let missing = missing(&answers).map(|missing| format!("; missing: {missing}"));

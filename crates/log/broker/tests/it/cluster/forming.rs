@@ -170,6 +170,40 @@ fn a_wiped_founder_founds_nothing_and_gets_its_place_back() {
 }
 
 #[test]
+fn a_moved_node_waits_until_it_is_told_its_address() {
+    let mut nodes = Nodes::start(&[]);
+    nodes.stop(3);
+    std::fs::rename(nodes.dir(3), nodes.dir(4)).unwrap();
+    let moved = Starting::new(nodes.config(4));
+    await_readiness(&nodes, 4, "if it has moved, add --advertise");
+    moved.halt.request();
+    moved.finish().unwrap_err();
+    let mut config = nodes.config(4);
+    config.cluster.as_mut().unwrap().advertise = Some(nodes.address(4).ip().to_string());
+    nodes.restart_with(vec![config]);
+    nodes.kill(1);
+    nodes.create("after", &[&[2, 3]]);
+}
+
+#[test]
+fn a_node_names_the_voters_whose_disks_are_gone() {
+    let mut nodes = Nodes::start(&[]);
+    for id in Nodes::IDS {
+        nodes.kill(id);
+    }
+    for id in [2, 3] {
+        std::fs::remove_dir_all(nodes.dir(id)).unwrap();
+    }
+    let starts = Nodes::IDS.map(|id| Starting::new(nodes.config(id)));
+    let wiped = nodes.cluster_address(3);
+    await_readiness(&nodes, 1, &format!("{wiped} (its directory is new"));
+    for starting in starts {
+        starting.halt.request();
+        starting.finish().unwrap_err();
+    }
+}
+
+#[test]
 fn a_fourth_node_joins_with_the_same_list() {
     let mut nodes = Nodes::start(&[]);
     let mut config = nodes.config(4);
