@@ -225,7 +225,12 @@ impl Sender {
         let Err(failure) = result else {
             return Ok(sent);
         };
+        let in_doubt = i64::try_from(self.deliveries.in_doubt()).unwrap_or(i64::MAX);
         Err(failure.after(&match sent {
+            _ if in_doubt > 0 => format!(
+                "{} acknowledged, and {} more may be stored; read the topic before you send them again",
+                counted(sent, "record"), thousands(in_doubt)
+            ),
             0 => "no record was sent".to_owned(),
             1 => "1 record was sent before that".to_owned(),
             _ => format!("{} records were sent before that", thousands(sent)),

@@ -317,7 +317,11 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
             json!(found.map(|(start, _)| start)),
             json!(found.map(|(_, end)| end)),
             json!(found.map(|(start, end)| end - start)),
-            json!(state(partition, min_isr)),
+            // Without a quorum, the metadata still names a dead leader.
+            match found.is_none() && partition.leader >= 0 {
+                true => json!("unreachable"),
+                false => json!(state(partition, min_isr)),
+            },
         ];
         table.push(row[..shown].to_vec());
     }

@@ -140,6 +140,7 @@ pub struct Deliveries {
     /// Batches with the count of their records in this set.
     open: BTreeMap<u64, (Delivery, u64)>,
     stored: u64,
+    in_doubt: u64,
 }
 
 impl Deliveries {
@@ -159,6 +160,11 @@ impl Deliveries {
         self.stored
     }
 
+    /// How many of the failed records may be stored all the same.
+    pub fn in_doubt(&self) -> u64 {
+        self.in_doubt
+    }
+
     /// Reports a record that couldn't be stored, without waiting. Each batch is reported once.
     pub fn check(&mut self) -> Result<(), SendError> {
         while let Some(first) = self.open.first_entry() {
@@ -168,6 +174,9 @@ impl Deliveries {
             };
             let records = *records;
             let _ = first.remove(); // its result is known
+            if result.as_ref().is_err_and(SendError::may_be_stored) {
+                self.in_doubt += records;
+            }
             result?;
             self.stored += records;
         }

@@ -210,8 +210,10 @@ async fn a_batch_expires_although_the_broker_is_silent() {
         ..small()
     };
     let producer = Producer::new(&cluster, options);
-    let error = send(&producer, 0..1).await.settle().await.unwrap_err();
+    let mut deliveries = send(&producer, 0..1).await;
+    let error = deliveries.settle().await.unwrap_err();
     assert!(error.may_be_stored(), "{error}");
+    assert_eq!((deliveries.stored(), deliveries.in_doubt()), (0, 1));
 }
 
 #[tokio::test]

@@ -38,7 +38,7 @@ rules:
     for: 30s
     severity: critical
     summary: "Topic {subject} has no leader for {value} of its partitions."
-    remedy: "Start the nodes that hold them: `mainstem topic describe {subject}`"
+    remedy: "Start the nodes that hold them. If their disks are lost, set `unclean.leader.election.enable=true` to accept the loss. See which: `mainstem topic describe {subject}`"
 
   - name: partitions-under-min-isr
     metric: under_min_isr
