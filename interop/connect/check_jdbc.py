@@ -251,6 +251,19 @@ def full_disk():
     becomes("each row arrives once when there is room", "TABLE filled ORDER BY id", [(1,), (2,)])
 
 
+def keys_that_a_table_takes_for_equal():
+    postgres.sql("CREATE EXTENSION citext; CREATE COLLATION blind (provider = icu, locale = 'und-u-ks-level2', deterministic = false)")
+    cases = [("char(3)", "a", "a "), ("numeric", "1.1", "1.10"), ("citext", "a", "A"), ("text COLLATE blind", "a", "A"), ("text COLLATE nocase", "a", "A")]
+    for number, (kind, *keys) in enumerate(cases):
+        name, (run, target) = f"loose{number}", (sqlite, SQLITE) if "nocase" in kind else (postgres.sql, {})
+        run(f"CREATE TABLE {name} (id {kind} PRIMARY KEY, n int)")
+        send(name, {"id": keys[0], "n": 0})
+        sink(name, PLAIN | MIRROR | target)
+        check(f"a key of {kind} gets a warning", "may share a row" in worker.trace(name))
+        send(name, {"id": keys[1], "n": 1})
+        becomes("the warning is true", f"SELECT n FROM {name}", [(1,)], run)
+
+
 def takeover():
     postgres.sql("CREATE TABLE zombie (id int)")
     with postgres.connect() as other:
@@ -267,7 +280,7 @@ def takeover():
 
 
 postgres.sql("CREATE DATABASE shop")
-for scenario in (edge_values, decimals, lists_without_a_schema, money_in_other_locales, large_values_and_moved_keys, two_topics_into_one_table, poison_rows, offsets, wrong_settings, tls, full_disk, takeover):
+for scenario in (edge_values, decimals, lists_without_a_schema, money_in_other_locales, large_values_and_moved_keys, two_topics_into_one_table, keys_that_a_table_takes_for_equal, poison_rows, offsets, wrong_settings, tls, full_disk, takeover):
     for connector in worker.call("GET", "/connectors"):
         worker.delete(connector)
     scenario()

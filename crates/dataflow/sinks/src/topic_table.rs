@@ -93,10 +93,17 @@ impl TopicTable {
 
     /// What the user must know after the last claim.
     pub fn warning(&self) -> Option<String> {
-        let (table, job) = (self.emptied.as_ref()?, &self.job.name);
-        Some(format!(
+        let job = &self.job.name;
+        let emptied = self.emptied.iter().map(|table| format!(
             "table {table} was empty when the sink continued after its earlier rows; to copy the topic from its start, drop the table, then RESTART {job}"
-        ))
+        ));
+        let of_key = match &self.writer {
+            Some(Writer::Database(_, table)) => table.key_warning(),
+            _ => None,
+        };
+        emptied
+            .chain(of_key)
+            .reduce(|first, next| format!("{first}. Also, {next}"))
     }
 
     /// Fails if a copy from the start would repeat the rows of a sink with another name, or leave them stale.

@@ -83,7 +83,7 @@ impl Doubts {
     }
 
     /// One warning with all doubts, after the sink's own.
-    pub(crate) fn warning(&self, first: Option<String>) -> Option<String> {
+    pub(crate) fn warning(&self, first: impl IntoIterator<Item = String>) -> Option<String> {
         let all = self.0.iter().map(|(doubt, fields)| {
             let names = Vec::from_iter(fields.iter().map(|name| format!("{name:?}")));
             format!("times in {} {}", names.join(", "), doubt.text())

@@ -29,6 +29,7 @@ pub(super) struct Mapper {
     /// The shapes and columns that lose digits if the database has a column of times there, and whether they got text.
     suspects: BTreeSet<(usize, usize, bool)>,
     doubts: Doubts,
+    key_warning: Option<String>,
     /// An update didn't have the old value of `pk.fields`, which isn't the record's key.
     has_missed_key: bool,
 }
@@ -45,6 +46,7 @@ impl Mapper {
             signature: Vec::new(),
             suspects: BTreeSet::new(),
             doubts: Doubts::default(),
+            key_warning: None,
             has_missed_key: false,
         }
     }
@@ -173,8 +175,9 @@ impl Mapper {
 
     pub(super) fn warning(&self) -> Option<String> {
         const MISSED_KEY: &str = "pk.fields isn't the record key, and updates lack its old value, so a row stays twice if that changes; use pk.mode=record_key, or set REPLICA IDENTITY FULL on the source table";
+        let missed = self.has_missed_key.then(|| MISSED_KEY.to_owned());
         self.doubts
-            .warning(self.has_missed_key.then(|| MISSED_KEY.to_owned()))
+            .warning(missed.into_iter().chain(self.key_warning.clone()))
     }
 
     /// Follows a commit, when the tables know their columns and no change refers to them. It bounds the cache.
@@ -184,6 +187,9 @@ impl Mapper {
                 self.doubts
                     .note(Doubt::Nanoseconds, self.shapes[table].name(column));
             }
+        }
+        if self.key_warning.is_none() {
+            self.key_warning = self.tables.iter().find_map(Table::key_warning);
         }
         if self.shapes.len() > SHAPES_MAX {
             self.shapes.clear();

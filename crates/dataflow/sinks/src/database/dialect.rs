@@ -53,6 +53,21 @@ impl Dialect {
         })
     }
 
+    /// What a column of the type `found` ignores when it compares texts.
+    pub(super) fn ignores(self, found: &str) -> Option<&'static str> {
+        const SPELLING: &str = "the spelling of a number, as 1.1 and 1.10 do,";
+        if self == Self::Sqlite {
+            let found = found.to_uppercase();
+            let is_decimal = found.starts_with("NUM") || found.starts_with("DEC");
+            return (is_decimal || Affinity::of(&found) == Affinity::Real).then_some(SPELLING);
+        }
+        match PostgresType::of(found).name {
+            "numeric" | "real" | "double precision" | "money" => Some(SPELLING),
+            "character" | "bpchar" => Some("spaces at their end"),
+            name => name.ends_with("citext").then_some("case"),
+        }
+    }
+
     /// True if a column of the type `found` would round or cut off values without an error.
     pub(super) fn loses(self, data_type: &DataType, found: &str) -> bool {
         match self {

@@ -25,7 +25,8 @@ use crate::limits::CONNECT_PATIENCE;
 
 /// Follows each domain to its base type, because a cast to a domain applies its limits without an error.
 /// An array of a domain keeps its own type for the cast, which reads each item like a literal.
-/// The last result is the number of decimals of `money`, unless the server's locale writes two after a point.
+/// The fifth result is the number of decimals of `money`, unless the server's locale writes two after a point.
+/// PostgreSQL 11 lacks `collisdeterministic`, so it is read through JSON.
 const COLUMNS: &str = "WITH RECURSIVE levels (place, name, is_required, depth, type, modifier, list) AS (
         SELECT attnum, attname::text, attnotnull AND NOT atthasdef AND attidentity = '', 0, atttypid, atttypmod, NULL::oid
         FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped
@@ -36,7 +37,9 @@ const COLUMNS: &str = "WITH RECURSIVE levels (place, name, is_required, depth, t
         WHERE 'd' IN (this.typtype, item.typtype))
     SELECT DISTINCT ON (place) name, format_type(type, modifier) || CASE WHEN list IS NULL THEN '' ELSE '[]' END,
         format_type(coalesce(list, type), -1), is_required,
-        CASE WHEN type = 'money'::regtype AND 1.25::money::text !~ '1[.]25([^0-9]|$)' THEN scale(0::money::numeric) END
+        CASE WHEN type = 'money'::regtype AND 1.25::money::text !~ '1[.]25([^0-9]|$)' THEN scale(0::money::numeric) END,
+        (SELECT collname::text FROM pg_attribute JOIN pg_collation rules ON rules.oid = attcollation
+            WHERE attrelid = to_regclass($1) AND attnum = place AND to_jsonb(rules) ->> 'collisdeterministic' = 'false')
     FROM levels ORDER BY place, depth DESC";
 
 /// Runs a statement, and returns its rows as text. NULL is empty.
@@ -141,6 +144,7 @@ impl Driver for Postgres {
                 data_type: row.try_get(1)?,
                 cast: keep_offset(row.try_get(2)?),
                 is_required: row.try_get(3)?,
+                loose_collation: row.try_get(5)?,
             };
             Ok(match row.try_get(4)? {
                 Some(places) => local_money(column, places),

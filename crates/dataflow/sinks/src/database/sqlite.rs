@@ -123,15 +123,18 @@ impl Driver for Sqlite {
     }
 
     async fn columns(&mut self, table: &Table) -> Result<Vec<Column>, SinkError> {
-        let mut read = self.connection.prepare(
-        "SELECT name, \"notnull\" AND dflt_value IS NULL AND pk = 0, type FROM pragma_table_info(?1)",
-    )?;
+        const COLUMNS: &str = "SELECT name, \"notnull\" AND dflt_value IS NULL AND pk = 0, type,
+            (SELECT part.coll FROM pragma_index_list(?1) list, pragma_index_xinfo(list.name) part
+                WHERE list.\"unique\" AND part.key AND part.name = info.name AND upper(part.coll) <> 'BINARY')
+            FROM pragma_table_info(?1) info";
+        let mut read = self.connection.prepare(COLUMNS)?;
         let found = read.query_map([&table.name], |row| {
             Ok(Column {
                 name: row.get(0)?,
                 data_type: row.get(2)?,
                 cast: String::new(),
                 is_required: row.get(1)?,
+                loose_collation: row.get(3)?,
             })
         })?;
         Ok(found.collect::<Result<_, _>>()?)

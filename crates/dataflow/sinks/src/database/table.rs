@@ -18,6 +18,8 @@ pub(crate) struct Column {
     pub(super) cast: String,
     /// True if it's NOT NULL without a DEFAULT.
     pub(super) is_required: bool,
+    /// Its collation, if different texts can be equal in it.
+    pub(super) loose_collation: Option<String>,
 }
 
 /// A column that rows have.
@@ -107,6 +109,7 @@ impl Table {
             data_type: cast.to_owned(),
             cast: cast.to_owned(),
             is_required: false,
+            loose_collation: None,
         });
         let columns = found.clone().map(|Column { name, .. }| RowColumn {
             name,
@@ -129,6 +132,22 @@ impl Table {
             .iter()
             .any(|start| found.starts_with(start));
         is_temporal && !(as_text && self.dialect == Dialect::Sqlite)
+    }
+
+    /// A warning if keys that differ as text can be equal in the table.
+    pub fn key_warning(&self) -> Option<String> {
+        let key = self.key.iter().map(|at| &self.columns[*at]);
+        let texts = key.filter(|column| column.data_type.as_deref() == Some("TEXT"));
+        texts.filter_map(|column| self.find(column)).find_map(|found| {
+            let (table, column) = (&self.name, &found.name);
+            let (what, name, example) = match &found.loose_collation {
+                Some(collation) => ("collation", collation, "case, accents or spaces"),
+                None => ("type", &found.data_type, self.dialect.ignores(&found.data_type)?),
+            };
+            Some(format!(
+                "key column {column:?} of table {table} has the {what} {name}, so keys that differ only in {example} may share a row; to keep them apart, make it a plain TEXT column"
+            ))
+        })
     }
 
     pub fn key(&self) -> &[usize] {

@@ -26,6 +26,7 @@ fn columns(columns: &[(&str, &str, &str)]) -> Vec<Column> {
         data_type: (*data_type).to_owned(),
         cast: (*cast).to_owned(),
         is_required: *name == "required",
+        loose_collation: None,
     });
     columns.collect()
 }
