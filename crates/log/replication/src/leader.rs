@@ -136,7 +136,7 @@ impl Leader {
         &self,
         id: i32,
         fetch: &Fetch,
-        ends: &Ends,
+        (ends, high_watermark): (&Ends, i64),
         end_of: impl FnOnce(i32, i64) -> Option<EpochEnd>,
     ) -> Result<Option<EpochEnd>, ErrorCode> {
         if !self.followers.contains_key(&id) {
@@ -150,6 +150,12 @@ impl Leader {
             let own = end_of(last, ends.log_end).ok_or(ErrorCode::OffsetOutOfRange)?;
             if own.epoch < last || own.end < fetch.offset {
                 return Ok(Some(own));
+            }
+            // The end of that epoch is deleted, so the follower's last batches can't be compared, and may even overlap the first one here.
+            // A cut puts it out of range, and it starts anew. That is safe only below the high watermark, where it can't be elected.
+            if own.end == ends.log_start && (1..high_watermark).contains(&own.end) {
+                let end = own.end - 1;
+                return Ok(Some(EpochEnd { end, ..own }));
             }
         }
         match fetch.offset > ends.log_end {

@@ -177,7 +177,7 @@ impl Replica {
             (Ordering::Equal, Role::Leader(leader)) => leader,
             (Ordering::Equal, _) => return Err(ErrorCode::NotLeaderOrFollower),
         };
-        if let Some(diverging) = leader.check(id, fetch, ends, end_of)? {
+        if let Some(diverging) = leader.check(id, fetch, (ends, self.high_watermark), end_of)? {
             return Ok(Served::Diverging(diverging));
         }
         // An earlier run of that broker sent it, maybe with another disk.

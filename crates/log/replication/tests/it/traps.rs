@@ -2,7 +2,9 @@
 
 use mainstem_protocol::ErrorCode;
 use mainstem_replication::limits::LAG_MS_MAX;
-use mainstem_replication::{Altered, Assignment, Ends, Repair, Replica, Safety};
+use mainstem_replication::{
+    Altered, Assignment, Ends, EpochEnd, Fetch, Repair, Replica, Safety, Served,
+};
 
 use super::{ALIVE, Fenced, Node, assignment, ends};
 
@@ -269,4 +271,35 @@ fn a_follower_takes_the_high_watermark_once_its_records_are_safe() {
         (late.replica.high_watermark(), late.high_watermark()),
         (0, 1)
     );
+}
+
+#[test]
+fn a_follower_starts_anew_if_its_last_epoch_was_deleted() {
+    // The leader has the offsets 5 to 8, all of epoch 2. The follower ends at 5.
+    let ends = Ends {
+        log_start: 5,
+        ..ends(9, 9)
+    };
+    let end_of = |epoch, log_end| {
+        let end = if epoch < 2 { 5 } else { log_end };
+        Some(EpochEnd { epoch, end })
+    };
+    let cut = Served::Diverging(EpochEnd { epoch: 1, end: 4 });
+    for (last_epoch, high_watermark, expected) in [
+        (Some(1), 9, cut),
+        (Some(2), 9, Served::Batches(None)),
+        (None, 9, Served::Batches(None)),
+        // It may be an eligible leader replica.
+        (Some(1), 5, Served::Batches(None)),
+    ] {
+        let mut leader = Replica::recovered(high_watermark, &ends);
+        leader.assign(0, &assignment(0, 2, &[0]), (&ends, &ALIVE), 0);
+        let fetch = Fetch {
+            leader_epoch: 2,
+            offset: 5,
+            last_epoch,
+        };
+        let served = leader.serve((1, Some(7)), &fetch, (&ends, &ALIVE), end_of, 0);
+        assert_eq!(served, Ok(expected), "{last_epoch:?}, {high_watermark}");
+    }
 }
