@@ -22,6 +22,8 @@ pub(crate) struct Controller {
     draft: Draft,
     sessions: Sessions,
     observers: Observers,
+    /// The voters that the metadata log was last seen to list. Comparing with these allocates nothing.
+    listed: Vec<Seat>,
 }
 
 impl Controller {
@@ -44,6 +46,7 @@ impl Controller {
             draft,
             sessions,
             observers: Observers::default(),
+            listed: Vec::new(),
         })
     }
 
@@ -177,8 +180,13 @@ impl Controller {
 
     fn reconcile(&mut self, voter: &mut Voter, now_ms: i64) -> Result<(), Fault> {
         let (roster, own) = (&self.draft.roster, voter.options.directory);
-        let voters = roster.listed_voters().voters;
-        if voters != voter.committed.fold.quorum.voters {
+        if self.listed != roster.voters
+            && roster.listed_voters().voters == voter.committed.fold.quorum.voters
+        {
+            self.listed.clone_from(&roster.voters);
+        }
+        if self.listed != roster.voters {
+            let voters = roster.listed_voters().voters;
             // This entry also carries the commit index of the change to the followers' disks.
             let value = encode_plain(&VotersRecord { version: 0, voters }, 0);
             let value = value.map_err(Fault::encode)?;

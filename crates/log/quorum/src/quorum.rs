@@ -142,12 +142,26 @@ impl Quorum {
         self.voter.committed.read(offset, usize::MAX)
     }
 
+    pub fn leader(&self) -> Option<&Seat> {
+        self.voter.leader()
+    }
+
+    /// Raft's term.
+    pub fn epoch(&self) -> i32 {
+        self.voter.epoch()
+    }
+
+    /// True if this node is the active controller.
+    pub fn is_active(&self) -> bool {
+        (self.controller.as_ref()).is_some_and(|it| it.is_active(&self.voter))
+    }
+
     pub fn status(&self) -> Status {
         let (voter, roster) = (&self.voter, &self.voter.committed.roster);
         Status {
-            leader: voter.leader().cloned(),
-            epoch: voter.epoch(),
-            is_active: (self.controller.as_ref()).is_some_and(|it| it.is_active(voter)),
+            leader: self.leader().cloned(),
+            epoch: self.epoch(),
+            is_active: self.is_active(),
             seats: roster.seats.clone(),
             voters: roster.voters.iter().map(|seat| seat.node_id).collect(),
             high_watermark: voter.committed.end(),

@@ -8,8 +8,9 @@
 //! - [`MemDisk::fail_from`] makes the k-th operation and all later ones fail. Tests loop over k, to stop after each possible write.
 //! - [`MemDisk::set_capacity`] limits the size of the disk. A write that doesn't fit writes what fits, and fails.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -44,6 +45,8 @@ struct State {
     files: BTreeMap<FileId, Content>,
     names: BTreeMap<PathBuf, Node>,
     stable_names: BTreeMap<PathBuf, Node>,
+    /// The names in which those two may differ.
+    touched: BTreeSet<PathBuf>,
     /// Old and new names of renames that aren't synced yet.
     renames: Vec<(PathBuf, PathBuf)>,
     next_file: FileId,
@@ -66,6 +69,11 @@ struct MemFile {
 }
 
 impl State {
+    fn set_name(&mut self, path: &Path, node: Option<Node>) -> Option<Node> {
+        self.touched.insert(path.to_owned());
+        set(&mut self.names, path, node)
+    }
+
     fn used(&self) -> u64 {
         let linked = self.names.values().filter_map(|node| match node {
             Node::File(id) => Some(self.files.get(id).map_or(0, Content::length)),
@@ -88,6 +96,23 @@ impl Content {
     fn length(&self) -> u64 {
         u64::try_from(self.now.len()).unwrap_or(u64::MAX)
     }
+}
+
+/// Adds, replaces or removes a name. Returns what it stood for.
+fn set(names: &mut BTreeMap<PathBuf, Node>, path: &Path, node: Option<Node>) -> Option<Node> {
+    match node {
+        Some(node) => names.insert(path.to_owned(), node),
+        None => names.remove(path),
+    }
+}
+
+/// `path` and all names under it.
+fn tree<'a>(
+    names: &'a BTreeMap<PathBuf, Node>,
+    path: &'a Path,
+) -> impl Iterator<Item = (&'a PathBuf, &'a Node)> {
+    let later = names.range::<Path, _>((Bound::Included(path), Bound::Unbounded));
+    later.take_while(move |(name, _)| name.starts_with(path))
 }
 
 fn apply(bytes: &mut Vec<u8>, change: &Change) {
@@ -196,31 +221,23 @@ impl MemDisk {
             .map(|(id, content)| (*id, survivor(content, &mut seed)))
             .collect();
         let mut names = state.stable_names.clone();
-        let touched: Vec<PathBuf> = state
-            .names
-            .keys()
-            .chain(state.stable_names.keys())
-            .cloned()
-            .collect();
-        let mut survives = BTreeMap::new();
+        let (mut survives, mut touched) = (BTreeMap::new(), Vec::from_iter(&state.touched));
+        touched.sort_by_cached_key(|path| !state.names.contains_key(*path));
         for path in touched {
-            let (now, stable) = (state.names.get(&path), state.stable_names.get(&path));
-            let first_name = state.first_name(&path).to_owned();
+            let (now, stable) = (state.names.get(path), state.stable_names.get(path));
             let coin = || next(&mut seed) % 2 == 1;
-            if now == stable || !*survives.entry(first_name).or_insert_with(coin) {
-                continue;
+            if now != stable && *survives.entry(state.first_name(path)).or_insert_with(coin) {
+                set(&mut names, path, now.copied());
             }
-            match now {
-                Some(node) => names.insert(path, *node),
-                None => names.remove(&path),
-            };
         }
-        // If a directory didn't survive, neither did the names in it.
-        let all = names.clone();
-        names.retain(|path, _| {
-            path.ancestors().skip(1).all(|above| {
-                above.as_os_str().is_empty() || above == Path::new("/") || all.contains_key(above)
-            })
+        // If a directory didn't survive, neither did the names in it. A directory comes before them.
+        let mut dirs = BTreeSet::from([PathBuf::new(), PathBuf::from("/")]);
+        names.retain(|path, node| {
+            let is_kept = path.parent().is_none_or(|parent| dirs.contains(parent));
+            if is_kept && *node == Node::Dir {
+                dirs.insert(path.clone());
+            }
+            is_kept
         });
         let next_file = state.next_file;
         let survived = State {
@@ -330,8 +347,9 @@ impl DiskFile for MemFile {
             return Err(io::Error::other("the sync failed"));
         }
         let content = state.files.entry(self.id).or_default();
-        content.stable.clone_from(&content.now);
-        content.unstable.clear();
+        for change in content.unstable.drain(..) {
+            apply(&mut content.stable, &change);
+        }
         Ok(())
     }
 }
@@ -348,7 +366,7 @@ impl Disk for MemDisk {
                 }
                 let id = state.next_file;
                 state.next_file += 1;
-                state.names.insert(path.to_owned(), Node::File(id));
+                state.set_name(path, Some(Node::File(id)));
                 id
             }
             _ => return Err(not_found(path)),
@@ -363,8 +381,8 @@ impl Disk for MemDisk {
         let mut state = self.lock();
         MemDisk::operate(&mut state)?;
         for above in path.ancestors() {
-            if !above.as_os_str().is_empty() {
-                state.names.entry(above.to_owned()).or_insert(Node::Dir);
+            if !above.as_os_str().is_empty() && !state.names.contains_key(above) {
+                state.set_name(above, Some(Node::Dir));
             }
         }
         Ok(())
@@ -375,10 +393,7 @@ impl Disk for MemDisk {
         if state.names.get(path) != Some(&Node::Dir) {
             return Err(not_found(path));
         }
-        let inside = state
-            .names
-            .iter()
-            .filter(|(name, _)| name.parent() == Some(path));
+        let inside = tree(&state.names, path).filter(|(name, _)| name.parent() == Some(path));
         Ok(inside
             .filter_map(|(name, node)| {
                 let name = name.file_name()?.to_str()?.to_owned();
@@ -393,10 +408,7 @@ impl Disk for MemDisk {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut state = self.lock();
         MemDisk::operate(&mut state)?;
-        let moved: Vec<(PathBuf, Node)> = state
-            .names
-            .iter()
-            .filter(|(path, _)| path.starts_with(from))
+        let moved: Vec<(PathBuf, Node)> = tree(&state.names, from)
             .map(|(path, node)| (path.clone(), *node))
             .collect();
         if moved.is_empty() {
@@ -404,7 +416,7 @@ impl Disk for MemDisk {
         }
         state.renames.push((from.to_owned(), to.to_owned()));
         for (path, node) in moved {
-            state.names.remove(&path);
+            state.set_name(&path, None);
             let rest = path.strip_prefix(from).map_err(io::Error::other)?;
             let target = if rest.as_os_str().is_empty() {
                 to.to_owned()
@@ -415,7 +427,7 @@ impl Disk for MemDisk {
             if path != from && state.stable_names.get(&path) == Some(&node) {
                 state.stable_names.insert(target.clone(), node);
             }
-            state.names.insert(target, node);
+            state.set_name(&target, Some(node));
         }
         Ok(())
     }
@@ -423,17 +435,16 @@ impl Disk for MemDisk {
     fn remove_file(&self, path: &Path) -> io::Result<()> {
         let mut state = self.lock();
         MemDisk::operate(&mut state)?;
-        state
-            .names
-            .remove(path)
-            .map(|_| ())
-            .ok_or_else(|| not_found(path))
+        let removed = state.set_name(path, None);
+        removed.map(drop).ok_or_else(|| not_found(path))
     }
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
         let mut state = self.lock();
         MemDisk::operate(&mut state)?;
-        state.names.retain(|name, _| !name.starts_with(path));
+        for name in Vec::from_iter(tree(&state.names, path).map(|(name, _)| name.clone())) {
+            state.set_name(&name, None);
+        }
         Ok(())
     }
 
@@ -448,15 +459,15 @@ impl Disk for MemDisk {
         let mut state = self.lock();
         MemDisk::operate(&mut state)?;
         let inside = |name: &Path| name.parent() == Some(path);
-        state.stable_names.retain(|name, _| !inside(name));
+        let state = &mut *state;
         state.renames.retain(|(from, _)| !inside(from));
-        let now: Vec<_> = state
-            .names
-            .iter()
-            .filter(|(name, _)| inside(name))
-            .map(|(name, node)| (name.clone(), *node))
-            .collect();
-        state.stable_names.extend(now);
+        for name in state.touched.extract_if(.., |name| inside(name)) {
+            set(
+                &mut state.stable_names,
+                &name,
+                state.names.get(&name).copied(),
+            );
+        }
         Ok(())
     }
 }
