@@ -41,6 +41,14 @@ impl Repair {
         (leaders.start > ends.log_end).then_some(Self::RestartAt(leaders.start))
     }
 
+    /// The highest offset that a checkpoint may name during the repair. After a crash in a restart, any prefix of the log may be left.
+    pub fn ceiling(self) -> i64 {
+        match self {
+            Self::TruncateTo(offset) => offset,
+            Self::RestartAt(_) => 0,
+        }
+    }
+
     fn cut(offset: i64, ends: &Ends) -> Self {
         match offset < ends.log_start {
             true => Self::RestartAt(offset),

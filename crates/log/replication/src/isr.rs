@@ -3,6 +3,8 @@
 //! Invariant: until the outcome of a change is known, the members of both versions count. The controller may elect any of them.
 
 use mainstem_protocol::ErrorCode;
+use mainstem_protocol::messages::alter_partition_request::{BrokerState, PartitionData};
+use mainstem_protocol::messages::alter_partition_response;
 
 /// An AlterPartition request for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,11 +15,40 @@ pub struct Proposal {
     pub isr: Vec<(i32, i64)>,
 }
 
+impl Proposal {
+    pub fn to_request(&self, partition_index: i32) -> PartitionData {
+        let members = self.isr.iter();
+        let members = members.map(|&(broker_id, broker_epoch)| BrokerState {
+            broker_id,
+            broker_epoch,
+        });
+        PartitionData {
+            partition_index,
+            leader_epoch: self.leader_epoch,
+            partition_epoch: self.partition_epoch,
+            new_isr_with_epochs: members.collect(),
+            ..PartitionData::default()
+        }
+    }
+}
+
 /// The controller's response to a [`Proposal`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Altered {
     Done { isr: Vec<i32>, partition_epoch: i32 },
     Failed(ErrorCode),
+}
+
+impl From<alter_partition_response::PartitionData> for Altered {
+    fn from(data: alter_partition_response::PartitionData) -> Self {
+        match ErrorCode::from_code(data.error_code) {
+            ErrorCode::None => Self::Done {
+                isr: data.isr,
+                partition_epoch: data.partition_epoch,
+            },
+            code => Self::Failed(code),
+        }
+    }
 }
 
 #[derive(Debug)]

@@ -4,8 +4,6 @@
 //! - An offset of the metadata log has one batch. Every snapshot equals the fold of the batches before it.
 //! - A change that succeeded is committed, and one that got NOT_CONTROLLER never is.
 //! - No producer id is given out twice.
-//! - A leader epoch of a partition has one leader, in one incarnation.
-//! - Replicas are equal below their high watermarks.
 //! - Every member of an ISR or ELR has everything that is committed on its disk.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +20,9 @@ use mainstem_quorum::{Input, Quorum};
 use mainstem_stdx::lock;
 use mainstem_storage::Log;
 
-use crate::limits::TOPIC;
+use crate::clients::Acknowledged;
+use crate::limits::{PARTITIONS, TOPIC};
+use crate::partition::Partition;
 
 /// A property of a group, which the controller doesn't interpret.
 const GROUP: i8 = 32;
@@ -35,6 +35,15 @@ pub(crate) enum Stop {
     /// The process ends of its own accord.
     Exit(&'static str),
     Violation(String),
+}
+
+impl Display for Stop {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Disk(what) | Self::Violation(what) => f.write_str(what),
+            Self::Exit(why) => f.write_str(why),
+        }
+    }
 }
 
 impl Stop {
@@ -58,16 +67,6 @@ pub(crate) use ensure;
 
 type Outcomes = Vec<(u64, Result<(), ErrorCode>)>;
 
-/// The committed batches of a partition, by base offset.
-#[derive(Debug, Default)]
-struct Partition {
-    batches: BTreeMap<i64, Bytes>,
-    end: i64,
-    last_epoch: Option<i32>,
-    /// The incarnation that led in each epoch.
-    leaders: BTreeMap<i32, Uuid>,
-}
-
 #[derive(Debug, Default)]
 pub(crate) struct History {
     /// All committed metadata.
@@ -81,6 +80,9 @@ pub(crate) struct History {
     pub(crate) changes: u64,
     pub(crate) snapshots: u64,
     pub(crate) truncations: u64,
+    pub(crate) restarts: u64,
+    pub(crate) partitions: [Partition; PARTITIONS as usize],
+    pub(crate) acknowledged: Acknowledged,
     batches: BTreeMap<i64, Bytes>,
     /// By the last applied offset.
     images: BTreeMap<i64, MetadataImage>,
@@ -89,7 +91,6 @@ pub(crate) struct History {
     committed_changes: BTreeSet<u64>,
     refused_changes: BTreeSet<u64>,
     producer_ids: BTreeSet<i64>,
-    partitions: BTreeMap<i32, Partition>,
 }
 
 impl History {
@@ -98,7 +99,20 @@ impl History {
     }
 
     pub(crate) fn end_of(&self, partition: i32) -> i64 {
-        self.partitions.get(&partition).map_or(0, |it| it.end)
+        self.partitions[partition as usize].end
+    }
+
+    pub(crate) fn partition(&mut self, index: i32) -> &mut Partition {
+        &mut self.partitions[index as usize]
+    }
+
+    /// A count for each kind of write.
+    pub(crate) fn progress(&self) -> Vec<i64> {
+        let mut counts = Vec::from_iter(self.partitions.iter().map(|it| it.end));
+        counts.push(self.changes.cast_signed());
+        counts.push(self.acknowledged.sequence.into());
+        counts.push(self.acknowledged.producers.len() as i64);
+        counts
     }
 
     /// The latest state of each partition. None before the topic exists.
@@ -124,20 +138,13 @@ impl History {
 
     /// Checks what a voter has applied since the offset `checked`, and moves that.
     pub(crate) fn check_voter(&mut self, quorum: &Quorum, checked: &mut i64) -> Result<(), Stop> {
-        let status = quorum.status();
-        if let Some(leader) = &status.leader {
-            let known = self.leaders.entry(status.epoch).or_insert(leader.directory);
-            ensure!(
-                *known == leader.directory,
-                "epoch {} has two leaders",
-                status.epoch
-            );
+        let (epoch, high_watermark) = (quorum.epoch(), quorum.image().at.offset + 1);
+        if let Some(leader) = quorum.leader() {
+            let known = self.leaders.entry(epoch).or_insert(leader.directory);
+            ensure!(*known == leader.directory, "epoch {epoch} has two leaders");
         }
-        ensure!(
-            status.high_watermark >= *checked,
-            "the high watermark went back"
-        );
-        if status.high_watermark > *checked {
+        ensure!(high_watermark >= *checked, "the high watermark went back");
+        if high_watermark > *checked {
             if self.images.is_empty() {
                 self.fold.image = quorum.image().clone();
                 self.images.insert(0, quorum.image().clone());
@@ -147,7 +154,7 @@ impl History {
                 self.commit_metadata(&header, batch)?;
             }
             self.check_image(quorum.image())?;
-            *checked = status.high_watermark;
+            *checked = high_watermark;
         }
         self.check_outcomes()
     }
@@ -262,73 +269,32 @@ impl History {
         Ok(())
     }
 
-    pub(crate) fn note_leader(&mut self, (index, epoch): (i32, i32), by: Uuid) -> Result<(), Stop> {
-        let leaders = &mut self.partitions.entry(index).or_default().leaders;
-        let is_same = *leaders.entry(epoch).or_insert(by) == by;
-        ensure!(
-            is_same,
-            "two incarnations lead partition {index} in epoch {epoch}"
-        );
-        Ok(())
-    }
-
-    /// Checks the offsets that a replica's high watermark has just passed. Those that are new become committed.
+    /// Checks a move of a replica's high watermark.
     pub(crate) fn check_replica(
         &mut self,
         index: i32,
         log: &Log,
-        passed: std::ops::Range<i64>,
+        moved: std::ops::Range<i64>,
     ) -> Result<(), Stop> {
-        let (partition, mut next) = (self.partitions.entry(index).or_default(), passed.start);
-        while next < passed.end {
-            let slice = log.read(next, passed.end, 1 << 20, true);
-            let slice = slice.map_err(Stop::disk)?;
-            ensure!(
-                !slice.bytes.is_empty(),
-                "partition {index} lacks offset {next}"
-            );
-            for batch in batches(&slice.bytes) {
-                let (header, batch) = batch.map_err(Stop::violation)?;
-                if next == partition.end {
-                    partition.batches.insert(next, batch.clone());
-                    partition.end = header.next_offset();
-                    partition.last_epoch = Some(header.leader_epoch);
-                    self.has_changed = true;
-                }
-                let is_same = partition.batches.get(&next) == Some(&batch);
-                ensure!(
-                    is_same,
-                    "partition {index} has two committed batches at {next}"
-                );
-                next = header.next_offset();
-            }
-        }
-        Ok(())
+        self.has_changed |= moved.end > self.end_of(index);
+        let checked = self.partition(index).check_replica(log, moved);
+        checked.map_err(|stop| Stop::Violation(format!("partition {index}: {stop}")))
     }
 
     /// Checks the log of a replica, if the controller could elect it without an unclean election.
     pub(crate) fn check_candidate(
         &self,
         (id, directory): (i32, Uuid),
-        index: i32,
+        (index, state): (i32, &PartitionState),
         log: &Log,
     ) -> Result<(), Stop> {
-        let state = self.states().find(|(other, _)| *other == index);
-        let is_candidate = state.is_some_and(|(_, state)| {
-            let is_member = state.isr.contains(&id) || state.eligible_leaders.contains(&id);
-            is_member && state.directories.contains(&directory)
-        });
-        let partition = self.partitions.get(&index);
-        if let Some(Partition {
-            end, last_epoch, ..
-        }) = partition.filter(|_| is_candidate)
-        {
-            let has_all =
-                log.durable_end() >= *end && log.epochs().epoch_of(end - 1) == *last_epoch;
+        let is_member = state.isr.contains(&id) || state.eligible_leaders.contains(&id);
+        if is_member && state.directories.contains(&directory) {
             ensure!(
-                has_all,
-                "node {id} lacks committed records of partition {index}: {} of {end}, in {state:?}",
-                log.durable_end()
+                self.partitions[index as usize].is_stored_in(log),
+                "node {id} lacks committed records of partition {index}: {} of {}, in {state:?}",
+                log.durable_end(),
+                self.end_of(index)
             );
         }
         Ok(())

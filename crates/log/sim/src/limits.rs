@@ -20,3 +20,9 @@ pub(crate) const IDLE_FETCH_MS: i64 = 150;
 pub(crate) const REPLICA_CLOCK: i64 = 20;
 /// Small, so that a snapshot takes several requests.
 pub(crate) const FETCH_BYTES: i32 = 700;
+/// Small, so that logs have several segments.
+pub(crate) const SEGMENT_BYTES: u64 = 4_096;
+/// Of an idempotent producer, as in Kafka's clients.
+pub(crate) const BATCHES_IN_FLIGHT_MAX: usize = 5;
+/// After a truncation, this many appends and syncs are each followed by a power cut on a copy of the disk.
+pub(crate) const TRIAL_CUTS: u32 = 2;

@@ -19,7 +19,10 @@ use mainstem_replication::{Altered, Proposal};
 
 use crate::calls::Line;
 use crate::history::{History, Stop, ensure};
-use crate::limits::{CLUSTER_ID, FETCH_BYTES, HEARTBEAT_MS, NODES_MAX, OBSERVER_WAIT_MS, TOPIC};
+use crate::limits::{
+    CLUSTER_ID, FETCH_BYTES, HEARTBEAT_MS, NODES_MAX, OBSERVER_WAIT_MS, PARTITIONS, TOPIC,
+};
+use crate::log_files::Checkpoint;
 use crate::replicas::Local;
 use crate::schedule::{Host, Packet, Schedule};
 
@@ -29,7 +32,7 @@ pub(crate) struct Identity {
     pub(crate) directory: Uuid,
     pub(crate) node_id: Option<i32>,
     pub(crate) broker_epoch: Option<i64>,
-    pub(crate) high_watermarks: BTreeMap<i32, i64>,
+    pub(crate) checkpoints: [Checkpoint; PARTITIONS as usize],
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,6 +103,19 @@ impl Member {
         );
         let epoch = self.identity.broker_epoch.filter(|_| is_registered)?;
         Some((self.id(), epoch))
+    }
+
+    /// What the next process finds.
+    pub(crate) fn into_identity(mut self) -> Identity {
+        for (stored, local) in self
+            .identity
+            .checkpoints
+            .iter_mut()
+            .zip(self.locals.values())
+        {
+            *stored = local.stored;
+        }
+        self.identity
     }
 
     pub(crate) fn close(&self, schedule: &mut Schedule) {
@@ -195,6 +211,7 @@ impl Member {
         schedule: &mut Schedule,
         history: &mut History,
     ) -> Result<(), Stop> {
+        let applied = self.fold.image.at;
         let code = if connection == self.observer.connection {
             match self.download.is_some() {
                 true => self.on_snapshot_part(frame, history)?,
@@ -220,7 +237,8 @@ impl Member {
             Some(ErrorCode::StaleBrokerEpoch) => return Err(Stop::Exit("its epoch is stale")),
             Some(ErrorCode::None) if connection == self.observer.connection => {
                 let broker = (self.id(), self.incarnation);
-                for local in self.locals.values_mut() {
+                let is_new = self.fold.image.at != applied;
+                for local in self.locals.values_mut().filter(|_| is_new) {
                     local.follow(&self.fold.image, broker, schedule.now_ms, history)?;
                 }
                 self.observe(schedule);
@@ -360,21 +378,10 @@ impl Member {
         let Some(topic) = topic.filter(|_| !self.proposals.is_empty()) else {
             return;
         };
-        let partitions = self.proposals.iter().map(|(index, proposal)| {
-            let members = proposal.isr.iter().map(|&(broker_id, broker_epoch)| {
-                alter_partition_request::BrokerState {
-                    broker_id,
-                    broker_epoch,
-                }
-            });
-            alter_partition_request::PartitionData {
-                partition_index: *index,
-                leader_epoch: proposal.leader_epoch,
-                partition_epoch: proposal.partition_epoch,
-                new_isr_with_epochs: members.collect(),
-                ..Default::default()
-            }
-        });
+        let partitions = self
+            .proposals
+            .iter()
+            .map(|(index, it)| it.to_request(*index));
         let request = AlterPartitionRequest {
             broker_id,
             broker_epoch,
@@ -392,15 +399,8 @@ impl Member {
         };
         let results = response.topics.into_iter().flat_map(|it| it.partitions);
         for (result, (index, sent)) in results.zip(&self.proposals) {
-            let altered = match ErrorCode::from_code(result.error_code) {
-                ErrorCode::None => Altered::Done {
-                    isr: result.isr,
-                    partition_epoch: result.partition_epoch,
-                },
-                code => Altered::Failed(code),
-            };
             if let Some(local) = self.locals.get_mut(index) {
-                local.replica.on_altered(sent, &altered);
+                local.replica.on_altered(sent, &Altered::from(result));
             }
         }
         // A deposed controller may not know the broker's epoch yet. Only a heartbeat decides that.

@@ -9,13 +9,15 @@ use mainstem_metadata::control::{SessionTicks, TopicDefaults, create_topics};
 use mainstem_protocol::Uuid;
 use mainstem_protocol::messages::{CreateTopicsRequest, create_topics_request::CreatableTopic};
 use mainstem_quorum::{Effect, Input, Options, Quorum, Seat, Store, Write};
-use mainstem_storage::disk::Disk;
+use mainstem_storage::disk::MemDisk;
 
 use crate::history::{History, Stop};
 use crate::limits::{CLUSTER_ID, PARTITIONS, REPLICAS, TICK_MS, TOPIC};
 use crate::member::{Identity, Member, Phase};
 use crate::replicas::Local;
-use crate::schedule::{Event, Host, Packet, Schedule, Timer, address_of, client_of, host_at};
+use crate::schedule::{
+    Event, Fetched, Host, Packet, Schedule, Timer, address_of, client_of, host_at,
+};
 
 pub(crate) const DATA_DIR: &str = "/data";
 const SESSIONS: SessionTicks = SessionTicks {
@@ -52,12 +54,12 @@ pub(crate) struct Process {
 impl Process {
     pub(crate) fn start(
         host: Host,
-        disk: Arc<dyn Disk>,
+        disk: &MemDisk,
         identity: Identity,
         shared: &mut Shared,
     ) -> Result<Self, Stop> {
         let (data_dir, schedule) = (Path::new(DATA_DIR), &mut shared.schedule);
-        let (store, stored) = Store::open(disk.clone(), data_dir).map_err(Stop::disk)?;
+        let (store, stored) = Store::open(Arc::new(disk.clone()), data_dir).map_err(Stop::disk)?;
         let options = Options {
             directory: identity.directory,
             cluster_id: CLUSTER_ID.to_owned(),
@@ -67,9 +69,8 @@ impl Process {
         let mut quorum = Quorum::new(options, stored).map_err(Stop::violation)?;
         quorum.set_snapshot_entries(shared.snapshot_entries);
         let mut locals = BTreeMap::new();
-        for index in 0..PARTITIONS {
-            let stored = identity.high_watermarks.get(&index).copied().unwrap_or(0);
-            locals.insert(index, Local::open(disk.clone(), data_dir, index, stored)?);
+        for (index, stored) in (0..).zip(identity.checkpoints) {
+            locals.insert(index, Local::open(disk.clone(), index, stored)?);
         }
         let mut process = Self {
             host,
@@ -110,7 +111,7 @@ impl Process {
             }
             Timer::Synced(index) => {
                 let local = self.member.locals.get_mut(&index);
-                local.map_or(Ok(()), Local::finish_sync)?;
+                local.map_or(Ok(()), |it| it.finish_sync(&mut shared.schedule))?;
                 self.run_replica(index, shared)
             }
         }
@@ -159,11 +160,15 @@ impl Process {
                 return self.run_replica(request.partition, shared);
             }
             Packet::Fetched(sent, fetched) => {
+                // A follower's records are durable when it fetches. Only a sync for another reason can overlap a truncation.
+                if matches!(fetched, Fetched::Diverging(_)) && schedule.happens(2) {
+                    self.sync(sent.partition, schedule);
+                }
                 // A response can't outlive the connection of its request.
                 if self.member.broker() == Some((sent.follower, sent.broker_epoch))
                     && let Some(local) = self.member.locals.get_mut(&sent.partition)
                 {
-                    local.on_fetched(&sent, fetched, schedule.now_ms, history)?;
+                    local.on_fetched(&sent, fetched, shared)?;
                 }
                 return self.run_replica(sent.partition, shared);
             }
@@ -196,10 +201,7 @@ impl Process {
         let elections = shared.history.elections();
         (shared.history).check_voter(&self.quorum, &mut self.checked)?;
         if shared.history.elections() > elections {
-            schedule.note(
-                host,
-                format!("leads in epoch {}", self.quorum.status().epoch),
-            );
+            schedule.note(host, format!("leads in epoch {}", self.quorum.epoch()));
         }
         for news in shared.history.news.drain(..) {
             schedule.note(host, news);
@@ -233,17 +235,17 @@ impl Process {
     fn tick(&mut self, shared: &mut Shared) -> Result<(), Stop> {
         let schedule = &mut shared.schedule;
         self.set(TICK_MS + schedule.below(3), Timer::Tick, schedule);
-        let status = self.quorum.status();
-        let leader = status.leader.map(|seat| host_at(&seat.address));
+        let is_active = self.quorum.is_active();
+        let leader = self.quorum.leader().map(|seat| host_at(&seat.address));
         self.member.tick(leader, schedule);
         self.tell(Input::Tick, shared)?;
         if self.member.phase == Phase::Released {
             self.tell(Input::HandOver, shared)?;
-            if !status.is_active || shared.schedule.happens(10) {
+            if !is_active || shared.schedule.happens(10) {
                 return Err(Stop::Exit("it has stopped politely"));
             }
         }
-        let one_in = if status.is_active { 4 } else { 60 };
+        let one_in = if is_active { 4 } else { 60 };
         if shared.has_load && shared.schedule.happens(one_in) {
             for _ in 0..=shared.schedule.below(2) {
                 let change = match self.quorum.image().topic(TOPIC) {
@@ -257,11 +259,10 @@ impl Process {
             if let Some(local) = self.member.locals.get_mut(&index) {
                 local.tick(&self.member.fold.image, shared.schedule.now_ms);
                 if shared.has_load && shared.schedule.happens(3) {
-                    local.produce(&mut shared.schedule)?;
+                    local.produce(shared)?;
                 }
                 if shared.schedule.happens(20) {
-                    let stored = &mut self.member.identity.high_watermarks;
-                    stored.insert(index, local.replica.high_watermark());
+                    local.checkpoint();
                 }
             }
             self.run_replica(index, shared)?;
@@ -271,18 +272,25 @@ impl Process {
 
     /// Does what a replica's last input has made due.
     fn run_replica(&mut self, index: i32, shared: &mut Shared) -> Result<(), Stop> {
-        let (broker, schedule) = (self.member.broker(), &mut shared.schedule);
+        let broker = self.member.broker();
         let Some(local) = self.member.locals.get_mut(&index) else {
             return Ok(());
         };
-        local.advance(&mut shared.history)?;
+        local.advance(shared)?;
         if let Some(broker) = broker {
-            local.fetch_when_due(self.host, broker, schedule);
+            local.fetch_when_due(self.host, broker, &mut shared.schedule);
         }
-        if local.start_sync() {
-            self.set(schedule.sync_ms(), Timer::Synced(index), schedule);
+        if local.needs_sync() {
+            self.sync(index, &mut shared.schedule);
         }
         Ok(())
+    }
+
+    fn sync(&mut self, index: i32, schedule: &mut Schedule) {
+        let local = self.member.locals.get_mut(&index);
+        if local.is_some_and(Local::start_sync) {
+            self.set(schedule.sync_ms(), Timer::Synced(index), schedule);
+        }
     }
 }
 

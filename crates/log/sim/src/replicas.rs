@@ -1,27 +1,28 @@
 //! Drives one real replica and its log: roles, appends, syncs, and both sides of a follower's Fetch.
 
-use std::path::Path;
-use std::sync::Arc;
-
 use mainstem_metadata::MetadataImage;
-use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_protocol::{ErrorCode, Uuid};
 use mainstem_replication::{Assignment, Change, Ends, EpochEnd, Repair, Replica, Safety, Served};
-use mainstem_storage::disk::Disk;
-use mainstem_storage::{Log, LogConfig, OpenMode, SyncTicket, validate_fetched, validate_internal};
+use mainstem_storage::disk::MemDisk;
+use mainstem_storage::{AppendError, Log, SyncTicket, validate_fetched};
 
+use crate::clients::{Client, append_plain};
 use crate::history::{History, Stop, ensure};
-use crate::limits::{FETCH_BYTES, IDLE_FETCH_MS, REPLICA_CLOCK, TOPIC};
+use crate::limits::{FETCH_BYTES, IDLE_FETCH_MS, REPLICA_CLOCK, TOPIC, TRIAL_CUTS};
+use crate::log_files::{self, Checkpoint};
+use crate::process::Shared;
 use crate::schedule::{Fetched, Host, Packet, ReplicaFetch, Schedule};
-
-/// Small, so that logs have several segments.
-const SEGMENT_BYTES: u64 = 4_096;
 
 #[derive(Debug)]
 pub(crate) struct Local {
     index: i32,
     pub(crate) log: Log,
     pub(crate) replica: Replica,
+    pub(crate) stored: Checkpoint,
+    disk: MemDisk,
+    /// Only a leader has one.
+    client: Option<Client>,
+    trial_cuts: u32,
     /// The node that it follows.
     leader: Option<i32>,
     next_fetch_ms: i64,
@@ -31,26 +32,18 @@ pub(crate) struct Local {
 }
 
 impl Local {
-    pub(crate) fn open(
-        disk: Arc<dyn Disk>,
-        data_dir: &Path,
-        index: i32,
-        stored_high_watermark: i64,
-    ) -> Result<Self, Stop> {
-        let config = LogConfig {
-            segment_bytes: SEGMENT_BYTES,
-            ..LogConfig::default()
-        };
-        let dir = data_dir.join(format!("{TOPIC}-{index}"));
-        let opened = Log::open(disk.clone(), dir, config, OpenMode::default(), 0);
-        let (mut log, _) = opened.map_err(Stop::disk)?;
-        disk.sync_dir(data_dir).map_err(Stop::disk)?;
+    pub(crate) fn open(disk: MemDisk, index: i32, stored: Checkpoint) -> Result<Self, Stop> {
+        let mut log = log_files::open(disk.clone(), index, stored)?;
         let ticket = log.sync_ticket();
         ticket.sync().map_err(Stop::disk)?;
         log.on_synced(&ticket);
         Ok(Self {
             index,
-            replica: Replica::recovered(stored_high_watermark, &ends(&log)),
+            replica: Replica::recovered(stored.high_watermark, &ends(&log)),
+            stored,
+            disk,
+            client: None,
+            trial_cuts: 0,
             log,
             leader: None,
             next_fetch_ms: 0,
@@ -77,11 +70,15 @@ impl Local {
         };
         match change {
             Some(Change::Lead { epoch }) => {
-                history.note_leader((self.index, epoch), incarnation)?;
+                history
+                    .partition(self.index)
+                    .note_leader(epoch, incarnation)?;
                 self.log.begin_epoch(epoch);
-                self.leader = None;
+                (self.leader, self.client) = (None, Some(Client::of(self.index, &self.log)?));
             }
-            Some(Change::Follow { leader }) => (self.leader, self.next_fetch_ms) = (leader, 0),
+            Some(Change::Follow { leader }) => {
+                (self.leader, self.client, self.next_fetch_ms) = (leader, None, 0);
+            }
             None => {}
         }
         Ok(())
@@ -92,49 +89,101 @@ impl Local {
         self.replica.tick((&ends, image), now_ms * REPLICA_CLOCK);
     }
 
-    /// Appends a batch that no other equals, if this replica leads.
-    pub(crate) fn produce(&mut self, schedule: &mut Schedule) -> Result<(), Stop> {
-        let Ok(epoch) = self.replica.admit(!schedule.happens(4)) else {
+    /// Handles one request of a client, if this replica leads.
+    pub(crate) fn produce(&mut self, shared: &mut Shared) -> Result<(), Stop> {
+        let (log, schedule, history) = (&mut self.log, &mut shared.schedule, &mut shared.history);
+        let waits_for_all = !schedule.happens(4);
+        let Ok(epoch) = self.replica.admit(waits_for_all) else {
             return Ok(());
         };
-        let mut builder = BatchBuilder::new(BatchOptions::default());
-        for _ in 0..=schedule.below(3) {
-            builder.append(0, None, Some(&schedule.number().to_be_bytes()), &[]);
+        match self.client.as_mut().filter(|_| waits_for_all) {
+            Some(Client::Producer(it)) => it.send(log, epoch, &mut history.acknowledged),
+            Some(Client::Transactional(it)) if schedule.happens(3) => {
+                it.init(log, epoch, schedule.number())
+            }
+            Some(Client::Admin) if schedule.happens(12) => {
+                let offset = self.replica.high_watermark() - schedule.below(12);
+                let committed = history.partition(self.index);
+                committed.start = committed.start.max(offset);
+                self.delete_before(offset)
+            }
+            _ => append_plain(log, epoch, schedule),
         }
-        let batch = builder.build().map_err(Stop::violation)?;
-        let batch = validate_internal(batch, 0).map_err(Stop::violation)?;
-        let appended = self.log.append_as_leader(&batch, epoch, 0);
-        appended.map(drop).map_err(Stop::disk)
     }
 
-    /// Returns true if a sync has started.
+    fn delete_before(&mut self, offset: i64) -> Result<(), Stop> {
+        let upto = self.replica.high_watermark();
+        if offset.min(upto) <= self.log.log_start() {
+            return Ok(());
+        }
+        let moved = self.log.move_log_start(offset.min(upto), upto);
+        moved.map_err(Stop::disk)?;
+        self.checkpoint();
+        let removed = self.log.apply_retention(0, upto).map_err(Stop::disk)?;
+        removed.remove().map_err(Stop::disk)
+    }
+
+    pub(crate) fn checkpoint(&mut self) {
+        self.stored = Checkpoint {
+            log_start: self.log.log_start(),
+            recovery_point: self.log.durable_end(),
+            high_watermark: self.replica.high_watermark(),
+        };
+    }
+
+    pub(crate) fn needs_sync(&self) -> bool {
+        self.log.durable_end() < self.log.log_end() || self.log.has_unsynced_files()
+    }
+
+    /// Returns false if a sync is running already.
     pub(crate) fn start_sync(&mut self) -> bool {
-        let is_due = self.ticket.is_none() && self.log.durable_end() < self.log.log_end();
-        if is_due {
-            self.ticket = Some(self.log.sync_ticket());
-        }
-        is_due
+        let is_free = self.ticket.is_none();
+        self.ticket.get_or_insert_with(|| self.log.sync_ticket());
+        is_free
     }
 
-    pub(crate) fn finish_sync(&mut self) -> Result<(), Stop> {
-        if let Some(ticket) = self.ticket.take().filter(|it| self.log.is_current(it)) {
+    pub(crate) fn finish_sync(&mut self, schedule: &mut Schedule) -> Result<(), Stop> {
+        let ticket = self.ticket.take().expect("a sync has set the timer");
+        if self.log.is_current(&ticket) {
             ticket.sync().map_err(Stop::disk)?;
-            self.log.on_synced(&ticket);
         }
-        Ok(())
+        self.log.on_synced(&ticket);
+        self.try_power_cut(schedule)
+    }
+
+    /// A random power cut hardly ever hits the moments after a truncation, so a copy of the disk gets one.
+    fn try_power_cut(&mut self, schedule: &mut Schedule) -> Result<(), Stop> {
+        if self.trial_cuts == 0 {
+            return Ok(());
+        }
+        self.trial_cuts -= 1;
+        let copy = self.disk.crash(schedule.dice.bits());
+        let survivor = log_files::open(copy, self.index, self.stored);
+        let survivor = survivor.map_err(Stop::violation)?;
+        log_files::check_survivor(&self.log, &survivor, self.stored.high_watermark)
     }
 
     /// Moves the high watermark. Every batch below it counts as acknowledged.
-    pub(crate) fn advance(&mut self, history: &mut History) -> Result<(), Stop> {
+    pub(crate) fn advance(&mut self, shared: &mut Shared) -> Result<(), Stop> {
         self.replica.advance(&ends(&self.log));
-        let (checked, high_watermark) = (self.checked, self.replica.high_watermark());
-        ensure!(
-            high_watermark >= checked,
-            "partition {} cut committed records",
-            self.index
+        let (history, high_watermark) = (&mut shared.history, self.replica.high_watermark());
+        let checked = std::mem::replace(&mut self.checked, high_watermark);
+        if checked != high_watermark {
+            history.check_replica(self.index, &self.log, checked..high_watermark)?;
+        }
+        let (committed, acknowledged) = (
+            &history.partitions[self.index as usize],
+            &mut history.acknowledged,
         );
-        self.checked = high_watermark;
-        history.check_replica(self.index, &self.log, checked..high_watermark)
+        match &mut self.client {
+            Some(Client::Producer(it)) => it.respond(
+                high_watermark,
+                (committed, acknowledged),
+                &mut shared.schedule,
+            ),
+            Some(Client::Transactional(it)) => it.respond(high_watermark, acknowledged),
+            Some(Client::Admin) | None => Ok(()),
+        }
     }
 
     pub(crate) fn fetch_when_due(
@@ -175,15 +224,16 @@ impl Local {
             now_ms * REPLICA_CLOCK,
         );
         self.replica.advance(&ends);
-        let log_end = ends.log_end;
+        let (log_start, log_end) = (ends.log_start, ends.log_end);
         Ok(match served {
-            Err(ErrorCode::OffsetOutOfRange) => Fetched::OutOfRange { log_end },
+            Err(ErrorCode::OffsetOutOfRange) => Fetched::OutOfRange(log_start..log_end),
             Err(code) => Fetched::Failed(code),
             Ok(Served::Diverging(end)) => Fetched::Diverging(end),
             Ok(Served::Batches(_)) => {
                 let slice = log.read(request.fetch.offset, log_end, FETCH_BYTES as usize, true);
                 Fetched::Batches {
                     bytes: slice.map_err(Stop::disk)?.bytes,
+                    log_start,
                     high_watermark: self.replica.high_watermark(),
                 }
             }
@@ -194,10 +244,9 @@ impl Local {
         &mut self,
         sent: &ReplicaFetch,
         fetched: Fetched,
-        now_ms: i64,
-        history: &mut History,
+        shared: &mut Shared,
     ) -> Result<(), Stop> {
-        let before = ends(&self.log);
+        let (before, now_ms) = (ends(&self.log), shared.schedule.now_ms);
         if !(self.replica).awaits(&sent.fetch, &before, self.log.last_batch_epoch()) {
             return Ok(());
         }
@@ -207,32 +256,56 @@ impl Local {
                 ensure!(code.is_retriable(), "a follower got {code:?}");
                 None
             }
-            Fetched::OutOfRange { log_end } => Repair::of_range(0..log_end, &before),
+            Fetched::OutOfRange(leaders) => Repair::of_range(leaders, &before),
             Fetched::Diverging(leaders) => {
                 let own = end_of(&self.log, leaders.epoch);
                 Some(Repair::of_divergence(leaders, own, &before))
             }
             Fetched::Batches {
                 bytes,
+                log_start,
                 high_watermark,
             } => {
                 let batches = validate_fetched(&bytes, sent.fetch.leader_epoch);
                 for batch in batches.map_err(Stop::violation)? {
-                    self.log.append_as_follower(&batch, 0).map_err(Stop::disk)?;
+                    match self.log.append_as_follower(&batch, 0) {
+                        // A leader orders the repair only once its high watermark has left its log start. Until then a broker retries.
+                        Err(AppendError::BelowEnd { .. }) if high_watermark == log_start => {
+                            return Ok(());
+                        }
+                        appended => appended.map_err(Stop::disk)?,
+                    }
+                }
+                if !bytes.is_empty() {
                     self.next_fetch_ms = now_ms;
+                    self.try_power_cut(&mut shared.schedule)?;
                 }
                 self.replica.on_fetched(high_watermark, &ends(&self.log));
+                self.delete_before(log_start)?;
                 None
             }
         };
-        let repaired = match repair {
-            None => return Ok(()),
-            Some(Repair::TruncateTo(offset)) => self.log.truncate_to(offset, 0),
-            Some(Repair::RestartAt(offset)) => self.log.restart_at(offset, 0),
-        };
-        repaired.map_err(Stop::disk)?;
+        repair.map_or(Ok(()), |repair| self.repair(repair, &mut shared.history))
+    }
+
+    fn repair(&mut self, repair: Repair, history: &mut History) -> Result<(), Stop> {
+        self.stored.lower_to(repair.ceiling());
+        match repair {
+            Repair::TruncateTo(offset) => {
+                self.log.truncate_to(offset, 0).map_err(Stop::disk)?;
+                self.stored.lower_to(self.log.log_end());
+                self.trial_cuts = TRIAL_CUTS;
+                history.truncations += 1;
+            }
+            Repair::RestartAt(offset) => {
+                self.stored.log_start = self.stored.log_start.min(offset);
+                self.log.restart_at(offset, 0).map_err(Stop::disk)?;
+                self.stored.log_start = offset;
+                history.restarts += 1;
+            }
+        }
         self.replica.on_repaired(&ends(&self.log));
-        history.truncations += 1;
+        self.next_fetch_ms = 0;
         history.has_changed = true;
         Ok(())
     }

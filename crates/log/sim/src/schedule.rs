@@ -1,6 +1,8 @@
 //! The clock, the queue of events, and the network between the nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::ops::Range;
 
 use bytes::Bytes;
 use mainstem_protocol::{ErrorCode, Uuid};
@@ -36,9 +38,13 @@ pub(crate) struct ReplicaFetch {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Fetched {
-    Batches { bytes: Bytes, high_watermark: i64 },
+    Batches {
+        bytes: Bytes,
+        log_start: i64,
+        high_watermark: i64,
+    },
     Diverging(EpochEnd),
-    OutOfRange { log_end: i64 },
+    OutOfRange(Range<i64>),
     Failed(ErrorCode),
 }
 
@@ -82,7 +88,10 @@ pub(crate) struct Schedule {
     /// A hash of all events so far.
     pub(crate) trace: u64,
     pub(crate) notes: Vec<String>,
-    events: BTreeMap<(i64, u64), (Host, Event)>,
+    /// The time and number of each event, and its slot in `events`. Events are too large to be moved around in the heap.
+    due: BinaryHeap<Reverse<(i64, u64, usize)>>,
+    events: Vec<Option<(Host, Event)>>,
+    free_slots: Vec<usize>,
     numbers: u64,
 }
 
@@ -96,7 +105,9 @@ impl Schedule {
             hosts: BTreeMap::new(),
             trace: 0,
             notes: Vec::new(),
-            events: BTreeMap::new(),
+            due: BinaryHeap::new(),
+            events: Vec::new(),
+            free_slots: Vec::new(),
             numbers: 0,
         }
     }
@@ -135,8 +146,13 @@ impl Schedule {
     }
 
     pub(crate) fn after(&mut self, delay_ms: i64, host: Host, event: Event) {
-        let key = (self.now_ms + delay_ms, self.number());
-        self.events.insert(key, (host, event));
+        let slot = self.free_slots.pop().unwrap_or_else(|| {
+            self.events.push(None);
+            self.events.len() - 1
+        });
+        self.events[slot] = Some((host, event));
+        let key = (self.now_ms + delay_ms, self.number(), slot);
+        self.due.push(Reverse(key));
     }
 
     pub(crate) fn sync_ms(&mut self) -> i64 {
@@ -164,33 +180,34 @@ impl Schedule {
 
     /// Moves the clock to the next event, or to `until_ms` if that comes first.
     pub(crate) fn next(&mut self, until_ms: i64) -> Option<(Host, Event)> {
-        let first = self.events.first_entry();
-        let Some(first) = first.filter(|first| first.key().0 < until_ms) else {
+        let first = self.due.peek().map(|first| first.0);
+        let Some((time, number, slot)) = first.filter(|first| first.0 < until_ms) else {
             self.now_ms = until_ms;
             return None;
         };
-        let ((time, number), (host, event)) = first.remove_entry();
+        self.due.pop();
+        self.free_slots.push(slot);
+        let (host, event) = self.events[slot].take().expect("a due slot has its event");
         self.now_ms = time;
-        self.mix(
-            &[time.cast_unsigned(), number, host as u64]
-                .map(u64::to_le_bytes)
-                .concat(),
-        );
+        for word in [time.cast_unsigned(), number, host as u64] {
+            self.mix(word);
+        }
         if let Event::Packet {
             packet: Packet::Raft(_, bytes) | Packet::Response(_, bytes),
             ..
         } = &event
         {
-            self.mix(bytes);
+            let (words, rest) = bytes.as_chunks();
+            words
+                .iter()
+                .for_each(|it| self.mix(u64::from_le_bytes(*it)));
+            rest.iter().for_each(|it| self.mix(u64::from(*it)));
         }
         Some((host, event))
     }
 
-    /// FNV-1a.
-    fn mix(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.trace = (self.trace ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
-        }
+    fn mix(&mut self, word: u64) {
+        self.trace = (self.trace.rotate_left(5) ^ word).wrapping_mul(0x100_0000_01b3);
     }
 }
 

@@ -33,6 +33,12 @@ pub struct Report {
     pub snapshots: u64,
     /// Times that a replica cut its log.
     pub truncations: u64,
+    /// Times that a replica emptied its log, because the leader had deleted its next records.
+    pub restarts: u64,
+    /// Retries of the idempotent producer that a leader recognised.
+    pub duplicates: u64,
+    /// Producer epochs that coordinators gave out.
+    pub producer_epochs: u64,
     pub power_cuts: u64,
     pub wipes: u64,
     /// True if a partition stayed offline, because the last replica that was known to be complete was wiped.
@@ -52,8 +58,11 @@ pub fn run(seed: u64) -> Result<Report, Failure> {
     let mut world = World::new(seed);
     let what = match catch_unwind(AssertUnwindSafe(|| world.run())) {
         Ok(Ok(())) => return Ok(world.report()),
-        Ok(Err(stop)) => format!("{stop:?}"),
-        Err(_) => "a panic".to_owned(),
+        Ok(Err(stop)) => stop.to_string(),
+        Err(panic) => match panic.downcast_ref::<String>() {
+            Some(text) => format!("a panic: {text}"),
+            None => "a panic".to_owned(),
+        },
     };
     let Schedule { now_ms, notes, .. } = world.shared.schedule;
     let what = format!("at {now_ms} ms: {what}");
@@ -90,7 +99,9 @@ impl World {
     fn new(seed: u64) -> Self {
         let mut schedule = Schedule::new(seed);
         let count = [3, 3, 3, 4, NODES_MAX][schedule.pick(5)];
-        let machines = (0..count).map(|_| new_machine(&mut schedule)).collect();
+        let machines = (0..count)
+            .map(|host| new_machine(host, &mut schedule))
+            .collect();
         Self {
             shared: Shared {
                 snapshot_entries: [3, 10, 40, 1_000][schedule.pick(4)],
@@ -115,6 +126,9 @@ impl World {
             records: records.sum::<i64>().cast_unsigned(),
             snapshots: history.snapshots,
             truncations: history.truncations,
+            restarts: history.restarts,
+            duplicates: history.acknowledged.duplicates,
+            producer_epochs: history.acknowledged.producers.len() as u64,
             ..self.report.clone()
         }
     }
@@ -135,14 +149,10 @@ impl World {
             self.report.needs_operator = true;
             return Ok(());
         }
-        let before = (self.shared.history.changes, self.ends());
+        let before = self.shared.history.progress();
         self.wait_for("accept writes", |world| {
-            let have_grown = before
-                .1
-                .iter()
-                .zip(world.ends())
-                .all(|(old, new)| new > *old);
-            have_grown && world.shared.history.changes > before.0
+            let now = world.shared.history.progress();
+            before.iter().zip(now).all(|(old, new)| new > *old)
         })?;
         self.shared.has_load = false;
         self.wait_for("become equal", |it| it.is_whole() && it.is_equal())
@@ -236,7 +246,7 @@ impl World {
             (event, Some(_)) if pause > 0 => shared.schedule.after(pause, host, event),
             (Event::Start, None) => {
                 shared.schedule.note(host, "starts");
-                let (disk, identity) = (Arc::new(machine.disk.clone()), machine.identity.clone());
+                let (disk, identity) = (&machine.disk, machine.identity.clone());
                 machine.process = Some(Process::start(host, disk, identity, shared)?);
             }
             (Event::Packet { from, packet }, Some(process)) => {
@@ -252,10 +262,11 @@ impl World {
 
     /// A node that is down is checked when it starts.
     fn check_candidates(&self) -> Result<(), Stop> {
-        for member in self.processes().map(|process| &process.member) {
-            let broker = (member.id(), member.identity.directory);
-            for (index, local) in &member.locals {
-                (self.shared.history).check_candidate(broker, *index, &local.log)?;
+        let history = &self.shared.history;
+        for (index, state) in history.states() {
+            for Process { member, .. } in self.processes() {
+                let broker = (member.id(), member.identity.directory);
+                history.check_candidate(broker, (index, state), &member.locals[&index].log)?;
             }
         }
         Ok(())
@@ -263,10 +274,6 @@ impl World {
 
     fn processes(&self) -> impl Iterator<Item = &Process> {
         self.machines.iter().filter_map(|it| it.process.as_ref())
-    }
-
-    fn ends(&self) -> Vec<i64> {
-        Vec::from_iter((0..PARTITIONS).map(|index| self.shared.history.end_of(index)))
     }
 
     /// Ends the process of a machine, if it has one, and plans the next.
@@ -280,7 +287,7 @@ impl World {
                     schedule.send(host, peer, Packet::PeerClosed(member.identity.directory));
                 }
             }
-            machine.identity = member.identity;
+            machine.identity = member.into_identity();
         }
         if death == Death::PowerCut || machine.is_doomed {
             schedule.note(host, "loses power");
@@ -301,7 +308,7 @@ impl World {
     /// Half of all strikes hit the active controller.
     fn victim(&mut self) -> Host {
         let is_active =
-            |it: &Machine| (it.process.as_ref()).is_some_and(|it| it.quorum.status().is_active);
+            |it: &Machine| (it.process.as_ref()).is_some_and(|it| it.quorum.is_active());
         let (active, schedule) = (
             self.machines.iter().position(is_active),
             &mut self.shared.schedule,
@@ -327,7 +334,7 @@ impl World {
             }
             (Strike::Wipe, _) => {
                 self.end(host, Death::PowerCut);
-                self.machines[host] = new_machine(&mut self.shared.schedule);
+                self.machines[host] = new_machine(host, &mut self.shared.schedule);
                 self.report.wipes += 1;
             }
             (Strike::Pause, _) => machine.paused_until_ms = schedule.now_ms + schedule.below(4_000),
@@ -406,7 +413,7 @@ impl World {
         let in_sync = history.states().filter(|(_, it)| it.isr.len() == REPLICAS);
         self.can_spare_a_disk()
             && self.processes().filter(serves).count() == self.machines.len()
-            && self.processes().any(|it| it.quorum.status().is_active)
+            && self.processes().any(|it| it.quorum.is_active())
             && in_sync.count() == PARTITIONS as usize
     }
 
@@ -429,18 +436,21 @@ impl World {
     }
 }
 
-fn new_machine(schedule: &mut Schedule) -> Machine {
+fn new_machine(host: Host, schedule: &mut Schedule) -> Machine {
     let disk = MemDisk::new();
     let created = disk.create_dir(Path::new(DATA_DIR));
     let created = created.and_then(|()| disk.sync_dir(Path::new("/")));
     created.expect("a new disk works");
+    // All disks of a host share one byte, from which a planted mistake derives the Raft id.
+    let mut directory = schedule.uuid();
+    directory.0[15] = host as u8;
     Machine {
         disk,
         identity: Identity {
-            directory: schedule.uuid(),
+            directory,
             node_id: None,
             broker_epoch: None,
-            high_watermarks: BTreeMap::new(),
+            checkpoints: Default::default(),
         },
         process: None,
         paused_until_ms: 0,

@@ -6,9 +6,12 @@ use std::ops::Range;
 
 use mainstem_sim::{Report, run};
 
-const SEEDS: u64 = 90;
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+const SEEDS: u64 = 200;
 /// The failures that are shown.
-const FAILURES_MAX: usize = 10;
+const FAILURES_MAX: usize = 5;
 
 fn seeds() -> Range<u64> {
     let Ok(text) = std::env::var("MAINSTEM_SIM_SEEDS") else {
@@ -56,6 +59,9 @@ fn a_cluster_keeps_its_invariants_and_heals() {
     total("records", |report| report.records);
     total("snapshots", |report| report.snapshots);
     total("truncations", |report| report.truncations);
+    total("restarts", |report| report.restarts);
+    total("duplicates", |report| report.duplicates);
+    total("producer epochs", |report| report.producer_epochs);
     total("power cuts", |report| report.power_cuts);
     total("wipes", |report| report.wipes);
     let offline = reports.iter().filter(|it| it.needs_operator).count();

@@ -1,0 +1,80 @@
+//! Opens a replica's log after a crash, and checks what a power cut would leave of it.
+
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use mainstem_protocol::batch::{BatchHeader, batches};
+use mainstem_storage::disk::MemDisk;
+use mainstem_storage::{Log, LogConfig, OpenMode};
+
+use crate::history::{Stop, ensure};
+use crate::limits::{SEGMENT_BYTES, TOPIC};
+use crate::process::DATA_DIR;
+
+/// A replica's lines in the checkpoint files of its node.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Checkpoint {
+    pub(crate) log_start: i64,
+    pub(crate) recovery_point: i64,
+    pub(crate) high_watermark: i64,
+}
+
+impl Checkpoint {
+    pub(crate) fn lower_to(&mut self, ceiling: i64) {
+        self.recovery_point = self.recovery_point.min(ceiling);
+        self.high_watermark = self.high_watermark.min(ceiling);
+    }
+}
+
+pub(crate) fn open(disk: MemDisk, index: i32, stored: Checkpoint) -> Result<Log, Stop> {
+    let config = LogConfig {
+        segment_bytes: SEGMENT_BYTES,
+        ..LogConfig::default()
+    };
+    let mode = OpenMode {
+        recovery_point: stored.recovery_point,
+        log_start: stored.log_start,
+        ..OpenMode::default()
+    };
+    let dir = Path::new(DATA_DIR).join(format!("{TOPIC}-{index}"));
+    let (log, _) = Log::open(Arc::new(disk), dir, config, mode, 0).map_err(Stop::disk)?;
+    ensure!(
+        log.log_end() >= stored.recovery_point,
+        "partition {index} ends below its recovery point"
+    );
+    Ok(log)
+}
+
+/// `survivor` is `log` after a power cut. It must be a prefix of it, with everything that counts as durable.
+pub(crate) fn check_survivor(log: &Log, survivor: &Log, from: i64) -> Result<(), Stop> {
+    let (end, durable_end) = (survivor.log_end(), log.durable_end());
+    ensure!(
+        end >= durable_end,
+        "a power cut would lose durable records: {end} of {durable_end} remain"
+    );
+    let tail = from.max(log.log_start())..end;
+    ensure!(
+        end <= log.log_end() && read(survivor, tail.clone())? == read(log, tail)?,
+        "a power cut would bring back truncated batches"
+    );
+    Ok(())
+}
+
+/// The batches with these offsets.
+pub(crate) fn read(log: &Log, offsets: Range<i64>) -> Result<Vec<(BatchHeader, Bytes)>, Stop> {
+    let (mut found, mut next) = (Vec::new(), offsets.start);
+    while next < offsets.end {
+        let slice = log.read(next, offsets.end, SEGMENT_BYTES as usize, true);
+        let slice = slice.map_err(Stop::violation)?;
+        if slice.bytes.is_empty() {
+            break;
+        }
+        for batch in batches(&slice.bytes) {
+            found.push(batch.map_err(Stop::violation)?);
+        }
+        next = slice.next_offset;
+    }
+    Ok(found)
+}
