@@ -94,6 +94,15 @@ fn missing_topics(cx: &RequestContext, request: &MetadataRequest) -> Vec<Str> {
 
 /// Creates topics with the default settings. Returns those that couldn't be created, with the reason.
 async fn create(cx: &RequestContext, names: Vec<Str>) -> HashMap<Str, ErrorCode> {
+    // Waiting for a controller would hold up the other topics' leaders, and every later response on the connection.
+    if cx
+        .node
+        .peers
+        .as_ref()
+        .is_some_and(|peers| peers.view().leader < 0)
+    {
+        return HashMap::new();
+    }
     let defaults = cx.node.topic_defaults();
     let topics = names.iter().map(|name| {
         cx.node
@@ -126,13 +135,16 @@ async fn create(cx: &RequestContext, names: Vec<Str>) -> HashMap<Str, ErrorCode>
                 let made = matches!(code, ErrorCode::None | ErrorCode::TopicAlreadyExists);
                 // The client asks again, as for a topic that is still being created.
                 let code = match code {
-                    ErrorCode::ThrottlingQuotaExceeded => ErrorCode::UnknownTopicOrPartition,
+                    ErrorCode::ThrottlingQuotaExceeded | ErrorCode::RequestTimedOut => {
+                        ErrorCode::UnknownTopicOrPartition
+                    }
                     code => code,
                 };
                 (!made).then_some((topic.name, code))
             });
             failed.collect()
         }
+        Err(ErrorCode::RequestTimedOut) => HashMap::new(),
         Err(_) => names
             .into_iter()
             .map(|name| (name, ErrorCode::LeaderNotAvailable))
@@ -360,7 +372,14 @@ fn described(
     let partitions = (0..).zip(&topic.partitions).map(|(index, state)| {
         let (leader_id, offline_replicas) = leader_and_offline(cx, image, state);
         let is_alive = || image.broker(state.leader).is_some_and(|it| !it.fenced);
+        // Clients of version 0 expect every replica among the brokers.
+        let hides_offline = cx.version == 0 && !offline_replicas.is_empty();
+        let shown = |mut ids: Vec<i32>| {
+            ids.retain(|id| !(hides_offline && offline_replicas.contains(id)));
+            ids
+        };
         let code = match leader_id {
+            0.. if hides_offline => ErrorCode::ReplicaNotAvailable,
             0.. => ErrorCode::None,
             _ if cx.version >= 6 && is_alive() => ErrorCode::ListenerNotFound,
             _ => ErrorCode::LeaderNotAvailable,
@@ -370,8 +389,8 @@ fn described(
             partition_index: index,
             leader_id,
             leader_epoch: state.leader_epoch,
-            replica_nodes: state.replicas.clone(),
-            isr_nodes: state.isr.clone(),
+            replica_nodes: shown(state.replicas.clone()),
+            isr_nodes: shown(state.isr.clone()),
             offline_replicas,
         }
     });

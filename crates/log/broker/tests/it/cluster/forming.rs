@@ -7,7 +7,7 @@ use std::process::Command;
 use mainstem_broker::{NodeConfig, start};
 use mainstem_protocol::messages::create_topics_request::CreatableTopic;
 use mainstem_protocol::messages::{
-    ApiVersionsRequest, CreateTopicsRequest, DescribeClusterRequest,
+    ApiVersionsRequest, CreateTopicsRequest, DescribeClusterRequest, MetadataRequest,
 };
 use mainstem_protocol::{ErrorCode, Str};
 
@@ -107,6 +107,11 @@ fn metadata_changes_while_a_majority_lives() {
         create(&mut nodes.wire(last), "third").0,
         ErrorCode::RequestTimedOut
     );
+    let asked = wire::topic(&mut nodes.wire(last), "third");
+    assert_eq!(
+        asked.topics[0].error_code,
+        ErrorCode::UnknownTopicOrPartition.code()
+    );
     nodes.stop(last);
 
     let alone = Starting::new(nodes.config(last));
@@ -138,6 +143,31 @@ fn a_stop_hands_over_partitions_and_the_quorum() {
     nodes.restart(&[leaving]);
     assert!(nodes.node(leaving).report.was_clean);
     nodes.await_partition("t", 0, |state| state.isr_nodes.len() == 3);
+}
+
+#[test]
+fn only_version_0_of_metadata_hides_offline_replicas() {
+    let mut nodes = Nodes::start(&[]);
+    nodes.create("t", &[&[1, 2, 3]]);
+    nodes.stop(3);
+    nodes.await_partition("t", 0, |state| state.offline_replicas == [3]);
+    // Each version has its own way to request all topics.
+    let rows = [
+        (0, Some(vec![]), ErrorCode::ReplicaNotAvailable, vec![1, 2]),
+        (1, None, ErrorCode::None, vec![1, 2, 3]),
+    ];
+    for (version, topics, code, replicas) in rows {
+        let request = MetadataRequest {
+            topics,
+            ..MetadataRequest::default()
+        };
+        let response = nodes.wire(1).ask(version, &request);
+        let state = &response.topics[0].partitions[0];
+        assert_eq!(
+            (state.error_code, &state.replica_nodes),
+            (code.code(), &replicas)
+        );
+    }
 }
 
 /// Traps 28 and 30.
