@@ -1,4 +1,4 @@
-//! Apache Kafka's own tests and test programs. Our classes in `interop/judges/apache-*/src` run them against a node in a process of its own.
+//! Apache Kafka's own tests and test programs. Our classes in `interop/judges/apache-*/src` run them against nodes in processes of their own.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,9 +7,9 @@ use std::time::Duration;
 use anyhow::Result;
 
 use super::Cases;
-use super::place::Place;
+use super::place::{Place, Setup};
 use crate::codegen::cache_dir;
-use crate::interop::{Which, binary, must};
+use crate::interop::must;
 
 /// Time limit for a suite.
 const SUITE: Duration = Duration::from_secs(5400);
@@ -22,12 +22,20 @@ struct Jars {
     sources: &'static [&'static str],
 }
 
+/// The sources that both projects need.
+const SHARED: &[&str] = &[
+    "apache-cluster-tests/src/judges/BrokerView.java",
+    "apache-cluster-tests/src/judges/Cluster.java",
+    "apache-cluster-tests/src/judges/NewTopics.java",
+    "apache-cluster-tests/src/judges/Node.java",
+    "apache-cluster-tests/src/judges/OneNode.java",
+    "apache-cluster-tests/src/judges/Run.java",
+];
+
 const CLUSTER_TESTS: Jars = Jars {
     folder: "apache-cluster-tests",
     sources: &[
-        "apache-cluster-tests/src/judges/Run.java",
-        "apache-cluster-tests/src/judges/OneNode.java",
-        "apache-cluster-tests/src/judges/OneReplica.java",
+        "apache-cluster-tests/src/judges/SeveralNodes.java",
         "apache-cluster-tests/src/org/apache/kafka/common/test/junit/RaftClusterInvocationContext.java",
     ],
 };
@@ -35,9 +43,6 @@ const CLUSTER_TESTS: Jars = Jars {
 const STREAMS: Jars = Jars {
     folder: "apache-streams",
     sources: &[
-        "apache-cluster-tests/src/judges/Run.java",
-        "apache-cluster-tests/src/judges/OneNode.java",
-        "apache-cluster-tests/src/judges/OneReplica.java",
         "apache-streams/src/judges/ClassicProtocol.java",
         "apache-streams/src/judges/Prepare.java",
         "apache-streams/src/org/apache/kafka/streams/integration/utils/EmbeddedKafkaCluster.java",
@@ -55,22 +60,27 @@ pub fn streams(place: &Place, cases: &Cases) -> Result<Cases> {
 }
 
 fn tests(place: &Place, cases: &Cases, jars: &Jars) -> Result<Cases> {
+    let is_replicated = place.setup == Setup::Replicated;
+    let mut class_path = jars.build()?;
+    if is_replicated && place.mainstem.is_none() {
+        // Apache Kafka runs these tests with its own class, which starts the brokers in the test's process.
+        class_path.reverse();
+    }
     let mut tests = Command::new("java");
     tests
-        .args(["-Xmx768m", "-XX:TieredStopAtLevel=1"])
+        .args(["-Xmx768m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
         .arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=warn")
-        .args(["-cp", &jars.build()?, "judges.Run"])
-        .args(cases);
-    if place.which == Which::Mainstem {
-        tests.env("MAINSTEM", binary(place.profile)?);
-    }
+        .arg(format!("-Djudges.replicated={is_replicated}"))
+        .args(["-cp", &class_path.join(":"), "judges.Run"])
+        .args(cases)
+        .envs(place.mainstem.iter().map(|path| ("MAINSTEM", path)));
     Ok(passed(&place.output(&mut tests, SUITE, "tests")?))
 }
 
 /// Runs test programs and examples.
 pub fn programs(place: &Place, cases: &Cases) -> Result<Cases> {
-    let class_path = STREAMS.build()?;
-    let node = place.node()?;
+    let class_path = STREAMS.build()?.join(":");
+    let node = place.nodes()?;
     let mut programs = Command::new("python3");
     programs
         .arg(crate::root().join("interop/judges/apache-streams/programs.py"))
@@ -92,7 +102,7 @@ fn passed(output: &str) -> Cases {
 
 impl Jars {
     /// Downloads the tests and compiles our classes. Returns the class path.
-    fn build(&self) -> Result<String> {
+    fn build(&self) -> Result<[String; 3]> {
         let judges = crate::root().join("interop/judges");
         let built = cache_dir()?.join("judges").join(self.folder);
         let jars = built.join("jars");
@@ -106,13 +116,16 @@ impl Jars {
                 .arg(jars.join("*"))
                 .arg("-d")
                 .arg(&classes)
-                .args(self.sources.iter().map(|source| judges.join(source))),
+                .args(
+                    SHARED
+                        .iter()
+                        .chain(self.sources)
+                        .map(|source| judges.join(source)),
+                ),
         )?;
         // Our classes come first, because one replaces a class of Apache Kafka. `src` may also have settings for JUnit and the logger.
         let class_path = [classes, folder.join("src"), jars.join("*")];
-        Ok(class_path
-            .map(|entry| entry.display().to_string())
-            .join(":"))
+        Ok(class_path.map(|entry| entry.display().to_string()))
     }
 }
 

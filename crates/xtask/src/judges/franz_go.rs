@@ -8,7 +8,7 @@ use super::{Cases, go_test};
 const PACKAGE: &str = "github.com/twmb/franz-go/pkg/kgo";
 
 pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
-    let node = place.node()?;
+    let node = place.nodes()?;
     let mut tests = go_test::command(PACKAGE, cases);
     tests
         .current_dir(crate::root().join("interop/franz-go"))

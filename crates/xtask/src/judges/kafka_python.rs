@@ -21,7 +21,7 @@ const SUITE: Duration = Duration::from_secs(1800);
 
 pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
     let sources = sources()?;
-    let node = place.node()?;
+    let node = place.nodes()?;
     let mut tests = Command::new(python()?);
     tests
         .args(["-m", "pytest", "-v", "--color=no", "--timeout", TEST])

@@ -19,7 +19,7 @@ const PACKAGE: &str = "@confluentinc/kafka-javascript@1.10.1";
 const PARALLEL: usize = 4;
 /// Time limit for one test.
 const TEST: Duration = Duration::from_secs(900);
-/// Tests that create topics with three replicas. We have only one node.
+/// Tests that create topics with three replicas. They get the default instead: one on a lone node, and three in a cluster.
 const REPLICATED: &[&str] = &[
     "0098-consumer-txn.cpp",
     "0103-transactions.c",
@@ -35,11 +35,11 @@ const TOOLS: &[(&str, &str)] = &[
 pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
     let tests = build()?.join("tests");
     let tools = tools()?;
-    let node = place.node()?;
+    let nodes = place.nodes()?;
     let config = place.logs.join("test.conf");
-    let bootstrap = node.bootstrap();
+    let bootstrap = nodes.bootstrap();
     // With this mechanism, a session lasts only seconds, so every test also re-authenticates.
-    let login = node.ca.as_ref().map_or_else(String::new, |ca| {
+    let login = nodes.ca.as_ref().map_or_else(String::new, |ca| {
         let ca = ca.display();
         format!("security.protocol=SASL_SSL\nssl.ca.location={ca}\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=alice\nsasl.password=secret\n")
     });
@@ -79,7 +79,7 @@ pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
             .collect())
     };
     let passed = in_parallel(selections(cases), run)?;
-    node.stop()?;
+    nodes.stop()?;
     Ok(passed)
 }
 
@@ -138,8 +138,18 @@ fn build() -> Result<PathBuf> {
         .rsplit_once('@')
         .context("the package has a version")?;
     let folder = cache_dir()?.join(format!("judges/librdkafka-{version}"));
+    let script = format!(
+        "tar -xzf \"$(npm pack --silent {PACKAGE})\" --strip-components=3 package/deps/librdkafka\n\
+         sed -i 's/, 3, 5000);/, -1, 5000);/' {}\n\
+         {{ ./configure --disable-gssapi --disable-lz4-ext --disable-optimization --disable-debug-symbols && make -j2 libs && make -j2 -C tests build; }} > build.log 2>&1",
+        REPLICATED
+            .iter()
+            .map(|file| format!("tests/{file}"))
+            .collect::<Vec<_>>()
+            .join(" ")
+    );
     let complete = folder.join("complete");
-    if complete.exists() {
+    if std::fs::read_to_string(&complete).is_ok_and(|built_by| built_by == script) {
         return Ok(folder);
     }
     println!("  building librdkafka, which takes minutes");
@@ -147,22 +157,12 @@ fn build() -> Result<PathBuf> {
         std::fs::remove_dir_all(&folder)?;
     }
     std::fs::create_dir_all(&folder)?;
-    let script = format!(
-        "tar -xzf \"$(npm pack --silent {PACKAGE})\" --strip-components=3 package/deps/librdkafka\n\
-         sed -i 's/, 3, 5000);/, 1, 5000);/' {}\n\
-         {{ ./configure --disable-gssapi --disable-lz4-ext && make -j2 libs && make -j2 -C tests build; }} > build.log 2>&1",
-        REPLICATED
-            .iter()
-            .map(|file| format!("tests/{file}"))
-            .collect::<Vec<_>>()
-            .join(" ")
-    );
     must(
         Command::new("bash")
             .args(["-e", "-c", &script])
             .current_dir(&folder),
     )?;
-    std::fs::write(complete, "")?;
+    std::fs::write(complete, script)?;
     Ok(folder)
 }
 
@@ -177,7 +177,7 @@ fn tools() -> Result<PathBuf> {
     }
     for (name, class) in TOOLS {
         let script = format!(
-            "#!/bin/sh\nexec java -Xmx256m -cp \"$CLASSPATH:{}/*\" {class} \"$@\"\n",
+            "#!/bin/sh\nexec java -Xmx256m -XX:TieredStopAtLevel=1 -cp \"$CLASSPATH:{}/*\" {class} \"$@\"\n",
             jars.display()
         );
         write_program(&folder.join("bin").join(name), &script)?;

@@ -9,11 +9,13 @@ mod go_test;
 mod kafka_python;
 mod librdkafka;
 mod place;
+mod restarts;
 mod sarama;
 mod suite;
 mod table;
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
@@ -41,6 +43,9 @@ pub struct Options {
     /// Build profile of the node.
     #[arg(long, default_value = "checked")]
     profile: Profile,
+    /// Test this build of Mainstem instead of building one.
+    #[arg(long, value_name = "PATH")]
+    built: Option<PathBuf>,
 }
 
 pub fn run(options: &Options) -> Result<()> {
@@ -76,19 +81,12 @@ fn judge(suite: Suite, options: &Options) -> Result<usize> {
         options.against
     );
     let logs = cache_dir()?.join("judges/logs").join(suite.name());
-    let place = |attempt: &str| {
-        Place::new(
-            options.against,
-            options.profile,
-            suite.is_secured(),
-            logs.join(attempt),
-        )
-    };
+    let place = |attempt: &str| Place::new(options, suite.setup(), logs.join(attempt));
     let mut passed = suite.run(&place("first")?, &cases)?;
     let failed = table.failures(&passed);
     if !failed.is_empty() {
         // The suites have time limits, which a busy machine can exceed.
-        println!("  {} cases failed, running them again", failed.len());
+        println!("  running these failed cases again: {failed:?}");
         passed.extend(suite.run(&place("second")?, &failed)?);
     }
     passed.retain(|case| cases.contains(case));

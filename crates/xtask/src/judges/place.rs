@@ -1,18 +1,18 @@
 //! Where a suite runs: the system under test, and a folder for logs.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 
+use super::Options;
 use crate::interop::{
-    AUTHORIZER, Deadline, Profile, Settings, System, TempDir, Which, free_port, logins,
+    AUTHORIZER, Deadline, Profile, Settings, System, TempDir, Which, binary, free_port, logins,
 };
 
 /// Settings that the suites of clients expect from a test cluster.
 const PROPERTIES: &[(&str, &str)] = &[
-    ("node.id", "0"),
     ("num.partitions", "4"),
     ("group.min.session.timeout.ms", "1000"),
     ("group.initial.rebalance.delay.ms", "0"),
@@ -33,91 +33,121 @@ const MORE_LISTENERS: &[(&str, &str)] = &[
 ];
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
 
+/// The nodes that a suite gets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Setup {
+    /// One node with an authorizer.
+    Lone,
+    /// The same, and it demands TLS and a login.
+    Secured,
+    /// A cluster without an authorizer. The suites of clients get nodes 1, 2 and 3.
+    Replicated,
+}
+
 #[derive(Debug)]
 pub struct Place {
-    pub which: Which,
-    pub profile: Profile,
-    /// Nodes demand TLS and a login.
-    pub is_secured: bool,
+    which: Which,
+    /// Mainstem's program, unless Apache Kafka is tested.
+    pub mainstem: Option<PathBuf>,
+    pub setup: Setup,
     /// A folder for logs. It starts empty.
     pub logs: PathBuf,
 }
 
-/// A node with a new data directory.
+/// A lone node or a cluster, with new data directories.
 #[derive(Debug)]
-pub struct Node {
-    // Dropped first, so that the node has stopped when its directory is deleted.
-    system: System,
+pub struct Nodes {
+    // Dropped first, so that the nodes have stopped when their directory is deleted.
+    pub systems: Vec<System>,
     _dir: TempDir,
-    log: PathBuf,
+    logs: PathBuf,
     /// The certificate of a node with SASL_SSL. Clients log in to it as `alice`, with the password `secret`.
     pub ca: Option<PathBuf>,
 }
 
-impl Node {
+impl Nodes {
     pub fn bootstrap(&self) -> String {
-        self.system.bootstrap()
+        let addresses: Vec<_> = self.systems.iter().map(System::bootstrap).collect();
+        addresses.join(",")
     }
 
     pub fn address_of(&self, listener: &str) -> Result<String> {
-        self.system.address_of(listener)
+        self.systems[0].address_of(listener)
     }
 
-    /// Keeps the node's log and stops the node.
-    pub fn stop(self) -> Result<()> {
-        std::fs::write(&self.log, self.system.log()?)?;
-        self.system.stop()
+    /// Keeps the nodes' logs and stops the nodes. Fails if one has exited by itself.
+    pub fn stop(mut self) -> Result<()> {
+        for (number, system) in (1..).zip(&self.systems) {
+            std::fs::write(self.logs.join(format!("node-{number}.log")), system.log()?)?;
+        }
+        match self.systems.as_mut_slice() {
+            [lone] => lone.terminate(),
+            // Apache Kafka's last broker would wait minutes for a controller.
+            all => System::kill_together(&mut all.iter_mut().collect::<Vec<_>>()),
+        }
     }
 }
 
 impl Place {
-    pub fn new(which: Which, profile: Profile, is_secured: bool, logs: PathBuf) -> Result<Self> {
+    pub fn new(options: &Options, setup: Setup, logs: PathBuf) -> Result<Self> {
         if logs.exists() {
             std::fs::remove_dir_all(&logs)?;
         }
         std::fs::create_dir_all(&logs)?;
+        let mainstem = match (options.against, &options.built) {
+            (Which::Kafka, _) => None,
+            (Which::Mainstem, Some(built)) => Some(std::path::absolute(built)?),
+            (Which::Mainstem, None) => Some(binary(options.profile)?),
+        };
         Ok(Self {
-            which,
-            profile,
-            is_secured,
+            which: options.against,
+            mainstem,
+            setup,
             logs,
         })
     }
 
-    /// Starts a node with the settings that the suites of clients expect.
-    pub fn node(&self) -> Result<Node> {
-        self.node_with(&[])
+    /// Starts nodes with the settings that the suites of clients expect.
+    pub fn nodes(&self) -> Result<Nodes> {
+        self.nodes_with(0, &[])
     }
 
-    pub fn node_with(&self, more: &[(&str, &str)]) -> Result<Node> {
+    /// The same with more properties, and another id for a lone node.
+    pub fn nodes_with(&self, lone_id: i32, more: &[(&str, &str)]) -> Result<Nodes> {
         let dir = TempDir::new("judges")?;
-        let properties = PROPERTIES.iter().chain(&AUTHORIZER).chain(more);
-        let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
-        let mut properties: Vec<_> = properties.map(owned).collect();
-        let mut listeners = Vec::new();
-        if self.is_secured {
-            properties.extend(logins::secure(dir.path())?);
-            properties.extend(MORE_LISTENERS.iter().map(owned));
-            listeners = vec![("SSL", free_port()?), ("SASL", free_port()?)];
-        }
         let settings = Settings {
-            listeners,
-            properties,
-            exchangeable: self.is_secured,
-            // The list of voters in the properties would contain another node id.
-            logged_voters: true,
-            ..Settings::of(self.profile)
+            binary: self.mainstem.clone(),
+            properties: PROPERTIES.iter().chain(more).map(owned).collect(),
+            ..Settings::of(Profile::Checked)
         };
-        let system = System::start(self.which, dir.path().to_owned(), settings)?;
-        if self.is_secured {
-            logins::create_users(&system, dir.path())?;
-        }
-        Ok(Node {
-            system,
-            ca: self.is_secured.then(|| dir.path().join("ca.pem")),
+        let systems = match self.setup {
+            Setup::Replicated => System::start_cluster(self.which, dir.path(), 3, &settings)?,
+            Setup::Lone | Setup::Secured => vec![self.start_lone(lone_id, dir.path(), settings)?],
+        };
+        Ok(Nodes {
+            systems,
+            ca: (self.setup == Setup::Secured).then(|| dir.path().join("ca.pem")),
             _dir: dir,
-            log: self.logs.join("node.log"),
+            logs: self.logs.clone(),
         })
+    }
+
+    fn start_lone(&self, id: i32, dir: &Path, mut settings: Settings) -> Result<System> {
+        let properties = &mut settings.properties;
+        properties.push(("node.id".to_owned(), id.to_string()));
+        properties.extend(AUTHORIZER.iter().map(owned));
+        // The list of voters in the properties would contain another node id.
+        settings.logged_voters = true;
+        if self.setup != Setup::Secured {
+            return System::start(self.which, dir.to_owned(), settings);
+        }
+        properties.extend(logins::secure(dir)?);
+        properties.extend(MORE_LISTENERS.iter().map(owned));
+        settings.listeners = vec![("SSL", free_port()?), ("SASL", free_port()?)];
+        settings.exchangeable = true;
+        let system = System::start(self.which, dir.to_owned(), settings)?;
+        logins::create_users(&system, dir)?;
+        Ok(system)
     }
 
     /// Runs a test program and returns its output, which also goes to a log of that name. A program that exceeds the limit is killed.
@@ -139,4 +169,8 @@ impl Place {
         }
         Ok(String::from_utf8_lossy(&std::fs::read(path)?).into_owned())
     }
+}
+
+fn owned((key, value): &(&str, &str)) -> (String, String) {
+    ((*key).to_owned(), (*value).to_owned())
 }

@@ -6,27 +6,39 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use super::place::Place;
-use super::{Cases, go_test};
+use super::{Cases, go_test, restarts};
 use crate::codegen::{KAFKA_VERSION, cache_dir};
 use crate::interop::must;
 
 const MODULE: &str = "github.com/IBM/sarama";
 const VERSION: &str = "v1.61.1";
+/// Our file with `changeNode`.
+const RESTARTS: &str = "sarama_restarts_test.go";
 
 /// The tests expect three brokers in Docker, and reach them through Toxiproxy. Each patch is a file, the old text and the new text.
-const PATCHES: [(&str, &str, &str); 3] = [
+const PATCHES: [(&str, &str, &str); 5] = [
     (
         "functional_test.go",
         "usingExisting, err := existingEnvironment(ctx, &env)",
-        r#"env.KafkaBrokerAddrs = []string{os.Getenv("BOOTSTRAP")}
+        r#"env.KafkaBrokerAddrs = strings.Split(os.Getenv("BOOTSTRAP"), ",")
         env.KafkaVersion = os.Getenv("KAFKA_VERSION")
-        for _, topic := range testTopicDetails { topic.ReplicationFactor = 1 }
+        for _, topic := range testTopicDetails { topic.ReplicationFactor = int16(len(env.KafkaBrokerAddrs)) }
         usingExisting, err := true, error(nil)"#,
     ),
     (
         "functional_test.go",
         "func resetProxies(t testing.TB) {",
         "func resetProxies(t testing.TB) { return;",
+    ),
+    (
+        "functional_test.go",
+        "func stopDockerTestBroker(ctx context.Context, brokerID int32) error {",
+        r#"func stopDockerTestBroker(ctx context.Context, brokerID int32) error { return changeNode("stop", brokerID);"#,
+    ),
+    (
+        "functional_test.go",
+        "func startDockerTestBroker(ctx context.Context, brokerID int32) error {",
+        r#"func startDockerTestBroker(ctx context.Context, brokerID int32) error { return changeNode("start", brokerID);"#,
     ),
     // Toxiproxy would add this latency.
     (
@@ -39,15 +51,18 @@ const PATCHES: [(&str, &str, &str); 3] = [
 pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
     let sources = sources()?;
     // As in sarama's own cluster.
-    let node = place.node_with(&[("node.id", "1"), ("auto.create.topics.enable", "false")])?;
+    let mut nodes = place.nodes_with(1, &[("auto.create.topics.enable", "false")])?;
     let mut tests = go_test::command(".", cases);
     tests
         .args(["-tags=functional", "-vet=off"])
         .current_dir(sources)
-        .env("BOOTSTRAP", node.bootstrap())
+        .env("BOOTSTRAP", nodes.bootstrap())
         .env("KAFKA_VERSION", KAFKA_VERSION);
-    let output = place.output(&mut tests, go_test::SUITE, "tests")?;
-    node.stop()?;
+    let output = restarts::during(&mut nodes.systems, |address| {
+        tests.env("RESTARTS", address.to_string());
+        place.output(&mut tests, go_test::SUITE, "tests")
+    })?;
+    nodes.stop()?;
     Ok(go_test::passed(&output))
 }
 
@@ -76,5 +91,7 @@ fn sources() -> Result<PathBuf> {
         ensure!(source.contains(text), "{file} doesn't contain {text}");
         std::fs::write(folder.join(file), source.replace(text, replacement))?;
     }
+    let ours = crate::root().join("interop/judges/clients").join(RESTARTS);
+    std::fs::copy(ours, folder.join(RESTARTS))?;
     Ok(folder)
 }

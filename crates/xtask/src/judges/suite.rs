@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::ValueEnum;
 
-use super::place::Place;
+use super::place::{Place, Setup};
 use super::{Cases, apache, franz_go, kafka_python, librdkafka, sarama};
 
 /// A test suite of another project.
@@ -23,10 +23,16 @@ pub enum Suite {
     Librdkafka,
     /// Some of them over SASL_SSL, and those about logins.
     LibrdkafkaSecured,
+    /// Some of them on three nodes.
+    LibrdkafkaReplicated,
     /// Functional tests of sarama.
     Sarama,
+    /// The same on three nodes, and those that stop a broker.
+    SaramaReplicated,
     /// Apache Kafka's cluster tests.
     ApacheCluster,
+    /// Those that need several brokers.
+    ApacheReplicated,
     /// Integration tests of Kafka Streams.
     ApacheStreams,
     /// Apache Kafka's test programs and examples.
@@ -42,18 +48,26 @@ impl Suite {
             Self::FranzGoSecured => "franz-go-secured",
             Self::Librdkafka => "librdkafka",
             Self::LibrdkafkaSecured => "librdkafka-secured",
+            Self::LibrdkafkaReplicated => "librdkafka-replicated",
             Self::Sarama => "sarama",
+            Self::SaramaReplicated => "sarama-replicated",
             Self::ApacheCluster => "apache-cluster",
+            Self::ApacheReplicated => "apache-replicated",
             Self::ApacheStreams => "apache-streams",
             Self::ApachePrograms => "apache-programs",
         }
     }
 
-    pub fn is_secured(self) -> bool {
-        matches!(
-            self,
-            Self::KafkaPythonSecured | Self::FranzGoSecured | Self::LibrdkafkaSecured
-        )
+    pub fn setup(self) -> Setup {
+        match self {
+            Self::KafkaPythonSecured | Self::FranzGoSecured | Self::LibrdkafkaSecured => {
+                Setup::Secured
+            }
+            Self::LibrdkafkaReplicated | Self::SaramaReplicated | Self::ApacheReplicated => {
+                Setup::Replicated
+            }
+            _ => Setup::Lone,
+        }
     }
 
     /// The table of cases.
@@ -65,8 +79,11 @@ impl Suite {
             Self::FranzGoSecured => "clients/franz-go-secured.tsv",
             Self::Librdkafka => "clients/librdkafka.tsv",
             Self::LibrdkafkaSecured => "clients/librdkafka-secured.tsv",
+            Self::LibrdkafkaReplicated => "clients/librdkafka-replicated.tsv",
             Self::Sarama => "clients/sarama.tsv",
+            Self::SaramaReplicated => "clients/sarama-replicated.tsv",
             Self::ApacheCluster => "apache-cluster-tests/cases.tsv",
+            Self::ApacheReplicated => "apache-cluster-tests/replicated.tsv",
             Self::ApacheStreams => "apache-streams/tests.tsv",
             Self::ApachePrograms => "apache-streams/programs.tsv",
         };
@@ -78,9 +95,11 @@ impl Suite {
         match self {
             Self::KafkaPython | Self::KafkaPythonSecured => kafka_python::run(place, cases),
             Self::FranzGo | Self::FranzGoSecured => franz_go::run(place, cases),
-            Self::Librdkafka | Self::LibrdkafkaSecured => librdkafka::run(place, cases),
-            Self::Sarama => sarama::run(place, cases),
-            Self::ApacheCluster => apache::cluster(place, cases),
+            Self::Librdkafka | Self::LibrdkafkaSecured | Self::LibrdkafkaReplicated => {
+                librdkafka::run(place, cases)
+            }
+            Self::Sarama | Self::SaramaReplicated => sarama::run(place, cases),
+            Self::ApacheCluster | Self::ApacheReplicated => apache::cluster(place, cases),
             Self::ApacheStreams => apache::streams(place, cases),
             Self::ApachePrograms => apache::programs(place, cases),
         }

@@ -2,7 +2,9 @@ package org.apache.kafka.common.test.junit;
 
 import java.util.List;
 
+import judges.Cluster;
 import judges.OneNode;
+import judges.SeveralNodes;
 import org.apache.kafka.common.test.api.ClusterConfig;
 import org.apache.kafka.common.test.api.Type;
 import org.junit.jupiter.api.extension.AfterEachCallback;
@@ -31,7 +33,7 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
 
     @Override
     public List<Extension> getAdditionalExtensions() {
-        OneNode node = new OneNode(config);
+        Cluster cluster = Boolean.getBoolean("judges.replicated") ? new SeveralNodes(name, config) : new OneNode(config);
         // Most tests run with combined and with separate controllers. Here, both would be the same.
         boolean isRepeated = !isCombined && config.clusterTypes().contains(Type.CO_KRAFT);
         return List.of(
@@ -40,10 +42,13 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
                 : ConditionEvaluationResult.enabled(""),
             (BeforeEachCallback) context -> {
                 if (config.isAutoStart()) {
-                    node.start();
+                    cluster.start();
                 }
             },
-            (AfterEachCallback) context -> node.delete(),
-            new ClusterInstanceParameterResolver(node));
+            (AfterEachCallback) context -> {
+                context.getExecutionException().ifPresent(failure -> cluster.printLogs());
+                cluster.delete();
+            },
+            new ClusterInstanceParameterResolver(cluster));
     }
 }

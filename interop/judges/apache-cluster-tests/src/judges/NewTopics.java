@@ -3,19 +3,20 @@ package judges;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Proxy;
 import java.util.Collection;
+import java.util.function.UnaryOperator;
 
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 
-/** Lets a test create topics on one node, although it asks for several replicas. */
-final class OneReplica {
-    private OneReplica() {
+/** Adapts the topics that a test creates to the cluster that it gets. */
+final class NewTopics {
+    private NewTopics() {
     }
 
-    static Admin around(Admin admin) {
+    static Admin changed(Admin admin, UnaryOperator<NewTopic> change) {
         return (Admin) Proxy.newProxyInstance(Admin.class.getClassLoader(), new Class<?>[] {Admin.class}, (proxy, method, arguments) -> {
             if (method.getName().equals("createTopics")) {
-                arguments[0] = ((Collection<?>) arguments[0]).stream().map(topic -> limit((NewTopic) topic)).toList();
+                arguments[0] = ((Collection<?>) arguments[0]).stream().map(topic -> change.apply((NewTopic) topic)).toList();
             }
             try {
                 return method.invoke(admin, arguments);
@@ -23,9 +24,5 @@ final class OneReplica {
                 throw e.getCause();
             }
         });
-    }
-
-    private static NewTopic limit(NewTopic topic) {
-        return topic.replicationFactor() <= 1 ? topic : new NewTopic(topic.name(), topic.numPartitions(), (short) 1).configs(topic.configs());
     }
 }
