@@ -72,6 +72,30 @@ scenarios!(
     values_are_exact,
 );
 
+#[tokio::test]
+async fn a_key_that_merges_texts_gets_a_warning() -> Result<()> {
+    for (key, warns) in [
+        ("TEXT PRIMARY KEY", false),
+        ("CHAR(3) PRIMARY KEY", false),
+        ("TEXT COLLATE NOCASE PRIMARY KEY", true),
+        ("TEXT, UNIQUE (status COLLATE RTRIM)", true),
+        ("NUMERIC PRIMARY KEY", true),
+    ] {
+        let target = Sqlite(tempfile::tempdir()?);
+        target
+            .query(&format!("CREATE TABLE t (id BIGINT, status {key})"))
+            .await?;
+        let mut sink = target.open("t", job("t"), orders(&[1]))?;
+        sink.claim(&partitions()).await?;
+        let warning = sink.warning().unwrap_or_default();
+        ensure!(
+            warning.contains("may share a row") == warns,
+            "{key}: {warning}"
+        );
+    }
+    Ok(())
+}
+
 /// The status of some rows breaks a constraint.
 #[tokio::test]
 async fn refused_rows_are_named_and_the_others_can_be_stored() -> Result<()> {
