@@ -171,7 +171,7 @@ impl Partition {
             }
             Ok::<_, io::Error>(())
         };
-        lower_to(ceiling(repair)).map_err(PartitionError::Checkpoint)?;
+        lower_to(repair.ceiling()).map_err(PartitionError::Checkpoint)?;
         let log_end = self.with(|state| self.cut(state, sent, repair))?;
         // The cut may end below the planned offset.
         if let Err(error) = lower_to(log_end) {
@@ -218,13 +218,5 @@ impl Partition {
     fn is_awaited(&self, state: &State, sent: &Fetch) -> bool {
         let (log, ends) = (&state.log, ends_of(&state.log, self.durability));
         !state.is_closed && state.replica.awaits(sent, &ends, log.last_batch_epoch())
-    }
-}
-
-/// The highest offset that a checkpoint may name during a repair. After a crash in a restart, any prefix of the log may be left.
-pub(super) fn ceiling(repair: Repair) -> i64 {
-    match repair {
-        Repair::TruncateTo(offset) => offset,
-        Repair::RestartAt(_) => 0,
     }
 }

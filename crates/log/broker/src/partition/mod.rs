@@ -382,7 +382,7 @@ impl Partition {
         let mut state = self.lock();
         let (ceiling, start_max) = match state.repair {
             Some(repair @ (Repair::TruncateTo(offset) | Repair::RestartAt(offset))) => {
-                (following::ceiling(repair), offset)
+                (repair.ceiling(), offset)
             }
             None => (i64::MAX, i64::MAX),
         };

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mainstem_protocol::ErrorCode;
-use mainstem_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
+use mainstem_protocol::messages::alter_partition_request::TopicData;
 use mainstem_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
 use mainstem_replication::{Altered, Proposal};
 use tokio::time::sleep;
@@ -55,21 +54,9 @@ pub(super) async fn send_proposals(node: Arc<Node>, peers: Arc<Peers>) {
 }
 
 fn request(peers: &Peers, sent: &[(Proposal, Arc<Partition>)]) -> AlterPartitionRequest {
-    let entries = sent.iter().map(|(proposal, partition)| {
-        let members = proposal.isr.iter();
-        let members = members.map(|&(broker_id, broker_epoch)| BrokerState {
-            broker_id,
-            broker_epoch,
-        });
-        let data = PartitionData {
-            partition_index: partition.index,
-            leader_epoch: proposal.leader_epoch,
-            partition_epoch: proposal.partition_epoch,
-            new_isr_with_epochs: members.collect(),
-            ..PartitionData::default()
-        };
-        (partition.id(), data)
-    });
+    let entries = sent
+        .iter()
+        .map(|(proposal, partition)| (partition.id(), proposal.to_request(partition.index)));
     let topics = by_topic(entries).map(|(topic_id, partitions)| TopicData {
         topic_id,
         partitions,
@@ -90,14 +77,7 @@ fn results(response: AlterPartitionResponse) -> BTreeMap<PartitionId, Altered> {
         .filter(|_| response.error_code == 0)
     {
         for data in topic.partitions {
-            let altered = match ErrorCode::from_code(data.error_code) {
-                ErrorCode::None => Altered::Done {
-                    isr: data.isr,
-                    partition_epoch: data.partition_epoch,
-                },
-                code => Altered::Failed(code),
-            };
-            results.insert((topic.topic_id, data.partition_index), altered);
+            results.insert((topic.topic_id, data.partition_index), data.into());
         }
     }
     results
