@@ -10,13 +10,20 @@ import time
 from collections import Counter
 from pathlib import Path
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient
-
 import history
 import replicas
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Producer,
+    TopicPartition,
+)
+from confluent_kafka.admin import AdminClient
 from history import PARTITIONS
-from tools import JAVA, ToolFailed, Tools, check as check_tools
+from tools import JAVA, ToolFailed, Tools
+from tools import check as check_tools
 
 HERE, NODES = Path(__file__).parent, (1, 2, 3)
 # Seconds for anything that must happen. It isn't a measure of speed.
@@ -54,18 +61,20 @@ class Load:
 
     def __init__(self, client, command, folder):
         self.client, self.events, self.counts, self.read = client, [], Counter(), set()
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, stderr=open(folder / f"{client}.log", "w"))
-        self.listener = threading.Thread(target=self.listen, args=[open(folder / f"{client}.history", "w", buffering=1)], daemon=True)
+        with open(folder / f"{client}.log", "w") as log:
+            self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, stderr=log)
+        self.listener = threading.Thread(target=self.listen, args=[folder / f"{client}.history"], daemon=True)
         self.listener.start()
 
-    def listen(self, file):
-        for line in self.process.stdout:
-            file.write(line)
-            at, kind, *words = line.split()
-            self.events.append((int(at), kind, *words))
-            self.counts[kind] += 1
-            if kind == "read":
-                self.read.add((words[1], words[4].partition("@")[0]))
+    def listen(self, path):
+        with open(path, "w", buffering=1) as file:
+            for line in self.process.stdout:
+                file.write(line)
+                at, kind, *words = line.split()
+                self.events.append((int(at), kind, *words))
+                self.counts[kind] += 1
+                if kind == "read":
+                    self.read.add((words[1], words[4].partition("@")[0]))
 
     def must_work(self):
         if self.counts["failed"] or self.process.poll() is not None:

@@ -13,16 +13,21 @@ A load prints one line per event: the time in milliseconds, and one of these.
     failed TEXT                   Any other error.
 """
 import copy
+import itertools
 from collections import Counter, defaultdict
+from collections.abc import Iterator
 
 PARTITIONS = 3
+Events = list[tuple]
+Logs = dict[tuple[str, int], list[tuple[int, str]]]
+Problem = tuple[str, str]
 
 
-def of_kind(events, kind):
+def of_kind(events: Events, kind: str) -> list[list[str]]:
     return [words for _, found, *words in events if found == kind]
 
 
-def judge(client, events, logs):
+def judge(client: str, events: Events, logs: Logs) -> list[Problem]:
     """Returns the problems as (rule, text). `logs` has the committed (offset, value) pairs of each (topic, partition)."""
     problems = [("failed", " ".join(words)) for words in of_kind(events, "failed")]
     for rule in (numbers, transactions, readers, marks):
@@ -30,17 +35,17 @@ def judge(client, events, logs):
     return problems
 
 
-def once_in_order(where, found, expected):
+def once_in_order(where: str, found: list[int], expected: list[int]) -> Iterator[Problem]:
     counts = Counter(found)
     if lost := [number for number in expected if number not in counts]:
         yield "lost", f"{where} lacks {len(lost)} numbers: {lost[:5]}"
     if doubled := [number for number, count in counts.items() if count > 1]:
         yield "doubled", f"{where} has {len(doubled)} numbers more than once: {doubled[:5]}"
-    if swapped := [pair for pair in zip(found, found[1:]) if pair[0] > pair[1]]:
+    if swapped := [pair for pair in itertools.pairwise(found) if pair[0] > pair[1]]:
         yield "order", f"{where} has {swapped[0][0]} before {swapped[0][1]}"
 
 
-def numbers(client, events, logs):
+def numbers(client: str, events: Events, logs: Logs) -> Iterator[Problem]:
     """Both topics have every acknowledged number once and in order. The first has it at the acknowledged offset."""
     acked = [tuple(map(int, words)) for words in of_kind(events, "acked")]
     if of_kind(events, "sent") != [[str(len(acked))]]:
@@ -56,7 +61,7 @@ def numbers(client, events, logs):
             yield "moved", f"{client}-plain-{partition} lacks {len(moved)} acknowledged (offset, number): {moved[:5]}"
 
 
-def transactions(client, events, logs):
+def transactions(client: str, events: Events, logs: Logs) -> Iterator[Problem]:
     """A transaction is visible as a whole or not at all. It must be if it was committed, and can't be unless a commit was tried."""
     values = [value for partition in range(PARTITIONS) for _, value in logs[f"{client}-copy", partition]]
     visible = Counter(value.partition("@")[2] for value in values)
@@ -69,10 +74,11 @@ def transactions(client, events, logs):
             yield "atomic", f"transaction {number} has {count} records, but {visible[number]} are visible"
 
 
-def readers(client, events, logs):
+def readers(client: str, events: Events, logs: Logs) -> Iterator[Problem]:
     """The group has read exactly the committed records. Between two assignments, a member neither skips nor repeats one."""
     places = {key: {record: at for at, record in enumerate(log)} for key, log in logs.items() if key[0].startswith(client)}
-    last, seen = defaultdict(dict), defaultdict(set)
+    last: dict[str, dict[tuple[str, int], int]] = defaultdict(dict)
+    seen = defaultdict(set)
     for _, kind, *words in events:
         if kind == "assigned":
             last[words[0]].clear()
@@ -92,7 +98,7 @@ def readers(client, events, logs):
             yield "unread", f"the group never read {len(records) - len(seen[key])} records of {key[0]}-{key[1]}"
 
 
-def marks(client, events, logs):
+def marks(client: str, events: Events, logs: Logs) -> Iterator[Problem]:
     """A committed offset never goes back."""
     marked = 0
     for _, kind, *words in events:
@@ -102,7 +108,7 @@ def marks(client, events, logs):
             yield "offset", f"offset {marked} was committed, and then {words[0]} was fetched"
 
 
-def planted(client, events, logs):
+def planted(client: str, events: Events, logs: Logs) -> Iterator[tuple[str, Events, Logs]]:
     """Yields copies of a sound history with one fault each, and the rule that must find it."""
     plain, copied = (f"{client}-plain", 0), (f"{client}-copy", 0)
     aborted, = of_kind(events, "aborted")[0]
@@ -129,11 +135,11 @@ def planted(client, events, logs):
     yield "stuck", [event for event in events if event[1] != "sent"], logs
 
 
-def longest_gap(events, kind, began, ended):
+def longest_gap(events: Events, kind: str, began: int, ended: int) -> int:
     """The longest time in milliseconds between two acknowledgements that overlaps a period. Each partition counts by itself."""
     times = defaultdict(list)
     for time, found, *words in events:
         if found == kind:
             times[words[0] if kind == "acked" else None].append(time)
-    pairs = [pair for series in times.values() for pair in zip(series, series[1:])]
+    pairs = [pair for series in times.values() for pair in itertools.pairwise(series)]
     return max((after - before for before, after in pairs if after >= began and before <= ended), default=0)

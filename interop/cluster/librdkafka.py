@@ -4,8 +4,17 @@ import sys
 import threading
 import time
 import traceback
+from collections.abc import Callable
+from functools import partial
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    Consumer,
+    KafkaException,
+    Message,
+    Producer,
+    TopicPartition,
+)
 
 PLAIN, COPY, PARTITIONS = "librdkafka-plain", "librdkafka-copy", 3
 # Short backoffs, so that a gap shows the cluster more than the client.
@@ -13,18 +22,18 @@ CLIENT = {"bootstrap.servers": sys.argv[1], "reconnect.backoff.max.ms": 500, "re
 printing, draining = threading.Lock(), threading.Event()
 
 
-def note(*words):
+def note(*words: object) -> None:
     with printing:
         print(int(time.time() * 1000), *words, flush=True)
 
 
-def consumer(group):
+def consumer(group: str) -> Consumer:
     return Consumer({**CLIENT, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False,
                      "isolation.level": "read_committed", "session.timeout.ms": 10_000, "heartbeat.interval.ms": 1000})
 
 
-def produce():
-    def delivered(error, record):
+def produce() -> None:
+    def delivered(error: object, record: Message) -> None:
         if error:
             note("failed", error)
         else:
@@ -42,7 +51,7 @@ def produce():
     note("sent", number)
 
 
-def patiently(call):
+def patiently(call: Callable[[], object]) -> object:
     """Retries once. The error after that replaces the producer."""
     try:
         return call()
@@ -53,7 +62,7 @@ def patiently(call):
     return call()
 
 
-def transact(producer, member, records, number):
+def transact(producer: Producer, member: Consumer, records: list[Message], number: int) -> None:
     producer.begin_transaction()
     for record in records:
         producer.produce(COPY, f"{record.value().decode()}@{number}", partition=record.partition())
@@ -76,14 +85,15 @@ def transact(producer, member, records, number):
         member.seek(TopicPartition(PLAIN, found.partition, found.offset if found.offset >= 0 else OFFSET_BEGINNING))
 
 
-def copy():
+def copy() -> None:
     """Starts anew after any error, as an application would."""
-    number, records = 0, []
+    number = 0
+    records: list[Message] = []
     while True:
         member = consumer("librdkafka-copier")
         try:
             producer = Producer({**CLIENT, "transactional.id": "librdkafka-copier"})
-            patiently(lambda: producer.init_transactions(15))
+            patiently(partial(producer.init_transactions, 15))
             member.subscribe([PLAIN], on_assign=lambda *_: records.clear(), on_revoke=lambda *_: records.clear())
             while True:
                 records.clear()
@@ -101,10 +111,10 @@ def copy():
         member.close()
 
 
-def read(name):
+def read(name: str) -> None:
     member = consumer("librdkafka-readers")
     member.subscribe([PLAIN, COPY], on_assign=lambda *_: note("assigned", name))
-    due = 0
+    due = 0.0
     while True:
         if (record := member.poll(0.1)) is None:
             continue
@@ -117,7 +127,7 @@ def read(name):
             due = time.monotonic() + 0.5
 
 
-def mark():
+def mark() -> None:
     member, offset = consumer("librdkafka-marks"), 0
     while True:
         try:
@@ -136,16 +146,14 @@ def mark():
         time.sleep(0.05)
 
 
-def guarded(work, *arguments):
-    try:
-        work(*arguments)
-    except BaseException as error:
-        traceback.print_exc()
-        note("failed", repr(error))
+def note_failure(failure: threading.ExceptHookArgs) -> None:
+    traceback.print_exception(failure.exc_value)
+    note("failed", repr(failure.exc_value))
 
 
-for task in [(produce,), (copy,), (read, "a"), (read, "b"), (mark,)]:
-    threading.Thread(target=guarded, args=task, daemon=True).start()
+threading.excepthook = note_failure
+for task in (produce, copy, partial(read, "a"), partial(read, "b"), mark):
+    threading.Thread(target=task, daemon=True).start()
 sys.stdin.readline()
 draining.set()
 sys.stdin.read()

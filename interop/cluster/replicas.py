@@ -1,8 +1,10 @@
 """Reads the segments of a partition's replicas, and compares them batch for batch."""
 import struct
+from collections.abc import Iterator
+from pathlib import Path
 
 
-def batches(folder):
+def batches(folder: Path) -> list[bytes]:
     """The batches of one replica, as bytes. A torn batch at the end of a segment counts as one."""
     found = []
     for segment in sorted(folder.glob("*.log")):
@@ -14,14 +16,14 @@ def batches(folder):
     return found
 
 
-def describe(batch):
+def describe(batch: bytes) -> str:
     if len(batch) < 61:
         return f"{len(batch)} bytes"
     offset, _, epoch, _, crc = struct.unpack_from(">qiibI", batch)
     return f"offset {offset}, leader epoch {epoch}, {len(batch)} bytes, CRC {crc:08x}"
 
 
-def difference(replicas):
+def difference(replicas: list[list[bytes]]) -> str | None:
     """Describes the first batch in which the replicas differ. None if they are equal."""
     for at in range(max(map(len, replicas))):
         row = [replica[at] if at < len(replica) else b"" for replica in replicas]
@@ -30,7 +32,7 @@ def difference(replicas):
     return None
 
 
-def planted(replica):
+def planted(replica: list[bytes]) -> Iterator[list[bytes]]:
     """Yields copies of a replica with one fault each: a short tail, a hole, and another leader epoch."""
     yield replica[:-1]
     yield replica[:1] + replica[2:]

@@ -3,6 +3,7 @@ import json
 import re
 import subprocess
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 JAVA = ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
@@ -16,16 +17,17 @@ class ToolFailed(Exception):
 
 
 class Tools:
-    def __init__(self, class_path, addresses):
+    def __init__(self, class_path: str, addresses: list[str]) -> None:
         self.addresses, self.runs = addresses, 0
-        command = [*JAVA, "-cp", class_path, Path(__file__).with_name("Shell.java")]
+        command = [*JAVA, "-cp", class_path, str(Path(__file__).with_name("Shell.java"))]
         self.shell = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
-    def once(self, node, command, *patterns):
+    def once(self, node: int, command: str, *patterns: str) -> str:
         """Runs a tool through a node. It must succeed, and print a match for each pattern."""
         tool, *words = command.split()
         print(tool, "--bootstrap-server", self.addresses[node - 1], *words, sep="\t", file=self.shell.stdin, flush=True)
         self.runs += 1
+        assert self.shell.stdout
         output = ""
         while (line := self.shell.stdout.readline()) and not line.startswith("EXIT "):
             output += line
@@ -34,7 +36,7 @@ class Tools:
             raise ToolFailed(f"through node {node}, `{command}` ended with {line.strip()}, without {missing}:\n{output.strip()}")
         return output
 
-    def soon(self, node, command, *patterns):
+    def soon(self, node: int, command: str, *patterns: str) -> str:
         """The same for a tool that may see an old state at first."""
         end = time.monotonic() + SPREAD
         while True:
@@ -45,12 +47,12 @@ class Tools:
                     raise
                 time.sleep(0.3)
 
-    def quorum_leader(self):
+    def quorum_leader(self) -> int:
         pattern = r"^LeaderId:\s+([123])$"
-        return int(re.search(pattern, self.soon(1, "MetadataQuorumCommand describe --status", pattern), re.MULTILINE)[1])
+        return int(re.findall(pattern, self.soon(1, "MetadataQuorumCommand describe --status", pattern), re.MULTILINE)[0])
 
 
-def check(tools, node, folder, fill):
+def check(tools: Tools, node: int, folder: Path, fill: Callable[[str], None]) -> None:
     """Changes things through one node, and looks at them through the next. `fill` writes ten records to partition 0 of a topic."""
     topic, other = f"tools-{node}", node % 3 + 1
     three = r"[123],[123],[123]"

@@ -19,7 +19,7 @@ pub fn free_port() -> Result<u16> {
     });
     let next = || {
         PORTS
-            .into_iter()
+            .clone()
             .nth(TURN.fetch_add(1, Ordering::Relaxed) % PORTS.len())
     };
     let mut candidates = std::iter::from_fn(next).take(PORTS.len());
