@@ -2,13 +2,14 @@
 //!
 //! Every partition gets plain batches, and has one [`Client`] besides.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_storage::{AppendError, Log, ValidBatch, validate_produced};
 
+use crate::acknowledged::Acknowledged;
 use crate::coordinator::Coordinator;
-use crate::history::{Stop, ensure};
+use crate::history::Stop;
 use crate::limits::BATCHES_IN_FLIGHT_MAX;
 use crate::partition::Partition;
 use crate::schedule::Schedule;
@@ -30,27 +31,6 @@ impl Client {
             1 => Self::Producer(Connection::default()),
             _ => Self::Transactional(Box::new(Coordinator::load(log)?)),
         })
-    }
-}
-
-/// What the clients were told, by all leaders.
-#[derive(Debug, Default)]
-pub(crate) struct Acknowledged {
-    /// The idempotent producer's first sequence without a response.
-    pub(crate) sequence: i32,
-    /// Its retries of batches that a log had already.
-    pub(crate) duplicates: u64,
-    /// The producer ids and epochs of the transactional id.
-    pub(crate) producers: BTreeSet<(i64, i16)>,
-}
-
-impl Acknowledged {
-    pub(crate) fn note_producer(&mut self, id: i64, epoch: i16) -> Result<(), Stop> {
-        let is_same = self.producers.first().is_none_or(|first| first.0 == id);
-        ensure!(is_same, "a coordinator lost the transactional id");
-        let is_new = self.producers.insert((id, epoch));
-        ensure!(is_new, "producer epoch {epoch} was given out twice");
-        Ok(())
     }
 }
 

@@ -12,8 +12,8 @@ use mainstem_protocol::Str;
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions, records};
 use mainstem_storage::{Log, validate_internal};
 
-use crate::clients::Acknowledged;
-use crate::history::Stop;
+use crate::acknowledged::Acknowledged;
+use crate::history::{Stop, ensure};
 use crate::log_files;
 
 pub(crate) struct Coordinator(Shard<Transactions>);
@@ -73,7 +73,11 @@ impl Coordinator {
             let Ok(TransactionReply::Initialized(Ok(producer))) = reply else {
                 return Err(Stop::Violation(format!("InitProducerId got {reply:?}")));
             };
-            acknowledged.note_producer(producer.id, producer.epoch)?;
+            let (Producer { id, epoch }, given) = (producer, &mut acknowledged.producers);
+            let is_same = given.first().is_none_or(|first| first.0 == id);
+            ensure!(is_same, "a coordinator lost the transactional id");
+            let is_new = given.insert((id, epoch));
+            ensure!(is_new, "producer epoch {epoch} was given out twice");
         }
         Ok(())
     }

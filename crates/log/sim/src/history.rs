@@ -20,7 +20,7 @@ use mainstem_quorum::{Input, Quorum};
 use mainstem_stdx::lock;
 use mainstem_storage::Log;
 
-use crate::clients::Acknowledged;
+use crate::acknowledged::Acknowledged;
 use crate::limits::{PARTITIONS, TOPIC};
 use crate::partition::Partition;
 

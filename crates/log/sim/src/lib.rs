@@ -8,6 +8,7 @@
 //!
 //! Invariant: a seed decides everything, so a run can be repeated.
 
+mod acknowledged;
 mod calls;
 mod clients;
 mod coordinator;
