@@ -4,9 +4,9 @@ use bytes::Bytes;
 use mainstem_protocol::frame::{decode_response_header, encode_request};
 use mainstem_protocol::{Decoder, Message, Request};
 
-use crate::history::Stop;
 use crate::limits::CALL_MS_MAX;
 use crate::schedule::{Host, Packet, Schedule};
+use crate::stop::Stop;
 
 #[derive(Debug)]
 pub(crate) struct Line {

@@ -9,10 +9,10 @@ use mainstem_storage::{AppendError, Log, ValidBatch, validate_produced};
 
 use crate::acknowledged::Acknowledged;
 use crate::coordinator::Coordinator;
-use crate::history::Stop;
 use crate::limits::BATCHES_IN_FLIGHT_MAX;
 use crate::partition::Partition;
 use crate::schedule::Schedule;
+use crate::stop::Stop;
 
 /// A client's connection to one leader. It ends with the leader epoch.
 #[derive(Debug)]

@@ -13,8 +13,8 @@ use mainstem_protocol::batch::{BatchBuilder, BatchOptions, records};
 use mainstem_storage::{Log, validate_internal};
 
 use crate::acknowledged::Acknowledged;
-use crate::history::{Stop, ensure};
 use crate::log_files;
+use crate::stop::{Stop, ensure};
 
 pub(crate) struct Coordinator(Shard<Transactions>);
 

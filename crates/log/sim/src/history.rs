@@ -7,7 +7,6 @@
 //! - Every member of an ISR or ELR has everything that is committed on its disk.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -23,47 +22,10 @@ use mainstem_storage::Log;
 use crate::acknowledged::Acknowledged;
 use crate::limits::{PARTITIONS, TOPIC};
 use crate::partition::Partition;
+use crate::stop::{Stop, ensure};
 
 /// A property of a group, which the controller doesn't interpret.
 const GROUP: i8 = 32;
-
-/// Why a step didn't finish.
-#[derive(Debug)]
-pub(crate) enum Stop {
-    /// The disk failed. That is a power cut if one was planned, and else a violation.
-    Disk(String),
-    /// The process ends of its own accord.
-    Exit(&'static str),
-    Violation(String),
-}
-
-impl Display for Stop {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Disk(what) | Self::Violation(what) => f.write_str(what),
-            Self::Exit(why) => f.write_str(why),
-        }
-    }
-}
-
-impl Stop {
-    pub(crate) fn disk(cause: impl Display) -> Self {
-        Self::Disk(cause.to_string())
-    }
-
-    pub(crate) fn violation(cause: impl Display) -> Self {
-        Self::Violation(cause.to_string())
-    }
-}
-
-macro_rules! ensure {
-    ($holds:expr, $($text:tt)+) => {
-        if !$holds {
-            return Err($crate::history::Stop::Violation(format!($($text)+)));
-        }
-    };
-}
-pub(crate) use ensure;
 
 type Outcomes = Vec<(u64, Result<(), ErrorCode>)>;
 

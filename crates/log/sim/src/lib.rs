@@ -21,6 +21,7 @@ mod partition;
 mod process;
 mod replicas;
 mod schedule;
+mod stop;
 mod world;
 
 pub use world::{Failure, Report, run};

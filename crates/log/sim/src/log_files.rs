@@ -9,9 +9,9 @@ use mainstem_protocol::batch::{BatchHeader, batches};
 use mainstem_storage::disk::MemDisk;
 use mainstem_storage::{Log, LogConfig, OpenMode};
 
-use crate::history::{Stop, ensure};
 use crate::limits::{SEGMENT_BYTES, TOPIC};
 use crate::process::DATA_DIR;
+use crate::stop::{Stop, ensure};
 
 /// A replica's lines in the checkpoint files of its node.
 #[derive(Clone, Copy, Debug, Default)]

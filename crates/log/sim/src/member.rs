@@ -18,13 +18,14 @@ use mainstem_quorum::JoinError;
 use mainstem_replication::{Altered, Proposal};
 
 use crate::calls::Line;
-use crate::history::{History, Stop, ensure};
+use crate::history::History;
 use crate::limits::{
     CLUSTER_ID, FETCH_BYTES, HEARTBEAT_MS, NODES_MAX, OBSERVER_WAIT_MS, PARTITIONS, TOPIC,
 };
 use crate::log_files::Checkpoint;
 use crate::replicas::Local;
 use crate::schedule::{Host, Packet, Schedule};
+use crate::stop::{Stop, ensure};
 
 /// What a broker keeps in its small files. They are lost only with the whole disk.
 #[derive(Clone, Debug)]

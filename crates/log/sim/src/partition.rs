@@ -12,8 +12,8 @@ use mainstem_protocol::Uuid;
 use mainstem_protocol::batch::BatchHeader;
 use mainstem_storage::Log;
 
-use crate::history::{Stop, ensure};
 use crate::log_files;
+use crate::stop::{Stop, ensure};
 
 #[derive(Debug, Default)]
 pub(crate) struct Partition {

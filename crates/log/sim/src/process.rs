@@ -11,13 +11,14 @@ use mainstem_protocol::messages::{CreateTopicsRequest, create_topics_request::Cr
 use mainstem_quorum::{Effect, Input, Options, Quorum, Seat, Store, Write};
 use mainstem_storage::disk::MemDisk;
 
-use crate::history::{History, Stop};
+use crate::history::History;
 use crate::limits::{CLUSTER_ID, PARTITIONS, REPLICAS, TICK_MS, TOPIC};
 use crate::member::{Identity, Member, Phase};
 use crate::replicas::Local;
 use crate::schedule::{
     Event, Fetched, Host, Packet, Schedule, Timer, address_of, client_of, host_at,
 };
+use crate::stop::Stop;
 
 pub(crate) const DATA_DIR: &str = "/data";
 const SESSIONS: SessionTicks = SessionTicks {

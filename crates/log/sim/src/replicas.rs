@@ -7,11 +7,12 @@ use mainstem_storage::disk::MemDisk;
 use mainstem_storage::{AppendError, Log, SyncTicket, validate_fetched};
 
 use crate::clients::{Client, append_plain};
-use crate::history::{History, Stop, ensure};
+use crate::history::History;
 use crate::limits::{FETCH_BYTES, IDLE_FETCH_MS, REPLICA_CLOCK, TOPIC, TRIAL_CUTS};
 use crate::log_files::{self, Checkpoint};
 use crate::process::Shared;
 use crate::schedule::{Fetched, Host, Packet, ReplicaFetch, Schedule};
+use crate::stop::{Stop, ensure};
 
 #[derive(Debug)]
 pub(crate) struct Local {
