@@ -21,6 +21,7 @@ mod partition;
 mod process;
 mod replicas;
 mod schedule;
+mod shared;
 mod stop;
 mod world;
 

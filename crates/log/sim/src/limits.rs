@@ -5,6 +5,7 @@ pub(crate) const TOPIC: &str = "orders";
 pub(crate) const PARTITIONS: i32 = 3;
 pub(crate) const REPLICAS: usize = 3;
 pub(crate) const MIN_ISR: usize = 2;
+pub(crate) const DATA_DIR: &str = "/data";
 pub(crate) const CLUSTER_ID: &str = "simulated";
 
 pub(crate) const TICK_MS: i64 = 50;

@@ -9,8 +9,7 @@ use mainstem_protocol::batch::{BatchHeader, batches};
 use mainstem_storage::disk::MemDisk;
 use mainstem_storage::{Log, LogConfig, OpenMode};
 
-use crate::limits::{SEGMENT_BYTES, TOPIC};
-use crate::process::DATA_DIR;
+use crate::limits::{DATA_DIR, SEGMENT_BYTES, TOPIC};
 use crate::stop::{Stop, ensure};
 
 /// A replica's lines in the checkpoint files of its node.

@@ -11,31 +11,20 @@ use mainstem_protocol::messages::{CreateTopicsRequest, create_topics_request::Cr
 use mainstem_quorum::{Effect, Input, Options, Quorum, Seat, Store, Write};
 use mainstem_storage::disk::MemDisk;
 
-use crate::history::History;
-use crate::limits::{CLUSTER_ID, PARTITIONS, REPLICAS, TICK_MS, TOPIC};
+use crate::limits::{CLUSTER_ID, DATA_DIR, PARTITIONS, REPLICAS, TICK_MS, TOPIC};
 use crate::member::{Identity, Member, Phase};
 use crate::replicas::Local;
 use crate::schedule::{
     Event, Fetched, Host, Packet, Schedule, Timer, address_of, client_of, host_at,
 };
+use crate::shared::Shared;
 use crate::stop::Stop;
 
-pub(crate) const DATA_DIR: &str = "/data";
 const SESSIONS: SessionTicks = SessionTicks {
     session: 30,
     after_close: 6,
     before_preferred: 40,
 };
-
-/// What all nodes share.
-#[derive(Debug)]
-pub(crate) struct Shared {
-    pub(crate) schedule: Schedule,
-    pub(crate) history: History,
-    /// True while clients write.
-    pub(crate) has_load: bool,
-    pub(crate) snapshot_entries: u64,
-}
 
 #[derive(Debug)]
 pub(crate) struct Process {

@@ -10,8 +10,8 @@ use crate::clients::{Client, append_plain};
 use crate::history::History;
 use crate::limits::{FETCH_BYTES, IDLE_FETCH_MS, REPLICA_CLOCK, TOPIC, TRIAL_CUTS};
 use crate::log_files::{self, Checkpoint};
-use crate::process::Shared;
 use crate::schedule::{Fetched, Host, Packet, ReplicaFetch, Schedule};
+use crate::shared::Shared;
 use crate::stop::{Stop, ensure};
 
 #[derive(Debug)]

@@ -12,11 +12,12 @@ use mainstem_storage::disk::{Disk, MemDisk};
 use crate::faults::{self, Strike};
 use crate::history::History;
 use crate::limits::{
-    CLUSTER_ID, FAULTS_MS, HEALING_MS_MAX, MIN_ISR, NODES_MAX, PARTITIONS, REPLICAS,
+    CLUSTER_ID, DATA_DIR, FAULTS_MS, HEALING_MS_MAX, MIN_ISR, NODES_MAX, PARTITIONS, REPLICAS,
 };
 use crate::member::{Identity, Phase};
-use crate::process::{DATA_DIR, Process, Shared};
+use crate::process::Process;
 use crate::schedule::{Event, Host, Packet, Schedule, Weather, address_of};
+use crate::shared::Shared;
 use crate::stop::{Stop, ensure};
 
 /// What happened in a run that kept every invariant.

@@ -1,0 +1,13 @@
+//! What all nodes share.
+
+use crate::history::History;
+use crate::schedule::Schedule;
+
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub(crate) schedule: Schedule,
+    pub(crate) history: History,
+    /// True while clients write.
+    pub(crate) has_load: bool,
+    pub(crate) snapshot_entries: u64,
+}
