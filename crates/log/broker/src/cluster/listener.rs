@@ -19,7 +19,7 @@ use crate::peers::limits::{CONNECT, FRAME_BYTES_MAX, HELLO_BYTES_MAX, RETRY_MAX}
 use crate::peers::{Dialer, LinkError, read_frame, write_frame};
 use crate::warnings::Warnings;
 
-/// What stands behind the listener. It fills while the node starts.
+/// The parts that serve the listener. They are set while the node starts.
 #[derive(Debug)]
 pub(super) struct Front {
     pub(super) dialer: Arc<Dialer>,

@@ -142,7 +142,7 @@ pub(crate) async fn read_frame(
     Ok(frame.freeze())
 }
 
-/// Writes a frame behind its length.
+/// Writes a frame after its length.
 pub(crate) async fn write_frame(stream: &mut TcpStream, frame: Bytes) -> io::Result<()> {
     let length = u32::try_from(frame.len())
         .map_err(io::Error::other)?
