@@ -235,6 +235,9 @@ pub(crate) fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
         .with_batch_size(BATCH_ROWS);
     // It allocates room for as many groups as the LIMIT says, and tells no pool.
     config.options_mut().optimizer.enable_topk_aggregation = false;
+    // The executor takes `x IS NOT TRUE` for nullable, and the planner doesn't. The check would refuse such a query.
+    let execution = &mut config.options_mut().execution;
+    execution.skip_physical_aggregate_schema_check = true;
     let parser = &mut config.options_mut().sql_parser;
     parser.parse_float_as_decimal = true;
     parser.collect_spans = true;

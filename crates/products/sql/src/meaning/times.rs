@@ -49,9 +49,7 @@ pub(super) fn finer(value: &Expr, own: &DataType, meeting: &Meeting) -> Option<(
             hidden(Effect::Corrects)
         }
         // There, a constant after 2262 would become NULL.
-        DataType::Timestamp(TimeUnit::Nanosecond, _)
-            if meeting.role == Role::Compared && value.any_column_refs() =>
-        {
+        DataType::Timestamp(TimeUnit::Nanosecond, _) if meeting.role == Role::Compared => {
             hidden(Effect::Allows)
         }
         _ => None,
