@@ -42,10 +42,11 @@ impl Repair {
     }
 
     /// The highest offset that a checkpoint may name during the repair. After a crash in a restart, any prefix of the log may be left.
-    pub fn ceiling(self) -> i64 {
+    /// `end_before` tells where the log ends without the batch that holds an offset.
+    pub fn ceiling<E>(self, end_before: impl FnOnce(i64) -> Result<i64, E>) -> Result<i64, E> {
         match self {
-            Self::TruncateTo(offset) => offset,
-            Self::RestartAt(_) => 0,
+            Self::TruncateTo(offset) => end_before(offset),
+            Self::RestartAt(_) => Ok(0),
         }
     }
 

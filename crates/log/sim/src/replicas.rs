@@ -290,11 +290,11 @@ impl Local {
     }
 
     fn repair(&mut self, repair: Repair, history: &mut History) -> Result<(), Stop> {
-        self.stored.lower_to(repair.ceiling());
+        let ceiling = repair.ceiling(|offset| self.log.end_before(offset));
+        self.stored.lower_to(ceiling.map_err(Stop::disk)?);
         match repair {
             Repair::TruncateTo(offset) => {
                 self.log.truncate_to(offset, 0).map_err(Stop::disk)?;
-                self.stored.lower_to(self.log.log_end());
                 self.trial_cuts = TRIAL_CUTS;
                 history.truncations += 1;
             }

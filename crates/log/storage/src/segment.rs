@@ -420,6 +420,23 @@ impl Segment {
         self.recent = VecDeque::new();
     }
 
+    /// The next offset after the last batch that lies wholly below `offset`.
+    pub(crate) fn end_before(&self, offset: i64) -> io::Result<i64> {
+        // The first position may be that of the batch which holds `offset`.
+        for position in [self.position_before(offset - 1).position()?, 0] {
+            let (mut scan, mut end) = (self.scan_from(position), None);
+            while let Found::Batch(_, header) = scan.next()?
+                && header.last_offset() < offset
+            {
+                end = Some(header.next_offset());
+            }
+            if let Some(end) = end {
+                return Ok(end);
+            }
+        }
+        Ok(self.base_offset)
+    }
+
     /// Removes the batch that holds `offset` and everything after it. Returns the segment's new next offset.
     pub(crate) fn cut(&mut self, offset: i64, index_interval_bytes: u64) -> io::Result<i64> {
         let file = self.file.clone();

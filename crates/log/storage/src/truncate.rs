@@ -14,13 +14,24 @@ use std::sync::atomic::Ordering;
 
 use crate::log::{Failure, Log, LogError};
 use crate::producers::Producers;
+use crate::read::ReadError;
 use crate::transactions::Transactions;
 
 impl Log {
+    /// The lowest log end that a power cut in [`Self::truncate_to`] can leave. It may be below `offset`: batches are never split, and
+    /// a gap may precede them. This reads from the disk.
+    pub fn end_before(&self, offset: i64) -> Result<i64, ReadError> {
+        let mut segments = self.segments.iter_from(offset - 1);
+        let Some((segment, _)) = segments.next().filter(|_| offset >= self.log_start) else {
+            return Ok(0);
+        };
+        let end = segment.end_before(offset);
+        end.map_err(|error| ReadError::new(&self.dir, segment.base_offset(), &error))
+    }
+
     /// Removes the batch that holds `offset`, and everything after it. Below the log start, this is [`Self::restart_at`].
     ///
-    /// The new log end may be below `offset`: batches are never split, and a gap may precede them. Then the caller must lower the
-    /// stored recovery point again before it appends.
+    /// The stored recovery point must be at most [`Self::end_before`].
     pub fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
         self.check_online()?;
         if offset >= self.log_end() {

@@ -2,14 +2,14 @@
 //!
 //! Invariants:
 //! - A response changes the log only if role and log are still those of its request.
-//! - No checkpoint on disk names an offset above a cut when the next batch is appended. Recovery would trust bytes that were never synced.
+//! - No checkpoint on disk names an offset above a cut when it begins. Recovery would report lost records, or trust bytes that were never synced.
 
 use std::io;
 use std::sync::{Arc, PoisonError};
 
 use bytes::Bytes;
 use mainstem_replication::{EpochEnd, Fetch, Repair};
-use mainstem_storage::{Failure, ValidBatch, validate_fetched};
+use mainstem_storage::{ValidBatch, validate_fetched};
 
 use super::{Durability, Partition, PartitionError, State, ends_of};
 use crate::clock::now_ms;
@@ -129,13 +129,17 @@ impl Partition {
         let _alone = self.files.write().unwrap_or_else(PoisonError::into_inner);
         let planned = self.with(|state| {
             self.check_awaited(state, sent)?;
-            state.repair = self.plan(state, mismatch);
+            if let Some(repair) = self.plan(state, mismatch) {
+                let ceiling = repair.ceiling(|offset| state.log.end_before(offset))?;
+                state.repair = Some((repair, ceiling));
+            }
             Ok(state.repair)
         })?;
-        let Some(repair) = planned else {
+        let Some((repair, ceiling)) = planned else {
             return Ok(());
         };
-        let repaired = self.lower_and_cut(sent, repair, &checkpoint);
+        let lowered = self.lower_checkpoints(ceiling, &checkpoint);
+        let repaired = lowered.and_then(|()| self.with(|state| self.cut(state, sent, repair)));
         self.lock().repair = None;
         repaired?;
         match repair {
@@ -157,33 +161,20 @@ impl Partition {
         }
     }
 
-    fn lower_and_cut(
+    fn lower_checkpoints(
         &self,
-        sent: &Fetch,
-        repair: Repair,
+        ceiling: i64,
         checkpoint: impl Fn() -> io::Result<()>,
     ) -> Result<(), PartitionError> {
         // The checkpoints are usually older than the tail that is cut, so a failover doesn't wait for them.
-        let lower_to = |offset: i64| {
-            if self.lock().checkpointed > offset {
-                checkpoint()?;
-                self.lock().checkpointed = offset;
-            }
-            Ok::<_, io::Error>(())
-        };
-        lower_to(repair.ceiling()).map_err(PartitionError::Checkpoint)?;
-        let log_end = self.with(|state| self.cut(state, sent, repair))?;
-        // The cut may end below the planned offset.
-        if let Err(error) = lower_to(log_end) {
-            self.lock().log.fail(Failure::Write, &error);
-            self.queue.note_failure();
-            return Err(PartitionError::Checkpoint(error));
+        if self.lock().checkpointed > ceiling {
+            checkpoint().map_err(PartitionError::Checkpoint)?;
+            self.lock().checkpointed = ceiling;
         }
         Ok(())
     }
 
-    /// Returns the new log end.
-    fn cut(&self, state: &mut State, sent: &Fetch, repair: Repair) -> Result<i64, PartitionError> {
+    fn cut(&self, state: &mut State, sent: &Fetch, repair: Repair) -> Result<(), PartitionError> {
         if !self.is_awaited(state, sent) {
             return Err(PartitionError::Outdated);
         }
@@ -205,7 +196,7 @@ impl Partition {
             tracing::debug!(%topic, partition, old_end, new_end, "moved the log end to follow the leader");
         }
         state.replica.on_repaired(&ends);
-        Ok(new_end)
+        Ok(())
     }
 
     fn check_awaited(&self, state: &State, sent: &Fetch) -> Result<(), PartitionError> {

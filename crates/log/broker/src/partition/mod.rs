@@ -79,8 +79,8 @@ struct State {
     /// Fetches of followers, which wait for an append.
     parked: Vec<Arc<FetchWait>>,
     followed: Option<Followed>,
-    /// A repair that has begun. Nothing is appended meanwhile, and checkpoints stay below it.
-    repair: Option<Repair>,
+    /// A repair that has begun, and the highest offset that a checkpoint may name. Nothing is appended meanwhile.
+    repair: Option<(Repair, i64)>,
     /// No checkpoint, on disk or being written, has a higher offset for this log.
     checkpointed: i64,
     /// True until a new log was synced once. A follower appends nothing before.
@@ -381,8 +381,8 @@ impl Partition {
     pub(crate) fn checkpoint(&self) -> Option<Checkpoint> {
         let mut state = self.lock();
         let (ceiling, start_max) = match state.repair {
-            Some(repair @ (Repair::TruncateTo(offset) | Repair::RestartAt(offset))) => {
-                (repair.ceiling(), offset)
+            Some((Repair::TruncateTo(offset) | Repair::RestartAt(offset), ceiling)) => {
+                (ceiling, offset)
             }
             None => (i64::MAX, i64::MAX),
         };

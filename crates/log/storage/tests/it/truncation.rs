@@ -43,6 +43,32 @@ fn a_sync_from_before_the_cut_makes_nothing_durable() {
 }
 
 #[test]
+fn a_power_cut_leaves_the_end_that_was_announced_for_any_offset() {
+    for cut in 0..36 {
+        for operation in 0.. {
+            let (mut log, disk) = filled();
+            for tag in 0..4 {
+                super::append(&mut log, batch(tag, 3, NOW_MS), NOW_MS).unwrap();
+            }
+            sync(&mut log).unwrap();
+            let announced = log.end_before(cut).unwrap();
+            disk.fail_from(disk.operations() + operation);
+            let is_cut = log.truncate_to(cut, NOW_MS).is_ok();
+            let crashed = Arc::new(disk.crash(operation));
+            let (log, _) = open(crashed, small(), OpenMode::default()).unwrap();
+            assert!(
+                log.log_end() >= announced,
+                "cut {cut}, operation {operation}"
+            );
+            if is_cut {
+                assert_eq!(log.log_end(), announced, "cut {cut}");
+                break;
+            }
+        }
+    }
+}
+
+#[test]
 fn no_old_batch_or_epoch_returns_after_a_power_cut() {
     for (cut, seed) in [5, 10]
         .into_iter()
