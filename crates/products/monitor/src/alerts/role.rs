@@ -1,7 +1,8 @@
 //! Which node of a cluster sends an alert. It does no I/O and reads no clock.
 //!
-//! Every node evaluates all rules, and sends the alerts about its own health. The unfenced node with the lowest id sends the rest. The nodes
-//! exchange nothing: the others assume that a change was sent once it is a minute old, so a successor repeats only newer changes.
+//! Every node evaluates all rules, and sends the alerts about its own health. The quorum's leader sends the rest: it doesn't change when a
+//! node returns. The nodes exchange nothing: the others assume that a change was sent once it is a minute old, so a successor repeats
+//! only newer changes.
 //!
 //! Invariant: in doubt, a notification is repeated rather than lost. For example, nothing is assumed while there is no quorum.
 
@@ -27,9 +28,9 @@ pub(crate) enum Role {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
     Sends,
-    /// A node with a lower id sends them.
+    /// Another node sends them.
     Standby,
-    /// Another node sends them, whatever its id.
+    /// Another node sends them, even if this one leads the quorum.
     Fenced,
     /// Its view is stale, and maybe no node sends them.
     NoQuorum,
@@ -53,9 +54,11 @@ impl Role {
         let running = snapshot.nodes.iter();
         let running = running.filter(|node| node.state == NodeState::Running);
         let mut ids = running.map(|node| node.id);
+        let leader = snapshot.quorum.as_ref().and_then(|it| it.leader);
+        let sender = ids.clone().min_by_key(|id| (Some(*id) != leader, *id));
         let turn = if snapshot.quorum.iter().any(|it| it.leader.is_none()) {
             Turn::NoQuorum
-        } else if ids.clone().min() == Some(id) {
+        } else if sender == Some(id) {
             Turn::Sends
         } else if ids.any(|other| other == id) {
             Turn::Standby
@@ -95,7 +98,7 @@ impl Role {
         match (self.scope(alert), self) {
             (Scope::Peer, _) => false,
             (Scope::Own, _) | (_, Self::Alone | Self::Member(_, Turn::Sends)) => true,
-            // A node that returns never saw what fired in its absence, such as its own `node-down`. So its deputy resolves those.
+            // A new sender may never have seen the alert, such as its own `node-down`. So the node that fired it resolves it.
             (_, Self::Member(_, Turn::Standby)) => {
                 alert.state == AlertState::Resolved
                     && alert.receipt(receiver).is_some_and(|it| !it.is_assumed)

@@ -8,23 +8,25 @@ use crate::model::{Node, Quorum};
 const STEP_MS: i64 = 15_000;
 const HOOK: &str = "hook";
 
-/// One letter per node: `u` runs, `x` is dead, `f` runs but is fenced, `c` runs but reaches no quorum.
+/// One letter per node: `u` runs, `x` is dead, `f` runs but is fenced, `c` runs but reaches no quorum. `L` runs and leads the
+/// quorum; without it, node 1 leads.
 fn snapshot(nodes: &str, own: i32) -> Snapshot {
     let is_cut_off = (1..).zip(nodes.chars()).any(|it| it == (own, 'c'));
     let node = |(id, letter): (i32, char)| Node {
         id,
         name: id.to_string(),
         state: match letter {
-            'u' => NodeState::Running,
+            'u' | 'L' => NodeState::Running,
             'c' if is_cut_off => NodeState::Running,
             _ => NodeState::Fenced,
         },
         ..Node::default()
     };
+    let leader = (1..).zip(nodes.chars()).find(|it| it.1 == 'L');
     Snapshot {
         nodes: (1..).zip(nodes.chars()).map(node).collect(),
         quorum: (nodes.len() > 1).then(|| Quorum {
-            leader: (!is_cut_off).then_some(3),
+            leader: (!is_cut_off).then_some(leader.map_or(1, |it| it.0)),
             ..Quorum::default()
         }),
         own_node: Some(own),
@@ -33,11 +35,13 @@ fn snapshot(nodes: &str, own: i32) -> Snapshot {
 }
 
 #[test]
-fn the_lowest_unfenced_node_sends() {
+fn the_leader_sends_or_else_the_lowest_unfenced_node() {
     for (nodes, own, role) in [
         ("u", 1, Role::Alone),
         ("uuu", 1, Role::Member(1, Turn::Sends)),
         ("uuu", 2, Role::Member(2, Turn::Standby)),
+        ("uuL", 1, Role::Member(1, Turn::Standby)),
+        ("uuL", 3, Role::Member(3, Turn::Sends)),
         ("xuu", 2, Role::Member(2, Turn::Sends)),
         ("xuu", 3, Role::Member(3, Turn::Standby)),
         ("fuu", 1, Role::Member(1, Turn::Fenced)),
@@ -93,6 +97,7 @@ fn a_shared_alert_is_sent_once_and_repeated_at_most_once() {
         ("uuu+20 fuu+9 fuu-9 uuu-9", "1 Firing, 2 Resolved"),
         ("uuu+20 xuu+2 uxu+2 uux+2 uuu-9", "1 Firing, 1 Resolved"),
         ("xuu+20 uuu-9", "2 Firing, 2 Resolved"),
+        ("xLu+20 uLu+20 uLu-9", "2 Firing, 2 Resolved"),
         ("uuu-2 xcc+20 xuu+2", "2 Firing"),
         ("uuu+1000 xuu+9", "1 Firing, 1 Firing"),
     ] {
