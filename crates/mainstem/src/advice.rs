@@ -14,6 +14,10 @@ use crate::digits::thousands;
 /// What to do without a permission.
 pub(crate) const DENIED: &str = "this user lacks the permission; an admin can grant it with `acl allow`, and explain it with `acl check`";
 
+/// What to do if a request needs nodes that don't respond.
+pub(crate) const NODES_DOWN: &str =
+    "nodes may be down, and the quorum needs a majority of them; see which: mainstem cluster";
+
 /// What a command asks a broker for, as the user typed it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Asked<'a> {
@@ -88,6 +92,10 @@ impl<'a> Asked<'a> {
                 "turn ACLs on: start the node with --secure, or set authorizer.class.name"
                     .to_owned()
             }
+            ErrorCode::RequestTimedOut
+            | ErrorCode::LeaderNotAvailable
+            | ErrorCode::NotEnoughReplicas
+            | ErrorCode::NotEnoughReplicasAfterAppend => NODES_DOWN.to_owned(),
             ErrorCode::KafkaStorageError => {
                 "the node's disk is full or failed: read the node's log".to_owned()
             }

@@ -6,9 +6,11 @@ use std::process::ExitCode;
 use mainstem_broker::StartError;
 use mainstem_client::ClientError;
 
-use crate::advice::{Asked, of_security};
+use crate::advice::{Asked, NODES_DOWN, of_security};
 use crate::defaults::BOOTSTRAP;
 use crate::streams::{note, stderr, stderr_is_terminal};
+
+const START_THERE: &str = "start a node there: mainstem server --listen ";
 
 /// Why a command failed.
 #[derive(Debug)]
@@ -222,6 +224,12 @@ fn cluster_hint(error: &mainstem_broker::ClusterError) -> &'static str {
     }
 }
 
+/// Replaces the advice to start a node, if the cluster named the address and the user didn't. A lone node there would do harm.
+pub(crate) fn hint_for_member(hint: &str, bootstrap: &str) -> Option<String> {
+    let (before, address) = hint.split_once(START_THERE)?;
+    (address != bootstrap).then(|| format!("{before}{NODES_DOWN}"))
+}
+
 /// What to do if nothing listens at an address.
 fn start_hint(address: &str) -> String {
     let is_local = ["127.", "localhost:", "[::1]:"]
@@ -232,7 +240,7 @@ fn start_hint(address: &str) -> String {
             "start a node: mainstem server   ·   or name another one: --bootstrap HOST:PORT"
                 .to_owned()
         }
-        _ if is_local => format!("start a node there: mainstem server --listen {address}"),
+        _ if is_local => format!("{START_THERE}{address}"),
         _ => "check the address, and that a node is running there".to_owned(),
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::cli::Global;
 use crate::defaults::{BOOTSTRAP, BOOTSTRAP_VARIABLE};
-use crate::failure::Failure;
+use crate::failure::{Failure, hint_for_member};
 
 /// Separates the parts of a hint. A command is always at the end of its part.
 const SEPARATOR: &str = "   ";
@@ -86,7 +86,8 @@ impl Failure {
             Self::Different | Self::Interrupted | Self::PipeClosed => None,
         };
         if let Some(hint) = hint {
-            *hint = for_user(global, hint);
+            let of_member = hint_for_member(hint, &global.bootstrap);
+            *hint = for_user(global, of_member.as_ref().unwrap_or(hint));
         }
         self
     }
@@ -95,6 +96,16 @@ impl Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_hint_starts_a_lone_node_at_the_address_of_a_member() {
+        let hint = "start a node there: mainstem server --listen a:2";
+        assert_eq!(hint_for_member(hint, "a:2"), None);
+        for bootstrap in ["a:1", "a:1,a:2"] {
+            let replaced = hint_for_member(hint, bootstrap);
+            assert!(replaced.is_some_and(|it| it.ends_with("mainstem cluster")));
+        }
+    }
 
     #[test]
     fn each_command_names_the_cluster() {
