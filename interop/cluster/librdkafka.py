@@ -5,11 +5,13 @@ import threading
 import time
 import traceback
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from confluent_kafka import (
     OFFSET_BEGINNING,
     Consumer,
+    KafkaError,
     KafkaException,
     Message,
     Producer,
@@ -62,13 +64,22 @@ def patiently(call: Callable[[], object]) -> object:
     return call()
 
 
+def send_offsets(producer: Producer, member: Consumer, offsets: list[TopicPartition]) -> None:
+    """Enforces the call's timeout. librdkafka can wait forever if the group's coordinator leaves the metadata (its issues 5456 and 5511)."""
+    call = ThreadPoolExecutor(1).submit(producer.send_offsets_to_transaction, offsets, member.consumer_group_metadata(), 15)
+    try:
+        call.result(20)
+    except TimeoutError as error:
+        raise KafkaException(KafkaError(KafkaError._TIMED_OUT, "librdkafka ignored the timeout of send_offsets_to_transaction")) from error
+
+
 def transact(producer: Producer, member: Consumer, records: list[Message], number: int) -> None:
     producer.begin_transaction()
     for record in records:
         producer.produce(COPY, f"{record.value().decode()}@{number}", partition=record.partition())
     following = {record.partition(): record.offset() + 1 for record in records}
     offsets = [TopicPartition(PLAIN, partition, offset) for partition, offset in following.items()]
-    patiently(lambda: producer.send_offsets_to_transaction(offsets, member.consumer_group_metadata(), 15))
+    patiently(partial(send_offsets, producer, member, offsets))
     if number % 4:
         note("committing", number, len(records))
         patiently(lambda: producer.commit_transaction(15))
