@@ -7,7 +7,7 @@ use std::os::fd::AsFd;
 use mainstem_protocol::batch::BatchHeader;
 
 use crate::disk::SystemFile;
-use crate::limits::{SCAN_BYTES, SEND_BATCH_BYTES_MIN, SEND_BATCHES_TRIED, SEND_BYTES_MIN};
+use crate::limits::{SCAN_BYTES, SEND_BATCHES_SCANNED, SEND_BYTES_MIN};
 use crate::read::{LogSlice, ReadError};
 use crate::scan::{Found, to_u64, to_usize};
 use crate::span::Span;
@@ -98,9 +98,6 @@ impl StoredBatches {
 
 impl Span {
     /// Finds the batches without reading them if that is cheaper, and reads them otherwise. `None` as for [`Self::read`].
-    ///
-    /// Finding where a batch ends takes a small read of its header. For small batches, that costs more than reading all of them
-    /// at once.
     pub fn find_or_read(&self) -> Result<Option<FoundBatches>, ReadError> {
         let start = self.start()?;
         if let Some(stored) = self.find_stored(start)? {
@@ -109,7 +106,7 @@ impl Span {
         Ok(self.read_from(start)?.map(FoundBatches::Read))
     }
 
-    /// The batches in their file. `None` if they are few or small, or if the system can't send from the file.
+    /// The batches in their file. `None` if they are few, or if the system can't send from the file.
     fn find_stored(&self, start: u64) -> Result<Option<StoredBatches>, ReadError> {
         let left = to_usize(self.view.size.saturating_sub(start));
         if left.min(self.max_bytes) < SEND_BYTES_MIN {
@@ -119,39 +116,44 @@ impl Span {
         let Some(file) = file.map_err(|error| self.view.disk_error(&error))? else {
             return Ok(None);
         };
-        let mut scan = self.scan_from(start, None);
-        let (mut first, mut length, mut next_offset) = (start, 0, i64::MIN);
-        let mut first_header = None;
-        for passed in 1.. {
-            let found = scan.next();
-            // Reading reports an invalid batch.
-            let Found::Batch(position, header) =
-                found.map_err(|error| self.view.disk_error(&error))?
-            else {
-                break;
-            };
-            let end = position + to_u64(header.size_in_bytes());
-            if length == 0 && header.last_offset() < self.from {
-                first = end;
-            } else if self.may_follow(&header, length, next_offset) {
-                length += header.size_in_bytes();
-                next_offset = header.next_offset();
-                first_header.get_or_insert(header);
-            } else {
-                break;
-            }
-            let average = to_usize(end - start) / passed;
-            if passed >= SEND_BATCHES_TRIED && average < SEND_BATCH_BYTES_MIN {
-                break;
-            }
-        }
-        let first_header = first_header.filter(|_| length >= SEND_BYTES_MIN);
-        Ok(first_header.map(|first_header| StoredBatches {
+        let mut scan = self.scan_headers(start);
+        // Reading reports an invalid batch.
+        let Ok(Some((position, first_header))) = self.skip_to_wanted(&mut scan) else {
+            return Ok(None);
+        };
+        let end = self.find_end(position, &first_header);
+        let (length, next_offset) = end.map_err(|error| self.view.disk_error(&error))?;
+        Ok((length >= SEND_BYTES_MIN).then_some(StoredBatches {
             file,
-            position: first,
+            position,
             length,
             next_offset,
             first_header,
         }))
+    }
+
+    /// The size of the batches to return from `position` on, and the next offset after them.
+    fn find_end(&self, position: u64, first: &BatchHeader) -> io::Result<(usize, i64)> {
+        let (mut length, mut next_offset) = (0, first.base_offset);
+        let mut scan = self.scan_headers(position);
+        if first.size_in_bytes() < self.max_bytes / SEND_BATCHES_SCANNED {
+            let most = position.saturating_add(to_u64(self.max_bytes));
+            let near_end = self.near_end.position(most)?;
+            // An index is only a hint, so the batch must confirm it.
+            if (position..=most).contains(&near_end)
+                && let Found::Batch(_, header) = self.scan_headers(near_end).next()?
+                && (next_offset..self.limit).contains(&header.base_offset)
+            {
+                (length, next_offset) = (to_usize(near_end - position), header.base_offset);
+                scan = self.scan_headers(near_end);
+            }
+        }
+        while let Found::Batch(_, header) = scan.next()?
+            && self.may_follow(&header, length, next_offset)
+        {
+            length += header.size_in_bytes();
+            next_offset = header.next_offset();
+        }
+        Ok((length, next_offset))
     }
 }

@@ -23,11 +23,8 @@ pub const SCAN_BYTES: usize = 64 * 1024;
 pub const CACHE_SAMPLE_BYTES: usize = 128 * 1024;
 /// Fewest bytes that are sent straight from the file. Below that, reading them is cheaper.
 pub const SEND_BYTES_MIN: usize = 64 * 1024;
-/// Smallest average batch that is sent straight from the file. Finding where a batch ends takes a read, which is too much for
-/// small batches.
-pub const SEND_BATCH_BYTES_MIN: usize = 1024;
-/// Batches to look at before their average size counts, so that one small batch before large ones doesn't matter.
-pub const SEND_BATCHES_TRIED: usize = 16;
+/// If more batches fit into a response, the index finds its end in fewer reads than their headers do.
+pub const SEND_BATCHES_SCANNED: usize = 8;
 /// Responses may hold open one extra file per this many files of the budget. When that is used up, batches are read instead of
 /// sent from the file.
 pub const LENT_FILES_SHARE: usize = 2;

@@ -14,8 +14,8 @@ pub(crate) struct HeaderScan<'a> {
     file: &'a dyn DiskFile,
     position: u64,
     end: u64,
-    /// Bytes to read at a time. `None` reads each header alone, which is cheaper if the batches are large.
-    window: Option<usize>,
+    /// Bytes to read at a time.
+    window: usize,
     buffer: Bytes,
     buffer_start: u64,
 }
@@ -33,14 +33,14 @@ pub(crate) enum Found {
 
 impl<'a> HeaderScan<'a> {
     pub(crate) fn new(file: &'a dyn DiskFile, position: u64, end: u64) -> Self {
-        Self::with_window(file, position, end, Some(SCAN_BYTES))
+        Self::with_window(file, position, end, SCAN_BYTES)
     }
 
     pub(crate) fn with_window(
         file: &'a dyn DiskFile,
         position: u64,
         end: u64,
-        window: Option<usize>,
+        window: usize,
     ) -> Self {
         Self {
             file,
@@ -84,13 +84,8 @@ impl<'a> HeaderScan<'a> {
 
     /// Parses the header at the current position. There are `left` bytes until the end.
     fn parse(&mut self, left: usize) -> io::Result<Result<BatchHeader, BatchError>> {
-        let Some(window) = self.window else {
-            let mut bytes = [0; HEADER_BYTES];
-            let read = self.file.read_at(self.position, &mut bytes)?;
-            return Ok(BatchHeader::parse(bytes.get(..read).unwrap_or_default()));
-        };
         if self.buffered(self.position).len() < left.min(HEADER_BYTES) {
-            self.buffer = read_exact(self.file, self.position, left.min(window))?;
+            self.buffer = read_exact(self.file, self.position, left.min(self.window))?;
             self.buffer_start = self.position;
         }
         Ok(BatchHeader::parse(self.buffered(self.position)))

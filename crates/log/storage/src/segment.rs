@@ -7,6 +7,8 @@
 //!
 //! As in Apache Kafka, an entry of the offset index has the *last* offset of a batch, and the position where that batch starts.
 
+mod lookup;
+
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -16,11 +18,10 @@ use mainstem_protocol::batch::BatchHeader;
 
 use crate::LogConfig;
 use crate::disk::{Disk, DiskFile, remove_if_there};
-use crate::index::{self, Entry};
+use crate::index::Entry;
 use crate::limits::{RECENT_BATCHES, SEGMENT_BYTES_MAX};
 use crate::offset_index::{OffsetEntry, OffsetIndex};
 use crate::scan::{Found, HeaderScan, to_u64};
-use crate::start_position::{Highest, IndexFiles, StartPosition};
 use crate::time_index::{TimeEntry, TimeIndex};
 
 pub(crate) fn file_name(base_offset: i64, extension: &str) -> String {
@@ -327,82 +328,6 @@ impl Segment {
                 timestamp: self.max_timestamp,
                 offset: self.relative(self.max_timestamp_offset),
             });
-        }
-    }
-
-    fn index_files(&self) -> IndexFiles {
-        IndexFiles {
-            offsets: self.offsets.in_file(),
-            times: self.times.in_file(),
-        }
-    }
-
-    /// A position at or before the batch that holds `offset`.
-    pub(crate) fn position_before(&self, offset: i64) -> StartPosition {
-        let count = self.recent.partition_point(|(base, _)| *base <= offset);
-        match count.checked_sub(1).and_then(|at| self.recent.get(at)) {
-            Some((_, position)) => StartPosition::At(*position),
-            None => self.indexed_position(self.relative(offset)),
-        }
-    }
-
-    fn indexed_position(&self, relative: u32) -> StartPosition {
-        match self.offsets.find(|entry| entry.offset <= relative) {
-            index::Lookup::Here(entry) => {
-                StartPosition::At(entry.map_or(0, |entry| u64::from(entry.position)))
-            }
-            index::Lookup::InFile => StartPosition::OfOffset(self.index_files(), relative),
-        }
-    }
-
-    /// Approximate position of the batch that holds `offset`, from memory alone. `end` is the next offset after the segment.
-    pub(crate) fn position_about(&self, offset: i64, end: i64) -> u64 {
-        if let StartPosition::At(position) = self.position_before(offset) {
-            return position;
-        }
-        let offsets = u64::from(self.relative(end)).max(1);
-        let before = u64::from(self.relative(offset)).min(offsets);
-        self.size.saturating_mul(before) / offsets
-    }
-
-    /// Position of the last indexed batch at or before `position`. This may read from the disk.
-    pub(crate) fn indexed_position_before(&self, position: u64) -> io::Result<u64> {
-        let holds = |entry: OffsetEntry| u64::from(entry.position) <= position;
-        let entry = match self.offsets.find(holds) {
-            index::Lookup::Here(entry) => entry,
-            index::Lookup::InFile => self.offsets.in_file().last(holds)?,
-        };
-        Ok(entry.map_or(0, |entry| u64::from(entry.position)))
-    }
-
-    /// A position such that all records before it are older than `timestamp`.
-    pub(crate) fn position_before_time(&self, timestamp: i64) -> StartPosition {
-        match self.times.find(|entry| entry.timestamp < timestamp) {
-            index::Lookup::Here(entry) => {
-                self.indexed_position(entry.map_or(0, |entry| entry.offset))
-            }
-            index::Lookup::InFile => StartPosition::OfTime(self.index_files(), timestamp),
-        }
-    }
-
-    /// The highest timestamp that the time index has for batches below `limit`.
-    pub(crate) fn highest_below(&self, limit: i64) -> Highest {
-        let limit = self.relative(limit);
-        match self.times.find(|entry| entry.offset < limit) {
-            index::Lookup::Here(entry) => {
-                let highest = entry.map_or(-1, |entry| entry.timestamp);
-                Highest::Known(highest, self.position_before_time(highest))
-            }
-            index::Lookup::InFile => Highest::Below(self.index_files(), limit),
-        }
-    }
-
-    /// Position of the last indexed batch below `limit`. No batch before it has a higher timestamp than [`Self::highest_below`],
-    /// since both indexes get their entries together.
-    pub(crate) fn indexed_position_below(&self, limit: i64) -> StartPosition {
-        match self.relative(limit).checked_sub(1) {
-            Some(last) => self.indexed_position(last),
-            None => StartPosition::At(0),
         }
     }
 

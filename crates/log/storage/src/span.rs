@@ -21,7 +21,7 @@ use crate::log::{Log, LogError};
 use crate::read::{InSegment, LogSlice, ReadError};
 use crate::scan::{Found, HeaderScan, read_exact, to_usize};
 use crate::segment::Segment;
-use crate::start_position::StartPosition;
+use crate::start_position::{NearEnd, StartPosition};
 
 /// What a reader needs of a segment, copied under the log's lock.
 #[derive(Debug, Clone)]
@@ -70,6 +70,7 @@ pub struct Span {
     pub(crate) view: SegmentView,
     /// At or before the batch that holds `from`. The index may point to a position up to an interval and a batch earlier.
     start: StartPosition,
+    pub(crate) near_end: NearEnd,
     slack: usize,
     pub(crate) from: i64,
     pub(crate) limit: i64,
@@ -106,9 +107,11 @@ impl Log {
             return Ok(None);
         };
         let interval = usize::try_from(self.config.index_interval_bytes).unwrap_or(usize::MAX);
+        let start = segment.position_before(from);
         Ok(Some(Span {
             view: self.view(segment),
-            start: segment.position_before(from),
+            near_end: segment.near_end(&start, max_bytes, limit),
+            start,
             slack: interval.max(HEADER_BYTES).saturating_add(1),
             from,
             limit,
@@ -165,7 +168,7 @@ impl Span {
     }
 
     pub(crate) fn read_from(&self, start: u64) -> Result<Option<LogSlice>, ReadError> {
-        let mut scan = self.scan_from(start, Some(self.max_bytes.saturating_add(self.slack)));
+        let mut scan = self.scan_from(start, self.max_bytes.saturating_add(self.slack));
         let Some((position, first)) = self.skip_to_wanted(&mut scan)? else {
             return Ok(None);
         };
@@ -200,8 +203,7 @@ impl Span {
 
     /// The headers of the batch that holds the requested offset, and of those that [`Self::read`] would return after it.
     pub fn headers(&self) -> Result<Option<Vec<BatchHeader>>, ReadError> {
-        // Index entries may be far apart. Read in pieces instead of using a large buffer.
-        let mut scan = self.scan_from(self.start()?, Some(self.slack.min(SCAN_BYTES)));
+        let mut scan = self.scan_headers(self.start()?);
         let Some((_, mut last)) = self.skip_to_wanted(&mut scan)? else {
             return Ok(None);
         };
@@ -230,12 +232,17 @@ impl Span {
         self.view.file.is_cached(start, length)
     }
 
-    pub(crate) fn scan_from(&self, start: u64, window: Option<usize>) -> HeaderScan<'_> {
+    /// Reads about as much at a time as lies between two index entries.
+    pub(crate) fn scan_headers(&self, start: u64) -> HeaderScan<'_> {
+        self.scan_from(start, self.slack.min(SCAN_BYTES))
+    }
+
+    fn scan_from(&self, start: u64, window: usize) -> HeaderScan<'_> {
         HeaderScan::with_window(&*self.view.file, start, self.view.size, window)
     }
 
     /// Skips to the batch that holds the requested offset. Returns its position and its header.
-    fn skip_to_wanted(
+    pub(crate) fn skip_to_wanted(
         &self,
         scan: &mut HeaderScan<'_>,
     ) -> Result<Option<(u64, BatchHeader)>, ReadError> {

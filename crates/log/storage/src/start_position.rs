@@ -43,6 +43,28 @@ impl StartPosition {
     }
 }
 
+/// The position of an indexed batch shortly before the end of a read. The headers before it needn't be read.
+#[derive(Debug, Clone)]
+pub(crate) enum NearEnd {
+    /// Known under the log's lock.
+    At(u64),
+    /// To be looked up among the batches below an offset, relative to the segment's base offset.
+    Below(IndexFile<OffsetEntry>, u32),
+}
+
+impl NearEnd {
+    /// The read ends at byte `most` at the latest. This may read from the disk, so the log's lock must not be held.
+    pub(crate) fn position(&self, most: u64) -> io::Result<u64> {
+        match self {
+            Self::At(position) => Ok(*position),
+            Self::Below(file, limit) => {
+                let entry = file.last(|it| it.offset < *limit && u64::from(it.position) <= most)?;
+                Ok(entry.map_or(0, |entry| u64::from(entry.position)))
+            }
+        }
+    }
+}
+
 /// The highest timestamp that an index has for some batches (-1 for none), and a position such that all records before it are older.
 #[derive(Debug)]
 pub(crate) enum Highest {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use mainstem_protocol::batch::{BatchBuilder, BatchHeader, BatchOptions};
+use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_storage::disk::{BudgetDisk, Disk, DiskFile, Entry, MemDisk};
 use mainstem_storage::{FoundBatches, Log, LogConfig, OpenMode};
 
@@ -203,10 +203,7 @@ fn batches_sent_from_a_file_match_those_read_from_the_log() {
                     let mut bytes = Vec::new();
                     socket.rewind().unwrap();
                     socket.read_to_end(&mut bytes).unwrap();
-                    // It can stop before a small batch, which is read later, but never inside a batch.
-                    let (whole, rest) = expected.split_at(bytes.len());
-                    assert!(whole == bytes, "{from}..{limit}");
-                    assert!(rest.is_empty() || rest.len() > 61 && BatchHeader::parse(rest).is_ok());
+                    assert!(bytes == expected, "{from}..{limit}");
                     stored += 1;
                 }
             }
@@ -361,5 +358,44 @@ fn a_batch_header_is_read_without_its_records() {
         }
         let read = read.load(Ordering::Relaxed);
         assert!(read <= 12 * 200_000, "{read} bytes for 12 headers");
+    }
+}
+
+/// The read calls of this thread so far.
+#[cfg(target_os = "linux")]
+fn read_calls() -> u64 {
+    let counts = std::fs::read_to_string("/proc/thread-self/io").unwrap();
+    let calls = counts.lines().find_map(|it| it.strip_prefix("syscr: "));
+    calls.unwrap().parse().unwrap()
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_end_of_many_batches_is_found_in_a_few_reads() {
+    let dir = tempfile::tempdir().unwrap();
+    let (disk, mode) = (Arc::new(BudgetDisk::new(100)), OpenMode::default());
+    let (mut log, _) = Log::open(disk, dir.path().into(), LogConfig::default(), mode, 0).unwrap();
+    for _ in 0..3_000 {
+        append(&mut log, large(1, 2_000), NOW_MS).unwrap();
+    }
+    let size = usize::try_from(log.size_bytes() / 3_000).unwrap();
+    // Only the entries of the later batches are in memory.
+    for (from, limit, count) in [
+        (7, 3_000, 400),
+        (7, 307, 300),
+        (2_500, 3_000, 400),
+        (2_500, 2_801, 301),
+    ] {
+        let span = log
+            .find(from, limit, 400 * size + 9, true)
+            .unwrap()
+            .unwrap();
+        let before = read_calls();
+        let Some(FoundBatches::Stored(batches)) = span.find_or_read().unwrap() else {
+            panic!("so many bytes are sent from their file");
+        };
+        assert!(read_calls() - before < 20, "{from}..{limit}");
+        assert_eq!(batches.len(), count * size);
+        assert_eq!(batches.next_offset(), from + i64::try_from(count).unwrap());
     }
 }
