@@ -177,6 +177,9 @@ impl From<StartError> for Failure {
             StartError::DataDir(mainstem_broker::DataDirError::OtherNode { .. }) => {
                 "start the node with the id of this directory: -o node.id=N   ·   or choose another directory: --data-dir DIR"
             }
+            StartError::DataDir(mainstem_broker::DataDirError::Journal(_)) => {
+                "the journal is kept, because it may have the only copy of some records; read more: docs/guarantees.md#the-journal"
+            }
             StartError::DataDir(_) => {
                 "nothing was changed: check the directory, or choose another: --data-dir DIR"
             }

@@ -11,12 +11,13 @@ use mainstem_metadata::config::Contract;
 use mainstem_metadata::{Changed, ConfigResource, MetadataImage, Topic};
 use mainstem_protocol::Uuid;
 use mainstem_replication::Assignment;
-use mainstem_storage::Repair;
+use mainstem_storage::{Repair, in_parallel};
 
 use crate::config::{Properties, effective, log_config, warn_of_idle_values};
 use crate::connection_limits::Connections;
 use crate::coordinators::{GroupCoordinator, TransactionCoordinator};
 use crate::housekeeping::Housekeeping;
+use crate::limits::SYNC_THREADS;
 use crate::listeners::Listeners;
 use crate::log_dirs::{DataDirError, LogDirs};
 use crate::partition::{Partition, Start};
@@ -213,10 +214,11 @@ impl Applier {
         let config = log_config(&self.effective(image), own.map(|own| &**own));
         let contract = own.and_then(|own| Contract::of(&topic.name, own).map(Arc::new));
         let mut repairs = Vec::new();
-        for index in missing {
-            let opened =
-                self.log_dirs
-                    .open_partition(&topic.name, topic.id, index, config.clone())?;
+        let logs = in_parallel(SYNC_THREADS, missing.iter(), |index| {
+            let (id, journal) = ((topic.id, *index), self.sync.journal.as_ref());
+            (self.log_dirs).open_partition(&topic.name, id, config.clone(), journal)
+        })?;
+        for (index, opened) in missing.into_iter().zip(logs) {
             repairs.extend(opened.repair);
             let start = match self.incarnation {
                 Some(_) => Start::Idle {
@@ -279,10 +281,7 @@ impl Applier {
     fn delete_logs(&self, partitions: &[Arc<Partition>]) {
         for partition in partitions {
             partition.remove();
-            let path = self
-                .log_dirs
-                .dir
-                .join(format!("{}-{}", partition.topic, partition.index));
+            let path = self.log_dirs.path_of(&partition.topic, partition.index);
             match self.log_dirs.rename_for_deletion(&path) {
                 Ok(renamed) => self.housekeeping.remove_dir(renamed),
                 Err(error) => {

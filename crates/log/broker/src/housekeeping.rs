@@ -125,6 +125,10 @@ impl Housekeeper {
         if let Err(error) = self.log_dirs.checkpoint(&self.partitions, &self.metadata) {
             tracing::warn!(%error, "can't write checkpoints; the next start takes longer");
         }
+        // Otherwise the records of a quiet partition would depend on the journal forever.
+        for partition in self.partitions.all() {
+            partition.flush_journaled();
+        }
     }
 
     fn retain(&self) {

@@ -26,6 +26,7 @@ mod format;
 mod handlers;
 mod housekeeping;
 mod http;
+mod journal;
 mod leaders;
 mod lifecycle;
 pub mod limits;
@@ -61,9 +62,9 @@ pub use contract::{Breach, CatchUp, ContractChecker, RecordCheck};
 pub use controller::{ImportError, ImportedSecurity};
 pub use format::{FormatError, NewNode, format, random_id};
 pub use handlers::{ApiRange, api_ranges, not_served};
-pub use lifecycle::{RunningNode, StartError, StartReport, start};
+pub use lifecycle::{RunningNode, StartError, StartReport, flush, start};
 pub use listeners::ListenerTlsError;
-pub use log_dirs::DataDirError;
+pub use log_dirs::{DataDirError, Replay};
 pub use logins::OwnLogin;
 pub use mainstem_metadata::config::{
     ConfigError, Contract, PropertyDoc, Served, markdown, property_docs,

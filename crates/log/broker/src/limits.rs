@@ -91,8 +91,26 @@ pub const DISK_LOOK: Duration = Duration::from_secs(1);
 pub const DISK_LOOK_MIN: Duration = Duration::from_millis(100);
 /// How often the node logs that the disk is full.
 pub const DISK_FULL_WARNING: Duration = Duration::from_secs(60);
-/// Threads that sync logs.
+/// Threads that sync logs. As many open and close them.
 pub const SYNC_THREADS: usize = 8;
+/// Files of the journal. Each has this share of `journal.bytes`, and one of the [`DESCRIPTORS_KEPT`].
+pub const JOURNAL_FILES_MAX: usize = 32;
+/// The journal takes at most one part in this many of the disk.
+pub const JOURNAL_DISK_SHARE: u64 = 20;
+/// The pause after a file of the journal couldn't be prepared.
+pub const JOURNAL_RETRY: Duration = Duration::from_millis(200);
+/// How often the journal's writer looks whether the disk is under strain.
+pub const JOURNAL_TICK: Duration = Duration::from_millis(100);
+/// The time under strain over which throughput is compared, with the journal and without.
+pub const JOURNAL_WINDOW: Duration = Duration::from_secs(1);
+/// If a log has fewer bytes in an average group, flushing it would write more than the journal does.
+pub const JOURNAL_SHARE_BYTES_MIN: u64 = 8 * 1024;
+/// A pause of the journal costs CPU time, so it must raise the throughput by this factor.
+pub const JOURNAL_GAIN_MIN: f64 = 1.25;
+/// Windows between a pause that didn't, and the next one.
+pub const JOURNAL_TRIAL_WINDOWS: u32 = 20;
+/// The longest pause of the journal.
+pub const JOURNAL_PAUSE: Duration = Duration::from_secs(60);
 /// A member of a cluster gives up its partitions and the quorum if a write or a sync takes longer.
 pub const DISK_HANG_MS: i64 = 5_000;
 /// How long ListOffsets on a member of a cluster waits for earlier records to be committed.

@@ -5,27 +5,32 @@
 //! - Renamed directories (`…-delete`) that remain after a crash are deleted.
 //! - A directory without a topic is renamed (`…-stray`) and kept, as in Apache Kafka. If only the metadata was lost, the records are still there.
 
+mod checkpoints;
+mod journal;
+mod opening;
+
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use arc_swap::ArcSwap;
-use mainstem_metadata::{METADATA_TOPIC, MetadataImage};
-use mainstem_protocol::{Str, Uuid};
+use mainstem_metadata::METADATA_TOPIC;
+use mainstem_protocol::Uuid;
 use mainstem_stdx::lock;
 use mainstem_storage::disk::{Disk, Entry, is_disk_full, is_no_descriptor};
+use mainstem_storage::journal::LogId;
 use mainstem_storage::log_dir::{
     self, DirLock, LogDirError, MetaProperties, file, leave_clean_mark, read_meta,
     read_partition_metadata, take_clean_mark, write_meta, write_partition_metadata,
 };
-use mainstem_storage::{Log, LogConfig, OpenError, OpenMode, Repair, read_offsets, write_offsets};
+use mainstem_storage::{
+    Log, LogConfig, OpenError, OpenMode, Repair, ReplayError, Replayed, read_offsets,
+};
 
 use crate::clock::{now_ms, random_uuid};
 use crate::config::Properties;
-use crate::descriptors::{MaybeNoDescriptor, patiently};
-use crate::partitions::Partitions;
+use crate::descriptors::MaybeNoDescriptor;
+pub use journal::Replay;
 
 pub(crate) const METADATA_DIR: &str = "__cluster_metadata-0";
 /// The file in the metadata log's directory that Apache Kafka keeps its quorum state in.
@@ -48,18 +53,24 @@ pub(crate) struct LogDirs {
     log_starts: BTreeMap<(String, i32), i64>,
     compacted: BTreeMap<(String, i32), i64>,
     high_watermarks: BTreeMap<(String, i32), i64>,
+    /// The logs that the replay of the journal has opened.
+    replayed: Mutex<BTreeMap<LogId, Replayed>>,
     has_started: AtomicBool,
     has_lost_data: AtomicBool,
-    /// Held while checkpoints are written, because both the housekeeper and DeleteRecords write them.
-    checkpointing: Mutex<()>,
+    /// What this run has stored in each checkpoint. Held while they are written, because several threads do that.
+    checkpoints: Mutex<BTreeMap<&'static str, checkpoints::Lines>>,
     _lock: DirLock,
 }
 
-/// Whether an entry of the log directory has a name like a partition.
+/// The topic and the index, if an entry of the log directory has a name like a partition.
+fn partition_of(entry: &Entry) -> Option<(&str, i32)> {
+    let (topic, index) = entry.name.rsplit_once('-')?;
+    let may_be = entry.is_dir && entry.name != METADATA_DIR && entry.name != QUORUM_DIR;
+    may_be.then_some((topic, index.parse().ok()?))
+}
+
 fn is_partition(entry: &Entry) -> bool {
-    let index = entry.name.rsplit_once('-').map(|(_, index)| index);
-    let numbered = index.is_some_and(|index| index.parse::<i32>().is_ok());
-    entry.is_dir && numbered && entry.name != METADATA_DIR && entry.name != QUORUM_DIR
+    partition_of(entry).is_some()
 }
 
 /// Why the directory can't be used.
@@ -78,6 +89,8 @@ pub enum DataDirError {
     },
     #[error(transparent)]
     Log(#[from] OpenError),
+    #[error("the journal can't be replayed: {0}")]
+    Journal(#[from] ReplayError),
     /// A checkpoint or a directory can't be read or written.
     #[error("{}: {cause}", path.display())]
     Disk {
@@ -99,6 +112,7 @@ impl DataDirError {
             | Self::Log(OpenError::Disk { cause, .. })
             | Self::Disk { cause, .. } => Some(cause),
             Self::Dir(LogDirError::Locked { .. } | LogDirError::Damaged { .. })
+            | Self::Journal(_)
             | Self::OtherNode { .. } => None,
         }
     }
@@ -108,14 +122,6 @@ impl MaybeNoDescriptor for DataDirError {
     fn is_no_descriptor(&self) -> bool {
         self.cause().is_some_and(is_no_descriptor)
     }
-}
-
-/// The log of a partition, as it was found.
-pub(crate) struct OpenedLog {
-    pub(crate) log: Log,
-    pub(crate) repair: Option<Repair>,
-    /// From the checkpoint, so it may be old.
-    pub(crate) high_watermark: i64,
 }
 
 type Offsets = BTreeMap<(String, i32), i64>;
@@ -181,9 +187,10 @@ impl LogDirs {
             log_starts,
             compacted,
             high_watermarks,
+            replayed: Mutex::default(),
             has_started: AtomicBool::new(false),
             has_lost_data: AtomicBool::new(false),
-            checkpointing: Mutex::new(()),
+            checkpoints: Mutex::default(),
             _lock: lock,
         })
     }
@@ -191,6 +198,7 @@ impl LogDirs {
     /// Called once all existing partitions are open. The state found at startup doesn't apply to logs that are opened later.
     pub(crate) fn note_started(&self) {
         self.has_started.store(true, Ordering::Release);
+        lock(&self.replayed).clear();
     }
 
     /// True if a log that the checkpoints know was missing at the start, or ended below its recovery point. The next checkpoint removes the
@@ -228,67 +236,6 @@ impl LogDirs {
                 .recovery_points
                 .contains_key(&(METADATA_TOPIC.to_owned(), 0)),
             refuse_damage: false,
-        }
-    }
-
-    /// Opens the log of a partition. It starts empty if its directory is missing or belongs to another topic. After an unclean stop, existing data is
-    /// synced before anyone can read it.
-    pub(crate) fn open_partition(
-        &self,
-        topic: &Str,
-        id: Uuid,
-        index: i32,
-        config: LogConfig,
-    ) -> Result<OpenedLog, DataDirError> {
-        let path = self.dir.join(format!("{topic}-{index}"));
-        self.check_no_metadata(&path)?;
-        let (exists, found) = patiently(|| self.look_at(&path))?;
-        // Without an id, the directory was created just before a crash.
-        let same = exists && found.is_none_or(|found| found == id);
-        if exists && !same {
-            self.doom(&path)?;
-        }
-        let mode = if same {
-            self.mode(topic, index)
-        } else {
-            OpenMode::default()
-        };
-        // Retry, because a partition that can't be opened now stays offline until the next start.
-        let (mut log, repair) = patiently(|| {
-            let (disk, config) = (self.disk.clone(), config.clone());
-            let opened = Log::open(disk, path.clone(), config, mode, now_ms())?;
-            if found != Some(id) {
-                write_partition_metadata(&*self.disk, &path, id)?;
-            }
-            Ok::<_, DataDirError>(opened)
-        })?;
-        if same && !mode.clean {
-            let ticket = log.sync_ticket();
-            patiently(|| ticket.sync()).map_err(|cause| DataDirError::Disk { path, cause })?;
-            log.on_synced(&ticket);
-        }
-        let recovery_point = self.stored(&self.recovery_points, topic, index);
-        if recovery_point.is_some_and(|point| !exists || (same && log.log_end() < point)) {
-            self.has_lost_data.store(true, Ordering::Release);
-        }
-        let high_watermark = self.stored(&self.high_watermarks, topic, index);
-        Ok(OpenedLog {
-            log,
-            repair,
-            high_watermark: high_watermark.filter(|_| same).unwrap_or(0),
-        })
-    }
-
-    /// Whether the directory of a partition exists, and the id of its topic. Any other error is returned, because only a missing directory may be
-    /// treated as new.
-    fn look_at(&self, path: &Path) -> Result<(bool, Option<Uuid>), DataDirError> {
-        match self.disk.list(path) {
-            Ok(_) => Ok((true, read_partition_metadata(&*self.disk, path)?)),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok((false, None)),
-            Err(cause) => {
-                let path = path.to_owned();
-                Err(DataDirError::Disk { path, cause })
-            }
         }
     }
 
@@ -339,9 +286,7 @@ impl LogDirs {
     }
 
     fn entries(&self) -> Result<Vec<Entry>, DataDirError> {
-        let path = self.dir.clone();
-        let listed = self.disk.list(&self.dir);
-        listed.map_err(|cause| DataDirError::Disk { path, cause })
+        self.disk.list(&self.dir).map_err(|cause| self.error(cause))
     }
 
     fn has_partitions(&self) -> Result<bool, DataDirError> {
@@ -418,47 +363,13 @@ impl LogDirs {
         Ok(())
     }
 
-    /// Writes the checkpoints of all partitions and of the metadata log. The published image can be included, because it was synced before it was
-    /// published.
-    pub(crate) fn checkpoint(
-        &self,
-        partitions: &Partitions,
-        metadata: &ArcSwap<MetadataImage>,
-    ) -> std::io::Result<()> {
-        let _one_at_a_time = lock(&self.checkpointing);
-        // Read both only now. An older list could bring back an entry that another checkpoint has removed: the log start offset of a deleted topic.
-        // After a crash, a new topic with the same name would use that offset.
-        let metadata_end = metadata.load().at.offset + 1;
-        let partitions = partitions.all();
-        let (mut starts, mut compacted) = (Vec::new(), Vec::new());
-        let mut recovery_points = vec![(METADATA_TOPIC.to_owned(), 0, metadata_end)];
-        let mut high_watermarks = Vec::new();
-        for partition in &partitions {
-            let Some(checkpoint) = partition.checkpoint() else {
-                continue;
-            };
-            let entry = |offset| (partition.topic.to_string(), partition.index, offset);
-            recovery_points.push(entry(checkpoint.durable_end));
-            high_watermarks.push(entry(checkpoint.high_watermark));
-            if checkpoint.log_start > 0 {
-                starts.push(entry(checkpoint.log_start));
-            }
-            if checkpoint.compacted_to > 0 {
-                compacted.push(entry(checkpoint.compacted_to));
-            }
-        }
-        write_offsets(&*self.disk, &self.dir.join(file::LOG_STARTS), &starts)?;
-        write_offsets(&*self.disk, &self.dir.join(file::COMPACTED), &compacted)?;
-        write_offsets(
-            &*self.disk,
-            &self.dir.join(file::RECOVERY_POINTS),
-            &recovery_points,
-        )?;
-        write_offsets(
-            &*self.disk,
-            &self.dir.join(file::HIGH_WATERMARKS),
-            &high_watermarks,
-        )
+    pub(crate) fn path_of(&self, topic: &str, index: i32) -> PathBuf {
+        self.dir.join(format!("{topic}-{index}"))
+    }
+
+    pub(crate) fn error(&self, cause: std::io::Error) -> DataDirError {
+        let path = self.dir.clone();
+        DataDirError::Disk { path, cause }
     }
 
     /// The absolute path of the directory.

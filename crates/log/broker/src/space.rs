@@ -109,7 +109,8 @@ impl DiskSpace {
         Err(DiskFull)
     }
 
-    fn try_take(&self, bytes: u64) -> bool {
+    /// Like [`Self::take`], for a file that the node can do without.
+    pub(crate) fn try_take(&self, bytes: u64) -> bool {
         let take = |left: u64| left.checked_sub(bytes);
         self.left
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take)

@@ -1,4 +1,4 @@
-//! Group commit: threads that sync appended records to disk.
+//! Group commit: threads that flush logs. A flush makes what bypassed the journal durable, and frees the journal's files.
 //!
 //! The threads use partitions only through [`Syncable`].
 //!
@@ -17,6 +17,7 @@ use std::time::Instant;
 use mainstem_protocol::Str;
 use mainstem_stdx::lock;
 use mainstem_storage::SyncTicket;
+use mainstem_storage::journal::Journal;
 use tokio::sync::Notify;
 
 use crate::clock::uptime_ms;
@@ -49,7 +50,11 @@ type Due = (Arc<dyn Syncable>, Option<SyncTicket>);
 pub(crate) struct SyncQueue {
     /// Wakes the tasks that wait for a sync.
     pub(crate) wakeups: Arc<Wakeups>,
-    /// How long syncs took.
+    /// `None` if the journal is off.
+    pub(crate) journal: Option<Arc<Journal>>,
+    /// Groups of the journal that were synced.
+    pub(crate) journal_groups: AtomicU64,
+    /// How long flushes and groups took.
     pub(crate) took: Histogram,
     /// Limits how often missing descriptors or disk space are logged.
     pub(crate) warnings: Warnings,
@@ -67,6 +72,8 @@ impl SyncQueue {
     pub(crate) fn new(wakeups: Arc<Wakeups>) -> Self {
         Self {
             wakeups,
+            journal: None,
+            journal_groups: AtomicU64::new(0),
             took: Histogram::default(),
             warnings: Warnings::default(),
             dirty: Mutex::default(),
@@ -77,6 +84,10 @@ impl SyncQueue {
             watch: DiskWatch::default(),
             has_failure: AtomicBool::new(false),
         }
+    }
+
+    pub(crate) fn with_journal(self, journal: Option<Arc<Journal>>) -> Self {
+        Self { journal, ..self }
     }
 
     /// True while the disk hangs, and from the failure of a log until the node restarts. It takes no lock.
@@ -103,14 +114,11 @@ impl SyncQueue {
         self.undurable_bytes.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn add_undurable(&self, bytes: usize) {
-        self.undurable_bytes
-            .fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
-    }
-
-    pub(crate) fn remove_undurable(&self, bytes: u64) {
-        let before = self.undurable_bytes.fetch_sub(bytes, Ordering::Relaxed);
-        if before > UNDURABLE_BYTES_MAX && before - bytes <= UNDURABLE_BYTES_MAX {
+    /// Replaces one partition's part of [`Self::undurable_bytes`].
+    pub(crate) fn change_undurable(&self, old: u64, new: u64) {
+        let change = new.wrapping_sub(old);
+        let before = self.undurable_bytes.fetch_add(change, Ordering::Relaxed);
+        if before > UNDURABLE_BYTES_MAX && before.wrapping_add(change) <= UNDURABLE_BYTES_MAX {
             self.room.notify_waiters();
         }
     }

@@ -10,6 +10,7 @@ use crate::disk::DiskFile;
 use crate::log::{Failure, Log, LogError};
 use crate::marker::Marker;
 use crate::producers::{ProducerError, SequenceCheck};
+use crate::scan::to_u64;
 use crate::validate::ValidBatch;
 use crate::verification::{TransactionStart, Verification};
 
@@ -101,8 +102,7 @@ impl Log {
                     log_end,
                 });
             }
-            let cleared = self.clear(base_offset..log_end, now_ms);
-            cleared.map_err(|error| self.fail(Failure::Sync, &error))?;
+            self.restart_within(base_offset..log_end, now_ms)?;
         }
         // This replica may have begun an epoch as leader, and written nothing.
         self.epochs.cut_end(log_end);
@@ -163,8 +163,13 @@ impl Log {
         marker: Option<Marker>,
         now_ms: i64,
     ) -> Result<(), LogError> {
+        let after = self.log_end();
         self.write(header, parts, now_ms)
             .map_err(|error| self.handle_io_error(&error))?;
+        self.appended_bytes += to_u64(header.size_in_bytes());
+        let (moved, durable_end) = ((after, self.end_mark()), self.durable_end());
+        let link = self.journal.as_mut();
+        self.has_bypassed |= !link.is_some_and(|it| it.copy(parts, moved, durable_end));
         if let Some(ended) = self.producers.note(header, marker) {
             let segment = self.segments.active().base_offset();
             self.transactions.end(segment, &ended);

@@ -45,5 +45,23 @@ pub const UNPACK_FACTOR: usize = 64;
 pub const UNPACK_BYTES_MIN: usize = 16 * 1024 * 1024;
 /// No batch may unpack to more than this.
 pub const UNPACK_BYTES_MAX: usize = 256 * 1024 * 1024;
+/// Largest file of the journal. A replay has one in memory.
+pub const JOURNAL_FILE_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// Largest group of the journal.
+pub const JOURNAL_GROUP_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// A larger batch bypasses the journal: writing it twice costs as much CPU time as a flush, and more of the disk's.
+pub const JOURNAL_BATCH_BYTES_MAX: u64 = 64 * 1024;
+/// Groups that wait for the disk. Further batches bypass the journal.
+pub const JOURNAL_GROUPS_MAX: usize = 16;
+/// Buffers of written groups that are kept for the next ones.
+pub const JOURNAL_SPARE_GROUPS: usize = 4;
+/// Files that are kept ready, after the one that is being filled.
+pub const JOURNAL_FILES_AHEAD: u64 = 1;
+/// A log with so many new bytes is flushed out of turn.
+pub const UNFLUSHED_BYTES_MAX: u64 = 4 * 1024 * 1024;
+/// Bytes that the journal writes between two flushes of logs.
+pub const JOURNAL_FLUSH_BYTES: usize = 1024 * 1024;
+/// Zeroing this many bytes costs about as much as flushing a batch. The first file is made when the flushes have cost as much as it does.
+pub const JOURNAL_ZEROED_PER_BATCH: usize = 64 * 1024;
 
 const _: () = assert!(UNPACK_BYTES_MIN < UNPACK_BYTES_MAX);

@@ -2,6 +2,7 @@
 //!
 //! Invariants:
 //! - `log_start <= durable_end <= log_end`, and `log_end` is the next offset to write.
+//! - `flushed_end <= durable_end`. The batches between them are durable only in the journal, or are deleted.
 //! - After a failed write or sync, the log is offline: every later change fails, and nothing is retried. [`Failure`] says what still
 //!   works. A full disk is the exception: the torn write is cut off, and the log accepts writes again once there is room.
 
@@ -14,7 +15,9 @@ use mainstem_protocol::ErrorCode;
 
 use crate::LogConfig;
 use crate::disk::{Disk, is_disk_full, is_no_descriptor, write_small};
+use crate::journal::Link;
 use crate::leader_epochs::{self, LeaderEpochs};
+use crate::mark::Mark;
 use crate::producers::{ProducerEntry, Producers};
 use crate::segments::Segments;
 use crate::transactions::Transactions;
@@ -28,7 +31,15 @@ pub struct Log {
     pub(crate) config: LogConfig,
     pub(crate) segments: Segments,
     pub(crate) log_start: i64,
-    pub(crate) durable_end: i64,
+    pub(crate) durable: Mark,
+    pub(crate) flushed_end: i64,
+    /// See [`Mark::bytes`].
+    pub(crate) appended_bytes: u64,
+    /// Those of them that tickets have taken.
+    pub(crate) ticketed_bytes: u64,
+    pub(crate) journal: Option<Link>,
+    /// True if a batch is neither in the journal nor in a ticket.
+    pub(crate) has_bypassed: bool,
     pub(crate) producers: Producers,
     pub(crate) transactions: Transactions,
     pub(crate) epochs: LeaderEpochs,
@@ -103,9 +114,47 @@ impl Log {
         self.segments.end()
     }
 
-    /// Everything below this offset is on stable storage.
+    /// Everything below this offset is on stable storage: in the log's own files, or in the journal.
     pub fn durable_end(&self) -> i64 {
-        self.durable_end
+        self.durable.offset
+    }
+
+    /// Everything below this offset is durable in the log's own files, with their names and indexes. It is the recovery point.
+    pub fn flushed_end(&self) -> i64 {
+        self.flushed_end
+    }
+
+    /// The log start that a checkpoint may have. Recovery raises a short log's end to it, and a replay would then skip batches.
+    pub fn storable_start(&self) -> i64 {
+        match self.journal {
+            Some(_) => self.log_start.min(self.flushed_end),
+            None => self.log_start,
+        }
+    }
+
+    pub(crate) fn end_mark(&self) -> Mark {
+        Mark {
+            offset: self.log_end(),
+            bytes: self.appended_bytes,
+        }
+    }
+
+    pub(crate) fn on_flushed(&mut self, end: Mark) {
+        self.flushed_end = self.flushed_end.max(end.offset);
+        self.durable.raise_to(end);
+        if let Some(link) = &self.journal {
+            link.release(self.flushed_end);
+        }
+        self.count_journaled();
+    }
+
+    /// Moves the durable end over the synced copies that follow it.
+    pub(crate) fn count_journaled(&mut self) {
+        if let Some(link) = &mut self.journal
+            && let Some(end) = link.take_durable(self.durable.offset)
+        {
+            self.durable.raise_to(end);
+        }
     }
 
     pub fn dir(&self) -> &Path {
@@ -183,7 +232,15 @@ impl Log {
 
     /// Takes the log offline until it is opened again.
     pub fn fail(&mut self, failure: Failure, cause: &dyn std::fmt::Display) -> LogError {
-        let cause = cause.to_string();
+        let mut cause = cause.to_string();
+        if failure == Failure::Sync
+            && let Some(link) = &self.journal
+            && let Err(error) = link.distrust()
+        {
+            cause += &format!(
+                "; the journal can't record that, so reboot before the next start: {error}"
+            );
+        }
         if self.failure() < Some(failure) {
             self.failure = Some((failure, cause.clone()));
         }
@@ -230,7 +287,7 @@ impl Log {
         let snapshot = self.producers.snapshot();
         write_small(&*self.disk, &self.segments.snapshot_path(), &snapshot)?;
         self.disk.sync_dir(&self.dir)?;
-        self.durable_end = self.log_end();
+        self.on_flushed(self.end_mark());
         Ok(())
     }
 }

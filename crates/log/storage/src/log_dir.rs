@@ -9,6 +9,7 @@
 //! | `log-start-offset-checkpoint` | log start offsets that differ from the start of the first segment |
 //! | `replication-offset-checkpoint` | high watermarks |
 //! | `cleaner-offset-checkpoint` | every log is compacted below its own offset |
+//! | `mainstem-journal`, `mainstem-journal-N.wal` | the [journal](crate::journal); a clean shutdown removes it |
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -26,6 +27,7 @@ pub mod file {
     pub const LOG_STARTS: &str = "log-start-offset-checkpoint";
     pub const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
     pub const COMPACTED: &str = "cleaner-offset-checkpoint";
+    pub const JOURNAL: &str = "mainstem-journal";
     /// Topic id of a partition's directory.
     pub const PARTITION_METADATA: &str = "partition.metadata";
 }

@@ -3,7 +3,8 @@
 //! After a clean shutdown nothing is scanned: indexes are loaded and checked. Otherwise, every segment from the one that holds
 //! the recovery point on is read batch by batch:
 //! - The first batch that is cut off, damaged or out of order ends the log. Its file is truncated there, and later segments are
-//!   removed. This loses no batch that was acknowledged as durable: those were synced, with everything before them.
+//!   removed. This loses no batch that was acknowledged as durable: those were synced with everything before them, or the
+//!   [journal](crate::journal) has them.
 //! - Damage below the recovery point isn't a torn write, since that data was synced once. Nothing after it is removed.
 //! - A whole batch of an unknown format isn't a torn write either. The log refuses to open, and keeps it.
 //! - Recovery may itself be interrupted at any point. The next one starts from the same bytes, or fewer torn ones.
@@ -16,7 +17,7 @@
 //! | segments hold | meaning |
 //! |---|---|
 //! | 0–19, 30–49 | compacted: everything below 40 was synced, so nothing was lost there |
-//! | 0–49, 60–79 | batches 50–59 weren't synced before the power cut; 60–79 weren't either, so they weren't acknowledged and are removed |
+//! | 0–49, 60–79 | batches 50–59 weren't synced before the power cut; 60–79 weren't either, so they are removed; the journal has those that were acknowledged |
 //!
 //! A follower copies the leader's gaps. They lie inside its segments, or are recorded: see [`crate::gap`].
 
@@ -35,6 +36,7 @@ use crate::gap;
 use crate::leader_epochs::LeaderEpochs;
 use crate::limits::SMALL_FILE_BYTES_MAX;
 use crate::log::Log;
+use crate::mark::Mark;
 use crate::marker::is_marker;
 use crate::producers::Producers;
 use crate::scan::{Found, HeaderScan, read_exact, to_usize};
@@ -68,6 +70,14 @@ pub struct OpenMode {
 }
 
 impl OpenMode {
+    /// The log may have lost its end.
+    fn compacted_within(&self, log_end: i64) -> i64 {
+        match self.compacted_to > log_end {
+            true => 0,
+            false => self.compacted_to,
+        }
+    }
+
     /// Whether files of the segment before `next` may never have been synced. Right after a roll, the recovery point can be the
     /// base offset of the new segment while the indexes of the closed one still wait for their sync.
     fn may_be_unsynced(&self, next: Option<i64>) -> bool {
@@ -202,30 +212,32 @@ impl Log {
             indexed: &listing.transactions,
             scanned: &scanned,
         })?;
+        // Data after the recovery point may exist only in the page cache, so it isn't durable yet.
+        let offset = match mode.clean {
+            true => log_end,
+            false => mode.recovery_point.clamp(log_start, log_end),
+        };
         let mut log = Self {
             log_start,
-            // Data after the recovery point may exist only in the page cache, so it isn't durable yet.
-            durable_end: match mode.clean {
-                true => log_end,
-                false => mode.recovery_point.clamp(log_start, log_end),
-            },
+            durable: Mark { offset, bytes: 0 },
+            flushed_end: offset,
+            appended_bytes: 0,
+            ticketed_bytes: 0,
+            journal: None,
+            has_bypassed: false,
             transactions,
             producers: Producers::load(&*disk, &dir, &segments, &listing.snapshots)?,
             dir,
             config,
             segments,
             epochs,
-            // The log may have lost its end.
-            compacted_to: match mode.compacted_to > log_end {
-                true => 0,
-                false => mode.compacted_to,
-            },
+            compacted_to: mode.compacted_within(log_end),
             truncations: Arc::default(),
             taken: Vec::new(),
             failure: None,
             disk,
         };
-        log.on_committed(log.durable_end);
+        log.on_committed(offset);
         Ok((log, repair))
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use crate::disk::{Disk, DiskFile, is_disk_full, remove_if_there};
 use crate::gap;
@@ -131,6 +131,10 @@ impl Log {
         }
         let unsynced = self.segments.unsynced().files();
         removed.successors.extend_from_slice(unsynced);
+        // With a journal, the high watermark can pass a segment while its flush still runs.
+        for taken in self.taken.iter().filter_map(Weak::upgrade) {
+            removed.successors.extend_from_slice(taken.files());
+        }
         self.segments.drop_oldest(count);
         let first = self.segments.first_base();
         self.transactions.cut_start(first);
@@ -179,7 +183,7 @@ impl Log {
     fn move_start(&mut self, offset: i64) {
         if offset > self.log_start {
             self.log_start = offset;
-            self.durable_end = self.durable_end.max(offset);
+            self.durable.offset = self.durable.offset.max(offset);
             self.epochs.cut_start(offset);
         }
     }

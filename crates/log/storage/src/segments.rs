@@ -148,7 +148,6 @@ impl Segments {
         self.active
             .append(header, head, tail, index_interval_bytes, now_ms)?;
         self.end = header.next_offset();
-        self.unsynced.note_appended(head.len() + tail.len());
         Ok(())
     }
 

@@ -1,4 +1,5 @@
-//! Makes appended batches durable, without holding the log's lock while the disk works.
+//! Makes appended batches durable, without holding the log's lock while the disk works: by a flush of the log's own files, or
+//! through the [journal](crate::journal).
 
 use std::io;
 use std::path::Path;
@@ -6,15 +7,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::disk::{Disk, is_disk_full};
+use crate::journal::{Journal, Link, LogId, Receipt};
 use crate::leader_epochs;
-use crate::log::Log;
+use crate::limits::UNFLUSHED_BYTES_MAX;
+use crate::log::{Failure, Log};
+use crate::mark::Mark;
 use crate::unsynced::Unsynced;
 
 /// What to sync so that everything below [`Self::covers`] is on stable storage.
 #[derive(Debug)]
 #[must_use = "a ticket that is not synced makes nothing durable"]
 pub struct SyncTicket {
-    covers: i64,
+    covers: Mark,
     /// Those of the log when the ticket was taken.
     truncations: u64,
     unsynced: Arc<Unsynced>,
@@ -29,12 +33,7 @@ pub struct SyncTicket {
 impl SyncTicket {
     /// The log end when the ticket was taken.
     pub fn covers(&self) -> i64 {
-        self.covers
-    }
-
-    /// Bytes that this sync makes durable.
-    pub fn bytes(&self) -> u64 {
-        self.unsynced.bytes()
+        self.covers.offset
     }
 
     /// Syncs the files first, then the directories.
@@ -60,9 +59,45 @@ impl Log {
         self.segments.unsynced().has_files() || self.epochs.is_unsaved()
     }
 
-    /// Appended bytes that no ticket has taken yet.
-    pub fn unsynced_bytes(&self) -> u64 {
-        self.segments.unsynced().bytes()
+    /// True if the journal doesn't cover all changes since the last ticket, or if they are many.
+    pub fn needs_flush(&self) -> bool {
+        self.has_bypassed
+            || self.appended_bytes - self.ticketed_bytes > UNFLUSHED_BYTES_MAX
+            || self.has_unsynced_files()
+    }
+
+    /// Appended bytes above the durable end.
+    pub fn undurable_bytes(&self) -> u64 {
+        self.appended_bytes - self.durable.bytes
+    }
+
+    /// Copies all further batches to the journal. Entries of an earlier log with this id become void, which waits for the disk.
+    pub fn join_journal(&mut self, journal: Arc<Journal>, id: LogId) -> io::Result<()> {
+        self.journal = Some(Link::new(journal, id)?);
+        Ok(())
+    }
+
+    /// Frees the log's entries in the journal without a flush, because the log is deleted.
+    pub fn leave_journal(&mut self) {
+        if let Some(link) = self.journal.take() {
+            link.release(i64::MAX);
+        }
+    }
+
+    /// Records that a group of the journal was synced. Groups must be reported in order.
+    pub fn on_journaled(&mut self, receipt: Receipt) {
+        if let Some(link) = &mut self.journal {
+            link.on_journaled(receipt);
+        }
+        self.count_journaled();
+    }
+
+    /// Takes a ticket and syncs it, for a caller that owns the log.
+    pub fn flush(&mut self) -> io::Result<()> {
+        let ticket = self.sync_ticket();
+        ticket.sync()?;
+        self.on_synced(&ticket);
+        Ok(())
     }
 
     /// False if the log was truncated or restarted after the ticket was taken. That did the ticket's work. Don't sync such a ticket:
@@ -76,8 +111,9 @@ impl Log {
         let unsynced = Arc::new(self.segments.take_unsynced());
         self.taken.retain(|taken| taken.strong_count() > 0);
         self.taken.push(Arc::downgrade(&unsynced));
+        (self.has_bypassed, self.ticketed_bytes) = (false, self.appended_bytes);
         SyncTicket {
-            covers: self.log_end(),
+            covers: self.end_mark(),
             truncations: self.truncations(),
             unsynced,
             disk: self.disk.clone(),
@@ -92,9 +128,9 @@ impl Log {
         if ticket.lacks_epochs.load(Ordering::Relaxed) {
             self.epochs.note_unsaved();
         }
-        if self.is_current(ticket) {
-            self.durable_end = self.durable_end.max(ticket.covers);
+        if self.is_current(ticket) && self.failure() < Some(Failure::Sync) {
+            self.on_flushed(ticket.covers);
         }
-        self.durable_end
+        self.durable_end()
     }
 }

@@ -5,6 +5,7 @@
 //!
 //! Invariants:
 //! - The cut is durable before anything is appended. Otherwise a power cut could bring an old batch back after a new one.
+//! - The log's entries in the journal are void before the cut. Otherwise a replay could do the same.
 //! - Everything that remains is durable too, so earlier tickets need no sync.
 //! - A power cut at any point leaves a prefix of the old log, or the new log.
 
@@ -12,6 +13,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
+use crate::journal::Link;
 use crate::log::{Failure, Log, LogError};
 use crate::producers::Producers;
 use crate::read::ReadError;
@@ -53,7 +55,16 @@ impl Log {
                 log_end: self.log_end(),
             });
         }
-        self.barrier(|log| log.clear(offset..offset, now_ms))
+        self.restart_within(offset..offset, now_ms)
+    }
+
+    /// Replaces everything by one empty segment at `offsets.start`. The log then starts and ends at `offsets.end`.
+    pub(crate) fn restart_within(
+        &mut self,
+        offsets: Range<i64>,
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        self.barrier(|log| log.clear(offsets, now_ms))
     }
 
     fn barrier(
@@ -65,15 +76,27 @@ impl Log {
             self.segments.take_back(&taken);
             self.epochs.note_unsaved();
         }
+        self.void_journal()?;
         let done = change(self).and_then(|()| self.sync_now());
         done.map_err(|error| self.fail(Failure::Sync, &error))
+    }
+
+    fn void_journal(&mut self) -> Result<(), LogError> {
+        if self.journal.as_ref().is_some_and(Link::has_entries) {
+            self.flush()
+                .map_err(|error| self.fail(Failure::Sync, &error))?;
+        }
+        // Nothing is cut yet, so the caller can retry if the disk is full.
+        let voided = self.journal.as_mut().map_or(Ok(()), Link::begin_era);
+        voided.map_err(|error| self.handle_io_error(&error))
     }
 
     fn cut(&mut self, offset: i64) -> io::Result<()> {
         let interval = self.config.index_interval_bytes;
         self.segments.truncate(offset, self.log_start, interval)?;
         let log_end = self.log_end();
-        self.durable_end = self.durable_end.min(log_end);
+        self.durable.offset = self.durable.offset.min(log_end);
+        self.flushed_end = self.flushed_end.min(log_end);
         self.compacted_to = self.compacted_to.min(log_end);
         self.epochs.cut_end(log_end);
         self.transactions.cut_end(&*self.disk, &self.dir, log_end)?;
@@ -82,12 +105,11 @@ impl Log {
         Ok(())
     }
 
-    /// Replaces everything by one empty segment at `offsets.start`. The log then starts and ends at `offsets.end`.
-    pub(crate) fn clear(&mut self, offsets: Range<i64>, now_ms: i64) -> io::Result<()> {
+    fn clear(&mut self, offsets: Range<i64>, now_ms: i64) -> io::Result<()> {
         let first = self.segments.remove_all()?;
         self.epochs.clear(&*self.disk, &self.dir)?;
         self.segments.restart(first, offsets.clone(), now_ms)?;
-        (self.log_start, self.durable_end) = (offsets.end, offsets.end);
+        [self.log_start, self.durable.offset, self.flushed_end] = [offsets.end; 3];
         self.compacted_to = self.compacted_to.min(offsets.start);
         self.producers = Producers::default();
         self.transactions = Transactions::default();
@@ -95,9 +117,7 @@ impl Log {
     }
 
     fn sync_now(&mut self) -> io::Result<()> {
-        let ticket = self.sync_ticket();
-        ticket.sync()?;
-        self.on_synced(&ticket);
+        self.flush()?;
         // Recovery would take the stored epochs for those of the next batches.
         match self.epochs.is_unsaved() {
             true => Err(io::ErrorKind::StorageFull.into()),

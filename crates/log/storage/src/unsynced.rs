@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::disk::{Disk, DiskFile};
-use crate::scan::to_u64;
 
 #[derive(Debug, Default)]
 pub(crate) struct Unsynced {
@@ -14,8 +13,6 @@ pub(crate) struct Unsynced {
     names: bool,
     /// True while the log's directory is new. Its own name is durable only after its parent was synced.
     dir: bool,
-    /// Appended bytes.
-    bytes: u64,
 }
 
 impl Unsynced {
@@ -32,7 +29,7 @@ impl Unsynced {
         self.files.extend(files);
     }
 
-    /// Adds the files and names of `other`, but doesn't count its bytes.
+    /// Adds the files and names of `other`.
     pub(crate) fn include(&mut self, other: &Self) {
         self.files.extend_from_slice(&other.files);
         self.names |= other.names;
@@ -43,20 +40,12 @@ impl Unsynced {
         self.names = true;
     }
 
-    pub(crate) fn note_appended(&mut self, bytes: usize) {
-        self.bytes += to_u64(bytes);
-    }
-
     pub(crate) fn files(&self) -> &[Arc<dyn DiskFile>] {
         &self.files
     }
 
     pub(crate) fn take_files(&mut self) -> Vec<Arc<dyn DiskFile>> {
         std::mem::take(&mut self.files)
-    }
-
-    pub(crate) fn bytes(&self) -> u64 {
-        self.bytes
     }
 
     /// True if a file or a name waits for a sync.

@@ -1,12 +1,12 @@
-//! `mainstem storage …`: inspects and formats data directories without a node.
+//! `mainstem storage …`: inspects, formats and flushes data directories without a node.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use mainstem_broker::disk::RealDisk;
 use mainstem_broker::{
     FormatError, ImportError, ImportedSecurity, LogDirError, METADATA_VERSION, MetaProperties,
-    NewNode, format, random_id, read_meta,
+    NewNode, Replay, format, random_id, read_meta,
 };
 use mainstem_security::sasl::ScramUser;
 use serde_json::json;
@@ -26,7 +26,10 @@ pub(crate) fn run(global: &Global, command: StorageCommand) -> Result<(), Failur
             print(&format!("{}\n", json!({"id": random_id()})))
         }
         StorageCommand::RandomUuid => print(&format!("{}\n", random_id())),
-        StorageCommand::Info(place) => info(global, &place),
+        StorageCommand::Info(place) => {
+            formatted(&place).and_then(|(dir, meta)| show(global, &dir, &meta))
+        }
+        StorageCommand::Flush(place) => flush(global, &place),
         StorageCommand::Format {
             place,
             cluster_id,
@@ -66,7 +69,32 @@ fn show(global: &Global, dir: &Path, meta: &MetaProperties) -> Result<(), Failur
     Ok(rows(global, &columns, &[row])?)
 }
 
-fn info(global: &Global, place: &PlaceOptions) -> Result<(), Failure> {
+fn flush(global: &Global, place: &PlaceOptions) -> Result<(), Failure> {
+    let (dir, meta) = formatted(place)?;
+    let (journal, batches) = match mainstem_broker::flush(&dir, meta.node_id)? {
+        Replay::Needless => ("none", 0),
+        Replay::Restored(batches) => ("replayed", batches),
+        Replay::Stale => {
+            warn(
+                "another system has run since the journal was written, so it wasn't replayed; its files are kept as *.stale",
+            );
+            ("stale", 0)
+        }
+    };
+    let columns = [
+        Column("DIRECTORY", "directory", false),
+        Column("JOURNAL", "journal", false),
+        Column("RESTORED BATCHES", "restored_batches", true),
+    ];
+    let row = vec![
+        json!(dir.display().to_string()),
+        json!(journal),
+        json!(batches),
+    ];
+    Ok(rows(global, &columns, &[row])?)
+}
+
+fn formatted(place: &PlaceOptions) -> Result<(PathBuf, MetaProperties), Failure> {
     let properties = read_properties(place.config.as_deref(), &place.options)?;
     let dir = data_dir(place.data_dir.as_deref(), &properties);
     if !dir.is_dir() {
@@ -84,7 +112,7 @@ fn info(global: &Global, place: &PlaceOptions) -> Result<(), Failure> {
         Failure::with_hint(error.to_string(), "copy the directory before you repair it")
     };
     match read_meta(&RealDisk, &dir).map_err(damaged)? {
-        Some(meta) => show(global, &dir, &meta),
+        Some(meta) => Ok((dir, meta)),
         None => Err(Failure::with_hint(
             format!("{} is not formatted", dir.display()),
             "start a node in it: mainstem server --data-dir DIR   ·   or format it first: mainstem storage format --data-dir DIR",

@@ -86,6 +86,15 @@ const OWN: &[PropertyDoc] = &[
     },
     PropertyDoc {
         of_topics: false,
+        name: "journal.bytes",
+        value_type: "LONG",
+        default: Some("1073741824"),
+        dynamic: false,
+        text: "The most disk space for the journal, with which all partitions share one sync: from 128 KiB to 1 GiB, and never over a twentieth of the disk. With 0, each partition syncs its own files.",
+        served: Served::Yes,
+    },
+    PropertyDoc {
+        of_topics: false,
         name: "record.validation",
         value_type: "STRING",
         default: Some("uncompressed"),

@@ -12,7 +12,8 @@ use crate::clock::random_uuid;
 use crate::peers::hello::uuid_text;
 
 const NAME: &str = "mainstem-cluster.json";
-const VERSION: u32 = 1;
+/// Version 2 has the fields of version 1. It keeps builds that would ignore the journal out of the directory.
+const VERSION: u32 = 2;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Membership {
@@ -44,9 +45,9 @@ impl MemberFile {
         };
         let content: Membership =
             serde_json::from_slice(&bytes).map_err(|cause| error(&path, cause))?;
-        if content.version != VERSION {
+        if !(1..=VERSION).contains(&content.version) {
             let what = format!(
-                "it has version {}, and this release reads only {VERSION}",
+                "it has version {}, and this release reads only 1 and {VERSION}",
                 content.version
             );
             return Err(error(&path, what));
@@ -81,6 +82,7 @@ impl MemberFile {
         &mut self,
         change: impl FnOnce(&mut Membership),
     ) -> Result<(), ClusterError> {
+        self.content.version = VERSION;
         change(&mut self.content);
         let text =
             serde_json::to_vec_pretty(&self.content).map_err(|cause| error(&self.path, cause))?;

@@ -14,10 +14,13 @@ use mainstem_security::providers::{PROVIDERS, Providers, Unresolved, placeholder
 use mainstem_security::tls::CRL_FILE;
 use mainstem_stdx::properties as java;
 use mainstem_storage::RecordValidation;
+use mainstem_storage::disk::PAGE_BYTES;
+use mainstem_storage::limits::JOURNAL_FILE_BYTES_MAX;
 
 use super::{
     Durability, ListenerError, SaslError, SaslSettings, authorizer, listeners, unsupported,
 };
+use crate::limits::JOURNAL_FILES_MAX;
 
 /// Mainstem's own properties, with their possible values.
 const OWN: [(&str, &[&str]); 3] = [
@@ -28,6 +31,7 @@ const OWN: [(&str, &[&str]); 3] = [
 pub(super) const LISTENER_PREFIX: &str = "listener.name.";
 const AUDIT: &str = "audit.enable";
 const DURABILITY: &str = "durability";
+const JOURNAL_BYTES: &str = "journal.bytes";
 const RECORD_VALIDATION: &str = "record.validation";
 
 /// Properties that were given and checked. All others have their defaults.
@@ -186,6 +190,8 @@ impl Properties {
             checked.map_err(refuse)?;
         } else if matches!(name, "audit.retention.ms" | "audit.retention.bytes") {
             check_type(name, ValueType::Long, value).map_err(refuse)?;
+        } else if name == JOURNAL_BYTES {
+            check_journal_bytes(value).map_err(refuse)?;
         } else if let Some(row) = definition(name) {
             check_broker_value(row, value).map_err(refuse)?;
         } else if !name.starts_with(PROVIDERS) && !is_revocation_list(name) {
@@ -354,6 +360,12 @@ impl Properties {
         }
     }
 
+    /// The most that the journal may take of the disk.
+    pub(crate) fn journal_bytes(&self) -> u64 {
+        let bytes = self.own(JOURNAL_BYTES).and_then(|it| it.parse().ok());
+        bytes.unwrap_or(0)
+    }
+
     /// Which produced batches have all of their records checked.
     pub(crate) fn record_validation(&self) -> RecordValidation {
         match self.given(RECORD_VALIDATION) {
@@ -378,4 +390,16 @@ pub(crate) fn definition(name: &str) -> Option<&'static BrokerConfig> {
         .match_indices('.')
         .filter_map(|(at, _)| rest.get(at + 1..));
     ends.find_map(broker_config)
+}
+
+fn check_journal_bytes(value: &str) -> Result<(), ConfigError> {
+    let [least, most] = [PAGE_BYTES, JOURNAL_FILE_BYTES_MAX].map(|file| file * JOURNAL_FILES_MAX);
+    match value.parse() {
+        Ok(bytes) if bytes == 0 || (least..=most).contains(&bytes) => Ok(()),
+        _ => Err(ConfigError::Choice {
+            name: JOURNAL_BYTES.to_owned(),
+            value: value.to_owned(),
+            choices: format!("0, or a number from {least} to {most}"),
+        }),
+    }
 }

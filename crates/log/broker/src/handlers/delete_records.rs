@@ -62,7 +62,8 @@ pub(crate) async fn handle(
                 partitions,
             });
         }
-        if has_allowed && let Err(error) = checkpoint(&cx).await {
+        let logs = Vec::from_iter(moved.iter().map(|(_, _, partition)| partition));
+        if has_allowed && let Err(error) = checkpoint(&cx, &logs).await {
             tracing::error!(%error, "can't store the new log start offsets");
             for result in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
                 result.error_code = ErrorCode::KafkaStorageError.code();
@@ -100,7 +101,13 @@ async fn wait_for_followers(
     (result.low_watermark, result.error_code) = (-1, code.code());
 }
 
-async fn checkpoint(cx: &RequestContext) -> std::io::Result<()> {
+async fn checkpoint(cx: &RequestContext, moved: &[&Leadership]) -> std::io::Result<()> {
+    for partition in moved {
+        partition
+            .start_storable()
+            .await
+            .map_err(std::io::Error::other)?;
+    }
     // This writes and syncs files, which would block the core.
     let node = cx.node.clone();
     let written = tokio::task::spawn_blocking(move || node.checkpoint()).await;

@@ -284,9 +284,22 @@ fn requests(text: &mut Text, metrics: &Metrics) {
 
 fn disk(text: &mut Text, sync: &SyncQueue, space: &DiskSpace) {
     let name = "mainstem_sync_seconds";
-    let help = "Time of a disk sync, which makes the appended records of a partition durable.";
+    let help =
+        "Time of a disk sync, which makes the appended records of one or more partitions durable.";
     text.family(name, "histogram", help);
     Added::of([&sync.took].into_iter()).write(text, name, &[]);
+    let groups = (
+        "mainstem_journal_syncs_total",
+        "counter",
+        "Syncs of the journal. All others are those of single partitions.",
+    );
+    text.single(groups, of(&sync.journal_groups));
+    let size = (
+        "mainstem_journal_bytes",
+        "gauge",
+        "Size of the journal's files.",
+    );
+    text.single(size, sync.journal.as_ref().map_or(0, |it| it.size_bytes()));
     let free = (
         "mainstem_disk_free_bytes",
         "gauge",

@@ -64,6 +64,7 @@ impl Assembly {
             peers,
             broker_epoch,
         } = found;
+        let journal = log_dirs.new_journal(&config.properties)?;
         let (housekeeping, chores) = housekeeping::mailbox();
         let wakes = Arc::new(Wakeups::new(core_count()));
         let control = Core::start("control".to_owned(), &wakes, wakes.control())?;
@@ -93,7 +94,7 @@ impl Assembly {
             metadata,
             published,
             partitions,
-            sync: Arc::new(SyncQueue::new(wakes.clone())),
+            sync: Arc::new(SyncQueue::new(wakes.clone()).with_journal(journal)),
             controller,
             producer_ids,
             housekeeping,

@@ -1,10 +1,11 @@
-//! The threads that block on the disk: the housekeeper, and the threads that sync and compact partitions.
+//! The threads that block on the disk: the housekeeper, the journal's, and the threads that sync and compact partitions.
 
 use std::io;
 use std::thread::JoinHandle;
 
 use super::parts::{compactor, housekeeper};
 use crate::housekeeping::Chores;
+use crate::journal::JournalThreads;
 use crate::node::Node;
 use crate::sync;
 use crate::threads::spawn;
@@ -13,6 +14,7 @@ use crate::threads::spawn;
 pub(super) struct DiskThreads {
     housekeeper: JoinHandle<()>,
     sync: Vec<JoinHandle<()>>,
+    journal: Option<JournalThreads>,
     /// `None` if `log.cleaner.enable` is false.
     compactor: Option<JoinHandle<()>>,
 }
@@ -31,9 +33,11 @@ impl DiskThreads {
             }
             false => None,
         };
+        let journal = (node.sync.journal.clone()).map(|it| JournalThreads::start(node, it));
         Ok(Self {
             housekeeper,
             sync,
+            journal: journal.transpose()?,
             compactor,
         })
     }
@@ -46,6 +50,9 @@ impl DiskThreads {
             let _ = compactor.join();
         }
         let _ = self.housekeeper.join();
+        if let Some(journal) = self.journal {
+            journal.stop();
+        }
         node.sync.stop();
         for thread in self.sync {
             let _ = thread.join();

@@ -54,7 +54,7 @@ pub(super) fn start(
         .map(TcpListener::try_clone)
         .transpose()
         .map_err(thread_error)?;
-    let joined = Joined::join(
+    let mut joined = Joined::join(
         &config,
         cluster,
         disk,
@@ -81,6 +81,7 @@ pub(super) fn start(
     let log_dirs = LogDirs::open(disk.clone(), &dir, node_id)?;
     let replicas = Core::plain("replicas".to_owned()).map_err(thread_error)?;
     let (assembly, member, repairs) = keeping_mark(log_dirs, |log_dirs| {
+        log_dirs.replay_journal(|_| joined.note_lost_data().map_err(StartError::from))?;
         let found = found(config, log_dirs, &joined, &bound, &replicas)?;
         register(
             Assembly::new(found, descriptors).map_err(thread_error)?,

@@ -1,9 +1,10 @@
 //! How the node starts and stops.
 //!
-//! Start: lock and read the directory → bind the ports → replay the metadata log → read the certificates → register → open the partitions, several at a time → accept
-//! connections.
+//! Start: lock and read the directory → replay the journal → bind the ports → replay the metadata log → read the certificates → register → open the
+//! partitions, several at a time → accept connections.
 //!
-//! Stop: accept no more connections → finish the requests in flight → close the logs → write the checkpoints → leave the mark of a clean stop.
+//! Stop: accept no more connections → finish the requests in flight → close the logs → remove the journal → write the checkpoints → leave the
+//! mark of a clean stop.
 //!
 //! A member of a cluster has more steps, see `member`. `assembly` puts the parts of [`Node`] together, and `parts` selects what each thread needs.
 
@@ -18,7 +19,7 @@ mod parts;
 mod steps;
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -27,7 +28,7 @@ use std::time::{Duration, Instant};
 use mainstem_metadata::control::fence_and_resign;
 use mainstem_storage::Repair;
 use mainstem_storage::disk::{BudgetDisk, Disk};
-use mainstem_storage::log_dir::leave_clean_mark;
+use mainstem_storage::log_dir::{LogDirError, leave_clean_mark};
 use mainstem_web::Gate;
 use tokio::sync::watch;
 
@@ -38,13 +39,16 @@ use crate::contract::ContractChecker;
 use crate::controller::{self, MetadataLog, MetadataLogError};
 use crate::limits::DRAIN;
 use crate::listeners::ListenerTlsError;
-use crate::log_dirs::{DataDirError, LogDirs};
+use crate::log_dirs::{DataDirError, LogDirs, Replay};
 use crate::logins::OwnLogin;
 use crate::node::Node;
 use crate::threads::{Core, spawn, start_cores};
 use assembly::{Assembly, Found};
 use disk_threads::DiskThreads;
-use steps::{bind_http, open_partitions, read_metadata, register, report, serve_http, start_audit};
+use steps::{
+    bind_http, close_partitions, open_partitions, read_metadata, register, report, serve_http,
+    start_audit,
+};
 
 /// Why a node cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -144,8 +148,27 @@ pub fn start(config: NodeConfig) -> Result<RunningNode, StartError> {
     let node_id = i32::try_from(config.properties.number("node.id")).unwrap_or(1);
     let log_dirs = LogDirs::open(disk, &config.data_dir, node_id)?;
     keeping_mark(log_dirs, |log_dirs| {
+        log_dirs.replay_journal(|_| Ok::<_, StartError>(()))?;
         start_alone(config, log_dirs, descriptors, began)
     })
+}
+
+/// Replays and removes the journal of a node that doesn't run. Other systems then find every record in the directory.
+pub fn flush(dir: &Path, node_id: i32) -> Result<Replay, StartError> {
+    let disk = BudgetDisk::new(open_files_max(raise_descriptor_limit()));
+    let log_dirs = LogDirs::open(Arc::new(disk), dir, node_id)?;
+    let replay = log_dirs.replay_journal(|log| {
+        Err(DataDirError::from(LogDirError::Damaged {
+            path: log.to_owned(),
+            what:
+                "it has lost records that were on disk; a start of the node continues without them"
+                    .to_owned(),
+        }))
+    });
+    if let Some(epoch) = log_dirs.clean_epoch {
+        log_dirs.leave_clean(epoch)?;
+    }
+    Ok(replay?)
 }
 
 /// Puts the mark of a clean stop back if `step` fails.
@@ -212,10 +235,8 @@ fn thread_error(cause: std::io::Error) -> StartError {
 
 /// At a start, this removes deleted topics from the checkpoints. A crash may have prevented that earlier.
 fn checkpoint(node: &Node) -> Result<(), DataDirError> {
-    node.checkpoint().map_err(|cause| DataDirError::Disk {
-        path: node.config.data_dir.clone(),
-        cause,
-    })
+    node.checkpoint()
+        .map_err(|cause| node.log_dirs.error(cause))
 }
 
 fn start_coordinators(node: &Arc<Node>, control: &Core) {
@@ -365,13 +386,7 @@ impl RunningNode {
         let metadata_log = self.end_threads();
         // The controller has stopped, so its last changes are in the backlog.
         parts::audit_writer(&node).flush();
-        let mut clean = true;
-        for partition in node.partitions.all() {
-            if let Err(refusal) = partition.close() {
-                tracing::error!(topic = %partition.topic, error = refusal.to_string(), "can't close a log cleanly; the next start scans it");
-                clean = false;
-            }
-        }
+        let clean = close_partitions(&node)?;
         match metadata_log {
             Some(Ok(mut log)) => {
                 log.append_many(&fence_and_resign(

@@ -1,10 +1,11 @@
 //! The steps of a start, one function each. [`super::start`] runs them.
 
 use std::collections::{BTreeSet, HashSet};
+use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::net::TcpListener;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use mainstem_metadata::control::{
@@ -13,7 +14,7 @@ use mainstem_metadata::control::{
 use mainstem_metadata::{Changed, Endpoint, MetadataImage};
 use mainstem_protocol::Uuid;
 use mainstem_protocol::messages::MetadataRecord;
-use mainstem_storage::Repair;
+use mainstem_storage::{Repair, in_parallel};
 use mainstem_web::Gate;
 
 use super::parts::{applier, metrics_page};
@@ -24,6 +25,7 @@ use crate::config::{NodeConfig, effective};
 use crate::connection_limits::Connections;
 use crate::controller::{MetadataLog, SnapshotLimits};
 use crate::fetch_sessions::FetchSessions;
+use crate::limits::SYNC_THREADS;
 use crate::log_dirs::{DataDirError, LogDirs};
 use crate::node::Node;
 use crate::threads::Core;
@@ -136,32 +138,28 @@ pub(super) fn open_partitions(
     node.log_dirs
         .clear_strays(|name| names.contains(name), is_removed)?;
     let topics: Vec<_> = image.topics().cloned().collect();
-    let threads = std::thread::available_parallelism()
-        .map_or(1, usize::from)
-        .min(topics.len())
-        .max(1);
-    let next = AtomicUsize::new(0);
-    let results = std::thread::scope(|scope| {
-        let work = || -> Result<Vec<Repair>, DataDirError> {
-            let mut repairs = Vec::new();
-            while let Some(topic) = topics.get(next.fetch_add(1, Ordering::Relaxed)) {
-                repairs.extend(applier.start_partitions(&image, topic)?);
-            }
-            Ok(repairs)
-        };
-        let threads: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
-        let joined = threads.into_iter().map(|thread| thread.join());
-        joined.collect::<Vec<_>>()
-    });
-    let mut repairs = Vec::new();
-    for result in results {
-        match result {
-            Ok(found) => repairs.extend(found?),
-            Err(panic) => std::panic::resume_unwind(panic),
-        }
-    }
+    let repairs = in_parallel(SYNC_THREADS, topics.iter(), |topic| {
+        applier.start_partitions(&image, topic)
+    })?;
     node.log_dirs.note_started();
-    Ok(repairs)
+    Ok(repairs.concat())
+}
+
+/// Closes every log, several at a time, and removes the journal. Returns false if the next start must recover.
+pub(super) fn close_partitions(node: &Node) -> Result<bool, DataDirError> {
+    let Ok(closed) = in_parallel(SYNC_THREADS, node.partitions.all().iter(), |partition| {
+        let closed = partition.close().inspect_err(|error| {
+            tracing::error!(topic = %partition.topic, error = error.to_string(), "can't close a log cleanly; the next start scans it");
+        });
+        Ok::<_, Infallible>(closed.is_ok())
+    });
+    let removed = node
+        .sync
+        .journal
+        .as_ref()
+        .map_or(Ok(true), |it| it.remove());
+    let is_removed = removed.map_err(|cause| node.log_dirs.error(cause))?;
+    Ok(is_removed && !closed.contains(&false))
 }
 
 /// `None` if HTTP is off, or if its port is taken and it is optional.

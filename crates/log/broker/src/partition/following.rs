@@ -54,10 +54,10 @@ impl Partition {
                     fetch,
                     log_start: ends.log_start,
                 });
-                Ok((
-                    position,
-                    position.is_none() && !state.queued && state.want_sync(),
-                ))
+                // With `Durability::Disk`, each append is in the journal or has requested a flush.
+                let must_ask = state.is_new || self.durability == Durability::PageCache;
+                let must_ask = must_ask && position.is_none() && !state.queued;
+                Ok((position, must_ask && state.want_sync()))
             })?;
             if enqueue {
                 self.queue.push(self.clone());
@@ -87,7 +87,7 @@ impl Partition {
             self.check_awaited(state, sent)?;
             for batch in &batches {
                 state.log.append_as_follower(batch, now_ms)?;
-                enqueue |= self.on_appended(state, batch.len());
+                enqueue |= self.on_appended(state);
             }
             let ends = ends_of(&state.log, self.durability);
             state.replica.on_fetched(high_watermark, &ends);
@@ -100,7 +100,8 @@ impl Partition {
         appended.inspect_err(|error| self.log_failure(error))
     }
 
-    /// Moves the log start towards the leader's. Returns true if it has moved. The caller then writes the checkpoints.
+    /// Moves the log start towards the leader's. Returns true if it has moved. The caller then awaits [`Self::start_storable`], and
+    /// writes the checkpoints.
     pub(crate) fn follow_log_start(
         self: &Arc<Self>,
         sent: &Fetch,
@@ -178,15 +179,12 @@ impl Partition {
         if !self.is_awaited(state, sent) {
             return Err(PartitionError::Outdated);
         }
-        let (old_end, unsynced) = (state.log.log_end(), state.log.unsynced_bytes());
+        let old_end = state.log.log_end();
         let cut = match repair {
             Repair::TruncateTo(offset) => state.log.truncate_to(offset, now_ms()),
             Repair::RestartAt(offset) => state.log.restart_at(offset, now_ms()),
         };
-        if self.durability == Durability::Disk {
-            let synced = unsynced.saturating_sub(state.log.unsynced_bytes());
-            self.queue.remove_undurable(synced);
-        }
+        self.count_undurable(state);
         cut?;
         let ends = ends_of(&state.log, self.durability);
         let (topic, partition, new_end) = (&self.topic, self.index, ends.log_end);

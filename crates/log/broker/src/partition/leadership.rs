@@ -135,7 +135,7 @@ impl Leadership {
             }
             self.advance(state, &mut woken);
             wake_parked(state, &mut woken);
-            Ok((appended, log_start, self.on_appended(state, batch.len())))
+            Ok((appended, log_start, self.on_appended(state)))
         })?;
         if enqueue {
             self.queue.push(self.partition.clone());

@@ -53,8 +53,7 @@ use compaction::Compactable;
 use leadership::NOT_LED;
 use waits::abandon;
 
-/// The id of a topic, and the index of one of its partitions.
-pub(crate) type PartitionId = (Uuid, i32);
+pub(crate) type PartitionId = mainstem_storage::journal::LogId;
 
 /// How a replica starts.
 #[derive(Clone, Copy, Debug)]
@@ -89,8 +88,10 @@ struct State {
     is_closed: bool,
     /// In the sync queue, or being synced.
     queued: bool,
-    /// Something was appended or changed since the last sync began.
+    /// A sync was requested since the last one began.
     dirty: bool,
+    /// Its part of the node's undurable bytes.
+    undurable_bytes: u64,
     /// The topic was deleted, or the replica has left this node.
     removed: bool,
     /// When the last sync succeeded, or when the log was opened.
@@ -151,7 +152,7 @@ pub(crate) struct Offsets {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Checkpoint {
     pub(crate) log_start: i64,
-    pub(crate) durable_end: i64,
+    pub(crate) recovery_point: i64,
     pub(crate) high_watermark: i64,
     /// Everything below this offset is compacted.
     pub(crate) compacted_to: i64,
@@ -211,6 +212,7 @@ impl Partition {
                 is_closed: false,
                 queued: false,
                 dirty: false,
+                undurable_bytes: 0,
                 removed: false,
                 synced_ms: now_ms(),
                 compactable: Compactable::default(),
@@ -236,6 +238,7 @@ impl Partition {
         let result = section(&mut state);
         if result.is_err() && state.log.failure().is_some() {
             self.queue.note_failure();
+            self.count_undurable(&mut state);
         }
         result
     }
@@ -265,26 +268,28 @@ impl Partition {
         self.queue.note_failure();
         self.progress.notify_waiters();
         if could_sync {
-            self.forget_undurable(state);
+            self.count_undurable(state);
             abandon(state, ErrorCode::KafkaStorageError, woken);
         }
     }
 
-    /// Stops counting bytes that no running sync covers: they will never be synced.
-    fn forget_undurable(&self, state: &mut State) {
+    /// Updates the node's count of undurable bytes. Those that will never be synced don't count.
+    fn count_undurable(&self, state: &mut State) {
         if self.durability == Durability::Disk {
-            let unsynced = state.log.sync_ticket().bytes();
-            self.queue.remove_undurable(unsynced);
+            let new = match state.removed || !state.can_sync() {
+                true => 0,
+                false => state.log.undurable_bytes(),
+            };
+            let old = std::mem::replace(&mut state.undurable_bytes, new);
+            self.queue.change_undurable(old, new);
         }
     }
 
     /// Accounts for appended bytes. Returns true if the caller must put the partition in the sync queue.
-    fn on_appended(&self, state: &mut State, bytes: usize) -> bool {
+    fn on_appended(&self, state: &mut State) -> bool {
+        self.count_undurable(state);
         let wants_sync = match self.durability {
-            Durability::Disk => {
-                self.queue.add_undurable(bytes);
-                true
-            }
+            Durability::Disk => state.log.needs_flush(),
             Durability::PageCache => {
                 let ends = ends_of(&state.log, self.durability);
                 state.log.has_unsynced_files() || ends.safe_end() < ends.log_end
@@ -387,12 +392,12 @@ impl Partition {
             None => (i64::MAX, i64::MAX),
         };
         let checkpoint = Checkpoint {
-            log_start: state.log.log_start().min(start_max),
-            durable_end: state.log.durable_end().min(ceiling),
+            log_start: state.log.storable_start().min(start_max),
+            recovery_point: state.log.flushed_end().min(ceiling),
             high_watermark: state.replica.high_watermark().min(ceiling),
             compacted_to: state.log.compacted_to().min(ceiling),
         };
-        let highest = checkpoint.durable_end.max(checkpoint.high_watermark);
+        let highest = checkpoint.recovery_point.max(checkpoint.high_watermark);
         state.checkpointed = state.checkpointed.max(highest);
         (!state.removed).then_some(checkpoint)
     }
@@ -403,7 +408,8 @@ impl Partition {
         let mut state = self.lock();
         let mut woken = Woken::default();
         state.removed = true;
-        self.forget_undurable(&mut state);
+        state.log.leave_journal();
+        self.count_undurable(&mut state);
         abandon(&mut state, ErrorCode::UnknownTopicOrPartition, &mut woken);
         // `abandon` has woken the fetches. Drop them here, because `leave` does nothing once the partition is removed.
         state.fetches.clear();

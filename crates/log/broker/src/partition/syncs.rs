@@ -1,13 +1,13 @@
-//! Syncs a partition: requests for a sync, and the two steps of a sync thread, before and after it waits for the disk.
+//! Syncs a partition: requests for a sync, the journal's receipts, and the two steps of a sync thread, before and after it waits for the disk.
 
 use std::sync::{Arc, PoisonError};
 
 use mainstem_protocol::Str;
+use mainstem_storage::journal::Receipt;
 use mainstem_storage::{Failure, SyncTicket};
 
-use super::Partition;
+use super::{Partition, PartitionError};
 use crate::clock::now_ms;
-use crate::config::Durability;
 use crate::sync::Syncable;
 use crate::wakeups::Woken;
 
@@ -16,6 +16,42 @@ impl Partition {
     pub(crate) fn sync_soon(self: &Arc<Self>) {
         if self.with(|state| Ok(state.want_sync())).unwrap_or(false) {
             self.queue.push(self.clone());
+        }
+    }
+
+    /// Waits until a checkpoint would have the present log start. Whatever moved it has requested the flush.
+    pub(crate) async fn start_storable(&self) -> Result<(), PartitionError> {
+        let start = self.with(|state| Ok(state.log.log_start()))?;
+        loop {
+            let progress = self.progress.notified();
+            let is_storable = self.with(|state| match state.can_sync() {
+                true => Ok(state.log.storable_start() >= start.min(state.log.log_start())),
+                false => Err(PartitionError::Offline),
+            });
+            match is_storable? {
+                true => return Ok(()),
+                false => progress.await,
+            }
+        }
+    }
+
+    /// Commits what a group of the journal has made durable.
+    pub(crate) fn on_journaled(&self, receipt: Receipt, woken: &mut Woken) {
+        let mut state = self.lock();
+        if !state.removed && state.can_sync() {
+            state.log.on_journaled(receipt);
+            self.count_undurable(&mut state);
+            self.advance(&mut state, woken);
+            drop(state);
+            self.progress.notify_waiters();
+        }
+    }
+
+    /// Requests a flush if only the journal keeps some records durable.
+    pub(crate) fn flush_journaled(self: &Arc<Self>) {
+        let has_some = self.with(|state| Ok(state.log.flushed_end() < state.log.durable_end()));
+        if has_some.unwrap_or(false) {
+            self.sync_soon();
         }
     }
 
@@ -59,9 +95,6 @@ impl Syncable for Partition {
     }
 
     fn end_sync(&self, ticket: &SyncTicket, result: std::io::Result<()>) -> bool {
-        if self.durability == Durability::Disk {
-            self.queue.remove_undurable(ticket.bytes());
-        }
         let mut state = self.lock();
         let mut woken = Woken::default();
         if state.removed || !state.can_sync() {
@@ -71,6 +104,7 @@ impl Syncable for Partition {
         match result {
             Ok(()) => {
                 state.log.on_synced(ticket);
+                self.count_undurable(&mut state);
                 state.synced_ms = now_ms();
                 state.is_new = false;
                 self.advance(&mut state, &mut woken);

@@ -193,7 +193,7 @@ fn closed_segments_are_synced_even_if_the_page_cache_is_enough() {
     let partition = partition(Durability::PageCache, config);
     append(&partition, b"a record of some length");
     sync(&partition);
-    let recovery_point = || partition.checkpoint().expect("online").durable_end;
+    let recovery_point = || partition.checkpoint().expect("online").recovery_point;
     assert_eq!(recovery_point(), 1);
     append(&partition, b"a record of some length");
     assert!(partition.begin_sync().is_none(), "the page cache is enough");

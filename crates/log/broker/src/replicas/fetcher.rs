@@ -70,14 +70,15 @@ impl Member {
         Arc::ptr_eq(&self.partition, partition) && self.leader_epoch == *leader_epoch
     }
 
-    /// Returns the next position, and whether the log start has moved.
-    async fn prepare(&self) -> Result<(Position, bool), PartitionError> {
+    /// Returns the next position. Sets the flag if the log start has moved.
+    async fn prepare(&self, has_moved: &mut bool) -> Result<Position, PartitionError> {
         let position = self.partition.position(self.leader_epoch).await?;
         let start = self.leaders_log_start;
         if start > position.log_start && self.partition.follow_log_start(&position.fetch, start)? {
-            return Ok((self.partition.position(self.leader_epoch).await?, true));
+            *has_moved = true;
+            return self.partition.position(self.leader_epoch).await;
         }
-        Ok((position, false))
+        Ok(position)
     }
 
     fn fail(&mut self, error: &CopyError, warnings: &Warnings) {
@@ -197,9 +198,8 @@ impl Fetcher {
         let (mut wanted, mut wait, now) = (Positions::new(), FETCH_WAIT, Instant::now());
         for (id, member) in &mut self.members {
             if member.resumes <= now {
-                match member.prepare().await {
-                    Ok((position, moved)) => {
-                        self.must_checkpoint |= moved;
+                match member.prepare(&mut self.must_checkpoint).await {
+                    Ok(position) => {
                         wanted.insert(*id, position);
                         continue;
                     }
@@ -209,6 +209,12 @@ impl Fetcher {
             wait = wait.min(member.resumes - now);
         }
         if self.must_checkpoint {
+            for (id, member) in &mut self.members {
+                if let Err(error) = member.partition.start_storable().await {
+                    wanted.remove(id);
+                    member.fail(&error.into(), &self.warnings);
+                }
+            }
             let node = self.node.clone();
             spawn_blocking(move || node.checkpoint()).await??;
             self.must_checkpoint = false;

@@ -42,6 +42,15 @@ fn setting() -> Setting {
     setting_with(&[])
 }
 
+/// A fault in the syncs of one partition reaches every append only if there is no journal.
+fn setting_for(syncs_only: bool) -> Setting {
+    setting_with(if syncs_only {
+        &["journal.bytes=0"]
+    } else {
+        &[]
+    })
+}
+
 fn setting_with(options: &[&str]) -> Setting {
     let dir = tempfile::tempdir().unwrap();
     let fault = Arc::new(Fault::default());
@@ -117,7 +126,7 @@ impl Setting {
 #[test]
 fn a_full_partition_can_still_be_read_and_others_are_unaffected() {
     for syncs_only in [false, true] {
-        let mut at = setting();
+        let mut at = setting_for(syncs_only);
         let before = at.orders();
         at.fail("orders-0", syncs_only);
         assert_eq!(at.try_produce("orders"), ErrorCode::KafkaStorageError);
@@ -139,9 +148,25 @@ fn a_full_partition_can_still_be_read_and_others_are_unaffected() {
 }
 
 #[test]
+fn a_failed_flush_behind_the_journal_takes_only_its_partition_offline() {
+    let mut at = setting();
+    at.fail("orders-0", true);
+    let failed = (0..1_000).position(|_| at.try_produce("orders") != ErrorCode::None);
+    let acknowledged = 10 + i64::try_from(failed.expect("a full journal needs a flush")).unwrap();
+    assert_eq!(at.try_produce("orders"), ErrorCode::KafkaStorageError);
+    // The failed log holds its files, so the journal fills up.
+    for _ in 0..200 {
+        assert_eq!(at.try_produce("others"), ErrorCode::None);
+    }
+    let (high_watermark, records) = at.orders();
+    assert_eq!(high_watermark, acknowledged);
+    at.check_restart(&records);
+}
+
+#[test]
 fn topics_cannot_be_created_while_the_metadata_log_fails() {
     for syncs_only in [false, true] {
-        let mut at = setting();
+        let mut at = setting_for(syncs_only);
         let before = at.orders();
         at.fail("__cluster_metadata", syncs_only);
         let request = || CreateTopicsRequest {
@@ -175,7 +200,7 @@ fn topics_cannot_be_created_while_the_metadata_log_fails() {
 #[test]
 fn a_commit_fails_if_its_offsets_cannot_be_stored() {
     for syncs_only in [false, true] {
-        let mut at = setting();
+        let mut at = setting_for(syncs_only);
         let coordinator = FindCoordinatorRequest {
             key: "billing".into(),
             ..FindCoordinatorRequest::default()
@@ -340,7 +365,7 @@ impl Setting {
 
 #[test]
 fn records_acknowledged_before_their_sync_are_found_by_time() {
-    let mut at = setting();
+    let mut at = setting_for(true);
     at.hold_syncs("orders-0", true);
     let mut timestamp = now_ms();
     for isolation_level in [0, 1] {
@@ -358,7 +383,7 @@ fn records_acknowledged_before_their_sync_are_found_by_time() {
 
 #[test]
 fn the_coordinator_syncs_each_decision_before_partitions_follow_it() {
-    let mut at = setting_with(&["transaction.state.log.num.partitions=1"]);
+    let mut at = setting_with(&["transaction.state.log.num.partitions=1", "journal.bytes=0"]);
     let mut producer = Producer::claim(&at.node, Protocol::New, 60_000);
     // Sends a request while the coordinator can't sync. Returns the next offset that `orders` assigns meanwhile.
     let mut next_offset = |wire: &mut Wire, bytes: &[u8]| {
@@ -396,7 +421,7 @@ fn the_coordinator_syncs_each_decision_before_partitions_follow_it() {
 
 #[test]
 fn records_acknowledged_before_their_sync_can_be_deleted() {
-    let mut at = setting();
+    let mut at = setting_for(true);
     at.hold_syncs("orders-0", true);
     for upto_end in [false, true] {
         let end = at.produce_unsynced(now_ms()) + 1;

@@ -36,6 +36,7 @@ mod hooked_disk;
 mod hostile;
 mod housekeeping;
 mod internal_topics;
+mod journal;
 mod kafka_directory;
 mod kafka_transactions;
 mod login_messages;

@@ -27,7 +27,8 @@ pub(crate) fn node(dir: &Path) -> RunningNode {
 /// The configuration of a node with these properties, each as `name=value`.
 pub(crate) fn config(dir: &Path, options: &[&str]) -> NodeConfig {
     let mut properties = Properties::default();
-    for option in options {
+    // A small journal starts at once, and turns over within a few appends.
+    for option in ["journal.bytes=524288"].iter().chain(options) {
         properties.set(option).unwrap();
     }
     NodeConfig {

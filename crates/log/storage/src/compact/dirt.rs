@@ -83,8 +83,8 @@ impl Log {
         let mut closed = self.closed_from(start);
         let young = closed.find(|segment| segment.newest_ms() > youngest_ms);
         let young = young.map_or(active, Segment::base_offset);
-        // Without the durable end, a power cut could take the last record of a key after an earlier one was removed.
-        let end = self.last_stable(high_watermark).min(self.durable_end);
+        // Without the flushed end, a power cut could take the last record of a key after an earlier one was removed.
+        let end = self.last_stable(high_watermark).min(self.flushed_end);
         let end = end.min(active).min(young);
         let mut holder = self.segments.iter_from(end);
         holder

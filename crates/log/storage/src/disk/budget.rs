@@ -449,6 +449,11 @@ impl Disk for BudgetDisk {
         Ok(Arc::new(BudgetFile { table, shared }))
     }
 
+    fn create_direct(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.table
+            .with_descriptors(|| self.table.disk.create_direct(path))
+    }
+
     fn create_dir(&self, path: &Path) -> io::Result<()> {
         self.table.disk.create_dir(path)
     }

@@ -4,7 +4,7 @@
 //! - A file has synced bytes and unsynced writes. A directory has synced names and unsynced names.
 //! - [`MemDisk::crash`] returns the disk after a power cut. Each unsynced write survives or is lost, independently of the others.
 //!   The last write of a file may also survive in part. Unsynced names survive or are lost in the same way. Everything that was
-//!   synced survives. A rename survives or is lost as a whole.
+//!   synced survives. A rename survives or is lost as a whole. A write of whole pages counts as one write for each page.
 //! - [`MemDisk::fail_from`] makes the k-th operation and all later ones fail. Tests loop over k, to stop after each possible write.
 //! - [`MemDisk::set_capacity`] limits the size of the disk. A write that doesn't fit writes what fits, and fails.
 
@@ -14,7 +14,7 @@ use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::{Disk, DiskFile, Entry, Space, disk_full};
+use super::{Disk, DiskFile, Entry, PAGE_BYTES, Space, disk_full};
 
 type FileId = u64;
 
@@ -53,6 +53,7 @@ struct State {
     operations: u64,
     fail_from: Option<u64>,
     sync_fails: bool,
+    loses_next_sync: bool,
     capacity: Option<u64>,
 }
 
@@ -202,6 +203,11 @@ impl MemDisk {
         self.lock().sync_fails = true;
     }
 
+    /// Makes the next sync of a file fail as in Linux: its writes stay readable, but no later sync stores them.
+    pub fn lose_next_sync(&self) {
+        self.lock().loses_next_sync = true;
+    }
+
     /// Sets the size of the disk in bytes. `None` means unlimited. Removed files take no space.
     pub fn set_capacity(&self, capacity: Option<u64>) {
         self.lock().capacity = capacity;
@@ -307,9 +313,16 @@ impl DiskFile for MemFile {
         let missing_bytes = usize::try_from(missing).map_err(io::Error::other)?;
         bytes.truncate(bytes.len().saturating_sub(missing_bytes));
         let content = state.files.entry(self.id).or_default();
-        let change = Change::Write { offset, bytes };
-        apply(&mut content.now, &change);
-        content.unstable.push(change);
+        let piece = match bytes.len() % PAGE_BYTES {
+            0 => PAGE_BYTES,
+            _ => bytes.len(),
+        };
+        for (offset, bytes) in (offset..).step_by(piece).zip(bytes.chunks(piece)) {
+            let bytes = bytes.to_vec();
+            let change = Change::Write { offset, bytes };
+            apply(&mut content.now, &change);
+            content.unstable.push(change);
+        }
         if missing > 0 {
             Err(disk_full())
         } else {
@@ -346,7 +359,12 @@ impl DiskFile for MemFile {
         if state.sync_fails {
             return Err(io::Error::other("the sync failed"));
         }
+        let is_lost = std::mem::take(&mut state.loses_next_sync);
         let content = state.files.entry(self.id).or_default();
+        if is_lost {
+            content.unstable.clear();
+            return Err(io::Error::other("the sync lost its writes"));
+        }
         for change in content.unstable.drain(..) {
             apply(&mut content.stable, &change);
         }

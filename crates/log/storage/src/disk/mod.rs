@@ -7,6 +7,7 @@ mod budget;
 mod full;
 mod mem;
 mod no_descriptor;
+mod pages;
 mod real;
 
 use std::fmt::Debug;
@@ -21,6 +22,8 @@ use budget::Loan;
 pub use full::{disk_full, is_disk_full};
 pub use mem::MemDisk;
 pub use no_descriptor::{is_no_descriptor, no_descriptor};
+pub use pages::PAGE_BYTES;
+pub(crate) use pages::Pages;
 pub use real::RealDisk;
 
 /// An open file.
@@ -98,6 +101,10 @@ pub struct Space {
 pub trait Disk: Send + Sync + Debug {
     /// Opens a file. Creates it if `create` is set.
     fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>>;
+    /// Creates a file that stays open, and gets only writes of whole, aligned pages. They skip the page cache if the disk allows it.
+    fn create_direct(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.open(path, true)
+    }
     /// Creates a directory and its parents.
     fn create_dir(&self, path: &Path) -> io::Result<()>;
     /// Lists a directory, sorted by name.

@@ -30,6 +30,18 @@ pub struct RealDisk;
 struct RealFile(Arc<File>);
 
 impl RealFile {
+    fn open(path: &Path, create: bool) -> io::Result<Self> {
+        let file = File::options()
+            .read(true)
+            .write(true)
+            .create(create)
+            .truncate(false)
+            .mode(FILE_MODE)
+            .open(path)
+            .map_err(|error| mark_full(mark(error)))?;
+        Ok(Self(Arc::new(file)))
+    }
+
     fn write(&self, offset: u64, head: &[u8], tail: &[u8]) -> io::Result<()> {
         let written = if tail.is_empty() {
             0
@@ -144,15 +156,19 @@ impl DiskFile for RealFile {
 
 impl Disk for RealDisk {
     fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>> {
-        let file = File::options()
-            .read(true)
-            .write(true)
-            .create(create)
-            .truncate(false)
-            .mode(FILE_MODE)
-            .open(path)
-            .map_err(|error| mark_full(mark(error)))?;
-        Ok(Arc::new(RealFile(Arc::new(file))))
+        Ok(Arc::new(RealFile::open(path, create)?))
+    }
+
+    #[cfg(target_os = "linux")]
+    fn create_direct(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        use rustix::fs::{OFlags, fcntl_setfl};
+        let file = RealFile::open(path, true)?;
+        // Some file systems refuse the flag. Others refuse the write, because their blocks are larger.
+        let page = super::Pages::zeroed(super::PAGE_BYTES);
+        if fcntl_setfl(&*file.0, OFlags::DIRECT).is_ok() && file.write(0, &page, &[]).is_err() {
+            fcntl_setfl(&*file.0, OFlags::empty())?;
+        }
+        Ok(Arc::new(file))
     }
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {

@@ -282,14 +282,14 @@ fn a_power_cut_in_a_barrier_leaves_a_prefix_or_the_new_log() {
 fn a_truncation_does_the_work_of_an_earlier_ticket() {
     let (mut log, disk) = empty();
     follow(&mut log, &Vec::from_iter((0..60).step_by(3)), 3).unwrap();
-    let bytes = log.unsynced_bytes();
     let ticket = log.sync_ticket();
-    assert_eq!((ticket.bytes(), log.unsynced_bytes()), (bytes, 0));
+    assert_eq!(log.undurable_bytes(), log.size_bytes());
     log.truncate_to(60, NOW_MS).unwrap();
     assert!(log.is_current(&ticket));
     log.truncate_to(51, NOW_MS).unwrap();
     assert!(!log.is_current(&ticket));
     assert_eq!((log.truncations(), log.durable_end()), (1, 51));
+    assert_eq!(log.undurable_bytes(), 0);
     for seed in 0..8 {
         let mode = OpenMode {
             recovery_point: 51,

@@ -1,7 +1,11 @@
 //! Runs the fuzz targets on thousands of damaged files.
 
+use mainstem_storage::disk::read_small;
+
 use crate::mutate::drive;
-use crate::targets::{damaged_log, small_files, sound_log};
+use crate::targets::{
+    JOURNAL_FILES, damaged_journal, damaged_log, small_files, sound_journal, sound_log,
+};
 
 /// The chosen files of a log as samples for [`damaged_log`]. `clean` is 1 if the log was closed cleanly.
 fn samples(clean: u8, wanted: impl Fn(&str) -> bool) -> Vec<Vec<u8>> {
@@ -62,4 +66,18 @@ fn checkpoints_and_properties_can_have_any_content() {
         .map(|text| text.as_bytes().to_vec())
         .collect();
     drive("small_files", 50_000, &samples, small_files);
+}
+
+#[test]
+fn a_journal_can_have_any_content() {
+    let (disk, _) = sound_journal();
+    let sample = |(choice, path): (u8, &str)| {
+        [
+            vec![choice],
+            read_small(&disk, path.as_ref()).unwrap().unwrap(),
+        ]
+        .concat()
+    };
+    let samples = Vec::from_iter((0..).zip(JOURNAL_FILES).map(sample));
+    drive("damaged_journal", 2_000, &samples, damaged_journal);
 }

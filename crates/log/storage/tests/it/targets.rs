@@ -7,7 +7,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions, batches};
 use mainstem_storage::disk::{Disk, MemDisk};
-use mainstem_storage::{Log, LogConfig, OpenMode, log_dir, read_offsets, validate_produced};
+use mainstem_storage::journal::{Journal, JournalOptions};
+use mainstem_storage::{
+    Log, LogConfig, OpenMode, StoredJournal, log_dir, read_offsets, validate_produced,
+};
 
 use crate::checksum;
 
@@ -181,6 +184,70 @@ fn read_all(log: &Log, all_sound: bool) -> Vec<Bytes> {
         found.push(slice.bytes);
     }
     found
+}
+
+pub(crate) const JOURNAL_FILES: [&str; 2] =
+    ["/data/mainstem-journal", "/data/mainstem-journal-0.wal"];
+
+/// A disk after a power cut, with records that only the journal has. Also returns all batches of its log.
+pub(crate) fn sound_journal() -> (MemDisk, Vec<u8>) {
+    let disk = MemDisk::new();
+    let mut log = open(&disk, OpenMode::default()).unwrap();
+    disk.sync_dir(Path::new("/")).unwrap();
+    let options = JournalOptions {
+        file_bytes: 8192,
+        files_max: 2,
+        key: 7,
+        witness: 0,
+    };
+    let journal = Arc::new(Journal::new(
+        Arc::new(disk.clone()),
+        "/data".into(),
+        options,
+    ));
+    journal.keep_up(|_| true).unwrap();
+    log.join_journal(journal.clone(), Default::default())
+        .unwrap();
+    for sequence in 0..=32 {
+        append(&mut log, sequence);
+        match sequence {
+            0 => log.flush().unwrap(),
+            16 | 32 => _ = journal.take_group().unwrap().write().unwrap(),
+            _ => {}
+        }
+    }
+    (disk.crash(1), read_all(&log, true).concat())
+}
+
+/// The first byte chooses a file of the journal, and the rest replaces it. A replay must fail, or give a prefix of the true log.
+pub(crate) fn damaged_journal(bytes: &[u8]) {
+    let Some((choice, content)) = bytes.split_first() else {
+        return;
+    };
+    let (disk, all) = sound_journal();
+    put(
+        &disk,
+        Path::new(JOURNAL_FILES[usize::from(choice & 1)]),
+        content,
+    );
+    let disk = Arc::new(disk);
+    let open = |_| {
+        Log::open(
+            disk.clone(),
+            DIR.into(),
+            config(),
+            OpenMode::default(),
+            NOW_MS,
+        )
+        .map(Some)
+    };
+    if let Ok(Some(mut stored)) = StoredJournal::find(disk.clone(), Path::new("/data"))
+        && let Ok(replayed) = stored.replay(open, 1, NOW_MS)
+    {
+        for replayed in replayed.values() {
+            assert!(all.starts_with(&read_all(&replayed.log, true).concat()));
+        }
+    }
 }
 
 /// The small files of a log directory. Each is either read, or rejected with an error that names it.

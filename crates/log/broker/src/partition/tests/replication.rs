@@ -97,7 +97,7 @@ impl Holder {
         let checkpoint = || {
             stored
                 .borrow_mut()
-                .extend(self.partition.checkpoint().map(|it| it.durable_end));
+                .extend(self.partition.checkpoint().map(|it| it.recovery_point));
             Ok(())
         };
         let done = match leader

@@ -76,9 +76,12 @@ pub(super) fn restart_on(nodes: &mut Nodes, disks: impl IntoIterator<Item = (i32
     nodes.restart_with(configs);
 }
 
-/// Three nodes with faults that a test can turn on.
+/// Three nodes with faults that a test can turn on. They have no journal, so that a fault in one folder reaches each of its appends.
 pub(super) fn start_faulty() -> (Nodes, [Arc<Faults>; 3]) {
-    let (mut nodes, faults) = (Nodes::new(&[]), [(); 3].map(|()| Arc::<Faults>::default()));
+    let (mut nodes, faults) = (
+        Nodes::new(&["journal.bytes=0"]),
+        [(); 3].map(|()| Arc::<Faults>::default()),
+    );
     let disks = faults
         .iter()
         .map(|it| Arc::new(HookedDisk(it.clone())) as Arc<dyn Disk>);

@@ -14,6 +14,7 @@ use crate::hooked_disk::{Access, Hooks};
 pub(super) struct Fault {
     /// Part of the affected paths; `None` for no fault.
     pub(super) of: Mutex<Option<&'static str>>,
+    /// Otherwise only writes fail, as on a full disk.
     pub(super) syncs_only: AtomicBool,
     /// Syncs don't fail, but wait until they are released.
     pub(super) holds_syncs: AtomicBool,
@@ -49,7 +50,7 @@ impl Fault {
             }
             return Ok(());
         }
-        if hit && (is_sync || !self.syncs_only.load(Ordering::Relaxed)) {
+        if hit && is_sync == self.syncs_only.load(Ordering::Relaxed) {
             // A failed sync must be final, even if the error is a full disk.
             return Err(match is_sync {
                 true => io::ErrorKind::StorageFull.into(),
