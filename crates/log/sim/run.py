@@ -17,7 +17,7 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
 TARGET = ROOT / "target/simulation"
 COPY = TARGET / "source"
-TEST = "a_cluster_keeps_its_invariants_and_heals"
+TESTS = {"cluster": "a_cluster_keeps_its_invariants_and_heals", "journal": "journal::acknowledged_records_survive_a_power_cut_after_every_step"}
 SEEDS_PER_PROCESS = 1_000
 # A variable chooses the mistake, so that one build serves for all of them.
 SWITCH = """(if {{
@@ -59,10 +59,10 @@ def build(mistakes: Mistakes) -> str:
     return next(it["executable"] for it in messages if it.get("executable"))
 
 
-def simulate(program: str, **variables: str) -> subprocess.CompletedProcess[str]:
+def simulate(program: str, test: str, **variables: str) -> subprocess.CompletedProcess[str]:
     inherited = {name: value for name, value in os.environ.items() if not name.startswith("MAINSTEM_SIM_")}
     environment = {**inherited, "RUST_BACKTRACE": "0", **variables}
-    return subprocess.run([program, "--exact", TEST], env=environment, stdout=subprocess.PIPE, text=True, check=False)
+    return subprocess.run([program, "--exact", TESTS[test]], env=environment, stdout=subprocess.PIPE, text=True, check=False)
 
 
 def passes(result: subprocess.CompletedProcess[str], what: str) -> bool:
@@ -71,20 +71,20 @@ def passes(result: subprocess.CompletedProcess[str], what: str) -> bool:
     return has_passed
 
 
-def run_seeds(first: int, count: int) -> bool:
+def run_seeds(test: str, first: int, count: int) -> bool:
     program, results = build({}), []
     for start in range(first, first + count, SEEDS_PER_PROCESS):
         seeds = f"{min(SEEDS_PER_PROCESS, first + count - start)}@{start}"
-        results.append(passes(simulate(program, MAINSTEM_SIM_SEEDS=seeds), f"seeds {seeds}"))
+        results.append(passes(simulate(program, test, MAINSTEM_SIM_SEEDS=seeds), f"seeds {seeds}"))
     return all(results)
 
 
 def run_mistakes() -> bool:
     mistakes = tomllib.loads((HERE / "mistakes.toml").read_text())
     program = build(mistakes)
-    results = [passes(simulate(program), "without a mistake")]
+    results = [passes(simulate(program, test), f"{test} without a mistake") for test in TESTS]
     for name, mistake in mistakes.items():
-        output = simulate(program, MAINSTEM_SIM_MISTAKE=name).stdout
+        output = simulate(program, mistake.get("test", "cluster"), MAINSTEM_SIM_MISTAKE=name).stdout
         failures = re.findall(r"^MAINSTEM_SIM_SEEDS=1@(\d+) fails (.*)", output, re.MULTILINE)
         found = [(seed, what) for seed, what in failures if re.search(mistake["found"], what)]
         if found:
@@ -102,8 +102,9 @@ def main() -> None:
     seeds = commands.add_parser("seeds", help="run many seeds")
     seeds.add_argument("count", type=int)
     seeds.add_argument("--first", type=int, default=0)
+    seeds.add_argument("--test", choices=TESTS, default="cluster")
     arguments = parser.parse_args()
-    has_passed = run_mistakes() if arguments.command == "mistakes" else run_seeds(arguments.first, arguments.count)
+    has_passed = run_mistakes() if arguments.command == "mistakes" else run_seeds(arguments.test, arguments.first, arguments.count)
     sys.exit(0 if has_passed else 1)
 
 

@@ -23,6 +23,9 @@ pub(crate) const REPLICA_CLOCK: i64 = 20;
 pub(crate) const FETCH_BYTES: i32 = 700;
 /// Small, so that logs have several segments.
 pub(crate) const SEGMENT_BYTES: u64 = 4_096;
+/// Small, so that the files of a journal are recycled often.
+pub(crate) const JOURNAL_FILE_BYTES: usize = 32 * 1024;
+pub(crate) const JOURNAL_FILES: usize = 3;
 /// Of an idempotent producer, as in Kafka's clients.
 pub(crate) const BATCHES_IN_FLIGHT_MAX: usize = 5;
 /// After a truncation, this many appends and syncs are each followed by a power cut on a copy of the disk.

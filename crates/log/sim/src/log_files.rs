@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mainstem_protocol::batch::{BatchHeader, batches};
 use mainstem_storage::disk::MemDisk;
-use mainstem_storage::{Log, LogConfig, OpenMode};
+use mainstem_storage::{Log, LogConfig, OpenError, OpenMode, Repair, StoredJournal};
 
 use crate::limits::{DATA_DIR, SEGMENT_BYTES, TOPIC};
 use crate::stop::{Stop, ensure};
@@ -27,7 +27,34 @@ impl Checkpoint {
     }
 }
 
-pub(crate) fn open(disk: MemDisk, index: i32, stored: Checkpoint) -> Result<Log, Stop> {
+/// Replays the journal into the logs that `stored` knows. Returns how many batches only the journal had.
+pub(crate) fn replay(
+    disk: &MemDisk,
+    stored: impl Fn(i32) -> Option<Checkpoint> + Sync,
+) -> Result<u64, Stop> {
+    let found = StoredJournal::find(Arc::new(disk.clone()), Path::new(DATA_DIR));
+    let Some(mut journal) = found.map_err(Stop::disk)? else {
+        return Ok(0);
+    };
+    let open = |(_, index)| {
+        stored(index)
+            .map(|it| recover(disk.clone(), index, it))
+            .transpose()
+    };
+    let logs = journal.replay(open, 1, 0).map_err(Stop::disk)?;
+    ensure!(
+        !logs.values().any(|it| it.has_lost_data),
+        "a power cut would lose durable records that the journal needs"
+    );
+    journal.remove().map_err(Stop::disk)?;
+    Ok(logs.values().map(|it| it.restored).sum())
+}
+
+fn recover(
+    disk: MemDisk,
+    index: i32,
+    stored: Checkpoint,
+) -> Result<(Log, Option<Repair>), OpenError> {
     let config = LogConfig {
         segment_bytes: SEGMENT_BYTES,
         ..LogConfig::default()
@@ -38,7 +65,11 @@ pub(crate) fn open(disk: MemDisk, index: i32, stored: Checkpoint) -> Result<Log,
         ..OpenMode::default()
     };
     let dir = Path::new(DATA_DIR).join(format!("{TOPIC}-{index}"));
-    let (log, _) = Log::open(Arc::new(disk), dir, config, mode, 0).map_err(Stop::disk)?;
+    Log::open(Arc::new(disk), dir, config, mode, 0)
+}
+
+pub(crate) fn open(disk: MemDisk, index: i32, stored: Checkpoint) -> Result<Log, Stop> {
+    let (log, _) = recover(disk, index, stored).map_err(Stop::disk)?;
     ensure!(
         log.log_end() >= stored.recovery_point,
         "partition {index} ends below its recovery point"

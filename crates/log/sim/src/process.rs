@@ -10,8 +10,12 @@ use mainstem_protocol::Uuid;
 use mainstem_protocol::messages::{CreateTopicsRequest, create_topics_request::CreatableTopic};
 use mainstem_quorum::{Effect, Input, Options, Quorum, Seat, Store, Write};
 use mainstem_storage::disk::MemDisk;
+use mainstem_storage::journal::{Group, Journal, JournalOptions};
 
-use crate::limits::{CLUSTER_ID, DATA_DIR, PARTITIONS, REPLICAS, TICK_MS, TOPIC};
+use crate::limits::{
+    CLUSTER_ID, DATA_DIR, JOURNAL_FILE_BYTES, JOURNAL_FILES, PARTITIONS, REPLICAS, TICK_MS, TOPIC,
+};
+use crate::log_files;
 use crate::member::{Identity, Member, Phase};
 use crate::replicas::Local;
 use crate::schedule::{
@@ -34,6 +38,9 @@ pub(crate) struct Process {
     pub(crate) member: Member,
     store: Store,
     writes: VecDeque<Write>,
+    journal: Arc<Journal>,
+    /// The group that is being synced.
+    group: Option<Group>,
     /// The peers that have said Hello.
     greeted: BTreeSet<Uuid>,
     /// The history has seen the metadata below this offset.
@@ -58,9 +65,27 @@ impl Process {
         };
         let mut quorum = Quorum::new(options, stored).map_err(Stop::violation)?;
         quorum.set_snapshot_entries(shared.snapshot_entries);
-        let mut locals = BTreeMap::new();
+        let stored = |index| identity.checkpoints.get(index as usize).copied();
+        shared.history.restored += log_files::replay(disk, stored)?;
+        let options = JournalOptions {
+            file_bytes: JOURNAL_FILE_BYTES,
+            files_max: JOURNAL_FILES,
+            key: schedule.dice.bits(),
+            witness: 0,
+        };
+        let journal = Arc::new(Journal::new(
+            Arc::new(disk.clone()),
+            DATA_DIR.into(),
+            options,
+        ));
+        let (mut locals, has_journal) = (BTreeMap::new(), !schedule.happens(4));
         for (index, stored) in (0..).zip(identity.checkpoints) {
-            locals.insert(index, Local::open(disk.clone(), index, stored)?);
+            let mut local = Local::open(disk.clone(), index, stored)?;
+            if has_journal {
+                let joined = (local.log).join_journal(journal.clone(), (Uuid::default(), index));
+                joined.map_err(Stop::disk)?;
+            }
+            locals.insert(index, local);
         }
         let mut process = Self {
             host,
@@ -68,6 +93,8 @@ impl Process {
             quorum,
             member: Member::new(host, identity, locals, schedule),
             store,
+            journal,
+            group: None,
             writes: VecDeque::new(),
             greeted: BTreeSet::new(),
             checked: 0,
@@ -99,6 +126,7 @@ impl Process {
                 }
                 self.tell(Input::Written(written), shared)
             }
+            Timer::Journaled => self.finish_group(shared),
             Timer::Synced(index) => {
                 let local = self.member.locals.get_mut(&index);
                 local.map_or(Ok(()), |it| it.finish_sync(&mut shared.schedule))?;
@@ -225,6 +253,9 @@ impl Process {
     fn tick(&mut self, shared: &mut Shared) -> Result<(), Stop> {
         let schedule = &mut shared.schedule;
         self.set(TICK_MS + schedule.below(3), Timer::Tick, schedule);
+        if schedule.happens(4) {
+            self.journal.keep_up(|_| true).map_err(Stop::disk)?;
+        }
         let is_active = self.quorum.is_active();
         let leader = self.quorum.leader().map(|seat| host_at(&seat.address));
         self.member.tick(leader, schedule);
@@ -272,6 +303,31 @@ impl Process {
         }
         if local.needs_sync() {
             self.sync(index, &mut shared.schedule);
+        }
+        if self.group.is_none()
+            && let Some(group) = self.journal.take_group()
+        {
+            self.group = Some(group);
+            self.set(
+                shared.schedule.sync_ms(),
+                Timer::Journaled,
+                &mut shared.schedule,
+            );
+        }
+        Ok(())
+    }
+
+    fn finish_group(&mut self, shared: &mut Shared) -> Result<(), Stop> {
+        let mut group = self.group.take().expect("a group has set the timer");
+        let receipts = group.write().map_err(Stop::disk)?;
+        for (_, index) in self.journal.on_written(group) {
+            self.sync(index, &mut shared.schedule);
+        }
+        for ((_, index), receipt) in receipts {
+            if let Some(local) = self.member.locals.get_mut(&index) {
+                local.log.on_journaled(receipt);
+            }
+            self.run_replica(index, shared)?;
         }
         Ok(())
     }

@@ -35,9 +35,7 @@ pub(crate) struct Local {
 impl Local {
     pub(crate) fn open(disk: MemDisk, index: i32, stored: Checkpoint) -> Result<Self, Stop> {
         let mut log = log_files::open(disk.clone(), index, stored)?;
-        let ticket = log.sync_ticket();
-        ticket.sync().map_err(Stop::disk)?;
-        log.on_synced(&ticket);
+        log.flush().map_err(Stop::disk)?;
         Ok(Self {
             index,
             replica: Replica::recovered(stored.high_watermark, &ends(&log)),
@@ -119,6 +117,11 @@ impl Local {
         }
         let moved = self.log.move_log_start(offset.min(upto), upto);
         moved.map_err(Stop::disk)?;
+        if self.log.storable_start() < self.log.log_start() {
+            // A broker waits for the running flush, and then for its own.
+            self.end_ticket()?;
+            self.log.flush().map_err(Stop::disk)?;
+        }
         self.checkpoint();
         let removed = self.log.apply_retention(0, upto).map_err(Stop::disk)?;
         removed.remove().map_err(Stop::disk)
@@ -126,14 +129,14 @@ impl Local {
 
     pub(crate) fn checkpoint(&mut self) {
         self.stored = Checkpoint {
-            log_start: self.log.log_start(),
-            recovery_point: self.log.durable_end(),
+            log_start: self.log.storable_start(),
+            recovery_point: self.log.flushed_end(),
             high_watermark: self.replica.high_watermark(),
         };
     }
 
     pub(crate) fn needs_sync(&self) -> bool {
-        self.log.durable_end() < self.log.log_end() || self.log.has_unsynced_files()
+        self.log.needs_flush()
     }
 
     /// Returns false if a sync is running already.
@@ -144,12 +147,19 @@ impl Local {
     }
 
     pub(crate) fn finish_sync(&mut self, schedule: &mut Schedule) -> Result<(), Stop> {
-        let ticket = self.ticket.take().expect("a sync has set the timer");
+        self.end_ticket()?;
+        self.try_power_cut(schedule)
+    }
+
+    fn end_ticket(&mut self) -> Result<(), Stop> {
+        let Some(ticket) = self.ticket.take() else {
+            return Ok(());
+        };
         if self.log.is_current(&ticket) {
             ticket.sync().map_err(Stop::disk)?;
         }
         self.log.on_synced(&ticket);
-        self.try_power_cut(schedule)
+        Ok(())
     }
 
     /// A random power cut hardly ever hits the moments after a truncation, so a copy of the disk gets one.
@@ -159,7 +169,9 @@ impl Local {
         }
         self.trial_cuts -= 1;
         let copy = self.disk.crash(schedule.dice.bits());
-        let survivor = log_files::open(copy, self.index, self.stored);
+        let (index, stored) = (self.index, self.stored);
+        let replayed = log_files::replay(&copy, |it| (it == index).then_some(stored));
+        let survivor = replayed.and_then(|_| log_files::open(copy, index, stored));
         let survivor = survivor.map_err(Stop::violation)?;
         log_files::check_survivor(&self.log, &survivor, self.stored.high_watermark)
     }

@@ -56,6 +56,8 @@ pub(crate) enum Timer {
     Written,
     /// The sync of this partition ends.
     Synced(i32),
+    /// The sync of the journal's oldest group ends.
+    Journaled,
     /// Carry out the quorum's effects, after a burst of inputs.
     Flush,
 }

@@ -37,6 +37,8 @@ pub struct Report {
     pub truncations: u64,
     /// Times that a replica emptied its log, because the leader had deleted its next records.
     pub restarts: u64,
+    /// Batches that only a journal had.
+    pub restored: u64,
     /// Retries of the idempotent producer that a leader recognised.
     pub duplicates: u64,
     /// Producer epochs that coordinators gave out.
@@ -128,6 +130,7 @@ impl World {
             records: records.sum::<i64>().cast_unsigned(),
             snapshots: history.snapshots,
             truncations: history.truncations,
+            restored: history.restored,
             restarts: history.restarts,
             duplicates: history.acknowledged.duplicates,
             producer_epochs: history.acknowledged.producers.len() as u64,

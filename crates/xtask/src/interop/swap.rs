@@ -8,7 +8,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 use super::PROGRAM;
 use super::deadline::Deadline;
@@ -43,6 +43,9 @@ pub fn run(profile: Profile) -> Result<()> {
     println!("swap: a directory formatted by Mainstem");
     formatted(profile).context("swap: a directory formatted by Mainstem")?;
     println!("  both systems can use it");
+    println!("swap: Apache Kafka takes over after a kill");
+    after_kill(profile).context("swap: Apache Kafka takes over after a kill")?;
+    println!("  it finds every record, and its changes outlast the stale journal");
     for first in [Which::Mainstem, Which::Kafka] {
         println!("swap: {first:?} starts");
         let checks = swap(first, profile).with_context(|| format!("swap: {first:?} starts"))?;
@@ -85,6 +88,40 @@ fn formatted(profile: Profile) -> Result<()> {
     if !topic.exists() {
         bail!("{} doesn't exist", topic.display());
     }
+    Ok(())
+}
+
+/// Apache Kafka ignores the journal. Once it has run, Mainstem must not replay it.
+fn after_kill(profile: Profile) -> Result<()> {
+    let dir = TempDir::new("killed")?;
+    let mut settings = settings(Which::Mainstem, profile);
+    // A small journal starts at once.
+    let small = ("journal.bytes".to_owned(), "1048576".to_owned());
+    settings.properties.push(small);
+    let mut system = System::start(Which::Mainstem, dir.path().to_owned(), settings)?;
+    let bootstrap = system.bootstrap();
+    let kcat = || {
+        let mut kcat = Command::new("kcat");
+        kcat.args(["-q", "-b", &bootstrap, "-t", "orders", "-p", "0"]);
+        kcat
+    };
+    let (mut expected, input) = (String::new(), dir.path().join("record"));
+    for run in 0..3 {
+        for number in 0..4 {
+            let record = format!("{run}-{number}\n");
+            std::fs::write(&input, &record)?;
+            must(kcat().args(["-P", "-l"]).arg(&input))?;
+            expected += &record;
+        }
+        let found = String::from_utf8(kcat().args(["-C", "-e"]).output()?.stdout)?;
+        ensure!(found == expected, "{:?} has {found:?}", system.which());
+        system.kill()?;
+        if run < 2 {
+            system.exchange()?;
+        }
+    }
+    let stale = system.data().join("mainstem-journal.stale");
+    ensure!(stale.exists(), "the stale journal wasn't set aside");
     Ok(())
 }
 

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
 
+mod journal;
+
 use std::ops::Range;
 
 use mainstem_sim::{Report, run};
@@ -13,9 +15,9 @@ const SEEDS: u64 = 200;
 /// The failures that are shown.
 const FAILURES_MAX: usize = 5;
 
-fn seeds() -> Range<u64> {
+fn seeds(default: u64) -> Range<u64> {
     let Ok(text) = std::env::var("MAINSTEM_SIM_SEEDS") else {
-        return 0..SEEDS;
+        return 0..default;
     };
     let (count, first) = text.split_once('@').unwrap_or((&text, "0"));
     let first: u64 = first.parse().unwrap();
@@ -25,7 +27,7 @@ fn seeds() -> Range<u64> {
 #[test]
 fn a_cluster_keeps_its_invariants_and_heals() {
     let (mut reports, mut failures) = (Vec::new(), Vec::new());
-    for seed in seeds() {
+    for seed in seeds(SEEDS) {
         match run(seed) {
             Ok(report) => reports.push(report),
             Err(failure) => failures.push(failure),
@@ -63,6 +65,7 @@ fn a_cluster_keeps_its_invariants_and_heals() {
     total("duplicates", |report| report.duplicates);
     total("producer epochs", |report| report.producer_epochs);
     total("power cuts", |report| report.power_cuts);
+    total("restored batches", |report| report.restored);
     total("wipes", |report| report.wipes);
     let offline = reports.iter().filter(|it| it.needs_operator).count();
     println!("{offline} runs left a partition to the operator");
