@@ -70,6 +70,7 @@ pub(super) fn run(options: &Options) -> Result<Run> {
         built(&options.dist, Profile::Dist)?,
     );
     let beside = Beside {
+        load: None,
         rounds: options.rounds,
         quick: options.quick,
         share_memory: false,

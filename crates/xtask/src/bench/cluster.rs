@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 
 use super::lean::{self, Connection, Outcome, Shape};
-use super::loads::{LARGE, SINGLE};
+use super::loads::{LARGE, MEDIUM, SINGLE, note_latencies};
 use super::node::Node;
 use super::report::Report;
 use super::wire::{self, Placement};
@@ -49,7 +49,11 @@ pub(super) fn run(beside: &Beside) -> Result<Run> {
     })?;
     let (what, bytes) = ("128 KiB batches in", run.bytes(BYTES));
     // A round has half the bytes of a lone node's round.
-    run.by_turns(2 * run.warm_up_rounds(), what, |on| cpu(on, what, bytes))?;
+    run.by_turns(2 * run.warm_up_rounds(), what, |on| {
+        cpu(on, what, LARGE, bytes)
+    })?;
+    let what = "16 KiB batches in";
+    run.by_turns(0, what, |on| cpu(on, what, MEDIUM, bytes))?;
     let what = "one 1 KB record in flight per partition";
     let appends = run.bytes(APPENDS) as usize;
     run.by_turns(run.warm_up_rounds(), what, |on| latency(on, what, appends))?;
@@ -126,9 +130,14 @@ fn batch(shape: Shape) -> Result<Vec<u8>> {
     Ok(wire::batch(shape.records, shape.value_bytes, now_ms))
 }
 
-/// Sends large batches on one connection per node. Each request has a batch for every partition that the node leads.
-fn cpu((node, report): (&mut Node, &mut Report), what: &str, bytes: f64) -> Result<()> {
-    let (topic, batch) = (Topic::create(node)?, batch(LARGE)?);
+/// Sends batches on one connection per node. Each request has a batch for every partition that the node leads.
+fn cpu(
+    (node, report): (&mut Node, &mut Report),
+    what: &str,
+    shape: Shape,
+    bytes: f64,
+) -> Result<()> {
+    let (topic, batch) = (Topic::create(node)?, batch(shape)?);
     let all = topic.settle()?;
     let requests = (bytes as usize).div_ceil(batch.len() * all.len());
     let (usage, outcome) = node.measure(|| {
@@ -140,7 +149,7 @@ fn cpu((node, report): (&mut Node, &mut Report), what: &str, bytes: f64) -> Resu
             }
             let frame = wire::produce(&topic.name, &led, &batch);
             let frames = std::iter::repeat_n(&frame, requests);
-            lean::send(topic.address(index + 1)?, frames, LARGE.in_flight)
+            lean::send(topic.address(index + 1)?, frames, shape.in_flight)
         })
     })?;
     let name = node.contender.name;
@@ -171,14 +180,7 @@ fn latency((node, report): (&mut Node, &mut Report), what: &str, appends: usize)
             Ok(outcome)
         })
     })?;
-    let mut latencies = outcome.latencies;
-    latencies.sort();
-    for (unit, percent) in [("p50 in ms", 50), ("p99 in ms", 99)] {
-        let latency = latencies.get(latencies.len() * percent / 100);
-        let latency = latency.context("no request was sent")?.as_secs_f64() * 1000.0;
-        report.note((what, unit), node.contender.name, latency);
-    }
-    Ok(())
+    note_latencies((node, report), what, outcome)
 }
 
 /// How far an outage is.

@@ -183,6 +183,33 @@ pub fn wait_until_led(bootstrap: &str, topic: &str, partitions: i32) -> Result<(
 }
 
 pub fn produce(load: Load<'_>) -> Result<Outcome> {
+    produce_with(load, |_, frames| {
+        send(load.target, frames, load.shape.in_flight)
+    })
+}
+
+/// Sends so many requests per second, one at a time on each connection. Latency counts from when a request is due, so a stall counts for every
+/// request that it delays.
+pub fn produce_paced(load: Load<'_>, per_second: f64) -> Result<Outcome> {
+    let step = Duration::from_secs_f64(1.0 / per_second);
+    produce_with(load, |at, frames| {
+        let (mut connection, mut outcome) = (Connection::open(load.target)?, Outcome::default());
+        let mut due = Instant::now() + step * at.unsigned_abs();
+        for frame in frames {
+            std::thread::sleep(due.saturating_duration_since(Instant::now()));
+            wire::check_produced(&connection.ask(frame)?)?;
+            outcome.latencies.push(due.elapsed());
+            due += step * load.shape.connections.unsigned_abs();
+        }
+        Ok(outcome)
+    })
+}
+
+/// `send` gets the index of a connection, and its frames.
+fn produce_with(
+    load: Load<'_>,
+    send: impl Fn(i32, &mut dyn Iterator<Item = &Vec<u8>>) -> Result<Outcome> + Sync,
+) -> Result<Outcome> {
     let shape = load.shape;
     let now_ms = std::time::SystemTime::UNIX_EPOCH.elapsed()?.as_millis();
     let batch = wire::batch(shape.records, shape.value_bytes, i64::try_from(now_ms)?);
@@ -196,20 +223,16 @@ pub fn produce(load: Load<'_>) -> Result<Outcome> {
             wire::produce(load.topic, &partitions.collect::<Vec<_>>(), &batch)
         });
         let frames: Vec<Vec<u8>> = frames.collect();
-        let mut outcome = send(
-            load.target,
-            frames.iter().cycle().take(each),
-            shape.in_flight,
-        )?;
+        let mut outcome = send(at, &mut frames.iter().cycle().take(each))?;
         outcome.bytes = frame_bytes * u64::try_from(each)?;
         Ok(outcome)
     })
 }
 
 /// Sends Produce requests on one connection, and waits for all responses.
-pub(super) fn send<'a>(
+pub(super) fn send<'a, 'b>(
     target: impl Into<Target<'a>>,
-    frames: impl Iterator<Item = &'a Vec<u8>>,
+    frames: impl Iterator<Item = &'b Vec<u8>>,
     in_flight: usize,
 ) -> Result<Outcome> {
     let mut connection = Connection::open(target)?;

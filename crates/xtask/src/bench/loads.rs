@@ -1,8 +1,8 @@
 //! Runs one round of each load on one node.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
-use super::lean::{self, Shape};
+use super::lean::{self, Outcome, Shape};
 use super::node::{Node, Usage};
 use super::report::Report;
 use super::{apache, process};
@@ -74,6 +74,55 @@ pub fn lean(
     Ok(())
 }
 
+/// Runs `work` with a load of single records for a new topic.
+fn with_singles<R>(
+    node: &mut Node,
+    bytes: f64,
+    work: impl FnOnce(lean::Load<'_>) -> Result<R>,
+) -> Result<R> {
+    let topic = node.create_topic(SINGLE.partitions, &[])?;
+    let bootstrap = node.system.bootstrap();
+    lean::wait_until_led(&bootstrap, &topic, SINGLE.partitions)?;
+    work(lean::Load {
+        target: (&bootstrap).into(),
+        topic: &topic,
+        shape: SINGLE,
+        requests: SINGLE.requests(bytes),
+    })
+}
+
+/// The most single records that a node takes per second.
+pub fn peak(node: &mut Node, bytes: f64) -> Result<f64> {
+    let outcome = with_singles(node, bytes, lean::produce)?;
+    Ok(outcome.latencies.len() as f64 / outcome.seconds)
+}
+
+/// Measures the latency of single records that arrive at a fixed rate.
+pub fn paced(
+    (node, report): (&mut Node, &mut Report),
+    what: &str,
+    per_second: f64,
+    bytes: f64,
+) -> Result<()> {
+    let outcome = with_singles(node, bytes, |load| lean::produce_paced(load, per_second))?;
+    note_latencies((node, report), what, outcome)
+}
+
+pub fn note_latencies(
+    (node, report): (&Node, &mut Report),
+    what: &str,
+    outcome: Outcome,
+) -> Result<()> {
+    let mut latencies = outcome.latencies;
+    latencies.sort();
+    for (unit, percent) in [("p50 in ms", 50), ("p99 in ms", 99)] {
+        let latency = latencies.get(latencies.len() * percent / 100);
+        let latency = latency.context("no request was sent")?.as_secs_f64() * 1000.0;
+        report.note((what, unit), node.contender.name, latency);
+    }
+    Ok(())
+}
+
 #[derive(Debug, Clone, Copy)]
 pub struct Records {
     pub bytes: usize,
@@ -128,19 +177,15 @@ pub fn durable(
         requests: shape.requests(APPENDS * share * shape.value_bytes as f64),
     };
     lean::wait_until_led(&bootstrap, &topic, shape.partitions)?;
+    // Deleting 1,000 partitions costs more than the appends. An uncounted run pays for that.
+    node.measure(|| lean::produce(load))?;
     let (usage, outcome) = node.measure(|| lean::produce(load))?;
     let (name, appends) = (node.contender.name, outcome.latencies.len() as f64);
     let cpu = (usage.user + usage.system) * 1e6 / appends;
     report.note((what, "CPU-µs each"), name, cpu);
     let rate = appends / outcome.seconds;
     report.note_rate((what, "per second"), name, rate);
-    let mut latencies = outcome.latencies;
-    latencies.sort();
-    if let Some(p99) = latencies.get(latencies.len() * 99 / 100) {
-        let p99 = p99.as_secs_f64() * 1000.0;
-        report.note((what, "p99 in ms"), name, p99);
-    }
-    Ok(())
+    note_latencies((node, report), what, outcome)
 }
 
 /// Measures CPU and memory of idle nodes, all at the same time.

@@ -2,7 +2,7 @@
 //! producing and consuming, `transactions` covers exactly-once producing, and `load` covers the offsets of groups after a start. `sql`
 //! compares views with Flink, and `connect` compares connectors with Apache Kafka Connect. `console` measures what the
 //! console costs producers, `security` what TLS, logins and ACLs cost, and `idle` what an unused node costs. `builds` compares `release` with `dist`.
-//! `cluster` compares three nodes with three brokers.
+//! `cluster` compares three nodes with three brokers, and `partitions` measures a node with many partitions.
 //!
 //! All contenders run at the same time and take turns with each load. Compare CPU seconds: on shared cores they vary by less than a
 //! tenth, but wall-clock times vary more. `docs/performance.md` says how to read the table.
@@ -17,6 +17,7 @@ mod lean;
 mod load;
 mod loads;
 mod node;
+mod partitions;
 mod process;
 mod report;
 mod security;
@@ -54,6 +55,8 @@ enum Bench {
     Security(Beside),
     /// Compare three nodes with three brokers of Apache Kafka, also while one is killed or stopped.
     Cluster(Beside),
+    /// Measure how a node with 20,000 partitions starts and stops.
+    Partitions(Beside),
     /// Compare views with Flink SQL on the same node.
     Sql(sql::Options),
     /// Compare connectors with Apache Kafka Connect and Debezium on the same node.
@@ -87,6 +90,9 @@ struct Beside {
     /// Compare with another build of Mainstem, too; may be repeated.
     #[arg(long = "binary", value_name = "NAME=PATH", value_parser = other_build)]
     binaries: Vec<(String, PathBuf)>,
+    /// Run only the loads whose names contain this text. Apache Kafka warms up in the first load.
+    #[arg(long, value_name = "TEXT")]
+    load: Option<String>,
     /// Leave out Apache's load tools.
     #[arg(long)]
     lean: bool,
@@ -98,6 +104,13 @@ const CONTENDERS: &[Contender] = &[
         which: Which::Mainstem,
         binary: None,
         properties: &[],
+        durable: Some(&[]),
+    },
+    Contender {
+        name: "mainstem no journal",
+        which: Which::Mainstem,
+        binary: None,
+        properties: &[("journal.bytes", "0")],
         durable: Some(&[]),
     },
     Contender {
@@ -131,6 +144,7 @@ struct Run {
     report: Report,
     rounds: usize,
     quick: bool,
+    load: Option<String>,
     /// Deleted after the nodes have stopped.
     _dir: TempDir,
     /// Memory that nobody else can use.
@@ -164,6 +178,7 @@ pub fn run(options: &Options) -> Result<()> {
         }
         Bench::Security(beside) => run = security::run(beside)?,
         Bench::Cluster(beside) => run = cluster::run(beside)?,
+        Bench::Partitions(beside) => run = partitions::run(beside)?,
         Bench::Builds(options) => run = builds::run(options)?,
         Bench::Connect(options) => return connect::run(options),
         Bench::Console(options) => return console::run(options),
@@ -249,6 +264,7 @@ impl Run {
             report: Report::new(rounds),
             rounds,
             quick: beside.quick,
+            load: beside.load.clone(),
             _dir: dir,
             _held: held,
         })
@@ -262,6 +278,9 @@ impl Run {
         what: &str,
         turn: impl Fn((&mut Node, &mut Report)) -> Result<()>,
     ) -> Result<()> {
+        if self.skips(what) {
+            return Ok(());
+        }
         let (least, most) = match self.quick {
             true => (1, 1),
             false => (
@@ -287,6 +306,10 @@ impl Run {
         eprintln!("{what}: the last rounds differ by more than a tenth");
         self.print_table();
         Ok(())
+    }
+
+    fn skips(&self, what: &str) -> bool {
+        self.load.as_ref().is_some_and(|text| !what.contains(text))
     }
 
     /// Prints everything measured so far, so that an interrupted run isn't lost.
@@ -327,7 +350,14 @@ impl Run {
         self.by_turns(0, what, |on| loads::lean(on, (what, None), MEDIUM, bytes))?;
         let what = "batches of one 1 KB record in";
         let fewer = bytes / 5.0;
-        self.by_turns(0, what, |on| loads::lean(on, (what, None), SINGLE, fewer))
+        self.by_turns(0, what, |on| loads::lean(on, (what, None), SINGLE, fewer))?;
+        let what = "the same at 30 % of the last column's peak";
+        if self.skips(what) {
+            return Ok(());
+        }
+        let reference = self.nodes.last_mut().context("no contender was chosen")?;
+        let rate = 0.3 * loads::peak(reference, fewer)?;
+        self.by_turns(0, what, |on| loads::paced(on, what, rate, fewer / 10.0))
     }
 
     fn apache_loads(&mut self) -> Result<()> {
@@ -367,6 +397,7 @@ impl Run {
         for (what, partitions) in [
             ("durable appends to one partition", 1),
             ("durable appends to 100 partitions", 100),
+            ("durable appends to 1,000 partitions", 1000),
         ] {
             self.by_turns(0, what, |on| loads::durable(on, what, partitions, share))?;
         }
