@@ -101,14 +101,16 @@ pub const JOURNAL_DISK_SHARE: u64 = 20;
 pub const JOURNAL_RETRY: Duration = Duration::from_millis(200);
 /// How often the journal's writer looks whether the disk is under strain.
 pub const JOURNAL_TICK: Duration = Duration::from_millis(100);
-/// The time under strain over which throughput is compared, with the journal and without.
+/// The time under strain over which the journal's throughput is measured.
 pub const JOURNAL_WINDOW: Duration = Duration::from_secs(1);
+/// The same during a pause. It is longer, so that one slow second doesn't end the pause.
+pub const JOURNAL_PAUSE_WINDOW: Duration = Duration::from_secs(3);
 /// If a log has fewer bytes in an average group, flushing it would write more than the journal does.
 pub const JOURNAL_SHARE_BYTES_MIN: u64 = 8 * 1024;
 /// A pause of the journal costs CPU time, so it must raise the throughput by this factor.
-pub const JOURNAL_GAIN_MIN: f64 = 1.25;
+pub const JOURNAL_GAIN_MIN: f64 = 1.1;
 /// Windows between a pause that didn't, and the next one.
-pub const JOURNAL_TRIAL_WINDOWS: u32 = 20;
+pub const JOURNAL_TRIAL_WINDOWS: u32 = 60;
 /// The longest pause of the journal.
 pub const JOURNAL_PAUSE: Duration = Duration::from_secs(60);
 /// A member of a cluster gives up its partitions and the quorum if a write or a sync takes longer.

@@ -6,8 +6,8 @@
 use std::time::{Duration, Instant};
 
 use crate::limits::{
-    JOURNAL_GAIN_MIN, JOURNAL_PAUSE, JOURNAL_SHARE_BYTES_MIN, JOURNAL_TICK, JOURNAL_TRIAL_WINDOWS,
-    JOURNAL_WINDOW,
+    JOURNAL_GAIN_MIN, JOURNAL_PAUSE, JOURNAL_PAUSE_WINDOW, JOURNAL_SHARE_BYTES_MIN, JOURNAL_TICK,
+    JOURNAL_TRIAL_WINDOWS, JOURNAL_WINDOW,
 };
 
 /// What the writer has seen in some time.
@@ -78,7 +78,7 @@ impl Pace {
         if is_strained {
             self.window = (self.window.0 + tick.bytes, self.window.1 + length);
         }
-        if self.window.1 >= JOURNAL_WINDOW {
+        if self.window.1 >= self.mode.window() {
             let (bytes, length) = std::mem::take(&mut self.window);
             self.mode = self.mode.after(bytes as f64 / length.as_secs_f64(), now);
         }
@@ -86,6 +86,13 @@ impl Pace {
 }
 
 impl Mode {
+    fn window(self) -> Duration {
+        match self {
+            Self::Running { .. } => JOURNAL_WINDOW,
+            Self::Paused { .. } => JOURNAL_PAUSE_WINDOW,
+        }
+    }
+
     /// The mode after a window with so many bytes per second.
     fn after(self, rate: f64, now: Instant) -> Self {
         let running = |windows_to_trial| Self::Running { windows_to_trial };
