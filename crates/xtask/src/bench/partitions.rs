@@ -38,12 +38,14 @@ fn round((node, report): (&mut Node, &mut Report), topics: &[String]) -> Result<
         node.contender.name,
         memory,
     );
+    // A node listens before its logs are open.
+    let accepts = |node: &Node| lean::wait_until_led(&node.system.bootstrap(), &topics[0], 1);
     timed((node, report), "ready after kill -9", |it| {
-        it.system.restart()
+        it.system.restart().and_then(|()| accepts(it))
     })?;
     timed((node, report), "clean stop", |it| it.system.terminate())?;
     timed((node, report), "ready after a clean stop", |it| {
-        System::start_again(&mut [&mut it.system])
+        System::start_again(&mut [&mut it.system]).and_then(|()| accepts(it))
     })
 }
 
