@@ -2,7 +2,8 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::{Arc, Condvar, Mutex, OnceLock};
+use std::thread::ThreadId;
 
 use bytes::Bytes;
 use mainstem_broker::{NodeConfig, start};
@@ -21,6 +22,7 @@ use super::wire::{Wire, batch, code, config, node, produce, request_bytes, topic
 struct Gate {
     state: Mutex<GateState>,
     changed: Condvar,
+    starter: OnceLock<ThreadId>,
 }
 
 #[derive(Debug, Default)]
@@ -37,8 +39,10 @@ impl Gate {
     }
 
     fn pass(&self, path: &Path) {
-        // The threads that open the logs at startup have no name. Don't block them.
-        if std::thread::current().name().is_none() || !self.is_closed_for(path) {
+        // The test's own thread opens the logs at startup, with helpers that have no name. Don't block them.
+        let thread = std::thread::current();
+        let is_starter = self.starter.get() == Some(&thread.id());
+        if is_starter || thread.name().is_none() || !self.is_closed_for(path) {
             return;
         }
         let mut state = self.state.lock().unwrap();
@@ -78,6 +82,7 @@ impl Hooks for Gate {
 }
 
 fn gated(dir: &Path, gate: &Arc<Gate>) -> NodeConfig {
+    gate.starter.get_or_init(|| std::thread::current().id());
     NodeConfig {
         disk: Some(Arc::new(HookedDisk(gate.clone()))),
         ..config(dir, &[])
