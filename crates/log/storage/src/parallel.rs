@@ -3,7 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 use std::thread::{Builder, scope};
 
-/// Maps the items on up to `threads` threads, of which the caller's is one. The results keep their order. An error skips the rest.
+/// Maps the items on up to `threads` threads, including the caller's. The results keep their order. An error skips the rest.
 pub fn in_parallel<T, R: Send, E: Send>(
     threads: usize,
     items: impl ExactSizeIterator<Item = T> + Send,

@@ -188,7 +188,7 @@ pub fn produce(load: Load<'_>) -> Result<Outcome> {
     })
 }
 
-/// Sends so many requests per second, one at a time on each connection. Latency counts from when a request is due, so a stall counts for every
+/// Sends requests at a fixed rate, one at a time on each connection. Latency counts from when a request is due, so a stall counts for every
 /// request that it delays.
 pub fn produce_paced(load: Load<'_>, per_second: f64) -> Result<Outcome> {
     let step = Duration::from_secs_f64(1.0 / per_second);

@@ -145,7 +145,7 @@ impl Ring {
         self.due_for_flush()
     }
 
-    /// The logs take turns at an even pace. If all were flushed at once, the next group would wait behind all of their bytes.
+    /// The logs take turns at an even pace. If all were flushed at once, the next group would wait for all of their bytes.
     fn due_for_flush(&mut self) -> Vec<LogId> {
         let JournalOptions {
             file_bytes,
