@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use mainstem_metadata::MetadataImage;
+use mainstem_storage::Tails;
 
 use crate::clock::now_ms;
 use crate::config::Properties;
@@ -67,6 +68,7 @@ pub(crate) struct Housekeeper {
     pub(crate) partitions: Arc<Partitions>,
     pub(crate) log_dirs: Arc<LogDirs>,
     pub(crate) space: Arc<DiskSpace>,
+    pub(crate) tails: Option<Arc<Tails>>,
 }
 
 impl Housekeeper {
@@ -103,6 +105,20 @@ impl Housekeeper {
         let now_ms = now_ms();
         for partition in self.partitions.all() {
             partition.sync_when_due(now_ms);
+        }
+    }
+
+    /// One duty does both, so that an idle node wakes up only once.
+    fn tick(&self) {
+        self.flush_tails();
+        self.look_at_space();
+    }
+
+    fn flush_tails(&self) {
+        for (topic, index) in self.tails.iter().flat_map(|tails| tails.tick()) {
+            if let Some(partition) = self.partitions.by_id(topic, index) {
+                partition.sync_soon();
+            }
         }
     }
 
@@ -189,7 +205,7 @@ fn duties(properties: &Properties) -> [Duty; 5] {
         Duty::new(flush, Housekeeper::flush_old),
         Duty::new(expiry, Housekeeper::expire_producers),
         Duty::new(CHECKPOINT, Housekeeper::checkpoint),
-        Duty::new(DISK_LOOK, Housekeeper::look_at_space),
+        Duty::new(DISK_LOOK, Housekeeper::tick),
     ]
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The threads use partitions only through [`Syncable`].
 //!
-//! A partition is in the queue at most once. Records appended during a sync form the next group, so there is no timer: an idle partition is synced at
+//! A partition has one sync at a time. Records appended during a sync form the next group, so there is no timer: an idle partition is synced at
 //! once, and the records of a busy one are batched. Several threads sync different partitions at the same time, and the file system commits them together.
 //!
 //! A sync that couldn't start because no file descriptor was free is retried. A sync that failed is never retried.
@@ -16,8 +16,8 @@ use std::time::Instant;
 
 use mainstem_protocol::Str;
 use mainstem_stdx::lock;
-use mainstem_storage::SyncTicket;
 use mainstem_storage::journal::Journal;
+use mainstem_storage::{SyncTicket, TailOptions, Tails};
 use tokio::sync::Notify;
 
 use crate::clock::uptime_ms;
@@ -33,6 +33,9 @@ pub(crate) trait Syncable: Debug + Send + Sync {
     /// The topic and the index, for warnings.
     fn name(&self) -> (&Str, i32);
 
+    /// Requests a sync. Returns true unless the partition is in the queue already, or being synced.
+    fn want_sync(&self) -> bool;
+
     /// Returns what must be synced, or `None` if there is nothing to sync.
     fn begin_sync(&self) -> Option<SyncTicket>;
 
@@ -43,8 +46,16 @@ pub(crate) trait Syncable: Debug + Send + Sync {
     fn end_sync(&self, ticket: &SyncTicket, result: std::io::Result<()>) -> bool;
 }
 
-/// A partition to sync. If its sync couldn't start, the ticket is kept for the retry.
-type Due = (Arc<dyn Syncable>, Option<SyncTicket>);
+type Due = (Arc<dyn Syncable>, Stage);
+
+#[derive(Debug)]
+enum Stage {
+    /// The partition doesn't know of the request yet.
+    Asked,
+    Queued,
+    /// Its sync couldn't start.
+    Tried(SyncTicket),
+}
 
 #[derive(Debug)]
 pub(crate) struct SyncQueue {
@@ -52,6 +63,8 @@ pub(crate) struct SyncQueue {
     pub(crate) wakeups: Arc<Wakeups>,
     /// `None` if the journal is off.
     pub(crate) journal: Option<Arc<Journal>>,
+    /// `None` if they are off.
+    pub(crate) tails: Option<Arc<Tails>>,
     /// Groups of the journal that were synced.
     pub(crate) journal_groups: AtomicU64,
     /// How long flushes and groups took.
@@ -73,6 +86,7 @@ impl SyncQueue {
         Self {
             wakeups,
             journal: None,
+            tails: None,
             journal_groups: AtomicU64::new(0),
             took: Histogram::default(),
             warnings: Warnings::default(),
@@ -90,6 +104,11 @@ impl SyncQueue {
         Self { journal, ..self }
     }
 
+    pub(crate) fn with_tails(self, bytes: u64) -> Self {
+        let tails = (bytes > 0).then(|| Arc::new(Tails::new(TailOptions::with_bytes(bytes))));
+        Self { tails, ..self }
+    }
+
     /// True while the disk hangs, and from the failure of a log until the node restarts. It takes no lock.
     pub(crate) fn is_stuck(&self) -> bool {
         self.has_failure.load(Ordering::Relaxed) || self.watch.hangs(uptime_ms())
@@ -101,7 +120,12 @@ impl SyncQueue {
     }
 
     pub(crate) fn push(&self, partition: Arc<dyn Syncable>) {
-        self.put((partition, None));
+        self.put((partition, Stage::Queued));
+    }
+
+    /// Requests a sync without the partition's lock, which a truncation holds for long.
+    pub(crate) fn ask(&self, partition: Arc<dyn Syncable>) {
+        self.put((partition, Stage::Asked));
     }
 
     fn put(&self, due: Due) {
@@ -170,8 +194,13 @@ pub(crate) fn start(queue: &Arc<SyncQueue>) -> std::io::Result<Vec<JoinHandle<()
 }
 
 fn run(queue: &SyncQueue) {
-    while let Some((partition, tried)) = queue.pop() {
-        let Some(ticket) = tried.or_else(|| partition.begin_sync()) else {
+    while let Some((partition, stage)) = queue.pop() {
+        let ticket = match stage {
+            Stage::Asked if !partition.want_sync() => None,
+            Stage::Asked | Stage::Queued => partition.begin_sync(),
+            Stage::Tried(ticket) => Some(ticket),
+        };
+        let Some(ticket) = ticket else {
             continue;
         };
         let began = Instant::now();
@@ -189,7 +218,7 @@ fn run(queue: &SyncQueue) {
             // Other partitions may not need a descriptor, so this one goes to the end of the queue. The sleep gives other tasks time to release
             // descriptors.
             std::thread::sleep(DESCRIPTOR_RETRY);
-            queue.put((partition, Some(ticket)));
+            queue.put((partition, Stage::Tried(ticket)));
             continue;
         }
         queue.took.record(began.elapsed());

@@ -200,6 +200,12 @@ impl Log {
                 .make_room(&*self.disk, &self.dir, segment)?;
         }
         let interval = self.config.index_interval_bytes;
-        self.segments.append(header, parts, interval, now_ms)
+        let has_ended_tail = self.segments.append(header, parts, interval, now_ms)?;
+        match &mut self.heat {
+            Some(heat) if has_ended_tail => heat.rest(),
+            Some(heat) => heat.note(to_u64(header.size_in_bytes())),
+            None => {}
+        }
+        Ok(())
     }
 }

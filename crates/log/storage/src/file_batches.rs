@@ -6,7 +6,7 @@ use std::os::fd::AsFd;
 
 use mainstem_protocol::batch::BatchHeader;
 
-use crate::disk::SystemFile;
+use crate::disk::{DiskFile, SystemFile};
 use crate::limits::{SCAN_BYTES, SEND_BATCHES_SCANNED, SEND_BYTES_MIN};
 use crate::read::{LogSlice, ReadError};
 use crate::scan::{Found, to_u64, to_usize};
@@ -100,6 +100,7 @@ impl Span {
     /// Finds the batches without reading them if that is cheaper, and reads them otherwise. `None` as for [`Self::read`].
     pub fn find_or_read(&self) -> Result<Option<FoundBatches>, ReadError> {
         let start = self.start()?;
+        self.view.file.note_reader(start);
         if let Some(stored) = self.find_stored(start)? {
             return Ok(Some(FoundBatches::Stored(stored)));
         }
@@ -108,7 +109,8 @@ impl Span {
 
     /// The batches in their file. `None` if they are few, or if the system can't send from the file.
     fn find_stored(&self, start: u64) -> Result<Option<StoredBatches>, ReadError> {
-        let left = to_usize(self.view.size.saturating_sub(start));
+        let file_end = self.view.size.min(self.view.file.tail_start());
+        let left = to_usize(file_end.saturating_sub(start));
         if left.min(self.max_bytes) < SEND_BYTES_MIN {
             return Ok(None);
         }
@@ -123,13 +125,16 @@ impl Span {
         };
         let end = self.find_end(position, &first_header);
         let (length, next_offset) = end.map_err(|error| self.view.disk_error(&error))?;
-        Ok((length >= SEND_BYTES_MIN).then_some(StoredBatches {
-            file,
-            position,
-            length,
-            next_offset,
-            first_header,
-        }))
+        let is_in_file = position + to_u64(length) <= file_end;
+        Ok(
+            (length >= SEND_BYTES_MIN && is_in_file).then_some(StoredBatches {
+                file,
+                position,
+                length,
+                next_offset,
+                first_header,
+            }),
+        )
     }
 
     /// The size of the batches to return from `position` on, and the next offset after them.

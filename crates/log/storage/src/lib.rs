@@ -41,6 +41,7 @@ mod segments;
 pub mod span;
 mod start_position;
 mod sync;
+mod tail;
 mod time_index;
 mod time_span;
 mod transactions;
@@ -67,6 +68,7 @@ pub use replay::{ReplayError, Replayed, StoredJournal};
 pub use retention::RemovedSegments;
 pub use span::Span;
 pub use sync::SyncTicket;
+pub use tail::{TailOptions, Tails};
 pub use time_span::{KeepSearching, MaxTimestampSpan, TimeSpan};
 pub use transactions::{AbortedSpan, AbortedTransaction};
 pub use validate::{

@@ -63,5 +63,23 @@ pub const UNFLUSHED_BYTES_MAX: u64 = 4 * 1024 * 1024;
 pub const JOURNAL_FLUSH_BYTES: usize = 1024 * 1024;
 /// Zeroing this many bytes costs about as much as flushing a batch. The first file is made when the flushes have cost as much as it does.
 pub const JOURNAL_ZEROED_PER_BATCH: usize = 64 * 1024;
+/// The largest `tail.bytes`.
+pub const TAIL_BYTES_MAX: u64 = 1 << 40;
+/// Most tails of a node. Each has a descriptor of its own.
+pub const TAILS_MAX: u64 = 256;
+/// The unit of a tail's memory. A direct write has up to two.
+pub const TAIL_BLOCK_BYTES: u64 = 512 * 1024;
+/// A node has at most one tail for so many blocks. With fewer, tails would run out of memory between two flushes.
+pub const TAIL_BLOCKS_MIN: u64 = 6;
+/// A log with so many bytes in a second gets a tail.
+pub const TAIL_BUSY_BYTES: u64 = 1024 * 1024;
+/// A direct write is one more wait for the disk, which fewer bytes don't pay for.
+pub const TAIL_DIRECT_BYTES_MIN: u64 = 32 * 1024;
+/// The disk space that a tail reserves, and so the most bytes that it takes between two flushes.
+pub const TAIL_RESERVED_BYTES: u64 = 32 * 1024 * 1024;
+/// Nothing is reserved on a disk with less free space, so that all of it is left for records.
+pub const TAIL_FREE_BYTES_MIN: u64 = 2 * 1024 * 1024 * 1024;
+/// Seconds without a tail, after one had no room or a batch had to reach the page cache.
+pub const TAIL_REST_TICKS: u64 = 10;
 
 const _: () = assert!(UNPACK_BYTES_MIN < UNPACK_BYTES_MAX);

@@ -20,6 +20,7 @@ use crate::leader_epochs::{self, LeaderEpochs};
 use crate::mark::Mark;
 use crate::producers::{ProducerEntry, Producers};
 use crate::segments::Segments;
+use crate::tail::Heat;
 use crate::transactions::Transactions;
 use crate::unsynced::Unsynced;
 
@@ -38,6 +39,8 @@ pub struct Log {
     /// Those of them that tickets have taken.
     pub(crate) ticketed_bytes: u64,
     pub(crate) journal: Option<Link>,
+    /// `None` if the log never gets a tail.
+    pub(crate) heat: Option<Heat>,
     /// True if a batch is neither in the journal nor in a ticket.
     pub(crate) has_bypassed: bool,
     pub(crate) producers: Producers,

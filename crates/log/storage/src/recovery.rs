@@ -224,6 +224,7 @@ impl Log {
             appended_bytes: 0,
             ticketed_bytes: 0,
             journal: None,
+            heat: None,
             has_bypassed: false,
             transactions,
             producers: Producers::load(&*disk, &dir, &segments, &listing.snapshots)?,

@@ -22,6 +22,7 @@ use crate::index::Entry;
 use crate::limits::{RECENT_BATCHES, SEGMENT_BYTES_MAX};
 use crate::offset_index::{OffsetEntry, OffsetIndex};
 use crate::scan::{Found, HeaderScan, to_u64};
+use crate::tail::SegmentFile;
 use crate::time_index::{TimeEntry, TimeIndex};
 
 pub(crate) fn file_name(base_offset: i64, extension: &str) -> String {
@@ -31,7 +32,7 @@ pub(crate) fn file_name(base_offset: i64, extension: &str) -> String {
 #[derive(Debug)]
 pub(crate) struct Segment {
     base_offset: i64,
-    file: Arc<dyn DiskFile>,
+    file: Arc<SegmentFile>,
     size: u64,
     offsets: OffsetIndex,
     times: TimeIndex,
@@ -67,7 +68,7 @@ impl Segment {
         base_offset: i64,
         now_ms: i64,
     ) -> io::Result<Self> {
-        let file = disk.open(log, true)?;
+        let file = SegmentFile::open(disk, log, true)?;
         file.set_length(0)?;
         Ok(Self {
             base_offset,
@@ -92,7 +93,7 @@ impl Segment {
         base_offset: i64,
         now_ms: i64,
     ) -> io::Result<Option<Self>> {
-        let file = disk.open(&dir.join(file_name(base_offset, "log")), false)?;
+        let file = SegmentFile::open(disk, &dir.join(file_name(base_offset, "log")), false)?;
         let (size, modified_ms) = (file.length()?, file.modified_ms()?);
         let index_path = dir.join(file_name(base_offset, "index"));
         let Some(offsets) = OffsetIndex::load(disk, &index_path)? else {
@@ -139,7 +140,7 @@ impl Segment {
         base_offset: i64,
         now_ms: i64,
     ) -> io::Result<(Self, u64)> {
-        let file = disk.open(&dir.join(file_name(base_offset, "log")), false)?;
+        let file = SegmentFile::open(disk, &dir.join(file_name(base_offset, "log")), false)?;
         let (length, modified_ms) = (file.length()?, file.modified_ms()?);
         let mut segment = Self {
             base_offset,
@@ -199,9 +200,18 @@ impl Segment {
         self.file.clone()
     }
 
+    /// The same, for callers that know of its tail.
+    pub(crate) fn tailed(&self) -> &Arc<SegmentFile> {
+        &self.file
+    }
+
     /// The `.log`, `.index` and `.timeindex` files.
     pub(crate) fn files(&self) -> [Arc<dyn DiskFile>; 3] {
-        [&self.file, &self.offsets.file, &self.times.file].map(Arc::clone)
+        [
+            self.file(),
+            self.offsets.file.clone(),
+            self.times.file.clone(),
+        ]
     }
 
     /// Scans the batch headers from a position on.
@@ -244,7 +254,7 @@ impl Segment {
             || self.times.bytes() + TimeEntry::BYTES > config.segment_index_bytes
     }
 
-    /// Appends a batch that consists of `head` and `tail`.
+    /// Appends a batch that consists of `head` and `tail`. Returns what [`SegmentFile::append`] does.
     pub(crate) fn append(
         &mut self,
         header: &BatchHeader,
@@ -252,12 +262,12 @@ impl Segment {
         tail: &[u8],
         interval: u64,
         now_ms: i64,
-    ) -> io::Result<()> {
+    ) -> io::Result<bool> {
         self.make_room()?;
-        self.file.write_at(self.size, head, tail)?;
+        let has_ended_tail = self.file.append(self.size, head, tail)?;
         self.modified_ms = now_ms;
         self.note(header, interval);
-        Ok(())
+        Ok(has_ended_tail)
     }
 
     /// Appends several batches with one write.
@@ -340,6 +350,7 @@ impl Segment {
 
     /// Frees the memory of the indexes when another segment becomes active. They must be stored first.
     pub(crate) fn close(&mut self) {
+        self.file.want_tail(None);
         self.offsets.close();
         self.times.close();
         self.recent = VecDeque::new();

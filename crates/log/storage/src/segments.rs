@@ -137,18 +137,16 @@ impl Segments {
         jumped
     }
 
-    /// Appends a batch that consists of `head` and `tail` to the active segment.
+    /// Appends a batch that consists of `head` and `tail` to the active segment. Returns true if that has ended the log's tail.
     pub(crate) fn append(
         &mut self,
         header: &BatchHeader,
         (head, tail): (&[u8], &[u8]),
         index_interval_bytes: u64,
         now_ms: i64,
-    ) -> io::Result<()> {
-        self.active
-            .append(header, head, tail, index_interval_bytes, now_ms)?;
-        self.end = header.next_offset();
-        Ok(())
+    ) -> io::Result<bool> {
+        let appended = (self.active).append(header, head, tail, index_interval_bytes, now_ms);
+        appended.inspect(|_| self.end = header.next_offset())
     }
 
     /// Closes the active segment and starts a new one, with a snapshot of the producers. `aborted` is the closed segment's `.txnindex`
@@ -332,6 +330,7 @@ impl Segments {
     pub(crate) fn sync_all(&mut self, aborted: Option<Arc<dyn DiskFile>>) -> io::Result<()> {
         self.undo_roll()?;
         self.active.store_indexes()?;
+        self.active.tailed().want_tail(None);
         let files = self.active.files().into_iter();
         files
             .chain(aborted)

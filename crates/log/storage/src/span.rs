@@ -22,11 +22,12 @@ use crate::read::{InSegment, LogSlice, ReadError};
 use crate::scan::{Found, HeaderScan, read_exact, to_usize};
 use crate::segment::Segment;
 use crate::start_position::{NearEnd, StartPosition};
+use crate::tail::SegmentFile;
 
 /// What a reader needs of a segment, copied under the log's lock.
 #[derive(Debug, Clone)]
 pub(crate) struct SegmentView {
-    pub(crate) file: Arc<dyn DiskFile>,
+    pub(crate) file: Arc<SegmentFile>,
     pub(crate) dir: Arc<Path>,
     pub(crate) base_offset: i64,
     /// End of the last whole batch.
@@ -123,7 +124,7 @@ impl Log {
 
     pub(crate) fn view(&self, segment: &Segment) -> SegmentView {
         SegmentView {
-            file: segment.file(),
+            file: segment.tailed().clone(),
             dir: self.dir.clone(),
             base_offset: segment.base_offset(),
             size: segment.size(),
@@ -158,7 +159,9 @@ impl Log {
 impl Span {
     /// Reads the batches. `None` if everything in this segment is before the requested offset.
     pub fn read(&self) -> Result<Option<LogSlice>, ReadError> {
-        self.read_from(self.start()?)
+        let start = self.start()?;
+        self.view.file.note_reader(start);
+        self.read_from(start)
     }
 
     /// The position to start at. This may read the index file.

@@ -10,8 +10,9 @@ use crate::disk::{Disk, is_disk_full};
 use crate::journal::{Journal, Link, LogId, Receipt};
 use crate::leader_epochs;
 use crate::limits::UNFLUSHED_BYTES_MAX;
-use crate::log::{Failure, Log};
+use crate::log::{Failure, Log, LogError};
 use crate::mark::Mark;
+use crate::tail::{Heat, Tails};
 use crate::unsynced::Unsynced;
 
 /// What to sync so that everything below [`Self::covers`] is on stable storage.
@@ -84,6 +85,23 @@ impl Log {
         }
     }
 
+    /// Gives the log a [tail](crate::Tails) whenever it is busy.
+    pub fn join_tails(&mut self, tails: Arc<Tails>, id: LogId) {
+        self.heat = Some(Heat::new(tails, id));
+    }
+
+    /// Makes all batches survive `kill -9`, including the next one. Call it before an append that is acknowledged without a sync.
+    pub fn end_tail(&mut self) -> Result<(), LogError> {
+        self.check_online()?;
+        let Some(heat) = &mut self.heat else {
+            return Ok(());
+        };
+        heat.rest();
+        let ended = (self.segments.iter_from(self.flushed_end))
+            .try_for_each(|(segment, _)| segment.tailed().end_tail());
+        ended.map_err(|error| self.handle_io_error(&error))
+    }
+
     /// Records that a group of the journal was synced. Groups must be reported in order.
     pub fn on_journaled(&mut self, receipt: Receipt) {
         if let Some(link) = &mut self.journal {
@@ -108,6 +126,8 @@ impl Log {
 
     /// Takes a ticket for everything appended so far.
     pub fn sync_ticket(&mut self) -> SyncTicket {
+        let applicant = self.heat.as_ref().and_then(Heat::applicant);
+        self.segments.active().tailed().want_tail(applicant);
         let unsynced = Arc::new(self.segments.take_unsynced());
         self.taken.retain(|taken| taken.strong_count() > 0);
         self.taken.push(Arc::downgrade(&unsynced));

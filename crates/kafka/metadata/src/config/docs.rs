@@ -95,6 +95,15 @@ const OWN: &[PropertyDoc] = &[
     },
     PropertyDoc {
         of_topics: false,
+        name: "tail.bytes",
+        value_type: "LONG",
+        default: Some("134217728"),
+        dynamic: false,
+        text: "The most memory for the latest records of busy partitions, which are written past the page cache. It serves one partition for each 3 MiB, and 256 at most. With 0, all records go through the page cache.",
+        served: Served::Yes,
+    },
+    PropertyDoc {
+        of_topics: false,
         name: "record.validation",
         value_type: "STRING",
         default: Some("uncompressed"),

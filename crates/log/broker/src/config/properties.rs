@@ -15,7 +15,9 @@ use mainstem_security::tls::CRL_FILE;
 use mainstem_stdx::properties as java;
 use mainstem_storage::RecordValidation;
 use mainstem_storage::disk::PAGE_BYTES;
-use mainstem_storage::limits::JOURNAL_FILE_BYTES_MAX;
+use mainstem_storage::limits::{
+    JOURNAL_FILE_BYTES_MAX, TAIL_BLOCK_BYTES, TAIL_BLOCKS_MIN, TAIL_BYTES_MAX,
+};
 
 use super::{
     Durability, ListenerError, SaslError, SaslSettings, authorizer, listeners, unsupported,
@@ -32,6 +34,7 @@ pub(super) const LISTENER_PREFIX: &str = "listener.name.";
 const AUDIT: &str = "audit.enable";
 const DURABILITY: &str = "durability";
 const JOURNAL_BYTES: &str = "journal.bytes";
+const TAIL_BYTES: &str = "tail.bytes";
 const RECORD_VALIDATION: &str = "record.validation";
 
 /// Properties that were given and checked. All others have their defaults.
@@ -191,7 +194,12 @@ impl Properties {
         } else if matches!(name, "audit.retention.ms" | "audit.retention.bytes") {
             check_type(name, ValueType::Long, value).map_err(refuse)?;
         } else if name == JOURNAL_BYTES {
-            check_journal_bytes(value).map_err(refuse)?;
+            let files = [PAGE_BYTES, JOURNAL_FILE_BYTES_MAX];
+            let bounds = files.map(|file| (file * JOURNAL_FILES_MAX) as u64);
+            check_size(name, value, bounds).map_err(refuse)?;
+        } else if name == TAIL_BYTES {
+            let bounds = [TAIL_BLOCKS_MIN * TAIL_BLOCK_BYTES, TAIL_BYTES_MAX];
+            check_size(name, value, bounds).map_err(refuse)?;
         } else if let Some(row) = definition(name) {
             check_broker_value(row, value).map_err(refuse)?;
         } else if !name.starts_with(PROVIDERS) && !is_revocation_list(name) {
@@ -366,6 +374,13 @@ impl Properties {
         bytes.unwrap_or(0)
     }
 
+    /// The most memory that tails may take. Without a sync before each response, there can be none.
+    pub(crate) fn tail_bytes(&self) -> u64 {
+        let bytes = self.own(TAIL_BYTES).and_then(|it| it.parse().ok());
+        let bytes = bytes.filter(|_| self.durability() == Durability::Disk);
+        bytes.unwrap_or(0)
+    }
+
     /// Which produced batches have all of their records checked.
     pub(crate) fn record_validation(&self) -> RecordValidation {
         match self.given(RECORD_VALIDATION) {
@@ -392,12 +407,12 @@ pub(crate) fn definition(name: &str) -> Option<&'static BrokerConfig> {
     ends.find_map(broker_config)
 }
 
-fn check_journal_bytes(value: &str) -> Result<(), ConfigError> {
-    let [least, most] = [PAGE_BYTES, JOURNAL_FILE_BYTES_MAX].map(|file| file * JOURNAL_FILES_MAX);
+/// Checks the size of something that 0 switches off.
+fn check_size(name: &str, value: &str, [least, most]: [u64; 2]) -> Result<(), ConfigError> {
     match value.parse() {
         Ok(bytes) if bytes == 0 || (least..=most).contains(&bytes) => Ok(()),
         _ => Err(ConfigError::Choice {
-            name: JOURNAL_BYTES.to_owned(),
+            name: name.to_owned(),
             value: value.to_owned(),
             choices: format!("0, or a number from {least} to {most}"),
         }),

@@ -300,6 +300,12 @@ fn disk(text: &mut Text, sync: &SyncQueue, space: &DiskSpace) {
         "Size of the journal's files.",
     );
     text.single(size, sync.journal.as_ref().map_or(0, |it| it.size_bytes()));
+    let size = (
+        "mainstem_tail_bytes",
+        "gauge",
+        "Memory for the latest records of busy partitions.",
+    );
+    text.single(size, sync.tails.as_ref().map_or(0, |it| it.size_bytes()));
     let free = (
         "mainstem_disk_free_bytes",
         "gauge",

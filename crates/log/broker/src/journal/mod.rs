@@ -119,7 +119,7 @@ impl Driver {
     fn flush(&self, logs: Vec<LogId>) {
         for (topic, index) in logs {
             if let Some(partition) = self.partitions.by_id(topic, index) {
-                partition.sync_soon();
+                self.sync.ask(partition);
             }
         }
     }

@@ -64,6 +64,7 @@ impl Assembly {
             peers,
             broker_epoch,
         } = found;
+        let tail_bytes = config.properties.tail_bytes();
         let journal = log_dirs.new_journal(&config.properties)?;
         let (housekeeping, chores) = housekeeping::mailbox();
         let wakes = Arc::new(Wakeups::new(core_count()));
@@ -94,7 +95,11 @@ impl Assembly {
             metadata,
             published,
             partitions,
-            sync: Arc::new(SyncQueue::new(wakes.clone()).with_journal(journal)),
+            sync: Arc::new(
+                SyncQueue::new(wakes.clone())
+                    .with_journal(journal)
+                    .with_tails(tail_bytes),
+            ),
             controller,
             producer_ids,
             housekeeping,

@@ -36,6 +36,7 @@ pub(super) fn applier(node: &Node) -> Applier {
 /// The parts that the housekeeper looks after.
 pub(super) fn housekeeper(node: &Node) -> Housekeeper {
     Housekeeper {
+        tails: node.sync.tails.clone(),
         metadata: node.metadata.clone(),
         partitions: node.partitions.clone(),
         log_dirs: node.log_dirs.clone(),

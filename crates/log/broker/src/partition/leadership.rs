@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use mainstem_protocol::ErrorCode;
-use mainstem_storage::{Appended, ValidBatch, validate_internal};
+use mainstem_storage::{AppendError, Appended, ValidBatch, validate_internal};
 
 use super::waits::wake_parked;
 use super::{Conditions, Lack, Offsets, Partition, PartitionError, State, offsets_of};
@@ -26,7 +26,7 @@ pub(super) const NOT_LED: i32 = -1;
 pub(crate) struct Leadership {
     partition: Arc<Partition>,
     pub(crate) leader_epoch: i32,
-    /// If true, appends are rejected while the ISR is too small.
+    /// If true, appends are rejected while the ISR is too small. If false, they must survive `kill -9` at once.
     waits_for_all: bool,
 }
 
@@ -120,9 +120,12 @@ impl Leadership {
             }
             let admitted = state.replica.admit(self.waits_for_all);
             let epoch = admitted.map_err(|_| PartitionError::NotEnoughReplicas)?;
-            let appended = state
-                .log
-                .append_as_leader(batch, epoch, now_ms)
+            let ready = match self.waits_for_all {
+                true => Ok(()),
+                false => state.log.end_tail().map_err(AppendError::from),
+            };
+            let appended = ready
+                .and_then(|()| state.log.append_as_leader(batch, epoch, now_ms))
                 .map_err(PartitionError::from)
                 .inspect_err(|error| self.log_failure(error))?;
             let log_start = state.log.log_start();

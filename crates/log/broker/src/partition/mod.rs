@@ -167,6 +167,9 @@ impl Partition {
         queue: Arc<SyncQueue>,
     ) -> Self {
         let (topic, topic_id, index) = name;
+        if let Some(tails) = &queue.tails {
+            log.join_tails(tails.clone(), (topic_id, index));
+        }
         let ends = ends_of(&log, durability);
         let (replica, led_epoch) = match start {
             Start::Alone { leader_epoch } => {

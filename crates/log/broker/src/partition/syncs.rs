@@ -14,7 +14,7 @@ use crate::wakeups::Woken;
 impl Partition {
     /// Requests a sync of new file names and small files, even if the page cache is enough for records.
     pub(crate) fn sync_soon(self: &Arc<Self>) {
-        if self.with(|state| Ok(state.want_sync())).unwrap_or(false) {
+        if self.want_sync() {
             self.queue.push(self.clone());
         }
     }
@@ -71,6 +71,10 @@ impl Partition {
 impl Syncable for Partition {
     fn name(&self) -> (&Str, i32) {
         (&self.topic, self.index)
+    }
+
+    fn want_sync(&self) -> bool {
+        self.with(|state| Ok(state.want_sync())).unwrap_or(false)
     }
 
     fn begin_sync(&self) -> Option<SyncTicket> {

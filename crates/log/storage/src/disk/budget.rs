@@ -14,6 +14,8 @@
 //! - A file that is renamed with [`DiskFile::rename`] is reopened by its new path. One whose name goes to another file is never
 //!   reopened, see [`DiskFile::retire`].
 
+mod direct;
+
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -21,7 +23,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
-use super::{Disk, DiskFile, Entry, RealDisk, SystemFile, is_no_descriptor};
+use super::{DirectFile, Disk, DiskFile, Entry, RealDisk, SystemFile, is_no_descriptor};
 use crate::limits::{LENT_FILES_SHARE, UNSYNCED_FILES_SHARE};
 
 /// A disk with a limit on open file descriptors.
@@ -427,6 +429,10 @@ impl DiskFile for BudgetFile {
 
     fn retire(&self) {
         lock(&self.shared.state).path = None;
+    }
+
+    fn open_direct(&self) -> Option<Arc<dyn DirectFile>> {
+        Some(Arc::new(direct::Direct::beside(self)?))
     }
 }
 

@@ -8,6 +8,8 @@
 //! - [`MemDisk::fail_from`] makes the k-th operation and all later ones fail. Tests loop over k, to stop after each possible write.
 //! - [`MemDisk::set_capacity`] limits the size of the disk. A write that doesn't fit writes what fits, and fails.
 
+mod direct;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Bound;
@@ -284,6 +286,11 @@ fn not_found(path: &Path) -> io::Error {
 }
 
 impl DiskFile for MemFile {
+    fn open_direct(&self) -> Option<Arc<dyn super::DirectFile>> {
+        let (disk, id) = (self.disk.clone(), self.id);
+        Some(Arc::new(direct::Direct(Self { disk, id })))
+    }
+
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let state = self.disk.lock();
         let bytes = state

@@ -13,6 +13,7 @@ mod real;
 use std::fmt::Debug;
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::Path;
 use std::sync::Arc;
@@ -67,6 +68,20 @@ pub trait DiskFile: Send + Sync + Debug {
     /// Call this before another file gets the name of this one. After that, this file is readable only while it stays open. Reading
     /// it later fails with [`io::ErrorKind::NotFound`].
     fn retire(&self) {}
+    /// A second way to write this file. `None` if the disk has none, or no descriptor to spare.
+    fn open_direct(&self) -> Option<Arc<dyn DirectFile>> {
+        None
+    }
+}
+
+/// Writes to a file past the page cache. A sync of the file covers them.
+pub trait DirectFile: Send + Sync + Debug {
+    /// The offset, and the lengths and addresses of both parts, are multiples of [`PAGE_BYTES`].
+    fn write_at(&self, offset: u64, head: &[u8], tail: &[u8]) -> io::Result<()>;
+    /// Makes sure that a full disk can't stop writes to these bytes. The file's length stays.
+    fn reserve(&self, bytes: Range<u64>) -> io::Result<()>;
+    /// Frees what is reserved beyond the file's end. Nobody may write meanwhile.
+    fn release(&self);
 }
 
 /// A file of the operating system. It stays open as long as this value lives.

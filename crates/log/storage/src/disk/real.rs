@@ -1,5 +1,8 @@
 //! The real disk: the machine's file systems.
 
+#[cfg(target_os = "linux")]
+mod direct;
+
 use std::fs::File;
 use std::io::{self, IoSlice};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
@@ -151,6 +154,11 @@ impl DiskFile for RealFile {
     fn set_modified_ms(&self, modified_ms: i64) -> io::Result<()> {
         let since_1970 = Duration::from_millis(u64::try_from(modified_ms).unwrap_or(0));
         self.0.set_modified(UNIX_EPOCH + since_1970)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn open_direct(&self) -> Option<Arc<dyn super::DirectFile>> {
+        Some(Arc::new(direct::Direct::beside(&self.0)?))
     }
 }
 
