@@ -55,6 +55,8 @@ pub(crate) struct LogDirs {
     high_watermarks: BTreeMap<(String, i32), i64>,
     /// The logs that the replay of the journal has opened.
     replayed: Mutex<BTreeMap<LogId, Replayed>>,
+    /// See [`OpenMode::is_synced`].
+    is_synced: AtomicBool,
     has_started: AtomicBool,
     has_lost_data: AtomicBool,
     /// What this run has stored in each checkpoint. Held while they are written, because several threads do that.
@@ -188,6 +190,7 @@ impl LogDirs {
             compacted,
             high_watermarks,
             replayed: Mutex::default(),
+            is_synced: AtomicBool::new(false),
             has_started: AtomicBool::new(false),
             has_lost_data: AtomicBool::new(false),
             checkpoints: Mutex::default(),
@@ -228,6 +231,7 @@ impl LogDirs {
         let at = |offsets: &Offsets| offsets.get(&key).copied().unwrap_or(0);
         OpenMode {
             clean: self.was_clean,
+            is_synced: self.is_synced.load(Ordering::Acquire),
             recovery_point: at(&self.recovery_points),
             log_start: at(&self.log_starts),
             compacted_to: at(&self.compacted),

@@ -1,5 +1,7 @@
 //! The sizes and times of a run. Times are simulated milliseconds.
 
+use mainstem_storage::TailOptions;
+
 pub(crate) const NODES_MAX: usize = 5;
 pub(crate) const TOPIC: &str = "orders";
 pub(crate) const PARTITIONS: i32 = 3;
@@ -26,6 +28,14 @@ pub(crate) const SEGMENT_BYTES: u64 = 4_096;
 /// Small, so that the files of a journal are recycled often.
 pub(crate) const JOURNAL_FILE_BYTES: usize = 32 * 1024;
 pub(crate) const JOURNAL_FILES: usize = 3;
+/// Two of a node's logs have a tail at a time.
+pub(crate) const TAILS: TailOptions = TailOptions {
+    bytes: 12 * 4_096,
+    block_bytes: 4_096,
+    busy_bytes: 1,
+    reserved_bytes: 4_096,
+    direct_bytes_min: 0,
+};
 /// Of an idempotent producer, as in Kafka's clients.
 pub(crate) const BATCHES_IN_FLIGHT_MAX: usize = 5;
 /// After a truncation, this many appends and syncs are each followed by a power cut on a copy of the disk.

@@ -9,11 +9,13 @@ use mainstem_metadata::control::{SessionTicks, TopicDefaults, create_topics};
 use mainstem_protocol::Uuid;
 use mainstem_protocol::messages::{CreateTopicsRequest, create_topics_request::CreatableTopic};
 use mainstem_quorum::{Effect, Input, Options, Quorum, Seat, Store, Write};
+use mainstem_storage::Tails;
 use mainstem_storage::disk::MemDisk;
 use mainstem_storage::journal::{Group, Journal, JournalOptions};
 
 use crate::limits::{
-    CLUSTER_ID, DATA_DIR, JOURNAL_FILE_BYTES, JOURNAL_FILES, PARTITIONS, REPLICAS, TICK_MS, TOPIC,
+    CLUSTER_ID, DATA_DIR, JOURNAL_FILE_BYTES, JOURNAL_FILES, PARTITIONS, REPLICAS, TAILS, TICK_MS,
+    TOPIC,
 };
 use crate::log_files;
 use crate::member::{Identity, Member, Phase};
@@ -79,12 +81,14 @@ impl Process {
             options,
         ));
         let (mut locals, has_journal) = (BTreeMap::new(), !schedule.happens(4));
+        let tails = Arc::new(Tails::new(TAILS));
         for (index, stored) in (0..).zip(identity.checkpoints) {
             let mut local = Local::open(disk.clone(), index, stored)?;
             if has_journal {
                 let joined = (local.log).join_journal(journal.clone(), (Uuid::default(), index));
                 joined.map_err(Stop::disk)?;
             }
+            (local.log).join_tails(tails.clone(), (Uuid::default(), index));
             locals.insert(index, local);
         }
         let mut process = Self {

@@ -174,6 +174,7 @@ impl Log {
             let segment = self.segments.active().base_offset();
             self.transactions.end(segment, &ended);
         }
+        self.landmarks.note(self.end_mark(), &self.producers);
         Ok(())
     }
 

@@ -176,6 +176,18 @@ impl<E: Entry> Index<E> {
         self.tail = Vec::new();
     }
 
+    /// Keeps only the entries that satisfy `holds`, which must be true up to some entry and false after it.
+    pub(crate) fn cut(&mut self, holds: impl Fn(E) -> bool) -> io::Result<()> {
+        while self.before > 0 && !self.tail.first().is_some_and(|it| holds(*it)) {
+            let count = INDEX_ENTRIES_MAX.min(self.before);
+            self.before -= count;
+            self.tail = self.in_file().read(self.before, count)?;
+        }
+        self.tail.retain(|it| holds(*it));
+        self.written = self.written.min(self.count());
+        self.file.set_length(to_u64(self.written * E::BYTES))
+    }
+
     pub(crate) fn clear(&mut self) -> io::Result<()> {
         self.tail.clear();
         (self.before, self.written) = (0, 0);

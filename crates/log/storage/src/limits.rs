@@ -5,6 +5,12 @@ pub const PRODUCER_BATCHES: usize = 5;
 /// Bytes to read before a producer snapshot when a log is opened. The snapshot has only the last batch of each producer; the
 /// earlier ones are found there.
 pub const LOOK_BACK_BYTES: u64 = 1024 * 1024;
+/// Bytes between two copies of the producers' state in memory.
+pub const LANDMARK_BYTES: u64 = 4 * 1024 * 1024;
+/// Further bytes for each producer, so that copying stays a small part of the work.
+pub const LANDMARK_BYTES_PER_PRODUCER: u64 = 16 * 1024;
+/// Copies of one log, while the high watermark lags.
+pub const LANDMARKS_MAX: usize = 4;
 /// Ongoing verifications of a partition. The oldest is dropped when there are more, and its producer must abort the transaction.
 pub const VERIFICATIONS_MAX: usize = 10_000;
 /// Largest unpacked marker. Apache Kafka's have about 20 bytes.

@@ -18,7 +18,7 @@ use crate::disk::{Disk, is_disk_full, is_no_descriptor, write_small};
 use crate::journal::Link;
 use crate::leader_epochs::{self, LeaderEpochs};
 use crate::mark::Mark;
-use crate::producers::{ProducerEntry, Producers};
+use crate::producers::{Landmarks, ProducerEntry, Producers};
 use crate::segments::Segments;
 use crate::tail::Heat;
 use crate::transactions::Transactions;
@@ -44,6 +44,7 @@ pub struct Log {
     /// True if a batch is neither in the journal nor in a ticket.
     pub(crate) has_bypassed: bool,
     pub(crate) producers: Producers,
+    pub(crate) landmarks: Landmarks,
     pub(crate) transactions: Transactions,
     pub(crate) epochs: LeaderEpochs,
     /// Everything below this offset was compacted.
@@ -288,8 +289,8 @@ impl Log {
             leader_epochs::store(&*self.disk, &self.dir, &lines)?;
         }
         let snapshot = self.producers.snapshot();
+        // This also syncs all other names.
         write_small(&*self.disk, &self.segments.snapshot_path(), &snapshot)?;
-        self.disk.sync_dir(&self.dir)?;
         self.on_flushed(self.end_mark());
         Ok(())
     }

@@ -3,11 +3,13 @@
 //! The rules are those of `ProducerAppendInfo` in Apache Kafka (KIP-98, KIP-360, KIP-890).
 
 mod check;
+mod landmarks;
 mod load;
 mod snapshot;
 
 pub use check::ProducerError;
 pub(crate) use check::SequenceCheck;
+pub(crate) use landmarks::Landmarks;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -21,6 +21,7 @@ impl Log {
     /// Records that everything below `high_watermark` is committed.
     pub fn on_committed(&mut self, high_watermark: i64) {
         self.transactions.on_committed(high_watermark);
+        self.landmarks.on_committed(high_watermark);
     }
 
     /// The aborted transactions with records at or above `from` and below `upto`.

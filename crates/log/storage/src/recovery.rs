@@ -21,6 +21,8 @@
 //!
 //! A follower copies the leader's gaps. They lie inside its segments, or are recorded: see [`crate::gap`].
 
+mod listing;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
@@ -30,7 +32,6 @@ use std::sync::Arc;
 use mainstem_protocol::batch::{BatchError, BatchHeader};
 
 use crate::LogConfig;
-use crate::compact::finish_swaps;
 use crate::disk::{Disk, DiskFile};
 use crate::gap;
 use crate::leader_epochs::LeaderEpochs;
@@ -38,9 +39,9 @@ use crate::limits::SMALL_FILE_BYTES_MAX;
 use crate::log::Log;
 use crate::mark::Mark;
 use crate::marker::is_marker;
-use crate::producers::Producers;
+use crate::producers::{Landmarks, Producers};
 use crate::scan::{Found, HeaderScan, read_exact, to_usize};
-use crate::segment::{Segment, file_name, parse_name, paths, remove_files};
+use crate::segment::{Segment, file_name, paths, remove_files};
 use crate::segments::Segments;
 use crate::transactions::{Sources, Transactions};
 use crate::unsynced::Unsynced;
@@ -57,6 +58,8 @@ const MAGIC_AT: usize = 16;
 pub struct OpenMode {
     /// The last shutdown was clean.
     pub clean: bool,
+    /// The whole file system was synced after the last run, and none of its syncs had failed.
+    pub is_synced: bool,
     /// Everything below this offset is known to be valid.
     pub recovery_point: i64,
     /// First offset to keep.
@@ -103,57 +106,8 @@ pub enum OpenError {
     Disk { dir: PathBuf, cause: io::Error },
 }
 
-/// Base offsets of the files in a directory, by type.
-struct Listing {
-    segments: Vec<i64>,
-    snapshots: Vec<i64>,
-    transactions: Vec<i64>,
-}
-
 /// A segment, its next offset, and what was cut: number of bytes and reason.
 type Scanned = (Segment, i64, Option<(u64, BatchError)>);
-
-fn list(disk: &dyn Disk, dir: &Path) -> io::Result<Listing> {
-    let mut listing = Listing {
-        segments: Vec::new(),
-        snapshots: Vec::new(),
-        transactions: Vec::new(),
-    };
-    let mut indexes = Vec::new();
-    finish_swaps(disk, dir)?;
-    for entry in disk.list(dir)? {
-        let path = dir.join(&entry.name);
-        let leftover = [".deleted", ".cleaned", ".tmp"]
-            .iter()
-            .any(|suffix| entry.name.ends_with(suffix));
-        if leftover && !entry.is_dir {
-            disk.remove_file(&path)?;
-            continue;
-        }
-        let Some((base, extension)) = parse_name(&entry.name) else {
-            continue;
-        };
-        match extension {
-            "log" => listing.segments.push(base),
-            "snapshot" => listing.snapshots.push(base),
-            "txnindex" => {
-                listing.transactions.push(base);
-                indexes.push((base, path));
-            }
-            "index" | "timeindex" | gap::EXTENSION => indexes.push((base, path)),
-            _ => {}
-        }
-    }
-    listing.segments.sort_unstable();
-    listing.snapshots.sort_unstable();
-    // A crash during a deletion may leave the indexes of a removed segment.
-    for (base, path) in indexes {
-        if listing.segments.binary_search(&base).is_err() {
-            disk.remove_file(&path)?;
-        }
-    }
-    Ok(listing)
-}
 
 impl Log {
     /// Opens the log in `dir`, or creates it. `Repair` describes what had to be cut.
@@ -175,9 +129,8 @@ impl Log {
         mode: OpenMode,
         now_ms: i64,
     ) -> io::Result<(Self, Option<Repair>)> {
-        create_if_missing(&*disk, dir)?;
         let dir: Arc<Path> = dir.into();
-        let listing = list(&*disk, &dir)?;
+        let listing = listing::list(&*disk, &dir)?;
         let mut recovery = Recovery {
             epochs: LeaderEpochs::load(&*disk, &dir)?,
             disk: disk.clone(),
@@ -188,7 +141,7 @@ impl Log {
             segments: Vec::new(),
             scanned: BTreeMap::new(),
             end: mode.log_start,
-            unsynced: match mode.clean {
+            unsynced: match mode.clean || (mode.is_synced && !listing.segments.is_empty()) {
                 true => Unsynced::default(),
                 false => Unsynced::with_names(),
             },
@@ -213,7 +166,8 @@ impl Log {
             scanned: &scanned,
         })?;
         // Data after the recovery point may exist only in the page cache, so it isn't durable yet.
-        let offset = match mode.clean {
+        let has_changes = segments.unsynced().has_files() || epochs.is_unsaved();
+        let offset = match mode.clean || !has_changes {
             true => log_end,
             false => mode.recovery_point.clamp(log_start, log_end),
         };
@@ -227,6 +181,7 @@ impl Log {
             heat: None,
             has_bypassed: false,
             transactions,
+            landmarks: Landmarks::default(),
             producers: Producers::load(&*disk, &dir, &segments, &listing.snapshots)?,
             dir,
             config,
@@ -283,8 +238,10 @@ impl Recovery {
             self.end = end.max(base).max(self.end);
             if !self.mode.clean && self.mode.may_be_unsynced(next) {
                 // This segment may exist only in the page cache, which the next power cut takes. The first sync must cover all
-                // such segments, not only the active one.
-                self.unsynced.add_files(segment.files());
+                // such segments. Every sync covers the active one, whose indexes count only once it is closed.
+                if next.is_some() {
+                    self.unsynced.add_files(segment.files());
+                }
                 if has_gap {
                     self.unsynced
                         .add_files(gap::open(&*self.disk, &self.dir, base)?);
@@ -422,13 +379,6 @@ impl Recovery {
         let [_, offsets, times] = segment.files();
         self.unsynced.add_files([offsets, times]);
         Ok(())
-    }
-}
-
-fn create_if_missing(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
-    match disk.list(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => disk.create_dir(dir),
-        listed => listed.map(drop),
     }
 }
 

@@ -76,6 +76,11 @@ impl StoredJournal {
         self.manifest.witness
     }
 
+    /// True if a flush failed in that run. Then no log may be opened with [`crate::OpenMode::is_synced`].
+    pub fn has_failed_flush(&self) -> bool {
+        !self.manifest.distrusts.is_empty()
+    }
+
     /// Keeps the files under other names, without replaying them.
     pub fn set_aside(self) -> Result<(), ReplayError> {
         manifest::set_aside(&*self.disk, &self.dir).map_err(at(&self.dir))
@@ -119,8 +124,9 @@ impl StoredJournal {
                 None => Ok(()),
             })?;
         }
-        let flushed = in_parallel(threads, logs.values_mut(), |it| {
-            it.log.flush().map_err(at(it.log.dir()))
+        let flushed = in_parallel(threads, logs.values_mut(), |it| match it.log.is_flushed() {
+            true => Ok(()),
+            false => it.log.flush().map_err(at(it.log.dir())),
         });
         if flushed.is_err() {
             self.manifest.distrusts.extend(logs.keys());

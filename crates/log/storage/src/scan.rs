@@ -106,7 +106,10 @@ impl<'a> HeaderScan<'a> {
 
     /// Reads the batch at `position`, which this scan has just found.
     pub(crate) fn batch(&self, position: u64, header: &BatchHeader) -> io::Result<Bytes> {
-        read_exact(self.file, position, header.size_in_bytes())
+        match self.buffered(position).get(..header.size_in_bytes()) {
+            Some(batch) => Ok(self.buffer.slice_ref(batch)),
+            None => read_exact(self.file, position, header.size_in_bytes()),
+        }
     }
 }
 

@@ -7,6 +7,7 @@
 //!
 //! As in Apache Kafka, an entry of the offset index has the *last* offset of a batch, and the position where that batch starts.
 
+mod cut;
 mod lookup;
 
 use std::collections::VecDeque;
@@ -14,7 +15,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use mainstem_protocol::batch::BatchHeader;
+use mainstem_protocol::batch::{BatchHeader, HEADER_BYTES};
 
 use crate::LogConfig;
 use crate::disk::{Disk, DiskFile, remove_if_there};
@@ -107,7 +108,7 @@ impl Segment {
         let Some(times) = TimeIndex::load(disk, &time_path)? else {
             return Ok(None);
         };
-        let first_timestamp = match HeaderScan::new(&*file, 0, size).next()? {
+        let first_timestamp = match HeaderScan::with_window(&*file, 0, size, HEADER_BYTES).next()? {
             Found::Batch(_, header) => Some(header.max_timestamp),
             _ => None,
         };
@@ -142,7 +143,7 @@ impl Segment {
     ) -> io::Result<(Self, u64)> {
         let file = SegmentFile::open(disk, &dir.join(file_name(base_offset, "log")), false)?;
         let (length, modified_ms) = (file.length()?, file.modified_ms()?);
-        let mut segment = Self {
+        let segment = Self {
             base_offset,
             file,
             size: 0,
@@ -156,7 +157,6 @@ impl Segment {
             bytes_since_entry: 0,
             recent: VecDeque::new(),
         };
-        segment.recent.reserve(RECENT_BATCHES);
         Ok((segment, length))
     }
 
@@ -354,45 +354,6 @@ impl Segment {
         self.offsets.close();
         self.times.close();
         self.recent = VecDeque::new();
-    }
-
-    /// The next offset after the last batch that lies wholly below `offset`.
-    pub(crate) fn end_before(&self, offset: i64) -> io::Result<i64> {
-        // The first position may be that of the batch which holds `offset`.
-        for position in [self.position_before(offset - 1).position()?, 0] {
-            let (mut scan, mut end) = (self.scan_from(position), None);
-            while let Found::Batch(_, header) = scan.next()?
-                && header.last_offset() < offset
-            {
-                end = Some(header.next_offset());
-            }
-            if let Some(end) = end {
-                return Ok(end);
-            }
-        }
-        Ok(self.base_offset)
-    }
-
-    /// Removes the batch that holds `offset` and everything after it. Returns the segment's new next offset.
-    pub(crate) fn cut(&mut self, offset: i64, index_interval_bytes: u64) -> io::Result<i64> {
-        let file = self.file.clone();
-        let mut scan = HeaderScan::new(&*file, 0, self.size);
-        self.offsets.clear()?;
-        self.times.clear()?;
-        self.recent.clear();
-        (self.size, self.bytes_since_entry) = (0, 0);
-        (self.max_timestamp, self.max_timestamp_offset) = (-1, -1);
-        self.first_timestamp = None;
-        let mut end = self.base_offset;
-        while let Found::Batch(_, header) = scan.next()?
-            && header.last_offset() < offset
-        {
-            self.make_room()?;
-            self.note(&header, index_interval_bytes);
-            end = header.next_offset();
-        }
-        self.cut_torn_end()?;
-        Ok(end)
     }
 
     /// Removes the bytes after the last whole batch from the file.

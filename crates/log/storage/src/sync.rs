@@ -60,6 +60,11 @@ impl Log {
         self.segments.unsynced().has_files() || self.epochs.is_unsaved()
     }
 
+    /// True if a flush would have nothing to do.
+    pub fn is_flushed(&self) -> bool {
+        self.flushed_end == self.log_end() && !self.has_unsynced_files()
+    }
+
     /// True if the journal doesn't cover all changes since the last ticket, or if they are many.
     pub fn needs_flush(&self) -> bool {
         self.has_bypassed

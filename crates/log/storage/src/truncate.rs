@@ -15,7 +15,7 @@ use std::sync::atomic::Ordering;
 
 use crate::journal::Link;
 use crate::log::{Failure, Log, LogError};
-use crate::producers::Producers;
+use crate::producers::{Landmarks, Producers};
 use crate::read::ReadError;
 use crate::transactions::Transactions;
 
@@ -101,7 +101,9 @@ impl Log {
         self.epochs.cut_end(log_end);
         self.transactions.cut_end(&*self.disk, &self.dir, log_end)?;
         let snapshots = self.segments.offsets_of("snapshot")?;
-        self.producers = Producers::load(&*self.disk, &self.dir, &self.segments, &snapshots)?;
+        let landmark = self.landmarks.cut_end(log_end);
+        self.producers =
+            Producers::after_cut(&*self.disk, &self.dir, &self.segments, &snapshots, landmark)?;
         Ok(())
     }
 
@@ -112,6 +114,7 @@ impl Log {
         [self.log_start, self.durable.offset, self.flushed_end] = [offsets.end; 3];
         self.compacted_to = self.compacted_to.min(offsets.start);
         self.producers = Producers::default();
+        self.landmarks = Landmarks::default();
         self.transactions = Transactions::default();
         Ok(())
     }

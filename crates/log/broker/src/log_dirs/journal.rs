@@ -38,9 +38,12 @@ impl LogDirs {
         &self,
         on_loss: impl FnOnce(&Path) -> Result<(), E>,
     ) -> Result<Replay, E> {
-        let Some(mut stored) =
-            StoredJournal::find(self.disk.clone(), &self.dir).map_err(DataDirError::from)?
-        else {
+        let stored =
+            StoredJournal::find(self.disk.clone(), &self.dir).map_err(DataDirError::from)?;
+        if !stored.as_ref().is_some_and(StoredJournal::has_failed_flush) {
+            self.sync_many_logs()?;
+        }
+        let Some(mut stored) = stored else {
             return Ok(Replay::Needless);
         };
         let witness = self.witness().map_err(|cause| self.error(cause))?;

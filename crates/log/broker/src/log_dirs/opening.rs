@@ -14,6 +14,7 @@ use mainstem_storage::{Log, LogConfig, OpenMode, Repair};
 use super::{DataDirError, LogDirs};
 use crate::clock::now_ms;
 use crate::descriptors::patiently;
+use crate::limits::LOGS_SYNCED_SINGLY_MAX;
 
 /// The log of a partition, as it was found.
 pub(crate) struct OpenedLog {
@@ -67,6 +68,15 @@ impl LogDirs {
         })
     }
 
+    /// After an unclean stop, one sync of the file system replaces several for each log. If it fails, each log finds out for itself.
+    pub(super) fn sync_many_logs(&self) -> Result<(), DataDirError> {
+        if !self.was_clean && self.entries()?.len() > LOGS_SYNCED_SINGLY_MAX {
+            let is_synced = self.disk.sync_everything(&self.dir).is_ok();
+            self.is_synced.store(is_synced, Ordering::Release);
+        }
+        Ok(())
+    }
+
     /// `mode` is `None` for a new log.
     fn open_log(
         &self,
@@ -80,7 +90,7 @@ impl LogDirs {
             Log::open(disk, path.to_owned(), config.clone(), mode, now_ms())
                 .map_err(DataDirError::from)
         })?;
-        if mode.is_some_and(|it| !it.clean) {
+        if mode.is_some_and(|it| !it.clean) && !log.is_flushed() {
             let (ticket, path) = (log.sync_ticket(), path.to_owned());
             patiently(|| ticket.sync()).map_err(|cause| DataDirError::Disk { path, cause })?;
             log.on_synced(&ticket);
@@ -91,8 +101,11 @@ impl LogDirs {
     /// Whether the directory of a partition exists, and the id of its topic. Any other error is returned, because only a missing directory may be
     /// treated as new.
     fn look_at(&self, path: &Path) -> Result<(bool, Option<Uuid>), DataDirError> {
+        if let id @ Some(_) = read_partition_metadata(&*self.disk, path)? {
+            return Ok((true, id));
+        }
         match self.disk.list(path) {
-            Ok(_) => Ok((true, read_partition_metadata(&*self.disk, path)?)),
+            Ok(_) => Ok((true, None)),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok((false, None)),
             Err(cause) => {
                 let path = path.to_owned();

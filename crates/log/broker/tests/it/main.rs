@@ -64,6 +64,7 @@ mod serving;
 mod slow_work;
 mod snapshots;
 mod special_timestamps;
+mod tails;
 mod tls;
 mod topic_configurations;
 mod topic_deletion;

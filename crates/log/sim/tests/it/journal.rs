@@ -1,6 +1,6 @@
 //! Three logs share a journal. After each random step, a copy of the disk loses power and must recover what was acknowledged.
 //!
-//! Log 0 has transactions, log 1 is compacted, and log 2 loses old records.
+//! Log 0 has transactions, log 1 is compacted, and log 2 loses old records. Each has a tail in half of its runs.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -15,13 +15,20 @@ use mainstem_storage::disk::{Disk, MemDisk, PAGE_BYTES};
 use mainstem_storage::journal::{Group, Journal, JournalOptions};
 use mainstem_storage::{
     CompactionLimits, Failure, Log, LogConfig, OpenError, OpenMode, Repair, Step, StoredJournal,
-    SyncTicket, validate_internal,
+    SyncTicket, TailOptions, Tails, validate_internal,
 };
 
 type Result<T = ()> = std::result::Result<T, Box<dyn Error>>;
 
 const SEEDS: u64 = 30;
 const STEPS: u32 = 300;
+const TAILS: TailOptions = TailOptions {
+    bytes: 20 * PAGE_BYTES as u64,
+    block_bytes: PAGE_BYTES as u64,
+    busy_bytes: 500,
+    reserved_bytes: 9_000,
+    direct_bytes_min: 0,
+};
 const DIR: &str = "/data";
 
 /// What is known of a log, whatever happens to the node.
@@ -41,6 +48,7 @@ struct Node {
     dice: Dice,
     disk: MemDisk,
     journal: Arc<Journal>,
+    tails: Arc<Tails>,
     logs: Vec<Log>,
     models: [Model; 3],
     tickets: [Option<SyncTicket>; 3],
@@ -57,7 +65,7 @@ fn open(
     mode: OpenMode,
 ) -> std::result::Result<(Log, Option<Repair>), OpenError> {
     let config = LogConfig {
-        segment_bytes: 4_000,
+        segment_bytes: if at == 0 { 13_000 } else { 4_000 },
         compact: at == 1,
         retention_bytes: if at == 2 { 6_000 } else { -1 },
         ..LogConfig::default()
@@ -132,17 +140,22 @@ impl Node {
         };
         let journal = Arc::new(Journal::new(Arc::new(disk.clone()), DIR.into(), options));
         journal.keep_up(|_| true)?;
+        let tails = Arc::new(Tails::new(TAILS));
         for ((at, log), model) in (0..).zip(&mut logs).zip(&mut models) {
             model.check(log)?;
             model.batches.split_off(&log.log_end());
             (model.acknowledged, model.is_away) = (log.log_end(), false);
             log.join_journal(journal.clone(), (Uuid::default(), at))?;
+            if dice.is_one_in(2) {
+                log.join_tails(tails.clone(), (Uuid::default(), at));
+            }
         }
         let (tickets, group) = Default::default();
         Ok(Self {
             dice,
             disk,
             journal,
+            tails,
             logs,
             models,
             tickets,
@@ -154,7 +167,10 @@ impl Node {
         let at = self.dice.below(3) as usize;
         match self.dice.below(100) {
             0..20 => self.write_group()?,
-            20..24 => self.journal.keep_up(|_| true)?,
+            20..24 => {
+                self.tails.tick();
+                self.journal.keep_up(|_| true)?;
+            }
             _ if self.logs[at].failure().is_some() => {}
             24..70 => self.append(at)?,
             70..86 => self.flush(at)?,

@@ -481,6 +481,10 @@ impl Disk for BudgetDisk {
             .with_descriptors(|| self.table.disk.remove_dir(path))
     }
 
+    fn sync_everything(&self, path: &Path) -> io::Result<()> {
+        self.table.disk.sync_everything(path)
+    }
+
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         self.table
             .with_descriptors(|| self.table.disk.sync_dir(path))

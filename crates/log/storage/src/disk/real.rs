@@ -214,6 +214,15 @@ impl Disk for RealDisk {
         std::fs::remove_dir_all(path).map_err(mark)
     }
 
+    #[cfg(target_os = "linux")]
+    fn sync_everything(&self, path: &Path) -> io::Result<()> {
+        let dir = File::open(path)?;
+        match direct::is_on_known_system(&dir) {
+            true => Ok(rustix::fs::syncfs(dir)?),
+            false => Err(io::ErrorKind::Unsupported.into()),
+        }
+    }
+
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         File::open(path).map_err(mark)?.sync_all()
     }

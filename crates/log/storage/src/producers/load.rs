@@ -55,6 +55,23 @@ impl Producers {
         Ok(producers)
     }
 
+    /// Like [`Self::load`], but starts from a copy of the state if that is newer than the active segment's snapshot.
+    pub(crate) fn after_cut(
+        disk: &dyn Disk,
+        dir: &Path,
+        segments: &Segments,
+        snapshots: &[i64],
+        landmark: Option<(i64, Self)>,
+    ) -> io::Result<Self> {
+        let base = segments.active().base_offset();
+        let Some((from, mut producers)) = landmark.filter(|(from, _)| *from >= base) else {
+            return Self::load(disk, dir, segments, snapshots);
+        };
+        remove_snapshots_after(disk, dir, snapshots, segments.end())?;
+        producers.replay(segments, from..i64::MAX, |_, _| Ok(()))?;
+        Ok(producers)
+    }
+
     /// Rebuilds the state from the whole log.
     pub(crate) fn rebuild(segments: &Segments) -> io::Result<Self> {
         let mut producers = Self::default();
@@ -97,6 +114,9 @@ impl Producers {
         range: Range<i64>,
         mut on_end: impl FnMut(i64, EndedTransaction) -> io::Result<()>,
     ) -> io::Result<()> {
+        if range.start >= segments.end() {
+            return Ok(());
+        }
         for (segment, _) in segments.iter_from(range.start) {
             if segment.base_offset() >= range.end {
                 break;

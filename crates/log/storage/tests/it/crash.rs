@@ -439,3 +439,25 @@ fn damage_in_synced_data_is_not_a_torn_tail() {
     let (log, repair) = open(Arc::new(disk), LogConfig::default(), OpenMode::default()).unwrap();
     assert!(repair.is_some() && log.log_end() < end);
 }
+
+#[test]
+fn after_a_sync_of_the_file_system_only_a_log_that_recovery_changes_needs_a_flush() {
+    for (batches, is_synced, is_flushed) in [(2, true, true), (2, false, false), (30, true, false)]
+    {
+        let disk = Arc::new(MemDisk::new());
+        let (mut log, _) = open(disk.clone(), small(), OpenMode::default()).unwrap();
+        for tag in 0..batches {
+            append(&mut log, batch(tag, 1, NOW_MS), NOW_MS).unwrap();
+        }
+        sync(&mut log).unwrap();
+        let mode = OpenMode {
+            is_synced,
+            ..OpenMode::default()
+        };
+        let (log, _) = open(disk, small(), mode).unwrap();
+        assert_eq!(
+            (log.is_flushed(), log.flushed_end() > 0),
+            (is_flushed, is_flushed)
+        );
+    }
+}

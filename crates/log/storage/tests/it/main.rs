@@ -22,6 +22,7 @@ mod producers;
 #[path = "../../../../kafka/protocol/tests/it/sample.rs"]
 mod sample;
 mod span;
+mod tail;
 mod targets;
 mod transactions;
 mod truncation;

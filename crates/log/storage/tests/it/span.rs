@@ -294,7 +294,7 @@ impl DiskFile for CountedFile {
 
 /// A disk in memory that counts the bytes read from its files.
 #[derive(Debug, Default)]
-struct CountedDisk(MemDisk, Arc<AtomicUsize>);
+pub(super) struct CountedDisk(MemDisk, pub(super) Arc<AtomicUsize>);
 
 impl Disk for CountedDisk {
     fn open(&self, path: &Path, create: bool) -> std::io::Result<Arc<dyn DiskFile>> {

@@ -1,11 +1,13 @@
 //! A log that is truncated and then gets other batches at the same offsets.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use mainstem_protocol::batch::BatchHeader;
-use mainstem_storage::disk::{Disk, MemDisk};
-use mainstem_storage::{Log, OpenMode, validate_produced};
+use mainstem_protocol::batch::{BatchBuilder, BatchHeader, BatchOptions};
+use mainstem_storage::disk::{Disk, MemDisk, read_small};
+use mainstem_storage::{Log, LogConfig, OpenMode, validate_internal, validate_produced};
 
+use super::span::CountedDisk;
 use super::{NOW_MS, batch, contents, open, small, sync};
 
 /// All batches have the same size, so an old one fits exactly after a new one.
@@ -106,5 +108,49 @@ fn no_old_batch_or_epoch_returns_after_a_power_cut() {
                 break;
             }
         }
+    }
+}
+
+/// Appends batches of 5 KB from many producers, with timestamps out of order.
+fn grow(log: &mut Log, end: i64) {
+    for offset in log.log_end()..end {
+        let mut builder = BatchBuilder::new(BatchOptions {
+            producer_id: offset / 300 + offset % 3,
+            producer_epoch: 0,
+            transactional: true,
+            ..BatchOptions::default()
+        });
+        builder.append(
+            NOW_MS + offset + offset % 7 * 3,
+            None,
+            Some(&[7; 5_000]),
+            &[],
+        );
+        let batch = validate_internal(builder.build().unwrap(), 1).unwrap();
+        log.append_as_leader(&batch, 0, NOW_MS).unwrap();
+        log.on_committed(offset - 20);
+    }
+}
+
+#[test]
+fn a_cut_reads_little_and_leaves_what_a_log_without_those_batches_has() {
+    for (cut, read_max) in [(2_990, 5 << 20), (2_400, usize::MAX), (1, 1 << 20)] {
+        let [was_cut, straight] = [3_000, cut].map(|end| {
+            let disk = Arc::new(CountedDisk::default());
+            let (mut log, _) =
+                open(disk.clone(), LogConfig::default(), OpenMode::default()).unwrap();
+            grow(&mut log, end);
+            log.truncate_to(cut, NOW_MS).unwrap();
+            assert!(disk.1.load(Ordering::Relaxed) <= read_max, "cut {cut}");
+            let producers = Vec::from_iter(log.producers().map(|(id, it)| (id, it.clone())));
+            grow(&mut log, cut + 3);
+            log.close().unwrap();
+            let indexes = ["index", "timeindex"].map(|extension| {
+                let path = log.dir().join(format!("{:020}.{extension}", 0));
+                read_small(&*disk, &path).unwrap().unwrap()
+            });
+            (producers, indexes)
+        });
+        assert!(was_cut == straight, "cut {cut}");
     }
 }

@@ -15,14 +15,19 @@ use crate::limits::TAIL_FREE_BYTES_MIN;
 /// Ext4 and XFS. They keep the two ways coherent, and reserved space is certain there, because they overwrite in place.
 const FILE_SYSTEMS: [FsWord; 2] = [0xEF53, 0x5846_5342];
 
+pub(super) fn is_on_known_system(file: &File) -> bool {
+    fstatfs(file).is_ok_and(|it| {
+        FILE_SYSTEMS.contains(&it.f_type)
+            && usize::try_from(it.f_bsize).is_ok_and(|block| block <= PAGE_BYTES)
+    })
+}
+
 #[derive(Debug)]
 pub(super) struct Direct(RealFile);
 
 impl Direct {
     pub(super) fn beside(file: &File) -> Option<Self> {
-        let system = fstatfs(file).ok()?;
-        let block_bytes = usize::try_from(system.f_bsize).ok()?;
-        if !FILE_SYSTEMS.contains(&system.f_type) || block_bytes > PAGE_BYTES {
+        if !is_on_known_system(file) {
             return None;
         }
         // The file's name may belong to another file by now.
