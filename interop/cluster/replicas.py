@@ -9,7 +9,7 @@ def batches(folder: Path) -> list[bytes]:
     found = []
     for segment in sorted(folder.glob("*.log")):
         data, at = segment.read_bytes(), 0
-        while at < len(data):
+        while any(data[at:at + 12]):  # zeros fill the last page of a busy log
             size = 12 + int.from_bytes(data[at + 8:at + 12], "big")
             found.append(data[at:at + size])
             at += size

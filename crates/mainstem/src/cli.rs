@@ -437,7 +437,7 @@ pub(crate) enum StorageCommand {
     RandomUuid,
     /// Show the cluster and node that a data directory belongs to.
     Info(PlaceOptions),
-    /// Move all records from the journal to their logs, so that Apache Kafka finds them after a power cut.
+    /// Move all records from the journal to their logs, so that Apache Kafka finds them after a crash.
     Flush(PlaceOptions),
     /// Prepare a data directory for the first start of a node.
     #[command(

@@ -110,7 +110,7 @@ pub const JOURNAL_PAUSE_WINDOW: Duration = Duration::from_secs(3);
 /// If a log has fewer bytes in an average group, flushing it would write more than the journal does.
 pub const JOURNAL_SHARE_BYTES_MIN: u64 = 8 * 1024;
 /// A pause of the journal costs CPU time, so it must raise the throughput by this factor.
-pub const JOURNAL_GAIN_MIN: f64 = 1.1;
+pub const JOURNAL_GAIN_MIN: f64 = 1.3;
 /// Windows between a pause that didn't, and the next one.
 pub const JOURNAL_TRIAL_WINDOWS: u32 = 60;
 /// The longest pause of the journal.

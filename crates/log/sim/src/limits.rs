@@ -34,7 +34,6 @@ pub(crate) const TAILS: TailOptions = TailOptions {
     block_bytes: 4_096,
     busy_bytes: 1,
     reserved_bytes: 4_096,
-    direct_bytes_min: 0,
 };
 /// Of an idempotent producer, as in Kafka's clients.
 pub(crate) const BATCHES_IN_FLIGHT_MAX: usize = 5;

@@ -51,7 +51,7 @@ impl AppendError {
 }
 
 impl Log {
-    /// Appends a batch as the partition's leader: checks the producer's sequence, assigns offsets and writes to the page cache.
+    /// Appends a batch as the partition's leader: checks the producer's sequence, assigns offsets and writes to the page cache or the tail.
     pub fn append_as_leader(
         &mut self,
         batch: &ValidBatch,
@@ -201,9 +201,9 @@ impl Log {
                 .make_room(&*self.disk, &self.dir, segment)?;
         }
         let interval = self.config.index_interval_bytes;
-        let has_ended_tail = self.segments.append(header, parts, interval, now_ms)?;
+        let ends_tail = self.segments.append(header, parts, interval, now_ms)?;
         match &mut self.heat {
-            Some(heat) if has_ended_tail => heat.rest(),
+            Some(heat) if ends_tail => heat.rest(),
             Some(heat) => heat.note(to_u64(header.size_in_bytes())),
             None => {}
         }

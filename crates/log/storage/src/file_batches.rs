@@ -1,13 +1,14 @@
 //! Batches that are sent straight from their file: the system moves them from the page cache to the socket, without a copy in our
 //! memory.
 
+use std::fs::File;
 use std::io;
 use std::os::fd::AsFd;
 
 use mainstem_protocol::batch::BatchHeader;
 
 use crate::disk::{DiskFile, SystemFile};
-use crate::limits::{SCAN_BYTES, SEND_BATCHES_SCANNED, SEND_BYTES_MIN};
+use crate::limits::{SEND_BATCHES_SCANNED, SEND_BYTES_MIN};
 use crate::read::{LogSlice, ReadError};
 use crate::scan::{Found, to_u64, to_usize};
 use crate::span::Span;
@@ -54,15 +55,13 @@ impl StoredBatches {
 
     /// Reads the batches into the page cache, so that sending them doesn't wait for the disk.
     pub fn load(&self) -> io::Result<()> {
-        let mut scratch = vec![0; SCAN_BYTES];
+        // Sending them nowhere copies nothing. Without a descriptor, the real sending waits instead.
+        let Ok(nowhere) = File::options().write(true).open("/dev/null") else {
+            return Ok(());
+        };
         let mut done = 0;
         while done < self.length {
-            let piece = scratch.len().min(self.length - done);
-            let into = scratch.get_mut(..piece).unwrap_or_default();
-            match rustix::io::pread(&self.file, into, self.position + to_u64(done))? {
-                0 => break, // sending reports the error
-                read => done += read,
-            }
+            done += self.send(done, &nowhere)?;
         }
         Ok(())
     }

@@ -73,14 +73,14 @@ pub const JOURNAL_ZEROED_PER_BATCH: usize = 64 * 1024;
 pub const TAIL_BYTES_MAX: u64 = 1 << 40;
 /// Most tails of a node. Each has a descriptor of its own.
 pub const TAILS_MAX: u64 = 256;
-/// The unit of a tail's memory. A direct write has up to two.
+/// The unit of a tail's memory.
 pub const TAIL_BLOCK_BYTES: u64 = 512 * 1024;
+/// Blocks in one write. The journal's next group may wait behind it.
+pub const TAIL_WRITE_BLOCKS: usize = 3;
 /// A node has at most one tail for so many blocks. With fewer, tails would run out of memory between two flushes.
 pub const TAIL_BLOCKS_MIN: u64 = 6;
 /// A log with so many bytes in a second gets a tail.
 pub const TAIL_BUSY_BYTES: u64 = 1024 * 1024;
-/// A direct write is one more wait for the disk, which fewer bytes don't pay for.
-pub const TAIL_DIRECT_BYTES_MIN: u64 = 32 * 1024;
 /// The disk space that a tail reserves, and so the most bytes that it takes between two flushes.
 pub const TAIL_RESERVED_BYTES: u64 = 32 * 1024 * 1024;
 /// Nothing is reserved on a disk with less free space, so that all of it is left for records.

@@ -32,7 +32,7 @@ use std::sync::Arc;
 use mainstem_protocol::batch::{BatchError, BatchHeader};
 
 use crate::LogConfig;
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, PAGE_BYTES};
 use crate::gap;
 use crate::leader_epochs::LeaderEpochs;
 use crate::limits::SMALL_FILE_BYTES_MAX;
@@ -40,7 +40,7 @@ use crate::log::Log;
 use crate::mark::Mark;
 use crate::marker::is_marker;
 use crate::producers::{Landmarks, Producers};
-use crate::scan::{Found, HeaderScan, read_exact, to_usize};
+use crate::scan::{Found, HeaderScan, read_exact, to_u64, to_usize};
 use crate::segment::{Segment, file_name, paths, remove_files};
 use crate::segments::Segments;
 use crate::transactions::{Sources, Transactions};
@@ -359,11 +359,7 @@ impl Recovery {
             break Some(what);
         };
         let cut = match bad {
-            Some(what) => {
-                segment.cut_torn_end()?;
-                file.sync()?;
-                Some((length - segment.size(), what))
-            }
+            Some(what) => cut_bad_end(&segment, length, next.is_none())?.map(|bytes| (bytes, what)),
             None => None,
         };
         // The indexes of the active segment are written when it closes. Writing them now would cost a sync for each partition.
@@ -380,6 +376,19 @@ impl Recovery {
         self.unsynced.add_files([offsets, times]);
         Ok(())
     }
+}
+
+/// Returns how many bytes were cut. `None` if they were only the zeros with which a [tail](crate::Tails) fills its last page.
+fn cut_bad_end(segment: &Segment, length: u64, is_last: bool) -> io::Result<Option<u64>> {
+    let (file, size) = (segment.file(), segment.size());
+    let is_padding = is_last
+        && length == size.next_multiple_of(to_u64(PAGE_BYTES))
+        && read_exact(&*file, size, to_usize(length - size))?
+            .iter()
+            .all(|it| *it == 0);
+    segment.cut_torn_end()?;
+    file.sync()?;
+    Ok((!is_padding).then_some(length - size))
 }
 
 fn damaged(base: i64, position: u64, what: &BatchError) -> io::Error {

@@ -117,7 +117,7 @@ impl StoredJournal {
             logs.get(&last.log)
                 .is_some_and(|it| it.log.log_end() <= last.after)
         };
-        // No log is short after `kill -9`, because the page cache has the segments.
+        // After `kill -9`, only a log that had a tail can be short.
         if last.values().any(is_short) {
             self.read(|entry, batch| match logs.get_mut(&entry.log) {
                 Some(replayed) => replayed.restore(&entry, batch, now_ms),

@@ -135,6 +135,8 @@ impl Log {
         for taken in self.taken.iter().filter_map(Weak::upgrade) {
             removed.successors.extend_from_slice(taken.files());
         }
+        // Their files stay for a moment. If one were incomplete after `kill -9`, recovery would drop all later ones.
+        (self.segments.iter().take(count)).try_for_each(|(it, _)| it.tailed().end_tail())?;
         self.segments.drop_oldest(count);
         let first = self.segments.first_base();
         self.transactions.cut_start(first);

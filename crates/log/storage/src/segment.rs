@@ -264,10 +264,10 @@ impl Segment {
         now_ms: i64,
     ) -> io::Result<bool> {
         self.make_room()?;
-        let has_ended_tail = self.file.append(self.size, head, tail)?;
+        let ends_tail = self.file.append(self.size, head, tail)?;
         self.modified_ms = now_ms;
         self.note(header, interval);
-        Ok(has_ended_tail)
+        Ok(ends_tail)
     }
 
     /// Appends several batches with one write.

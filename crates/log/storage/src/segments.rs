@@ -137,7 +137,7 @@ impl Segments {
         jumped
     }
 
-    /// Appends a batch that consists of `head` and `tail` to the active segment. Returns true if that has ended the log's tail.
+    /// Appends a batch that consists of `head` and `tail` to the active segment. Returns true if that ends the log's tail.
     pub(crate) fn append(
         &mut self,
         header: &BatchHeader,

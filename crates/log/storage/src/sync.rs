@@ -102,7 +102,8 @@ impl Log {
             return Ok(());
         };
         heat.rest();
-        let ended = (self.segments.iter_from(self.flushed_end))
+        // A flushed segment may still have padding, for which recovery would drop the next one.
+        let ended = (self.segments.iter_from(self.flushed_end - 1))
             .try_for_each(|(segment, _)| segment.tailed().end_tail());
         ended.map_err(|error| self.handle_io_error(&error))
     }

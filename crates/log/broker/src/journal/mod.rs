@@ -1,6 +1,6 @@
 //! The two threads of the journal. The writer syncs one group while the next one gathers, so there is no timer. The keeper prepares files.
 //!
-//! A group that wasn't written is never retried. The logs still have its batches in the page cache, so they are flushed instead.
+//! A group that wasn't written is never retried. The logs still have its batches, so they are flushed instead.
 
 mod pace;
 

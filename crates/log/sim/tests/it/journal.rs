@@ -27,7 +27,6 @@ const TAILS: TailOptions = TailOptions {
     block_bytes: PAGE_BYTES as u64,
     busy_bytes: 500,
     reserved_bytes: 9_000,
-    direct_bytes_min: 0,
 };
 const DIR: &str = "/data";
 

@@ -21,10 +21,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 
 use super::{DirectFile, Disk, DiskFile, Entry, RealDisk, SystemFile, is_no_descriptor};
 use crate::limits::{LENT_FILES_SHARE, UNSYNCED_FILES_SHARE};
+use crate::locks::lock;
 
 /// A disk with a limit on open file descriptors.
 #[derive(Debug, Clone)]
@@ -88,10 +89,6 @@ pub(super) struct Loan {
 struct BudgetFile {
     table: Arc<Table>,
     shared: Arc<Shared>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl BudgetDisk {

@@ -76,12 +76,12 @@ pub trait DiskFile: Send + Sync + Debug {
 
 /// Writes to a file past the page cache. A sync of the file covers them.
 pub trait DirectFile: Send + Sync + Debug {
-    /// The offset, and the lengths and addresses of both parts, are multiples of [`PAGE_BYTES`].
-    fn write_at(&self, offset: u64, head: &[u8], tail: &[u8]) -> io::Result<()>;
+    /// The offset, and the lengths and addresses of all pieces, are multiples of [`PAGE_BYTES`].
+    fn write_at(&self, offset: u64, pieces: &[&[u8]]) -> io::Result<()>;
     /// Makes sure that a full disk can't stop writes to these bytes. The file's length stays.
     fn reserve(&self, bytes: Range<u64>) -> io::Result<()>;
-    /// Frees what is reserved beyond the file's end. Nobody may write meanwhile.
-    fn release(&self);
+    /// Sets the file's length, and frees what is reserved beyond it.
+    fn cut(&self, length: u64) -> io::Result<()>;
 }
 
 /// A file of the operating system. It stays open as long as this value lives.

@@ -217,7 +217,13 @@ impl Disk for RealDisk {
     #[cfg(target_os = "linux")]
     fn sync_everything(&self, path: &Path) -> io::Result<()> {
         let dir = File::open(path)?;
-        match direct::is_on_known_system(&dir) {
+        let release = rustix::system::uname()
+            .release()
+            .to_string_lossy()
+            .into_owned();
+        let version = release.split(['.', '-']).map(|it| it.parse().unwrap_or(0));
+        // Older kernels don't report failed writes here.
+        match version.ge([5, 8]) && direct::is_on_known_system(&dir) {
             true => Ok(rustix::fs::syncfs(dir)?),
             false => Err(io::ErrorKind::Unsupported.into()),
         }

@@ -3,11 +3,12 @@
 //! Invariant: a page of the file starts at a page of memory, as direct writes demand.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use bytes::{Buf, Bytes, BytesMut};
 
 use super::places::Place;
-use crate::disk::PAGE_BYTES;
+use crate::disk::{PAGE_BYTES, Pages};
 use crate::scan::{to_u64, to_usize};
 
 #[derive(Debug)]
@@ -71,10 +72,19 @@ impl Buffer {
         self.open_start
     }
 
-    /// The sealed pieces, from the one that starts at `position` on.
-    pub(super) fn sealed_from(&self, position: u64) -> impl Iterator<Item = Bytes> {
-        let first = self.sealed.partition_point(|it| it.0 < position);
-        self.sealed.range(first..).map(|it| it.1.clone())
+    /// The sealed pieces that start in a range.
+    pub(super) fn sealed(&self, range: Range<u64>) -> impl Iterator<Item = Bytes> {
+        let [first, end] =
+            [range.start, range.end].map(|at| self.sealed.partition_point(|it| it.0 < at));
+        self.sealed.range(first..end).map(|it| it.1.clone())
+    }
+
+    /// A copy of what isn't sealed, with zeros up to the next page.
+    pub(super) fn padded_rest(&self) -> Pages {
+        let mut pages = Pages::with_capacity(self.open.len().next_multiple_of(PAGE_BYTES));
+        pages.push(&self.open);
+        pages.pad();
+        pages
     }
 
     /// Consecutive bytes from a position on, which is at or after the start. They are empty only at the end.
@@ -89,14 +99,19 @@ impl Buffer {
 
     pub(super) fn drop_before(&mut self, position: u64) {
         let is_before = |it: &mut (u64, Bytes)| it.0 + to_u64(it.1.len()) <= position;
-        while self.sealed.pop_front_if(is_before).is_some() {}
+        while let Some((_, pages)) = self.sealed.pop_front_if(is_before) {
+            // The last piece of a block owns its memory.
+            if let Ok(block) = pages.try_into_mut() {
+                self.place.recycle(block);
+            }
+        }
         self.charge(self.end());
     }
 
     fn begin_block(&mut self) {
         let block_bytes = self.place.options().block_bytes;
         self.block_end = (self.seal() + 1).next_multiple_of(block_bytes);
-        self.open = BytesMut::with_capacity(to_usize(block_bytes) + PAGE_BYTES);
+        self.open = self.place.new_block(to_usize(block_bytes) + PAGE_BYTES);
         let skipped = self.open.as_ptr().addr().wrapping_neg() % PAGE_BYTES;
         self.open.resize(skipped, 0);
         self.open.advance(skipped);

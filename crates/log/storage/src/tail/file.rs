@@ -1,18 +1,20 @@
 //! A segment's `.log` file, with its tail if it has one. Reads and syncs can't tell the difference.
 //!
 //! Invariants:
-//! - The file holds a prefix of the appended bytes, and no padding. So the last, partial page goes through the page cache.
+//! - The file holds a prefix of the appended bytes. While it has a tail, zeros may fill its last page.
 //! - A tail takes only bytes whose disk space is reserved.
 //! - A byte leaves the memory only after its write has returned. So no reader meets a direct write.
 //! - Only a sync begins a tail. An append holds `writing` only if it ends one.
 
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use super::buffer::Buffer;
 use super::places::Applicant;
 use crate::disk::{DirectFile, Disk, DiskFile, PAGE_BYTES, SystemFile};
+use crate::limits::TAIL_WRITE_BLOCKS;
+use crate::locks::lock;
 use crate::scan::{read_exact, to_u64, to_usize};
 
 #[derive(Debug)]
@@ -44,10 +46,6 @@ struct Tail {
     is_direct: bool,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl SegmentFile {
     pub(crate) fn open(disk: &dyn Disk, path: &Path, create: bool) -> io::Result<Arc<Self>> {
         Ok(Arc::new(Self {
@@ -62,7 +60,7 @@ impl SegmentFile {
         lock(&self.state).applicant = applicant;
     }
 
-    /// Appends to the tail if there is one. Returns true if that had no room, and has ended.
+    /// Appends to the tail if there is one. Returns true if that is short of room. Then it ends with the next sync, or has ended.
     pub(crate) fn append(&self, offset: u64, head: &[u8], rest: &[u8]) -> io::Result<bool> {
         let mut state = lock(&self.state);
         let Some(tail) = &mut state.tail else {
@@ -70,7 +68,11 @@ impl SegmentFile {
         };
         let end = offset + to_u64(head.len() + rest.len());
         if offset == tail.buffer.end() && end <= tail.reserved && tail.buffer.push(head, rest) {
-            return Ok(false);
+            let place = &tail.buffer.place;
+            let is_short =
+                place.is_short() || tail.reserved - end < place.options().reserved_bytes / 4;
+            state.applicant.take_if(|_| is_short);
+            return Ok(is_short);
         }
         drop(state);
         self.write_at(offset, head, rest).map(|()| true)
@@ -108,7 +110,7 @@ impl SegmentFile {
                 self.file.write_at(position, bytes, &[])?;
                 position += to_u64(bytes.len());
             }
-            tail.direct.release();
+            tail.direct.cut(position)?;
         }
         state.tail = None;
         Ok(())
@@ -121,35 +123,47 @@ impl SegmentFile {
             return Ok(());
         };
         let pages_end = tail.buffer.seal();
-        let is_large = pages_end - tail.written >= tail.buffer.place.options().direct_bytes_min;
-        let last_page = tail.buffer.bytes_at(pages_end).to_vec();
-        loop {
-            let (Some(tail), Some(_)) = (&state.tail, &state.applicant) else {
-                return self.drain(&mut state);
-            };
-            let position = tail.written;
-            if position >= pages_end {
-                drop(state);
-                return match position == pages_end && !last_page.is_empty() {
-                    true => self.file.write_at(position, &last_page, &[]),
-                    false => Ok(()),
-                };
-            }
-            let direct = (tail.is_direct && is_large).then(|| tail.direct.clone());
-            let [first, second] = {
-                let mut pieces = tail.buffer.sealed_from(position);
-                [pieces.next(), pieces.next()].map(Option::unwrap_or_default)
-            };
+        let last_page = tail.buffer.padded_rest();
+        while let Some(tail) = &state.tail {
+            // An append may wait for a tail that ends, so the rest takes the quickest way.
+            let is_direct = tail.is_direct && state.applicant.is_some();
+            let (position, direct) = (tail.written, is_direct.then(|| tail.direct.clone()));
+            let sealed = Vec::from_iter(
+                tail.buffer
+                    .sealed(position..pages_end)
+                    .take(TAIL_WRITE_BLOCKS),
+            );
             drop(state);
-            match direct {
-                Some(direct) => direct.write_at(position, &first, &second)?,
-                None => self.file.write_at(position, &first, &second)?,
+            let mut pieces = Vec::from_iter(sealed.iter().map(|it| &**it));
+            let written = position + to_u64(pieces.iter().map(|it| it.len()).sum());
+            if written == pages_end && !last_page.is_empty() {
+                pieces.push(&last_page);
             }
+            match direct {
+                Some(direct) => direct.write_at(position, &pieces)?,
+                None => self.write_cached(position, &pieces)?,
+            }
+            drop(sealed);
             state = lock(&self.state);
             if let Some(tail) = &mut state.tail {
-                tail.on_written(first.len() + second.len());
+                tail.on_written(written);
+            }
+            if written == pages_end {
+                break;
             }
         }
+        match state.applicant {
+            Some(_) => Ok(()),
+            None => self.drain(&mut state),
+        }
+    }
+
+    fn write_cached(&self, mut position: u64, pieces: &[&[u8]]) -> io::Result<()> {
+        for piece in pieces {
+            self.file.write_at(position, piece, &[])?;
+            position += to_u64(piece.len());
+        }
+        Ok(())
     }
 
     /// Begins a tail, or reserves more space for it. The log works without, so a failure is no error.
@@ -194,8 +208,8 @@ impl SegmentFile {
 }
 
 impl Tail {
-    fn on_written(&mut self, bytes: usize) {
-        self.written += to_u64(bytes);
+    fn on_written(&mut self, end: u64) {
+        self.written = end;
         let kept = match self.is_direct {
             true => self.buffer.place.cache_bytes(),
             false => 0,

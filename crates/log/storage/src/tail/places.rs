@@ -1,13 +1,15 @@
 //! What the tails of a node share: their number, their memory and their clock.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
+
+use bytes::BytesMut;
 
 use crate::journal::LogId;
 use crate::limits::{
-    TAIL_BLOCK_BYTES, TAIL_BLOCKS_MIN, TAIL_BUSY_BYTES, TAIL_DIRECT_BYTES_MIN, TAIL_RESERVED_BYTES,
-    TAILS_MAX,
+    TAIL_BLOCK_BYTES, TAIL_BLOCKS_MIN, TAIL_BUSY_BYTES, TAIL_RESERVED_BYTES, TAILS_MAX,
 };
+use crate::locks::lock;
 use crate::scan::to_u64;
 
 #[derive(Clone, Copy, Debug)]
@@ -20,8 +22,6 @@ pub struct TailOptions {
     pub busy_bytes: u64,
     /// The disk space that a tail keeps ahead of its end.
     pub reserved_bytes: u64,
-    /// A flush with fewer bytes writes to the page cache.
-    pub direct_bytes_min: u64,
 }
 
 impl TailOptions {
@@ -31,7 +31,6 @@ impl TailOptions {
             block_bytes: TAIL_BLOCK_BYTES,
             busy_bytes: TAIL_BUSY_BYTES,
             reserved_bytes: TAIL_RESERVED_BYTES,
-            direct_bytes_min: TAIL_DIRECT_BYTES_MIN,
         }
     }
 }
@@ -41,6 +40,8 @@ pub struct Tails {
     pub(super) options: TailOptions,
     /// The log of each tail. Right after a roll, a log may have two.
     logs: Mutex<Vec<LogId>>,
+    /// The allocator would return them to the system, and fresh pages cost more than filling them does.
+    spare_blocks: Mutex<Vec<BytesMut>>,
     used_bytes: AtomicU64,
     ticks: AtomicU64,
 }
@@ -50,6 +51,7 @@ impl Tails {
         Self {
             options,
             logs: Mutex::default(),
+            spare_blocks: Mutex::default(),
             used_bytes: AtomicU64::new(0),
             ticks: AtomicU64::new(0),
         }
@@ -58,7 +60,7 @@ impl Tails {
     /// Call it every second, and flush the logs that it returns. That ends the tails of those that are no longer busy.
     pub fn tick(&self) -> Vec<LogId> {
         self.ticks.fetch_add(1, Ordering::Relaxed);
-        self.logs().clone()
+        lock(&self.logs).clone()
     }
 
     /// The memory that all tails hold.
@@ -68,10 +70,6 @@ impl Tails {
 
     pub(super) fn now(&self) -> u64 {
         self.ticks.load(Ordering::Relaxed)
-    }
-
-    fn logs(&self) -> MutexGuard<'_, Vec<LogId>> {
-        self.logs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -85,7 +83,7 @@ pub(crate) struct Applicant {
 impl Applicant {
     /// `None` if all places are taken.
     pub(super) fn take_place(self) -> Option<Place> {
-        let (options, mut logs) = (self.tails.options, self.tails.logs());
+        let (options, mut logs) = (self.tails.options, lock(&self.tails.logs));
         let places = TAILS_MAX.min(options.bytes / options.block_bytes / TAIL_BLOCKS_MIN);
         if to_u64(logs.len()) >= places {
             return None;
@@ -123,16 +121,35 @@ impl Place {
         fits
     }
 
+    pub(super) fn is_short(&self) -> bool {
+        self.owner.tails.size_bytes() > self.options().bytes / 8 * 7
+    }
+
+    /// An empty block. The caller has accounted for it with [`Self::resize`].
+    pub(super) fn new_block(&self, capacity: usize) -> BytesMut {
+        let mut block = lock(&self.owner.tails.spare_blocks)
+            .pop()
+            .unwrap_or_default();
+        block.clear();
+        block.reserve(capacity);
+        block
+    }
+
+    pub(super) fn recycle(&self, block: BytesMut) {
+        lock(&self.owner.tails.spare_blocks).push(block);
+    }
+
     /// The written bytes that a tail keeps for readers. The rest of the memory is for unwritten ones.
     pub(super) fn cache_bytes(&self) -> u64 {
-        self.options().bytes / 3 / to_u64(self.owner.tails.logs().len())
+        self.options().bytes / 3 / to_u64(lock(&self.owner.tails.logs).len())
     }
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
         self.resize(0);
-        let mut logs = self.owner.tails.logs();
+        lock(&self.owner.tails.spare_blocks).clear();
+        let mut logs = lock(&self.owner.tails.logs);
         if let Some(at) = logs.iter().position(|it| *it == self.owner.log) {
             logs.swap_remove(at);
         }

@@ -12,7 +12,6 @@ const OPTIONS: TailOptions = TailOptions {
     block_bytes: 16 << 10,
     busy_bytes: 1,
     reserved_bytes: 4 << 20,
-    direct_bytes_min: 0,
 };
 
 fn append_kib(log: &mut Log, kib: u64) {
@@ -66,6 +65,15 @@ fn each_end_of_a_tail_leaves_whole_files_and_frees_its_memory() {
     });
     check("acks=1 after rolls", OPTIONS, |log, _| {
         (0..3).for_each(|_| append_kib(log, 300));
+        log.end_tail().unwrap();
+    });
+    check("acks=1 after a flush and a roll", OPTIONS, |log, _| {
+        log.flush().unwrap();
+        log.set_config(LogConfig {
+            segment_bytes: 10_000,
+            ..LogConfig::default()
+        });
+        append_kib(log, 1);
         log.end_tail().unwrap();
     });
     check("a quiet second", OPTIONS, |log, tails| {
@@ -157,4 +165,18 @@ fn a_reader_gets_every_byte_while_the_real_disk_is_written() {
     );
     let (again, repair) = opened.unwrap();
     assert_eq!((again.log_end(), repair), (log.log_end(), None));
+}
+
+#[test]
+fn the_padding_that_a_kill_leaves_is_cut_and_no_repair() {
+    let (mut log, disk, _) = busy(OPTIONS);
+    log.flush().unwrap();
+    assert!(!survives_kill(&log, &disk));
+    let (_, repair) = open(
+        Arc::new(disk.clone()),
+        LogConfig::default(),
+        OpenMode::default(),
+    )
+    .unwrap();
+    assert!(repair.is_none() && survives_kill(&log, &disk));
 }

@@ -2,9 +2,11 @@
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use bytes::Bytes;
+use mainstem_broker::disk::PAGE_BYTES;
 use mainstem_broker::redacted;
 use mainstem_client::when::rfc3339;
 use mainstem_protocol::DecodeError;
@@ -31,6 +33,9 @@ pub(super) fn dump(sink: &mut Sink, path: &Path, deep: Option<RecordKind>) -> io
     let mut next_offset = i64::MIN;
     while position < length {
         let left = length - position;
+        if is_padding(file.get_ref(), position, length)? {
+            break;
+        }
         let head = take(&mut file, HEADER_BYTES, left)?;
         let header = match BatchHeader::parse(&head) {
             Ok(header) => header,
@@ -62,6 +67,16 @@ pub(super) fn dump(sink: &mut Sink, path: &Path, deep: Option<RecordKind>) -> io
         position += u64::try_from(batch.len()).unwrap_or(u64::MAX);
     }
     Ok(())
+}
+
+/// A busy log fills its last page with zeros.
+fn is_padding(file: &File, position: u64, length: u64) -> io::Result<bool> {
+    if length != position.next_multiple_of(PAGE_BYTES as u64) {
+        return Ok(false);
+    }
+    let mut rest = vec![0; (length - position) as usize];
+    file.read_at(&mut rest, position)?;
+    Ok(rest.iter().all(|byte| *byte == 0))
 }
 
 /// Reads `wanted` bytes, or all that are left.

@@ -26,16 +26,16 @@ impl Direct {
 }
 
 impl DirectFile for Direct {
-    fn write_at(&self, offset: u64, head: &[u8], tail: &[u8]) -> io::Result<()> {
-        self.file.write_at(offset, head, tail)
+    fn write_at(&self, offset: u64, pieces: &[&[u8]]) -> io::Result<()> {
+        self.file.write_at(offset, pieces)
     }
 
     fn reserve(&self, bytes: Range<u64>) -> io::Result<()> {
         self.file.reserve(bytes)
     }
 
-    fn release(&self) {
-        self.file.release();
+    fn cut(&self, length: u64) -> io::Result<()> {
+        self.file.cut(length)
     }
 }
 

@@ -10,12 +10,13 @@ use crate::disk::{DirectFile, DiskFile, PAGE_BYTES, disk_full};
 pub(super) struct Direct(pub(super) MemFile);
 
 impl DirectFile for Direct {
-    fn write_at(&self, offset: u64, head: &[u8], tail: &[u8]) -> io::Result<()> {
+    fn write_at(&self, offset: u64, pieces: &[&[u8]]) -> io::Result<()> {
         let start = usize::try_from(offset).map_err(io::Error::other)?;
-        let parts = [head, tail].into_iter().filter(|it| !it.is_empty());
-        let mut numbers = parts.flat_map(|it| [start, it.as_ptr().addr(), it.len()]);
+        let mut numbers = pieces
+            .iter()
+            .flat_map(|it| [start, it.as_ptr().addr(), it.len()]);
         match numbers.all(|it| it.is_multiple_of(PAGE_BYTES)) {
-            true => self.0.write_at(offset, head, tail),
+            true => self.0.write_at(offset, &pieces.concat(), &[]),
             false => Err(io::ErrorKind::InvalidInput.into()),
         }
     }
@@ -27,5 +28,7 @@ impl DirectFile for Direct {
         }
     }
 
-    fn release(&self) {}
+    fn cut(&self, length: u64) -> io::Result<()> {
+        self.0.set_length(length)
+    }
 }

@@ -1,14 +1,13 @@
 //! `O_DIRECT` for a file that is also read and written through the page cache.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::os::fd::AsRawFd;
-use std::sync::Arc;
 
 use rustix::fs::{FallocateFlags, FsWord, Mode, OFlags, fallocate, fstatfs, fstatvfs, open};
+use rustix::io::{pwritev, retry_on_intr};
 
-use super::RealFile;
 use crate::disk::{DirectFile, PAGE_BYTES, disk_full};
 use crate::limits::TAIL_FREE_BYTES_MIN;
 
@@ -23,7 +22,7 @@ pub(super) fn is_on_known_system(file: &File) -> bool {
 }
 
 #[derive(Debug)]
-pub(super) struct Direct(RealFile);
+pub(super) struct Direct(File);
 
 impl Direct {
     pub(super) fn beside(file: &File) -> Option<Self> {
@@ -34,17 +33,27 @@ impl Direct {
         let path = format!("/proc/self/fd/{}", file.as_raw_fd());
         let flags = OFlags::WRONLY | OFlags::DIRECT | OFlags::CLOEXEC;
         let direct = open(path, flags, Mode::empty()).ok()?;
-        Some(Self(RealFile(Arc::new(direct.into()))))
+        Some(Self(direct.into()))
     }
 }
 
 impl DirectFile for Direct {
-    fn write_at(&self, offset: u64, head: &[u8], tail: &[u8]) -> io::Result<()> {
-        self.0.write(offset, head, tail)
+    fn write_at(&self, mut offset: u64, pieces: &[&[u8]]) -> io::Result<()> {
+        let mut slices = Vec::from_iter(pieces.iter().map(|it| IoSlice::new(it)));
+        let mut rest = slices.as_mut_slice();
+        while !rest.is_empty() {
+            let written = retry_on_intr(|| pwritev(&self.0, rest, offset))?;
+            if written == 0 {
+                return Err(io::ErrorKind::WriteZero.into());
+            }
+            IoSlice::advance_slices(&mut rest, written);
+            offset += u64::try_from(written).map_err(io::Error::other)?;
+        }
+        Ok(())
     }
 
     fn reserve(&self, Range { start, end }: Range<u64>) -> io::Result<()> {
-        let Self(RealFile(file)) = self;
+        let Self(file) = self;
         let system = fstatvfs(file)?;
         if system.f_bavail.saturating_mul(system.f_frsize) < TAIL_FREE_BYTES_MIN {
             return Err(disk_full());
@@ -57,9 +66,7 @@ impl DirectFile for Direct {
         )?)
     }
 
-    fn release(&self) {
-        let Self(RealFile(file)) = self;
-        // After a failure, the space comes back when the file is removed.
-        let _ = file.metadata().and_then(|it| file.set_len(it.len()));
+    fn cut(&self, length: u64) -> io::Result<()> {
+        self.0.set_len(length)
     }
 }
