@@ -12,6 +12,7 @@ mod confirm;
 mod defaults;
 mod digits;
 mod failure;
+mod huge_pages;
 mod input;
 mod limits;
 mod logging;
@@ -34,6 +35,7 @@ use failure::Failure;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
+    let huge_pages = huge_pages::HeldBack::new();
     // A shell sets a variable to request completions. Then this prints them and exits.
     clap_complete::CompleteEnv::with_factory(cli::proposed)
         .var(commands::COMPLETE_VARIABLE)
@@ -43,6 +45,9 @@ fn main() -> std::process::ExitCode {
         Err(wrong) if wrong.use_stderr() => return commands::server::wrong_usage(&wrong),
         Err(asked) => return shown(&asked),
     };
+    if let Some(held) = huge_pages.filter(|_| matches!(cli.command, Command::Server(_))) {
+        held.until_grown();
+    }
     // Planning needs more stack than the main thread has.
     #[cfg(feature = "products")]
     if matches!(cli.command, Command::Sql(_)) {
