@@ -29,7 +29,7 @@ use mainstem_stdx::lock;
 use crate::limits::SESSION_PARTITIONS_MAX;
 use crate::partitions::TopicKey;
 
-const FINAL_EPOCH: i32 = -1;
+pub(crate) const FINAL_EPOCH: i32 = -1;
 const INITIAL_EPOCH: i32 = 0;
 /// How long a session must have been idle before it can be evicted.
 const EVICTABLE_AFTER: Duration = Duration::from_secs(120);

@@ -4,6 +4,9 @@ use rustix::process::{Resource, getrlimit};
 
 use super::text::Text;
 
+/// Linux fixes it for x86-64 and ARM. `rustix::param` could tell, but it crashes under Valgrind.
+const TICKS_PER_SECOND: f64 = 100.0;
+
 /// Writes what is available. Without `/proc`, that is little.
 pub(crate) fn process(text: &mut Text) {
     if let Some((seconds, resident_bytes)) = used() {
@@ -29,10 +32,8 @@ fn used() -> Option<(f64, u64)> {
     let numbers: Vec<&str> = usage.rsplit_once(')')?.1.split_whitespace().collect();
     let field = |number: usize| numbers.get(number - 3)?.parse::<u32>().ok();
     let ticks = f64::from(field(14)?) + f64::from(field(15)?);
-    let ticks_per_second = u32::try_from(rustix::param::clock_ticks_per_second()).ok()?;
-    let page_bytes = u64::try_from(rustix::param::page_size()).ok()?;
-    Some((
-        ticks / f64::from(ticks_per_second),
-        u64::from(field(24)?) * page_bytes,
-    ))
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let resident = status.lines().find_map(|it| it.strip_prefix("VmRSS:"))?;
+    let kib: u64 = resident.split_whitespace().next()?.parse().ok()?;
+    Some((ticks / TICKS_PER_SECOND, kib * 1024))
 }

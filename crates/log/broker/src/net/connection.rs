@@ -364,9 +364,11 @@ impl Connection {
             throttle,
             ..
         } = self;
+        // A disabled branch is built too, and a timer reads the clock for that.
+        let sleep = async |time| tokio::time::sleep(time).await;
         tokio::select! {
             biased;
-            () = tokio::time::sleep(login_time.unwrap_or_default()), if login_time.is_some() => return Err(Failure::Late.into()),
+            () = sleep(login_time.unwrap_or_default()), if login_time.is_some() => return Err(Failure::Late.into()),
             ready = responses.front_ready(), if is_pending => ready?,
             provided = provide(need, stream, frames, accounts) => provided?,
             () = throttle.unmuted() => {}
@@ -376,8 +378,8 @@ impl Connection {
                 }
             }
             // Check the pace again, even if no byte arrives.
-            () = tokio::time::sleep(GRACE_CHECK), if is_receiving || has_permit => {}
-            () = tokio::time::sleep(*idle_max), if !is_pending => return Err(End::Quiet),
+            () = sleep(GRACE_CHECK), if is_receiving || has_permit => {}
+            () = sleep(*idle_max), if !is_pending => return Err(End::Quiet),
         }
         Ok(())
     }

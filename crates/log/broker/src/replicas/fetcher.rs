@@ -2,6 +2,9 @@
 //!
 //! A partition that fails pauses alone, and leaves the session meanwhile. A new partition doesn't wait for a parked Fetch: the fetcher drops
 //! that connection and asks again.
+//!
+//! A fetcher lends its busy partitions to a twin, see [`super::loans`]. When one returns, both may have asked for it. The log then takes only the
+//! first response.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,12 +14,15 @@ use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::fetch_request::ReplicaState;
 use mainstem_protocol::messages::{FetchRequest, FetchResponse};
 use tokio::sync::watch;
+use tokio::task::coop::consume_budget;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::{Instant, timeout};
 
 use super::limits::{CALL, FETCH_BYTES, FETCH_VERSION, FETCH_WAIT, RETRY_MAX, RETRY_MIN};
+use super::loans::Loans;
 use super::responses::{CopyError, Received, add_ranges, carry_out};
 use super::session::{Positions, Session};
+use crate::fetch_sessions::FINAL_EPOCH;
 use crate::node::Node;
 use crate::partition::{Partition, PartitionError, PartitionId, Position};
 use crate::peers::{Link, LinkError, Peers};
@@ -35,6 +41,9 @@ pub(super) struct Fetcher {
     /// True if a log start has moved since the last checkpoint. The leader hears of it only afterwards.
     must_checkpoint: bool,
     warnings: Warnings,
+    loans: Loans,
+    /// The partitions of the express twin. `None` in the twin itself.
+    express: Option<watch::Sender<Assigned>>,
 }
 
 struct Member {
@@ -106,11 +115,23 @@ impl Fetcher {
             connection: None,
             must_checkpoint: false,
             warnings: Warnings::default(),
+            loans: Loans::default(),
+            express: None,
         }
     }
 
     /// Runs until it is aborted.
-    pub(super) async fn run(mut self, mut assigned: watch::Receiver<Assigned>) {
+    pub(super) async fn run(mut self, assigned: watch::Receiver<Assigned>) {
+        let twin = Self::new(self.node.clone(), self.peers.clone(), self.leader);
+        let lent = self.express.insert(watch::Sender::default()).subscribe();
+        let express = async {
+            twin.newcomer(&lent).await;
+            twin.repeat(lent).await;
+        };
+        tokio::join!(self.repeat(assigned), express);
+    }
+
+    async fn repeat(mut self, mut assigned: watch::Receiver<Assigned>) {
         let mut pause = Duration::ZERO;
         loop {
             match self.round(&mut assigned).await {
@@ -130,6 +151,7 @@ impl Fetcher {
         if assigned.has_changed().unwrap_or(false) {
             self.take(&assigned.borrow_and_update());
         }
+        self.lend();
         let (wanted, wait) = self.positions().await?;
         if wanted.is_empty() {
             let _ = timeout(wait, self.newcomer(assigned)).await;
@@ -144,7 +166,11 @@ impl Fetcher {
             ),
         };
         let wait = if may_park { wait } else { Duration::ZERO };
-        let request = self.request(session.request(&wanted), wait)?;
+        let mut request = self.request(session.request(&wanted), wait)?;
+        if self.express.is_none() {
+            // The leader keeps only one session for this node.
+            request.session_epoch = FINAL_EPOCH;
+        }
         let response = tokio::select! {
             biased;
             response = link.call(&request, FETCH_VERSION, CALL) => response?,
@@ -178,6 +204,24 @@ impl Fetcher {
         }
     }
 
+    fn lend(&mut self) {
+        let Some(express) = &self.express else {
+            return;
+        };
+        let offsets = |id: &_| self.members.get(id)?.partition.offsets().ok();
+        self.loans.review(offsets, Instant::now());
+        let lent = self
+            .loans
+            .lent()
+            .filter_map(|id| self.members.get_key_value(id));
+        let lent = Assigned::from_iter(
+            lent.map(|(id, it)| (*id, (it.partition.clone(), it.leader_epoch))),
+        );
+        if !(lent.is_empty() && express.borrow().is_empty()) {
+            express.send_replace(lent);
+        }
+    }
+
     /// Completes when a partition or an epoch is assigned that isn't a member. The next round takes every change.
     fn newcomer(&self, assigned: &watch::Receiver<Assigned>) -> impl Future<Output = ()> {
         let mut watched = assigned.clone();
@@ -197,6 +241,11 @@ impl Fetcher {
     async fn positions(&mut self) -> Result<(Positions, Duration), RoundError> {
         let (mut wanted, mut wait, now) = (Positions::new(), FETCH_WAIT, Instant::now());
         for (id, member) in &mut self.members {
+            if self.loans.has(id) {
+                continue;
+            }
+            // The twin shares this task.
+            consume_budget().await;
             if member.resumes <= now {
                 match member.prepare(&mut self.must_checkpoint).await {
                     Ok(position) => {
@@ -245,6 +294,11 @@ impl Fetcher {
         for topic in response.responses {
             for data in topic.partitions {
                 let id = (topic.topic_id, data.partition_index);
+                if self.express.is_some() && data.records.as_ref().is_some_and(|it| !it.is_empty())
+                {
+                    self.loans
+                        .on_records(id, self.members.len(), Instant::now());
+                }
                 if let (Some(member), Some(sent)) = (self.members.get_mut(&id), sent.get(&id)) {
                     member.leaders_log_start = member.leaders_log_start.max(data.log_start_offset);
                     received.push(Received::new(member.partition.clone(), sent.fetch, data));

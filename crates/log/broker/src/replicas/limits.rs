@@ -23,3 +23,11 @@ pub(super) const ISR_REVIEW: Duration = Duration::from_secs(1);
 pub(super) const ALTER_RETRY: Duration = Duration::from_millis(50);
 /// Partitions in one AlterPartition request.
 pub(super) const PROPOSALS_MAX: usize = 5_000;
+/// A fetcher with fewer partitions lends none: its rounds are short anyway.
+pub(super) const LOAN_MEMBERS_MIN: usize = 100;
+/// It lends at most one in so many.
+pub(super) const LOAN_SHARE: usize = 8;
+/// A partition is busy if two responses within this time have records for it.
+pub(super) const LOAN_GAP: Duration = Duration::from_secs(1);
+/// A lent partition returns once it has stood still for so long.
+pub(super) const LOAN: Duration = Duration::from_secs(5);

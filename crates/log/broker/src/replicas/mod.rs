@@ -5,6 +5,7 @@
 mod fetcher;
 mod isr;
 mod limits;
+mod loans;
 mod responses;
 mod session;
 

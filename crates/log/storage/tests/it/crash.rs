@@ -445,7 +445,7 @@ fn after_a_sync_of_the_file_system_only_a_log_that_recovery_changes_needs_a_flus
     for (batches, is_synced, is_flushed) in [(2, true, true), (2, false, false), (30, true, false)]
     {
         let disk = Arc::new(MemDisk::new());
-        let (mut log, _) = open(disk.clone(), small(), OpenMode::default()).unwrap();
+        let (mut log, _) = open(disk.clone(), super::small(), OpenMode::default()).unwrap();
         for tag in 0..batches {
             append(&mut log, batch(tag, 1, NOW_MS), NOW_MS).unwrap();
         }
@@ -454,7 +454,7 @@ fn after_a_sync_of_the_file_system_only_a_log_that_recovery_changes_needs_a_flus
             is_synced,
             ..OpenMode::default()
         };
-        let (log, _) = open(disk, small(), mode).unwrap();
+        let (log, _) = open(disk, super::small(), mode).unwrap();
         assert_eq!(
             (log.is_flushed(), log.flushed_end() > 0),
             (is_flushed, is_flushed)
