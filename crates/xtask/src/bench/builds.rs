@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -78,6 +78,7 @@ pub(super) fn run(options: &Options) -> Result<Run> {
         built: Some(dist.clone()),
         binaries: Vec::new(),
         lean: true,
+        extra_rounds: super::EXTRA_ROUNDS,
     };
     // The last one is the reference, so the table says how many times better `dist` is.
     let mut run = Run::start(
@@ -209,42 +210,47 @@ fn sinks((node, report): (&mut Node, &mut Report)) -> Result<()> {
     let mut worker = mainstem.command(&["worker", "--name", "bench", "--connect", &address]);
     worker.arg("--files").arg(dir.path());
     let worker = Process(worker.stderr(Stdio::null()).spawn()?);
-    let connector = |arguments: &[&str]| {
-        let mut command = std::process::Command::new(&mainstem.binary);
-        command.args([
-            "connector",
-            "--connect-url",
-            &format!("http://{address}"),
-            "--quiet",
-        ]);
-        command.args(arguments).stdout(Stdio::null());
-        command
-    };
+    let api = (mainstem.binary.as_path(), address.as_str());
     wait("the worker responds", WORKER_START_MAX, || {
-        Ok(connector(&["list"]).output()?.status.success())
+        Ok(connector(api, &["list"]).output()?.status.success())
     })?;
     for (at, (what, options)) in SINKS.into_iter().enumerate() {
         // A name of its own has no stored offsets.
         let name = format!("sink-{port}-{at}");
         let options = options.replace("{out}", &dir.path().join(&name).to_string_lossy());
-        let mut create = connector(&[
-            "create",
-            &name,
-            "topics=orders",
-            "value.converter.schemas.enable=false",
-            "key.converter.schemas.enable=false",
-        ]);
-        create.args(options.split_whitespace());
         measure(
             (node, report),
             what,
             || process::cpu_time(worker.0.id()),
-            || {
-                must(&mut create)?;
-                must(&mut connector(&["status", &name, "--wait"]))
-            },
+            || copy_orders(api, &name, &options),
         )?;
-        must(&mut connector(&["delete", &name, "--yes"]))?;
+        must(&mut connector(api, &["delete", &name, "--yes"]))?;
     }
     Ok(())
+}
+
+/// The binary, and the address of Connect's API.
+type Api<'a> = (&'a Path, &'a str);
+
+fn connector((binary, address): Api<'_>, arguments: &[&str]) -> Command {
+    let mut command = Command::new(binary);
+    command.args([
+        "connector",
+        "--connect-url",
+        &format!("http://{address}"),
+        "--quiet",
+    ]);
+    command.args(arguments).stdout(Stdio::null());
+    command
+}
+
+/// Creates a sink, and waits until it has all orders.
+pub(super) fn copy_orders(api: Api<'_>, name: &str, options: &str) -> Result<()> {
+    let mut create = connector(api, &["create", name, "topics=orders"]);
+    create.args([
+        "value.converter.schemas.enable=false",
+        "key.converter.schemas.enable=false",
+    ]);
+    must(create.args(options.split_whitespace()))?;
+    must(&mut connector(api, &["status", name, "--wait"]))
 }

@@ -17,7 +17,7 @@ use super::{Beside, CONTENDERS, Run, process};
 use crate::interop::System;
 use crate::interop::running::wait;
 
-const NODES: usize = 3;
+pub(super) const NODES: usize = 3;
 const PARTITIONS: i32 = 12;
 /// Bytes per round. The cluster stores three times as many.
 const BYTES: f64 = 5e8;
@@ -31,7 +31,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 const STEADY: usize = 50;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Outage {
+pub(super) enum Outage {
     KillFollower,
     KillLeader,
     StopLeader,
@@ -77,32 +77,36 @@ pub(super) fn run(beside: &Beside) -> Result<Run> {
 }
 
 /// A topic, and the addresses of the nodes in the order of their ids.
-struct Topic {
+pub(super) struct Topic {
     name: String,
     addresses: Vec<String>,
 }
 
 impl Topic {
-    fn create(node: &mut Node) -> Result<Self> {
+    pub(super) fn create(node: &mut Node, partitions: i32) -> Result<Self> {
         let addresses: Vec<String> = node.members().map(System::bootstrap).collect();
         wait("all nodes are unfenced", RECOVERY, || {
             Ok(describe(&addresses[0], "bench-0").is_ok_and(|(brokers, _)| brokers == NODES))
         })?;
-        let name = node.create_topic(PARTITIONS, &[])?;
+        let name = node.create_topic(partitions, &[])?;
         Ok(Self { name, addresses })
     }
 
     /// Waits until all replicas are in sync and every leader accepts records.
-    fn settle(&self) -> Result<Vec<Placement>> {
+    pub(super) fn settle(&self) -> Result<Vec<Placement>> {
         let (mut all, batch) = (Vec::new(), wire::batch(1, 1, -1));
         wait("all replicas are in sync", RECOVERY, || {
             all = describe(&self.addresses[0], &self.name).map_or(Vec::new(), |(_, all)| all);
-            let accepts = |one: &Placement| -> Result<()> {
-                let frame = wire::produce(&self.name, &[one.partition], &batch);
-                wire::check_produced(&Connection::open(self.address(one.leader)?)?.ask(&frame)?)
+            let accepts = |leader: i32| -> Result<()> {
+                let led = led_by(&all, leader);
+                if led.is_empty() {
+                    return Ok(());
+                }
+                let frame = wire::produce(&self.name, &led, &batch);
+                wire::check_produced(&Connection::open(self.address(leader)?)?.ask(&frame)?)
             };
-            let is_ready = |one: &Placement| one.in_sync == NODES && accepts(one).is_ok();
-            Ok(!all.is_empty() && all.iter().all(is_ready))
+            let is_in_sync = !all.is_empty() && all.iter().all(|one| one.in_sync == NODES);
+            Ok(is_in_sync && (1..=NODES as i32).all(|leader| accepts(leader).is_ok()))
         })?;
         Ok(all)
     }
@@ -121,6 +125,11 @@ impl Topic {
     }
 }
 
+fn led_by(all: &[Placement], leader: i32) -> Vec<i32> {
+    let led = all.iter().filter(|one| one.leader == leader);
+    led.map(|one| one.partition).collect()
+}
+
 fn describe(address: &str, topic: &str) -> Result<(usize, Vec<Placement>)> {
     wire::placements(&Connection::open(address)?.ask(&wire::metadata(topic))?)
 }
@@ -137,13 +146,12 @@ fn cpu(
     shape: Shape,
     bytes: f64,
 ) -> Result<()> {
-    let (topic, batch) = (Topic::create(node)?, batch(shape)?);
+    let (topic, batch) = (Topic::create(node, PARTITIONS)?, batch(shape)?);
     let all = topic.settle()?;
     let requests = (bytes as usize).div_ceil(batch.len() * all.len());
     let (usage, outcome) = node.measure(|| {
         lean::on_each(NODES as i32, |index| {
-            let led = all.iter().filter(|one| one.leader == index + 1);
-            let led: Vec<i32> = led.map(|one| one.partition).collect();
+            let led = led_by(&all, index + 1);
             if led.is_empty() {
                 return Ok(Outcome::default());
             }
@@ -164,8 +172,12 @@ fn cpu(
 }
 
 /// Sends single records on one connection per partition.
-fn latency((node, report): (&mut Node, &mut Report), what: &str, appends: usize) -> Result<()> {
-    let (topic, batch) = (Topic::create(node)?, batch(SINGLE)?);
+pub(super) fn latency(
+    (node, report): (&mut Node, &mut Report),
+    what: &str,
+    appends: usize,
+) -> Result<()> {
+    let (topic, batch) = (Topic::create(node, PARTITIONS)?, batch(SINGLE)?);
     let each = appends / topic.settle()?.len();
     let (_, outcome) = node.measure(|| {
         lean::on_each(PARTITIONS, |partition| {
@@ -193,8 +205,8 @@ struct Phase {
 }
 
 /// The longest time that any partition goes without an acknowledgement. The victim returns afterwards.
-fn longest_gap(node: &mut Node, outage: Outage) -> Result<Duration> {
-    let topic = Topic::create(node)?;
+pub(super) fn longest_gap(node: &mut Node, outage: Outage) -> Result<Duration> {
+    let topic = Topic::create(node, PARTITIONS)?;
     let probes = topic.settle()?.len();
     let response = Connection::open(topic.address(1)?)?.ask(&wire::describe_quorum())?;
     let leader = wire::quorum_leader(&response)?;

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
 use super::wire;
@@ -188,17 +188,24 @@ pub fn produce(load: Load<'_>) -> Result<Outcome> {
     })
 }
 
-/// Sends requests at a fixed rate, one at a time on each connection. Latency counts from when a request is due, so a stall counts for every
+/// Sends requests at a fixed rate. A connection that is behind sends several together. Latency counts from when a request is due, so a stall counts for every
 /// request that it delays.
 pub fn produce_paced(load: Load<'_>, per_second: f64) -> Result<Outcome> {
     let step = Duration::from_secs_f64(1.0 / per_second);
     produce_with(load, |at, frames| {
         let (mut connection, mut outcome) = (Connection::open(load.target)?, Outcome::default());
         let mut due = Instant::now() + step * at.unsigned_abs();
-        for frame in frames {
+        let (mut sent, mut response) = (VecDeque::new(), Vec::new());
+        let mut frames = frames.peekable();
+        while frames.peek().is_some() || !sent.is_empty() {
+            let is_behind = due <= Instant::now() && sent.len() < load.shape.in_flight;
+            let Some(frame) = frames.next_if(|_| is_behind || sent.is_empty()) else {
+                settle(&mut connection, &mut sent, &mut outcome, &mut response)?;
+                continue;
+            };
             std::thread::sleep(due.saturating_duration_since(Instant::now()));
-            wire::check_produced(&connection.ask(frame)?)?;
-            outcome.latencies.push(due.elapsed());
+            connection.send(frame)?;
+            sent.push_back(due);
             due += step * load.shape.connections.unsigned_abs();
         }
         Ok(outcome)
@@ -275,7 +282,7 @@ pub fn fetch(load: Load<'_>, bytes: u64) -> Result<Outcome> {
         let mut outcome = Outcome::default();
         let mut response = Vec::new();
         for partition in (0..shape.partitions).filter(|index| index % shape.connections == at) {
-            let (mut offset, mut read) = (0, 0);
+            let (mut offset, mut read, mut last_read) = (0, 0, Instant::now());
             while read < each {
                 let began = Instant::now();
                 let request = wire::fetch(load.topic, partition, offset, FETCH_BYTES);
@@ -283,9 +290,14 @@ pub fn fetch(load: Load<'_>, bytes: u64) -> Result<Outcome> {
                 connection.receive(&mut response)?;
                 let fetched = wire::fetched(&response)?;
                 let Some(next) = fetched.next_offset else {
-                    bail!("partition {partition} has nothing at {offset} after {read} bytes");
+                    // A producer may still be at work.
+                    ensure!(
+                        last_read.elapsed() < SILENCE,
+                        "partition {partition} has nothing at {offset} after {read} bytes"
+                    );
+                    continue;
                 };
-                offset = next;
+                (offset, last_read) = (next, began);
                 read += u64::try_from(fetched.bytes)?;
                 outcome.latencies.push(began.elapsed());
             }

@@ -74,13 +74,46 @@ pub fn lean(
     Ok(())
 }
 
+/// Produces `bytes` while a consumer reads them.
+pub fn followed((node, report): (&mut Node, &mut Report), what: &str, bytes: f64) -> Result<()> {
+    let (topic, bootstrap) = (
+        node.create_topic(LARGE.partitions, &[])?,
+        node.system.bootstrap(),
+    );
+    let load = lean::Load {
+        target: (&bootstrap).into(),
+        topic: &topic,
+        shape: LARGE,
+        requests: LARGE.requests(bytes),
+    };
+    lean::wait_until_led(&bootstrap, &topic, LARGE.partitions)?;
+    let shape = Shape {
+        connections: LARGE.partitions,
+        ..LARGE
+    };
+    let (usage, outcome) = node.measure(|| {
+        lean::on_each(2, |at| match at {
+            0 => lean::produce(load),
+            _ => {
+                lean::fetch(lean::Load { shape, ..load }, bytes as u64).map(|_| Outcome::default())
+            }
+        })
+    })?;
+    let gigabytes = outcome.bytes as f64 / GIGA;
+    note_cpu(report, node, what, usage, gigabytes);
+    let rate = gigabytes * 1000.0 / outcome.seconds;
+    report.note_rate((what, "MB/s on the clock"), node.contender.name, rate);
+    Ok(())
+}
+
 /// Runs `work` with a load of single records for a new topic.
-fn with_singles<R>(
+pub fn with_singles<R>(
     node: &mut Node,
+    configs: &[&str],
     bytes: f64,
     work: impl FnOnce(lean::Load<'_>) -> Result<R>,
 ) -> Result<R> {
-    let topic = node.create_topic(SINGLE.partitions, &[])?;
+    let topic = node.create_topic(SINGLE.partitions, configs)?;
     let bootstrap = node.system.bootstrap();
     lean::wait_until_led(&bootstrap, &topic, SINGLE.partitions)?;
     work(lean::Load {
@@ -93,7 +126,7 @@ fn with_singles<R>(
 
 /// The most single records that a node takes per second.
 pub fn peak(node: &mut Node, bytes: f64) -> Result<f64> {
-    let outcome = with_singles(node, bytes, lean::produce)?;
+    let outcome = with_singles(node, &[], bytes, lean::produce)?;
     Ok(outcome.latencies.len() as f64 / outcome.seconds)
 }
 
@@ -104,7 +137,9 @@ pub fn paced(
     per_second: f64,
     bytes: f64,
 ) -> Result<()> {
-    let outcome = with_singles(node, bytes, |load| lean::produce_paced(load, per_second))?;
+    let outcome = with_singles(node, &[], bytes, |load| {
+        lean::produce_paced(load, per_second)
+    })?;
     note_latencies((node, report), what, outcome)
 }
 

@@ -2,7 +2,8 @@
 //! producing and consuming, `transactions` covers exactly-once producing, and `load` covers the offsets of groups after a start. `sql`
 //! compares views with Flink, and `connect` compares connectors with Apache Kafka Connect. `console` measures what the
 //! console costs producers, `security` what TLS, logins and ACLs cost, and `idle` what an unused node costs. `builds` compares `release` with `dist`.
-//! `cluster` compares three nodes with three brokers, and `partitions` measures a node with many partitions.
+//! `cluster` compares three nodes with three brokers, and `partitions` measures nodes with many partitions. `stalls` explains the slowest
+//! requests, and `instructions` checks the hot paths without a clock.
 //!
 //! All contenders run at the same time and take turns with each load. Compare CPU seconds: on shared cores they vary by less than a
 //! tenth, but wall-clock times vary more. `docs/performance.md` says how to read the table.
@@ -13,6 +14,7 @@ mod cluster;
 mod connect;
 mod console;
 mod idle;
+mod instructions;
 mod lean;
 mod load;
 mod loads;
@@ -22,6 +24,7 @@ mod process;
 mod report;
 mod security;
 mod sql;
+mod stalls;
 mod transactional_wire;
 mod transactions;
 mod wire;
@@ -55,8 +58,12 @@ enum Bench {
     Security(Beside),
     /// Compare three nodes with three brokers of Apache Kafka, also while one is killed or stopped.
     Cluster(Beside),
-    /// Measure how a node with 20,000 partitions starts and stops.
+    /// Measure a node with 20,000 partitions, and a cluster with 51,000 replicas.
     Partitions(Beside),
+    /// Compare the slowest requests with bare syncs of the disk.
+    Stalls(Beside),
+    /// Count the instructions of the hot paths, and fail if they have changed. Needs Valgrind.
+    Instructions(instructions::Options),
     /// Compare views with Flink SQL on the same node.
     Sql(sql::Options),
     /// Compare connectors with Apache Kafka Connect and Debezium on the same node.
@@ -75,6 +82,9 @@ struct Beside {
     /// Rounds that count.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
+    /// The most further rounds while the figures still change.
+    #[arg(long, default_value_t = EXTRA_ROUNDS)]
+    extra_rounds: usize,
     /// Run one small round without warming up, to try things out. Its figures mean nothing.
     #[arg(long)]
     quick: bool,
@@ -110,7 +120,7 @@ const CONTENDERS: &[Contender] = &[
         name: "mainstem no journal",
         which: Which::Mainstem,
         binary: None,
-        properties: &[("journal.bytes", "0")],
+        properties: &[("journal.bytes", "0"), ("tail.bytes", "0")],
         durable: Some(&[]),
     },
     Contender {
@@ -134,7 +144,6 @@ const CONTENDERS: &[Contender] = &[
 const IDLE: Duration = Duration::from_secs(5);
 /// Rounds of 1 GB that Apache Kafka's JIT compiler needs to settle.
 const WARM_UP_ROUNDS: usize = 15;
-/// Maximum number of extra rounds while the figures still change.
 const EXTRA_ROUNDS: usize = 5;
 /// Memory that stays free for nodes, clients and the page cache.
 const FREE_MIB: f64 = 10.0 * 1024.0;
@@ -143,6 +152,7 @@ struct Run {
     nodes: Vec<Node>,
     report: Report,
     rounds: usize,
+    extra_rounds: usize,
     quick: bool,
     load: Option<String>,
     /// Deleted after the nodes have stopped.
@@ -179,6 +189,8 @@ pub fn run(options: &Options) -> Result<()> {
         Bench::Security(beside) => run = security::run(beside)?,
         Bench::Cluster(beside) => run = cluster::run(beside)?,
         Bench::Partitions(beside) => run = partitions::run(beside)?,
+        Bench::Stalls(beside) => run = stalls::run(beside)?,
+        Bench::Instructions(options) => return instructions::run(options),
         Bench::Builds(options) => run = builds::run(options)?,
         Bench::Connect(options) => return connect::run(options),
         Bench::Console(options) => return console::run(options),
@@ -263,6 +275,7 @@ impl Run {
             nodes,
             report: Report::new(rounds),
             rounds,
+            extra_rounds: beside.extra_rounds,
             quick: beside.quick,
             load: beside.load.clone(),
             _dir: dir,
@@ -285,7 +298,7 @@ impl Run {
             true => (1, 1),
             false => (
                 least.max(self.rounds),
-                least.max(self.rounds) + EXTRA_ROUNDS,
+                least.max(self.rounds) + self.extra_rounds,
             ),
         };
         for round in 1..=most {
@@ -346,6 +359,8 @@ impl Run {
         self.by_turns(self.warm_up_rounds(), what, |on| {
             loads::lean(on, (what, out), LARGE, bytes)
         })?;
+        let what = "128 KiB batches in and at once out";
+        self.by_turns(0, what, |on| loads::followed(on, what, bytes))?;
         let what = "16 KiB batches in, 12 a request";
         self.by_turns(0, what, |on| loads::lean(on, (what, None), MEDIUM, bytes))?;
         let what = "batches of one 1 KB record in";
@@ -357,7 +372,7 @@ impl Run {
         }
         let reference = self.nodes.last_mut().context("no contender was chosen")?;
         let rate = 0.3 * loads::peak(reference, fewer)?;
-        self.by_turns(0, what, |on| loads::paced(on, what, rate, fewer / 10.0))
+        self.by_turns(0, what, |on| loads::paced(on, what, rate, fewer / 4.0))
     }
 
     fn apache_loads(&mut self) -> Result<()> {

@@ -183,6 +183,11 @@ impl Node {
         self.system.data()
     }
 
+    /// No later round deletes the topics that exist now.
+    pub fn keep_topics(&mut self) {
+        self.topics.clear();
+    }
+
     fn delete_old_topics(&mut self) -> Result<()> {
         while self.topics.len() > TOPICS_KEPT {
             if let Some(oldest) = self.topics.pop_front() {

@@ -1,19 +1,66 @@
-//! `cargo xtask bench partitions`: how long a node with 20,000 partitions needs to start and to stop. Each partition has records.
+//! `cargo xtask bench partitions`: a node with 20,000 partitions, and three nodes with 51,000 replicas. Each partition has records.
 
 use std::time::Instant;
 
 use anyhow::Result;
 
+use super::cluster::{self, NODES, Outage, Topic};
 use super::node::Node;
 use super::report::Report;
-use super::{Beside, CONTENDERS, Run, lean, process};
-use crate::interop::System;
+use super::{Beside, CONTENDERS, Run, lean, process, wire};
+use crate::interop::{System, TempDir};
 
 const TOPICS: f64 = 20.0;
+const CLUSTER_TOPICS: f64 = 17.0;
+/// Requests of the latency load.
+const APPENDS: usize = 2_400;
 const PARTITIONS_EACH: i32 = 1_000;
 
 pub(super) fn run(beside: &Beside) -> Result<Run> {
     let mut run = Run::start(beside, &CONTENDERS[..1])?;
+    if !run.skips("one node") {
+        alone(&mut run)?;
+    }
+    if !run.skips("three nodes") {
+        let (dir, count) = (
+            TempDir::new("bench-replicas")?,
+            run.bytes(CLUSTER_TOPICS).ceil() as usize,
+        );
+        let mut nodes = Node::start_cluster(CONTENDERS[0], dir.path().to_owned(), NODES)?;
+        replicated((&mut nodes, &mut run.report), count)?;
+    }
+    Ok(run)
+}
+
+fn replicated((nodes, report): (&mut Node, &mut Report), count: usize) -> Result<()> {
+    let settle = |topics: &[Topic]| topics.iter().try_for_each(|it| it.settle().map(drop));
+    let topics = timed((nodes, report), "three nodes: create and write", |nodes| {
+        let topics = (0..count).map(|_| Topic::create(nodes, PARTITIONS_EACH));
+        let topics = topics.collect::<Result<Vec<_>>>()?;
+        settle(&topics).map(|()| topics)
+    })?;
+    nodes.keep_topics();
+    let (name, each) = (nodes.contender.name, nodes.members().map(System::process));
+    let memory = each.map(process::resident_mib).sum::<Result<f64>>()?;
+    report.note(("three nodes", "MiB resident"), name, memory);
+    cluster::latency((nodes, report), "three nodes: one record", APPENDS)?;
+    let gap = timed(
+        (nodes, report),
+        "three nodes: from kill -9 until all are in sync and written",
+        |nodes| {
+            let gap = cluster::longest_gap(nodes, Outage::KillFollower)?;
+            settle(&topics).map(|()| gap)
+        },
+    )?;
+    report.note(
+        ("three nodes: kill -9", "longest gap in s"),
+        name,
+        gap.as_secs_f64(),
+    );
+    Ok(())
+}
+
+fn alone(run: &mut Run) -> Result<()> {
     let count = run.bytes(TOPICS) as usize;
     for node in &mut run.nodes {
         let topics: Vec<_> = timed((node, &mut run.report), "create the topics", |node| {
@@ -25,12 +72,18 @@ pub(super) fn run(beside: &Beside) -> Result<Run> {
             round((node, &mut run.report), &topics)?;
         }
     }
-    Ok(run)
+    run.print_table();
+    Ok(())
 }
 
 fn round((node, report): (&mut Node, &mut Report), topics: &[String]) -> Result<()> {
     for topic in topics {
-        lean::wait_until_led(&node.system.bootstrap(), topic, PARTITIONS_EACH)?;
+        let frame = wire::produce(
+            topic,
+            &Vec::from_iter(0..PARTITIONS_EACH),
+            &wire::batch(1, 1, -1),
+        );
+        wire::check_produced(&lean::Connection::open(&node.system.bootstrap())?.ask(&frame)?)?;
     }
     let memory = process::resident_mib(node.system.process())?;
     report.note(

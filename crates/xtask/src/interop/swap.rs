@@ -45,6 +45,7 @@ pub fn run(profile: Profile) -> Result<()> {
     println!("  both systems can use it");
     println!("swap: Apache Kafka takes over after a kill");
     after_kill(profile).context("swap: Apache Kafka takes over after a kill")?;
+    after_kill_under_load(profile).context("swap: a kill under load")?;
     println!("  it finds every record, and its changes outlast the stale journal");
     for first in [Which::Mainstem, Which::Kafka] {
         println!("swap: {first:?} starts");
@@ -91,6 +92,47 @@ fn formatted(profile: Profile) -> Result<()> {
     Ok(())
 }
 
+fn kcat(bootstrap: &str) -> Command {
+    let mut kcat = Command::new("kcat");
+    kcat.args(["-q", "-b", bootstrap, "-t", "orders", "-p", "0"]);
+    kcat
+}
+
+/// The kill takes a busy log's tail. After `mainstem storage flush`, Apache Kafka must find every record.
+fn after_kill_under_load(profile: Profile) -> Result<()> {
+    let (dir, settings) = (
+        TempDir::new("killed-busy")?,
+        settings(Which::Mainstem, profile),
+    );
+    let mut flush = Command::new(settings.binary()?);
+    let mut system = System::start(Which::Mainstem, dir.path().to_owned(), settings)?;
+    let (bootstrap, input) = (system.bootstrap(), dir.path().join("records"));
+    let records = String::from_iter((0..60_000).map(|number| format!("{number:0999}\n")));
+    std::fs::write(&input, &records)?;
+    let options = ["-X", "batch.size=8192", "-X", "max.in.flight=5"];
+    must(
+        kcat(&bootstrap)
+            .args(options)
+            .args(["-P", "-l"])
+            .arg(&input),
+    )?;
+    system.kill()?;
+    must(
+        flush
+            .args(["storage", "flush", "--data-dir"])
+            .arg(system.data()),
+    )?;
+    system.exchange()?;
+    let found = kcat(&bootstrap).args(["-C", "-e"]).output()?.stdout;
+    ensure!(
+        found == records.as_bytes(),
+        "Apache Kafka has {} of {} bytes",
+        found.len(),
+        records.len()
+    );
+    system.kill()
+}
+
 /// Apache Kafka ignores the journal. Once it has run, Mainstem must not replay it.
 fn after_kill(profile: Profile) -> Result<()> {
     let dir = TempDir::new("killed")?;
@@ -100,11 +142,7 @@ fn after_kill(profile: Profile) -> Result<()> {
     settings.properties.push(small);
     let mut system = System::start(Which::Mainstem, dir.path().to_owned(), settings)?;
     let bootstrap = system.bootstrap();
-    let kcat = || {
-        let mut kcat = Command::new("kcat");
-        kcat.args(["-q", "-b", &bootstrap, "-t", "orders", "-p", "0"]);
-        kcat
-    };
+    let kcat = || kcat(&bootstrap);
     let (mut expected, input) = (String::new(), dir.path().join("record"));
     for run in 0..3 {
         for number in 0..4 {

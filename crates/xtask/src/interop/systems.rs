@@ -123,7 +123,7 @@ impl Settings {
         all.collect::<Vec<_>>().join(",")
     }
 
-    fn binary(&self) -> Result<PathBuf> {
+    pub(super) fn binary(&self) -> Result<PathBuf> {
         match &self.binary {
             Some(binary) => Ok(binary.clone()),
             None => binary(self.profile),

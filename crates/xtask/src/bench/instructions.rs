@@ -1,0 +1,207 @@
+//! `cargo xtask bench instructions`: counts what a node executes on its hot paths, and compares that with `instructions.toml`.
+//!
+//! Callgrind does the counting, so other work on the machine hardly matters. It sees neither the kernel nor cache misses.
+
+use std::collections::BTreeMap;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+
+use super::lean::{self, Shape};
+use super::loads::{LARGE, MEDIUM, SINGLE};
+use super::node::{self, Node};
+use super::sql::{queries::QUERIES, topics};
+use super::{CONTENDERS, builds};
+use crate::interop::running::wait;
+use crate::interop::{Mainstem, Profile, TempDir, binary, free_port, must};
+
+const EXPECTED: &str = "crates/xtask/src/bench/instructions.toml";
+/// Timing decides how many batches share a sync, and how many records a step. A count that is this much lower fails too, so the file stays true.
+const TOLERANCE: f64 = 1.2;
+const START_MAX: Duration = Duration::from_secs(120);
+const ORDERS: i64 = 100_000;
+const LOADS: [(&str, Shape, f64); 3] = [
+    ("a batch of 128 KiB", LARGE, 1e8),
+    ("a batch of 16 KiB", MEDIUM, 1e8),
+    ("a batch of one record", SINGLE, 2e7),
+];
+
+/// Options of `cargo xtask bench instructions`.
+#[derive(Debug, clap::Args)]
+pub(super) struct Options {
+    /// Measure this file instead of building `release`.
+    #[arg(long, value_name = "PATH")]
+    built: Option<PathBuf>,
+    /// Store the counts as the expected ones.
+    #[arg(long)]
+    update: bool,
+}
+
+type Counts = BTreeMap<String, u64>;
+
+pub(super) fn run(options: &Options) -> Result<()> {
+    ensure!(
+        cfg!(target_arch = "x86_64"),
+        "the expected counts are those of x86-64"
+    );
+    let built = options
+        .built
+        .clone()
+        .map_or_else(|| binary(Profile::Release), Ok)?;
+    let (counts, path) = (count_all(built)?, crate::root().join(EXPECTED));
+    if options.update {
+        let lines = counts
+            .iter()
+            .map(|(what, count)| format!("\"{what}\" = {count}\n"));
+        let head = "# Instructions of the release build. Written by `cargo xtask bench instructions --update`.\n";
+        std::fs::write(&path, head.to_owned() + &String::from_iter(lines))?;
+    }
+    let expected: Counts = toml::from_str(&std::fs::read_to_string(path)?)?;
+    let mut changed = Vec::new();
+    println!("| what | instructions | times the expected |\n|---|--:|--:|");
+    for (what, count) in &counts {
+        let ratio = *count as f64 / expected.get(what).copied().unwrap_or(0) as f64;
+        println!("| {what} | {count} | {ratio:.2} |");
+        changed.extend((!(1.0 / TOLERANCE..=TOLERANCE).contains(&ratio)).then_some(what));
+    }
+    ensure!(
+        changed.is_empty(),
+        "these counts have changed: {changed:?}; if that is intended, add --update"
+    );
+    Ok(())
+}
+
+fn count_all(binary: PathBuf) -> Result<Counts> {
+    node::use_binary(&binary);
+    let (dir, connect) = (
+        TempDir::new("bench-instructions")?,
+        format!("127.0.0.1:{}", free_port()?),
+    );
+    let wrapper = write_wrapper(dir.path(), &binary)?;
+    let mut node = Node::start_with(CONTENDERS[0], dir.path().join("node"), |settings| {
+        settings.binary = Some(wrapper);
+        let files = dir.path().join("files").display().to_string();
+        settings.options.extend([
+            "--connect".to_owned(),
+            connect.clone(),
+            "--files".to_owned(),
+            files,
+        ]);
+    })?;
+    // The port opens before the node is ready.
+    wait("the node is ready", START_MAX, || {
+        Ok(node.system.http().is_ok())
+    })?;
+    let mut counter = Counter {
+        process: node.system.process(),
+        dir: dir.path(),
+        counts: Counts::new(),
+    };
+    count_log(&mut node, &mut counter)?;
+    let mainstem = Mainstem {
+        binary,
+        bootstrap: node.system.bootstrap(),
+    };
+    topics::fill(&mainstem, ORDERS)?;
+    for (at, query) in QUERIES.iter().enumerate() {
+        let create = format!("CREATE MATERIALIZED VIEW result{at} AS {}", query.sql);
+        counter.count(format!("{}: an order", query.name), || {
+            mainstem.run(&["sql", "--wait", "-e", &create])?;
+            Ok(ORDERS.unsigned_abs())
+        })?;
+        mainstem.run(&["sql", "-e", &format!("DROP MATERIALIZED VIEW result{at}")])?;
+    }
+    counter.count("file sink: an order".to_owned(), || {
+        let options = format!(
+            "connector.class=file-sink file={}/files/out",
+            dir.path().display()
+        );
+        builds::copy_orders((&mainstem.binary, &connect), "sink", &options)?;
+        Ok(ORDERS.unsigned_abs())
+    })?;
+    node.system.stop()?;
+    Ok(counter.counts)
+}
+
+fn count_log(node: &mut Node, counter: &mut Counter<'_>) -> Result<()> {
+    for (what, shape, bytes) in LOADS {
+        let (topic, bootstrap) = (node.create_topic(1, &[])?, node.system.bootstrap());
+        // With one batch in flight, the syncs don't depend on timing.
+        let shape = Shape {
+            partitions: 1,
+            connections: 1,
+            in_flight: 1,
+            batches: 1,
+            ..shape
+        };
+        let load = lean::Load {
+            target: (&bootstrap).into(),
+            topic: &topic,
+            shape,
+            requests: shape.requests(bytes),
+        };
+        lean::wait_until_led(&bootstrap, &topic, 1)?;
+        // The first run starts the journal.
+        let bytes = lean::produce(load)?.bytes;
+        counter.count(format!("produce: {what}"), || {
+            Ok(lean::produce(load)?.latencies.len() as u64)
+        })?;
+        if shape.records == MEDIUM.records {
+            // The first run fills the page cache.
+            lean::fetch(load, bytes)?;
+            counter.count("fetch: 1 MiB".to_owned(), || {
+                (0..10)
+                    .map(|_| Ok(lean::fetch(load, bytes)?.latencies.len() as u64))
+                    .sum()
+            })?;
+        }
+    }
+    Ok(())
+}
+
+fn write_wrapper(dir: &Path, binary: &Path) -> Result<PathBuf> {
+    std::fs::create_dir(dir.join("files"))?;
+    std::os::unix::fs::symlink(std::path::absolute(binary)?, dir.join("mainstem"))?;
+    let script = r#"#!/bin/sh
+here=$(dirname "$0")
+exec valgrind --quiet --tool=callgrind --fair-sched=yes --callgrind-out-file="$here/counts" "$here/mainstem" "$@"
+"#;
+    let path = dir.join("counted");
+    std::fs::write(&path, script)?;
+    std::fs::set_permissions(&path, Permissions::from_mode(0o755))?;
+    Ok(path)
+}
+
+struct Counter<'a> {
+    process: u32,
+    dir: &'a Path,
+    counts: Counts,
+}
+
+impl Counter<'_> {
+    /// `work` returns how often it has done `what`.
+    fn count(&mut self, what: String, work: impl FnOnce() -> Result<u64>) -> Result<()> {
+        eprintln!("{what}");
+        self.tell("zero")?;
+        let times = work()?;
+        self.tell("dump")?;
+        let dump =
+            std::fs::read_to_string(self.dir.join(format!("counts.{}", self.counts.len() + 1)))?;
+        let total = dump.lines().find_map(|line| line.strip_prefix("totals: "));
+        let total: u64 = total.context("Callgrind wrote no total")?.trim().parse()?;
+        self.counts.insert(what, total / times);
+        Ok(())
+    }
+
+    fn tell(&self, order: &str) -> Result<()> {
+        must(
+            Command::new("vgdb")
+                .args([&format!("--pid={}", self.process), order])
+                .stderr(Stdio::null()),
+        )
+    }
+}
