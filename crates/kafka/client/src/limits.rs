@@ -12,8 +12,10 @@ pub const WRITE_AHEAD_BYTES: usize = 1024 * 1024;
 pub const LANES: usize = 4;
 /// Largest response that is accepted.
 pub const RESPONSE_BYTES_MAX: usize = 256 * 1024 * 1024;
-/// Bytes reserved at a time for a response.
-pub const READ_STEP_BYTES: usize = 256 * 1024;
+/// Bytes reserved at a time for a response. A usual fetch fits, because growing the buffer copies it.
+pub const READ_STEP_BYTES: usize = 8 * 1024 * 1024;
+/// Records that a producer takes under one lock.
+pub const RUN_BYTES: usize = 64 * 1024;
 /// Largest size of a batch after decompression.
 pub const UNPACK_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// First and longest delay between attempts.

@@ -138,7 +138,7 @@ impl Shared {
 #[derive(Debug)]
 struct Ready {
     place: Place,
-    records: VecDeque<Record>,
+    count: usize,
     /// The position after them.
     next: i64,
 }
@@ -150,6 +150,10 @@ pub struct Consumer {
     positions: BTreeMap<Place, i64>,
     boundaries: BTreeMap<Place, Boundary>,
     ready: VecDeque<Ready>,
+    /// The records of all that is ready, in one list, so that `poll` copies none.
+    records: VecDeque<Record>,
+    /// How many records were decoded last time.
+    usual_count: usize,
 }
 
 impl Drop for Consumer {
@@ -181,6 +185,8 @@ impl Consumer {
             positions: BTreeMap::new(),
             boundaries: BTreeMap::new(),
             ready: VecDeque::new(),
+            records: VecDeque::new(),
+            usual_count: 0,
         }
     }
 
@@ -211,7 +217,7 @@ impl Consumer {
     /// Reads a partition from an offset on. It is assigned if it wasn't.
     pub fn seek(&mut self, topic: &Str, partition: i32, offset: i64) {
         let place = (topic.clone(), partition);
-        self.ready.retain(|ready| ready.place != place);
+        self.forget(&place);
         self.shared.state().seek(&place, offset);
         self.boundaries.insert(place.clone(), Boundary::new(offset));
         self.positions.insert(place, offset);
@@ -221,15 +227,25 @@ impl Consumer {
     /// Stops reading a partition.
     pub fn unassign(&mut self, topic: &Str, partition: i32) {
         let place = (topic.clone(), partition);
-        self.ready.retain(|ready| ready.place != place);
+        self.forget(&place);
         self.shared.state().remove(&place);
         self.positions.remove(&place);
         self.boundaries.remove(&place);
     }
 
+    /// Drops what is decoded of a partition.
+    fn forget(&mut self, place: &Place) {
+        if self.ready.iter().any(|ready| ready.place == *place) {
+            self.ready.retain(|ready| ready.place != *place);
+            self.records
+                .retain(|record| record.partition != place.1 || record.topic != place.0);
+        }
+    }
+
     /// Stops reading all partitions.
     pub fn clear(&mut self) {
         self.ready.clear();
+        self.records.clear();
         self.shared.state().clear();
         self.positions.clear();
         self.boundaries.clear();
@@ -273,12 +289,10 @@ impl Consumer {
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<Record>, ReadError> {
         let filled = tokio::time::timeout(wait, self.fill()).await;
         filled.unwrap_or(Ok(()))?;
-        let mut records = Vec::new();
         for ready in self.ready.drain(..) {
-            records.extend(ready.records);
             self.positions.insert(ready.place, ready.next);
         }
-        Ok(records)
+        Ok(std::mem::take(&mut self.records).into())
     }
 
     /// The next record.
@@ -287,8 +301,9 @@ impl Consumer {
     pub async fn next(&mut self) -> Result<Record, ReadError> {
         loop {
             while let Some(first) = self.ready.front_mut() {
-                let record = first.records.pop_front();
-                let is_last = first.records.is_empty();
+                let record = self.records.pop_front_if(|_| first.count > 0);
+                first.count = first.count.saturating_sub(1);
+                let is_last = first.count == 0;
                 let next = match &record {
                     Some(record) if !is_last => record.offset + 1,
                     _ => first.next,
@@ -328,13 +343,20 @@ impl Consumer {
                 Taken::Nothing => break,
             }
         }
+        if !self.ready.is_empty() {
+            self.usual_count = self.records.len();
+        }
         self.shared.wanted.notify_one();
         Ok(!self.ready.is_empty())
     }
 
     /// Decodes a chunk as far as the limit allows, and puts the rest back. Returns the size of the records.
     fn unpack(&mut self, mut chunk: Chunk) -> usize {
-        let (mut records, mut bytes) = (Vec::new(), 0);
+        let mut records = Vec::from(std::mem::take(&mut self.records));
+        let (before, mut bytes) = (records.len(), 0);
+        if before == 0 {
+            records.reserve((self.usual_count + self.usual_count / 8).min(chunk.len()));
+        }
         let mut boundary = self.boundaries.get_mut(&chunk.place);
         let fault = loop {
             if bytes >= POLL_BYTES {
@@ -355,9 +377,10 @@ impl Consumer {
         };
         self.ready.push_back(Ready {
             place: chunk.place.clone(),
-            records: records.into(),
+            count: records.len() - before,
             next: chunk.position,
         });
+        self.records = records.into();
         match fault {
             Some(cause) => self.shared.state().damaged(&chunk, cause),
             None => self.shared.state().put_back(chunk),
@@ -368,6 +391,7 @@ impl Consumer {
 
 impl Record {
     /// At least half of the memory that the record takes.
+    #[inline]
     pub fn size(&self) -> usize {
         let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
         let headers = self

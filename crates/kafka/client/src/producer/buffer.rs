@@ -223,6 +223,41 @@ impl Buffer {
         Ok((delivery, is_news))
     }
 
+    /// Like [`Self::append`] for each record. `room` is for all of them.
+    pub(super) fn append_run<'a>(
+        &mut self,
+        place: &Place,
+        records: impl Iterator<Item = &'a NewRecord<'a>>,
+        mut room: OwnedSemaphorePermit,
+        now: Instant,
+    ) -> Result<bool, SendError> {
+        // Records that are larger than the whole buffer have less room than they take.
+        let mut share = |bytes: usize| {
+            room.split(bytes.min(room.num_permits()))
+                .expect("no more is taken than is left")
+        };
+        let (mut records, mut is_news) = (records.peekable(), false);
+        while let Some(first) = records.next() {
+            is_news |= self.append(place, first, share(first.size_max()), now)?.1;
+            let Some(batch) = self
+                .lanes
+                .get_mut(place)
+                .and_then(|lane| lane.open.as_mut())
+            else {
+                continue;
+            };
+            let (builder, limit, mut bytes) = (&mut batch.builder, self.options.batch_bytes, 0);
+            while let Some(record) =
+                records.next_if(|next| builder.size_estimate() + next.size_max() <= limit)
+            {
+                builder.append(record.timestamp, record.key, record.value, record.headers);
+                bytes += record.size_max();
+            }
+            batch.room.merge(share(bytes));
+        }
+        Ok(is_news)
+    }
+
     /// Decides what to send. With `hurry`, batches don't linger.
     pub(super) fn plan(&mut self, now: Instant, hurry: bool) -> Plan {
         let mut plan = Plan::default();

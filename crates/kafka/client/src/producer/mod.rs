@@ -19,6 +19,7 @@ use mainstem_stdx::lock;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use crate::cluster::{Cluster, chance};
+use crate::limits::RUN_BYTES;
 use crate::pool::Connections;
 use buffer::Buffer;
 
@@ -105,6 +106,9 @@ impl<'a> NewRecord<'a> {
         BEFORE_RECORD + length(self.key) + length(self.value) + headers.sum::<usize>()
     }
 }
+
+/// A record, and the partition that it goes to.
+type Routed<'a, 'r> = (i32, &'a NewRecord<'r>);
 
 /// What producer handles and the sender task share.
 #[derive(Debug)]
@@ -245,6 +249,63 @@ impl Producer {
         Ok(delivery)
     }
 
+    /// Takes records from the start of `records` that have one topic and few bytes together. Returns them with their partitions, sorted by those.
+    pub(crate) async fn route<'a, 'r>(
+        &self,
+        records: &mut &'a [NewRecord<'r>],
+    ) -> Result<Vec<Routed<'a, 'r>>, SendError> {
+        let (mut run, mut bytes) = (
+            Vec::<Routed<'_, '_>>::with_capacity(records.len().min(RUN_BYTES / 64)),
+            0,
+        );
+        let (mut count, mut sticky) = (None, None);
+        while let Some((record, rest)) = records.split_first()
+            && bytes < RUN_BYTES
+            && run
+                .first()
+                .is_none_or(|(_, first)| first.topic == record.topic)
+        {
+            let partition = match (record.partition, record.key, count, sticky) {
+                (Some(partition), ..) | (_, None, _, Some(partition)) => partition,
+                (_, None, ..) => *sticky.insert(self.partition(record).await?),
+                (_, Some(key), Some(count), _) => partition_of_key(key, count).cast_signed(),
+                (_, Some(_), None, _) => {
+                    count = Some(self.partition_count(record.topic).await?);
+                    continue;
+                }
+            };
+            run.push((partition, record));
+            bytes += record.size_max();
+            *records = rest;
+        }
+        run.sort_by_key(|(partition, _)| *partition);
+        Ok(run)
+    }
+
+    /// Like [`Self::send`] for records of one partition, without their deliveries.
+    pub(crate) async fn send_run(
+        &self,
+        place: &(Str, i32),
+        run: &[Routed<'_, '_>],
+    ) -> Result<(), SendError> {
+        let shared = &self.handle.0;
+        let bytes = run.iter().map(|(_, record)| record.size_max()).sum();
+        let room = shared.make_room(bytes).await?;
+        let records = run.iter().map(|(_, record)| *record);
+        if shared
+            .buffer()
+            .append_run(place, records, room, Instant::now())?
+        {
+            shared.wake.notify_one();
+        }
+        Ok(())
+    }
+
+    async fn partition_count(&self, topic: &str) -> Result<u32, SendError> {
+        let count = self.handle.0.cluster.partition_count(topic).await?;
+        Ok(count.unsigned_abs().max(1))
+    }
+
     /// The partition for a record.
     pub(crate) async fn partition(&self, record: &NewRecord<'_>) -> Result<i32, SendError> {
         let shared = &self.handle.0;
@@ -256,8 +317,7 @@ impl Producer {
         {
             return Ok(partition);
         }
-        let count = shared.cluster.partition_count(record.topic).await?;
-        let count = count.unsigned_abs().max(1);
+        let count = self.partition_count(record.topic).await?;
         let partition = match record.key {
             Some(key) => partition_of_key(key, count),
             None => u32::try_from(chance() % u64::from(count)).unwrap_or(0),

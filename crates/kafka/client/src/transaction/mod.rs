@@ -222,6 +222,30 @@ impl TransactionalWriter {
         Ok(sent)
     }
 
+    /// Like [`Self::append`] for each record, at a fraction of the cost. If this fails or is cancelled, any of them may be part of the transaction.
+    pub async fn append_all(
+        &mut self,
+        mut records: &[NewRecord<'_>],
+    ) -> Result<(), TransactionError> {
+        while let Some(first) = records.first() {
+            self.begin().await?;
+            let routed = self.producer.route(&mut records).await?;
+            let mut rest = routed.as_slice();
+            while let Some(&(partition, _)) = rest.first() {
+                let run;
+                (run, rest) = rest.split_at(rest.partition_point(|next| next.0 == partition));
+                if !self.is_v2 {
+                    self.add_partition(first.topic, partition).await?;
+                }
+                self.producer
+                    .send_run(&(first.topic.clone(), partition), run)
+                    .await?;
+                self.has_begun = true;
+            }
+        }
+        Ok(())
+    }
+
     /// Tells the coordinator of an old transaction about a partition.
     async fn add_partition(&mut self, topic: &Str, partition: i32) -> Result<(), TransactionError> {
         let place = (topic.clone(), partition);

@@ -277,3 +277,30 @@ async fn a_writer_does_not_take_its_id_back_during_a_claim() {
         assert!(matches!(refused, Err(TransactionError::Fenced { .. })));
     }
 }
+
+/// The records fill several batches and more than the whole buffer.
+#[tokio::test]
+async fn records_land_in_the_same_places_whether_appended_together_or_alone() {
+    let values = Vec::from_iter((0..600).map(|at| at.to_string().repeat(1 + at % 150)));
+    let records = values.iter().zip(0..).map(|(value, at)| NewRecord {
+        partition: (at % 3 == 0).then_some(at % 2),
+        key: Some(value.as_bytes()),
+        ..record(value)
+    });
+    let (records, mut options) = (Vec::from_iter(records), WriterOptions::default());
+    (options.producer.batch_bytes, options.producer.buffer_bytes) = (8000, 20_000);
+    let mut stored = Vec::new();
+    for together in [0, records.len()] {
+        let broker = Broker::start(|_| Reply::AsUsual).await;
+        let claimed = TransactionalWriter::claim(&broker.connect().await, "w", options).await;
+        let mut writer = claimed.unwrap();
+        writer.append_all(&records[..together]).await.unwrap();
+        for record in &records[together..] {
+            drop(writer.append(*record).await.unwrap());
+        }
+        assert!(matches!(writer.commit().await, Outcome::Committed));
+        stored.push([0, 1].map(|partition| broker.stored.logs.values(partition)));
+    }
+    assert_eq!(stored[0].concat().len(), records.len());
+    assert_eq!(stored[0], stored[1]);
+}
