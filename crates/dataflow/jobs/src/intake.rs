@@ -89,7 +89,17 @@ impl<'a> Intake<'a> {
             bytes += added;
             match records.is_empty() {
                 true => records = more,
-                false => records.extend(more),
+                false if is_drained => {}
+                false => {
+                    // After two large polls the step will be full. Doubling the list would copy it several times.
+                    if bytes >= STEP_BYTES / 4 && records.capacity() < records.len() + more.len() {
+                        let left = STEP_BYTES.saturating_sub(bytes);
+                        records.reserve_exact(
+                            more.len() + left.next_multiple_of(added) / (added / more.len()),
+                        );
+                    }
+                    records.extend(more);
+                }
             }
             let is_old = (log.now() - begin).abs() >= ms(STEP_TIME);
             // A job that will wait for memory should hold few records meanwhile.
@@ -113,6 +123,7 @@ impl<'a> Intake<'a> {
 }
 
 /// Memory that a record takes in a step.
+#[inline]
 pub(crate) fn size(record: &Record) -> usize {
     let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
     let headers = record.headers.iter();

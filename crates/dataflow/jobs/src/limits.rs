@@ -58,8 +58,10 @@ pub const RESTART: (Duration, Duration) = (Duration::from_millis(50), Duration::
 pub const LEAVE_TIME: Duration = Duration::from_secs(2);
 /// How long a sink may take for a commit before the job reports it.
 pub const SINK_SLOW: Duration = Duration::from_secs(10);
-/// Records that a sink decodes at once. Decoded, they may be many times as large.
-pub const SINK_CHUNK: usize = 1024;
+/// Records that a sink decodes at once. Decoded, they may be many times as large, and should stay in the CPU's cache.
+pub const SINK_CHUNK: usize = 128;
+/// Records that a step passes to its writer at once.
+pub const WRITE_CHUNK: usize = 512;
 /// The sink of a connector must commit after this much memory for records.
 pub const PENDING_BYTES: usize = 64 * 1024 * 1024;
 /// A sink that can't fence proves before a commit that it still owns its job, if the last proof is this old. No worker loses its jobs that fast.

@@ -83,7 +83,14 @@ impl Output {
         self.is_full
     }
 
+    /// Prepares for so many more records.
+    pub fn reserve(&mut self, records: usize) {
+        self.records
+            .reserve(records.min(self.room / size_of::<OutputRecord>()));
+    }
+
     /// Writes a record, unless the output is full.
+    #[inline]
     pub fn write(&mut self, record: OutputRecord) {
         let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
         let size = size_of::<OutputRecord>() + length(&record.key) + length(&record.value);
@@ -150,6 +157,7 @@ impl Output {
 }
 
 impl<'a> From<&'a OutputRecord> for NewRecord<'a> {
+    #[inline]
     fn from(record: &'a OutputRecord) -> Self {
         Self {
             topic: &record.topic,

@@ -3,11 +3,15 @@
 //! Most entries of a job's state have 10 to 50 bytes. In a plain `BTreeMap`, pointers and allocations would take several times as much. Here,
 //! neighbouring entries share a page, and the tree indexes only the pages.
 //!
-//! Invariant: each page is indexed by a lower bound of its keys, and no page is empty.
+//! Invariant: each page is indexed by a lower bound of its keys, and no indexed page is empty.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use crate::small::SmallBytes;
 
 /// A larger page is split. Each insertion moves half a page on average.
 const PAGE_BYTES: usize = 2048;
@@ -17,7 +21,12 @@ const PAGE_OVERHEAD: usize = 128;
 /// An ordered map of bytes.
 #[derive(Debug, Default)]
 pub(crate) struct PackedMap {
-    pages: BTreeMap<Box<[u8]>, Page>,
+    index: BTreeMap<SmallBytes, usize>,
+    pages: Vec<Page>,
+    /// The pages that aren't in the index.
+    free: Vec<usize>,
+    /// The page that was found last. A step visits its keys in order, so the next one is often there too.
+    recent: AtomicUsize,
     memory: usize,
 }
 
@@ -27,8 +36,8 @@ impl PackedMap {
         self.memory
     }
 
-    pub(crate) fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        let page = self.page_of(key)?;
+    pub(crate) fn get(&self, key: &SmallBytes) -> Option<&[u8]> {
+        let page = &self.pages[self.page_of(key)?];
         Some(page.entry(page.search(key).ok()?).1)
     }
 
@@ -43,57 +52,81 @@ impl PackedMap {
         &'a self,
         start: &[u8],
     ) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
-        let first = self.page_of(start).into_iter().flat_map(move |page| {
-            let (Ok(from) | Err(from)) = page.search(start);
-            page.entries(from)
-        });
-        // Most scans end in their first page, so the second search of the tree is lazy.
-        let later = move || self.pages.range::<[u8], _>((Excluded(start), Unbounded));
-        let later = std::iter::once_with(later).flatten();
-        first.chain(later.flat_map(|(_, page)| page.entries(0)))
+        let key = SmallBytes::new(start);
+        let mut page = self.page_of(&key).map(|at| &self.pages[at]);
+        let (Ok(mut next) | Err(mut next)) = page.map_or(Err(0), |page| page.search(&key));
+        let mut later = None;
+        std::iter::from_fn(move || {
+            if page.is_none_or(|page| next == page.slots.len()) {
+                // Most scans end in their first page, so this search of the tree is lazy.
+                let later =
+                    later.get_or_insert_with(|| self.index.range((Excluded(&key), Unbounded)));
+                (page, next) = (Some(&self.pages[*later.next()?.1]), 0);
+            }
+            next += 1;
+            Some(page?.entry(next - 1))
+        })
     }
 
-    pub(crate) fn insert(&mut self, key: &[u8], value: &[u8]) {
-        let mut below = self.pages.range_mut::<[u8], _>((Unbounded, Included(key)));
-        let Some((_, page)) = below.next_back() else {
-            // The lowest bound of all, so that descending keys share this page.
-            self.add(Box::default(), Page::default());
-            return self.insert(key, value);
-        };
+    /// `None` removes the key.
+    pub(crate) fn set(&mut self, key: &SmallBytes, value: Option<&[u8]>) {
+        match (self.page_of(key), value) {
+            (Some(at), Some(value)) => self.insert(at, key, value),
+            (Some(at), None) => self.remove(at, key),
+            (None, Some(value)) => {
+                // The lowest bound of all, so that descending keys share this page.
+                let at = self.add(SmallBytes::default(), Page::default());
+                self.insert(at, key, value);
+            }
+            (None, None) => {}
+        }
+    }
+
+    fn insert(&mut self, at: usize, key: &SmallBytes, value: &[u8]) {
+        let page = &mut self.pages[at];
         self.memory -= page.memory();
         page.insert(key, value);
         let upper = page.split();
         self.memory += page.memory();
         if let Some(upper) = upper {
-            self.add(upper.entry(0).0.into(), upper);
+            self.add(SmallBytes::new(upper.entry(0).0), upper);
         }
     }
 
-    pub(crate) fn remove(&mut self, key: &[u8]) {
-        let mut below = self.pages.range_mut::<[u8], _>((Unbounded, Included(key)));
-        let Some((bound, page)) = below.next_back() else {
-            return;
-        };
+    fn remove(&mut self, at: usize, key: &SmallBytes) {
+        let page = &mut self.pages[at];
         self.memory -= page.memory();
         page.remove(key);
-        if page.slots.is_empty() {
-            let bound = bound.clone();
-            self.memory -= bound.len();
-            self.pages.remove(&bound);
-        } else {
+        if !page.slots.is_empty() {
             self.memory += page.memory();
+        } else if let Some((bound, _)) = self.index.range(..=key).next_back() {
+            self.memory -= bound.len();
+            self.index.remove(&bound.clone());
+            *page = Page::default();
+            self.free.push(at);
         }
     }
 
-    fn add(&mut self, bound: Box<[u8]>, page: Page) {
+    fn add(&mut self, bound: SmallBytes, page: Page) -> usize {
         self.memory += bound.len() + page.memory();
-        self.pages.insert(bound, page);
+        let at = self.free.pop().unwrap_or(self.pages.len());
+        match self.pages.get_mut(at) {
+            Some(free) => *free = page,
+            None => self.pages.push(page),
+        }
+        self.index.insert(bound, at);
+        at
     }
 
     /// The only page that can contain a key.
-    fn page_of(&self, key: &[u8]) -> Option<&Page> {
-        let mut below = self.pages.range::<[u8], _>((Unbounded, Included(key)));
-        below.next_back().map(|(_, page)| page)
+    fn page_of(&self, key: &SmallBytes) -> Option<usize> {
+        let recent = self.recent.load(Relaxed);
+        if self.pages.get(recent).is_some_and(|page| page.spans(key)) {
+            return Some(recent);
+        }
+        let (_, &at) = self.index.range(..=key).next_back()?;
+        self.recent.store(at, Relaxed);
+        Some(at)
     }
 }
 
@@ -116,8 +149,24 @@ impl Page {
         PAGE_OVERHEAD + self.bytes.capacity() + self.slots.capacity() * size_of::<Slot>()
     }
 
-    fn search(&self, key: &[u8]) -> Result<usize, usize> {
-        self.slots.binary_search_by(|slot| self.key(*slot).cmp(key))
+    fn search(&self, key: &SmallBytes) -> Result<usize, usize> {
+        self.slots.binary_search_by(|slot| self.order(*slot, key))
+    }
+
+    /// True if a key is between the first and the last one.
+    fn spans(&self, key: &SmallBytes) -> bool {
+        let ends = self.slots.first().zip(self.slots.last());
+        ends.is_some_and(|(first, last)| {
+            self.order(*last, key).is_ge() && self.order(*first, key).is_le()
+        })
+    }
+
+    #[inline(always)]
+    fn order(&self, slot: Slot, key: &SmallBytes) -> Ordering {
+        key.order_of(
+            &self.bytes[slot.key as usize..],
+            (slot.value - slot.key) as usize,
+        )
     }
 
     fn key(&self, slot: Slot) -> &[u8] {
@@ -130,17 +179,13 @@ impl Page {
         (self.key(slot), value)
     }
 
-    fn entries(&self, from: usize) -> impl Iterator<Item = (&[u8], &[u8])> {
-        (from..self.slots.len()).map(|at| self.entry(at))
-    }
-
     /// The position of an entry. After the last entry, the end of the page.
     fn start(&self, at: usize) -> usize {
         let slot = self.slots.get(at);
         slot.map_or(self.bytes.len(), |slot| slot.key as usize)
     }
 
-    fn insert(&mut self, key: &[u8], value: &[u8]) {
+    fn insert(&mut self, key: &SmallBytes, value: &[u8]) {
         let at = self.search(key).unwrap_or_else(|at| {
             let start = self.start(at);
             let (key, value) = (position(start), position(start + key.len()));
@@ -154,7 +199,7 @@ impl Page {
         stored_value.copy_from_slice(value);
     }
 
-    fn remove(&mut self, key: &[u8]) {
+    fn remove(&mut self, key: &SmallBytes) {
         if let Ok(at) = self.search(key) {
             self.resize(at, 0);
             self.slots.remove(at);
@@ -237,17 +282,20 @@ mod tests {
                 let key = key.trim_end_matches('0').as_bytes();
                 // Removes single keys and whole pages. The last round removes all.
                 if (number + round) % 7 == 0 || number / 400 + 1 == round || round == 5 {
-                    packed.remove(key);
+                    packed.set(&SmallBytes::new(key), None);
                     plain.remove(key);
                 } else {
                     let times = match (number + round) % 331 {
                         0 => PAGE_BYTES,
                         other => other % 9,
                     };
-                    packed.insert(key, &key.repeat(times));
+                    packed.set(&SmallBytes::new(key), Some(&key.repeat(times)));
                     plain.insert(key.to_vec(), key.repeat(times));
                 }
-                assert_eq!(packed.get(key), plain.get(key).map(Vec::as_slice));
+                assert_eq!(
+                    packed.get(&SmallBytes::new(key)),
+                    plain.get(key).map(Vec::as_slice)
+                );
             }
             for prefix in ["", "0", "05", "123", "1999", "3", "!"].map(str::as_bytes) {
                 let expected = plain.iter().map(|(key, value)| (&key[..], &value[..]));
@@ -270,7 +318,10 @@ mod tests {
         for step in [1, u64::MAX, 0x9E37_79B9_7F4A_7C15] {
             let mut packed = PackedMap::default();
             for number in 0..10_000_u64 {
-                packed.insert(&number.wrapping_mul(step).to_be_bytes(), &[0; 12]);
+                packed.set(
+                    &SmallBytes::new(&number.wrapping_mul(step).to_be_bytes()),
+                    Some(&[0; 12]),
+                );
             }
             let memory = packed.memory();
             assert!((200_000..400_000).contains(&memory), "{step}: {memory}");

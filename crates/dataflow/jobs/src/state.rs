@@ -4,49 +4,71 @@
 //! failed transaction changes nothing.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
 
 use crate::packed::PackedMap;
+use crate::small::SmallBytes;
 
 /// An ordered map with the changes of the current step on top.
 #[derive(Debug, Default)]
 pub struct State {
     committed: PackedMap,
     /// `None` removes a key.
-    changes: BTreeMap<Bytes, Option<Bytes>>,
+    changes: BTreeMap<SmallBytes, Option<SmallBytes>>,
 }
 
 impl State {
     /// The value of a key, with the changes of this step.
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        match self.changes.get(key) {
+        let key = SmallBytes::new(key);
+        match self.changes.get(&key) {
             Some(changed) => changed.as_deref(),
-            None => self.get_before(key),
+            None => self.committed.get(&key),
         }
     }
 
     /// The value that a key had before this step.
     pub fn get_before(&self, key: &[u8]) -> Option<&[u8]> {
-        self.committed.get(key)
+        self.committed.get(&SmallBytes::new(key))
     }
 
     /// Sets the value of a key.
     pub fn put(&mut self, key: Bytes, value: Bytes) {
-        self.changes.insert(key, Some(value));
+        self.set(&key, Some(&value));
     }
 
     /// Removes a key.
     pub fn remove(&mut self, key: Bytes) {
-        self.changes.insert(key, None);
+        self.set(&key, None);
+    }
+
+    /// Sets the value of a key, or removes the key.
+    pub fn set(&mut self, key: &[u8], value: Option<&[u8]>) {
+        self.changes
+            .insert(SmallBytes::new(key), value.map(SmallBytes::new));
+    }
+
+    /// Like [`Self::set`], but returns the previous value. If that is the same, the log gets no record.
+    pub fn replace(&mut self, key: SmallBytes, value: Option<SmallBytes>) -> Option<SmallBytes> {
+        match self.changes.entry(key) {
+            Entry::Occupied(mut changed) => changed.insert(value),
+            Entry::Vacant(unchanged) => {
+                let before = self.committed.get(unchanged.key()).map(SmallBytes::new);
+                if before != value {
+                    unchanged.insert(value);
+                }
+                before
+            }
+        }
     }
 
     /// Removes a key that this step may have added. Then the log gets neither the entry nor a tombstone.
     pub fn discard(&mut self, key: Bytes) {
         match self.get_before(&key) {
             Some(_) => self.remove(key),
-            None => drop(self.changes.remove(&key)),
+            None => drop(self.changes.remove(&SmallBytes::new(&key))),
         }
     }
 
@@ -84,16 +106,15 @@ impl State {
         &'a self,
         prefix: &[u8],
     ) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> {
-        let from = (Bound::Included(prefix), Bound::Unbounded);
-        let changes = self.changes.range::<[u8], _>(from);
+        let changes = self.changes.range(SmallBytes::new(prefix)..);
         let changes = changes.map(|(key, value)| (&key[..], value.as_deref()));
-        changes.take_while(move |(key, _)| key.starts_with(prefix))
+        changes.take_while(move |(key, _)| prefix.is_empty() || key.starts_with(prefix))
     }
 
     /// Ends a step whose transaction is committed.
     pub fn commit(&mut self) {
         for (key, changed) in std::mem::take(&mut self.changes) {
-            self.load(&key, changed.as_deref());
+            self.committed.set(&key, changed.as_deref());
         }
     }
 
@@ -104,16 +125,13 @@ impl State {
 
     /// Applies a committed change.
     pub(crate) fn load(&mut self, key: &[u8], value: Option<&[u8]>) {
-        match value {
-            Some(value) => self.committed.insert(key, value),
-            None => self.committed.remove(key),
-        }
+        self.committed.set(&SmallBytes::new(key), value);
     }
 
     /// About the memory that the changes of this step use.
     pub(crate) fn changed_bytes(&self) -> usize {
-        let size = |(key, value): (&Bytes, &Option<Bytes>)| {
-            2 * size_of::<Bytes>() + key.len() + value.as_ref().map_or(0, Bytes::len)
+        let size = |(key, value): (&SmallBytes, &Option<SmallBytes>)| {
+            2 * size_of::<SmallBytes>() + key.len() + value.as_deref().map_or(0, <[u8]>::len)
         };
         self.changes.iter().map(size).sum()
     }

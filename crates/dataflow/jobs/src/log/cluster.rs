@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use super::{Log, LogError, Place, Topic};
 use crate::limits::{
     ALL_OFFSETS_AGE, FEW_PARTITIONS, FIND_TIME, IDLE_FETCH, LOOK, NODE_REST, RECORD_BYTES_MAX,
-    REST, TRANSACTION_TIME,
+    REST, TRANSACTION_TIME, WRITE_CHUNK,
 };
 use crate::topic_watch::TopicWatch;
 
@@ -51,6 +51,7 @@ impl Claimed {
         read: &BTreeMap<Str, Str>,
     ) -> Result<(), LogError> {
         let (mut last, mut checked) = (None, BTreeSet::new());
+        let mut chunk = Vec::new();
         for record in records {
             // The writer would wait minutes for a deleted topic.
             if last.replace(record.topic) != Some(record.topic) && checked.insert(record.topic) {
@@ -58,8 +59,13 @@ impl Claimed {
                 let known = self.written.insert(record.topic.clone(), id.clone());
                 check_id(record.topic, known.as_ref().unwrap_or(&id), &id)?;
             }
-            drop(self.writer.append(record).await?); // the commit reports what isn't stored
+            chunk.push(record);
+            if chunk.len() == WRITE_CHUNK {
+                self.writer.append_all(&chunk).await?;
+                chunk.clear();
+            }
         }
+        self.writer.append_all(&chunk).await?;
         // Fetch names topics by their names. An id is never used twice, so if it is the same now, it was the same when the records were read.
         for (topic, known) in read {
             check_id(topic, known, &self.id_of(topic).await?)?;

@@ -50,7 +50,7 @@ impl Outlet {
     /// The claimed partition that a record is from.
     pub fn partition_of(&mut self, record: &Record) -> &Arc<Partition> {
         self.last
-            .take_if(|last| last.index != record.partition || *last.topic != *record.topic);
+            .take_if(|last| last.index != record.partition || record.topic != *last.topic);
         self.last
             .get_or_insert_with(|| self.partitions.get(&record.topic, record.partition))
     }
