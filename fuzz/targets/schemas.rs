@@ -7,7 +7,7 @@
 #[path = "../shared/corpus.rs"]
 mod corpus;
 
-use mainstem_schema::{Schema, SchemaType};
+use mainstem_schema::{Cell, Schema, SchemaType};
 use mainstem_stdx::transcript;
 
 libfuzzer_sys::fuzz_target!(init: corpus::add("schemas", &samples()), |bytes: &[u8]| {
@@ -43,11 +43,27 @@ fn check_stored_forms(schema: &Schema) {
 /// Uses the bytes as a payload, and as JSON to encode. Whatever we encode must pass the broker's validation.
 fn check_payload(schema: &Schema, bytes: &[u8]) {
     let _ = schema.validate(bytes);
-    let _ = schema.to_json(bytes, &mut Vec::new());
+    compare_cells(schema, bytes);
     let mut payload = Vec::new();
     if schema.encode_json(bytes, &mut payload).is_ok() {
         schema.validate(&payload).unwrap();
-        let _ = schema.to_json(&payload, &mut Vec::new());
+        compare_cells(schema, &payload);
+    }
+}
+
+/// If a payload can be read as cells, they are the members of its JSON, byte for byte.
+fn compare_cells(schema: &Schema, payload: &[u8]) {
+    let (mut json, mut members) = (Vec::new(), Vec::new());
+    let printed = schema.to_json(payload, &mut json);
+    let read = schema.cells(payload, |name, cell| {
+        let name = Cell::Text(name.into()).into_json();
+        members.push(format!("{name}:{}", cell.into_json()));
+        Some(())
+    });
+    if read.is_some() {
+        printed.unwrap();
+        let object = format!("{{{}}}", members.join(","));
+        assert_eq!(str::from_utf8(&json), Ok(object.as_str()));
     }
 }
 

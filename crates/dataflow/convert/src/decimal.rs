@@ -61,7 +61,9 @@ fn print(bytes: &[u8], scale: i32, shows_exponent: impl Fn(i64) -> bool) -> Stri
         return format!("{text}E{exponent:+}");
     }
     if scale > 0 {
-        text.insert_str(first, &"0".repeat((places + 1).saturating_sub(digits)));
+        if digits <= places {
+            text.insert_str(first, &"0".repeat(places + 1 - digits));
+        }
         text.insert(text.len() - places, '.');
     } else if text != "0" {
         text.push_str(&"0".repeat(places));

@@ -7,4 +7,4 @@ mod text;
 pub use date::{DatePattern, PatternError};
 pub use pattern::{Replacement, whole_match};
 pub(crate) use text::{DAY_MS, to_millis, write_float};
-pub use text::{to_literal, to_string};
+pub use text::{to_literal, to_string, write_string};

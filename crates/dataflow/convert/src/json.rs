@@ -184,7 +184,16 @@ impl JsonConverter {
             return Err(JsonError::NoEnvelope);
         }
         let (mut schema, mut early_payload, mut datum) = (None, None, None);
-        json.object(|json, name| {
+        json.members(|json| {
+            let usual = if schema.is_none() {
+                "schema"
+            } else {
+                "payload"
+            };
+            let name = match json.accept_name(usual) {
+                true => usual.into(),
+                false => json.name()?,
+            };
             match (&*name, schema.take()) {
                 ("schema", _) => schema = Some(self.read_schema(json)?),
                 ("payload", Some(schema)) => datum = Some(self.reader.datum(schema, json)?),
@@ -205,6 +214,12 @@ impl JsonConverter {
     fn read_schema(&mut self, json: &mut Scanner) -> Result<Option<Arc<Schema>>, JsonError> {
         if json.accept(b"null") {
             return Ok(None);
+        }
+        if self.parsed.len() == 1
+            && let Some((text, schema)) = self.parsed.first_key_value()
+            && json.accept(text)
+        {
+            return Ok(Some(schema.clone()));
         }
         // No JSON object is a prefix of another. So if the input starts with a known text, that text sorts right before the input.
         let input = json.rest();

@@ -3,10 +3,10 @@
 
 use std::borrow::Cow;
 
-use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use crate::SchemaError;
+use crate::scanner::{Expected, Scanner};
 
 #[derive(Debug)]
 pub(crate) enum Json<'a> {
@@ -232,21 +232,12 @@ impl<'a> Parser<'a> {
 
     /// Starts at the opening quote.
     fn string(&mut self) -> Result<Cow<'a, str>, JsonError> {
-        let (mut end, mut has_escapes) = (1, false);
-        loop {
-            match self.rest.as_bytes().get(end) {
-                Some(b'"') => break,
-                Some(b'\\') => (end, has_escapes) = (end + 2, true),
-                Some(b' '..) => end += 1,
-                _ => return Err(self.expected("a closed string without control characters")),
-            }
-        }
-        let (quoted, rest) = self.rest.split_at(end + 1);
-        let text = match has_escapes {
-            true => serde_json::from_str(quoted).map_err(|_| self.expected("valid escapes"))?,
-            false => Cow::Borrowed(&quoted[1..end]),
-        };
-        self.rest = rest;
+        let mut json = Scanner::new(self.rest.as_bytes());
+        let text = json.string().map_err(|cause| match cause {
+            Expected::UNICODE => self.expected("valid escapes"),
+            _ => self.expected("a closed string without control characters"),
+        })?;
+        self.rest = &self.rest[self.rest.len() - json.rest().len()..];
         Ok(text)
     }
 
@@ -255,7 +246,8 @@ impl<'a> Parser<'a> {
         let (number, rest) = self
             .rest
             .split_at(self.rest.bytes().take_while(is_part).count());
-        serde_json::from_str::<IgnoredAny>(number).map_err(|_| self.expected("a number"))?;
+        Scanner::whole(number.as_bytes(), Scanner::skip)
+            .map_err(|Expected(_)| self.expected("a number"))?;
         self.rest = rest;
         Ok(number)
     }

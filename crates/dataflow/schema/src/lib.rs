@@ -13,6 +13,7 @@ pub mod json_schema;
 mod json_text;
 pub mod limits;
 pub mod protobuf;
+pub mod scanner;
 #[cfg(test)]
 mod tests;
 pub mod wire;
@@ -21,6 +22,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+pub use avro::cell::Cell;
 pub use diff::diff;
 pub use error::{Incompatibility, SchemaError, Violation};
 
@@ -155,6 +157,26 @@ impl Schema {
     /// timestamps as ISO 8601 text.
     pub fn to_json(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
         dispatch!(self, schema => schema.to_json(payload, out))
+    }
+
+    /// Visits the members of the object that [`Self::to_json`] would print, without printing it.
+    ///
+    /// `None` if `visit` gives up, or if the payload is invalid, very large, JSON, or no record. Then [`Self::to_json`] has the answer.
+    pub fn cells<'a>(
+        &'a self,
+        payload: &'a [u8],
+        mut visit: impl FnMut(&str, Cell<'a>) -> Option<()>,
+    ) -> Option<()> {
+        let mut room = limits::CELLS_BYTES_MAX;
+        let mut visit = |name: &str, cell: Cell<'a>| {
+            room = room.checked_sub(name.len() + cell.size())?;
+            visit(name, cell)
+        };
+        match self {
+            Self::Avro(schema) => avro::cells(schema, payload, &mut visit),
+            Self::Protobuf(schema) => protobuf::cells(schema, payload, &mut visit),
+            Self::Json(_) => None,
+        }
     }
 
     /// Appends the payload for a JSON value. This is the inverse of [`Self::to_json`].

@@ -76,3 +76,9 @@ pub const PROTOBUF_JSON_BYTES_MAX: usize = 64 << 20;
 
 /// The pairs of lines that a diff compares. Above this, it shows the whole changed part as removed and added.
 pub const DIFF_CELLS_MAX: usize = 16 << 20;
+
+/// Levels of a value that the scanner skips in standard JSON.
+pub const JSON_SCAN_DEPTH_MAX: usize = 100;
+
+/// Names and texts of a payload that is read as cells. As JSON, such a payload stays far below the limits of its format.
+pub const CELLS_BYTES_MAX: usize = 4 << 20;

@@ -79,9 +79,7 @@ impl Sink for FileSink {
         match &record.value.value {
             Value::Bytes(bytes) => self.lines.extend(bytes),
             Value::String(text) => self.lines.extend(text.as_bytes()),
-            value => self
-                .lines
-                .extend(java::to_string(record.value.schema.as_deref(), value).bytes()),
+            value => java::write_string(record.value.schema.as_deref(), value, &mut self.lines),
         }
         self.lines.push(b'\n');
         Ok(())

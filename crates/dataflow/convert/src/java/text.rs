@@ -19,6 +19,11 @@ pub fn to_string(schema: Option<&Schema>, value: &Value) -> String {
     Notation::ToString.print(schema, value)
 }
 
+/// Appends the text of [`to_string`].
+pub fn write_string(schema: Option<&Schema>, value: &Value, out: &mut Vec<u8>) {
+    Notation::ToString.write(schema, value, out);
+}
+
 /// The text of a header, such as `{"id":1,"day":2024-02-29}`.
 pub fn to_literal(schema: Option<&Schema>, value: &Value) -> String {
     Notation::Literal.print(schema, value)
@@ -58,8 +63,14 @@ pub fn write_float(schema: Option<&Schema>, number: f64, out: &mut Vec<u8>) {
 
 impl Notation {
     fn print(self, schema: Option<&Schema>, value: &Value) -> String {
+        let mut text = Vec::new();
+        self.write(schema, value, &mut text);
+        String::from_utf8(text).expect("all parts are text")
+    }
+
+    fn write(self, schema: Option<&Schema>, value: &Value, out: &mut Vec<u8>) {
         if let Some(text) = number::long(schema, value) {
-            return text.to_owned();
+            return out.extend(text.as_bytes());
         }
         let (keys, items) = match schema.map(|schema| &schema.kind) {
             Some(Kind::Array(items)) => (None, Some(&**items)),
@@ -67,59 +78,66 @@ impl Notation {
             _ => (None, None),
         };
         let (comma, colon, label) = match self {
-            Self::ToString => (", ", "=", "Struct"),
-            Self::Literal => (",", ":", ""),
-        };
-        let entry = |key: &Value, schema, value| {
-            self.nested(keys, key) + colon + &self.nested(schema, value)
+            Self::ToString => (", ", b'=', "Struct"),
+            Self::Literal => (",", b':', ""),
         };
         match value {
-            Value::Null => "null".to_owned(),
-            Value::Boolean(truth) => truth.to_string(),
-            Value::Int(number) => schema
-                .and_then(|schema| self.time(to_millis(schema, *number)?))
-                .unwrap_or_else(|| number::widen(schema, *number).to_string()),
-            Value::Float(number) => {
-                let mut text = Vec::new();
-                write_float(schema, *number, &mut text);
-                String::from_utf8(text).expect("a number is ASCII")
-            }
-            Value::String(text) => text.clone(),
+            Value::Null => out.extend(b"null"),
+            Value::Boolean(true) => out.extend(b"true"),
+            Value::Boolean(false) => out.extend(b"false"),
+            Value::Int(number) => self.integer(schema, *number, out),
+            Value::Float(number) => write_float(schema, *number, out),
+            Value::String(text) => out.extend(text.as_bytes()),
             Value::Bytes(bytes) => match schema.and_then(decimal::scale_of) {
-                Some(scale) => decimal::to_java_text(bytes, scale),
-                None => BASE64_STANDARD.encode(bytes),
+                Some(scale) => out.extend(decimal::to_java_text(bytes, scale).as_bytes()),
+                None => out.extend(BASE64_STANDARD.encode(bytes).as_bytes()),
             },
-            Value::Array(values) => {
-                let texts = values.iter().map(|value| self.nested(items, value));
-                format!("[{}]", Vec::from_iter(texts).join(comma))
-            }
-            Value::Map(entries) => {
-                let texts = entries.iter().map(|(key, value)| entry(key, items, value));
-                format!("{{{}}}", Vec::from_iter(texts).join(comma))
-            }
+            Value::Array(values) => join(*b"[]", comma, values, out, |value, out| {
+                self.nested(items, value, out);
+            }),
+            Value::Map(entries) => join(*b"{}", comma, entries, out, |(key, value), out| {
+                self.nested(keys, key, out);
+                out.push(colon);
+                self.nested(items, value, out);
+            }),
             Value::Struct(values) => {
-                let fields = schema
-                    .map(Schema::fields)
-                    .unwrap_or_default()
+                let fields = schema.map(Schema::fields).unwrap_or_default();
+                let shown = fields
                     .iter()
-                    .zip(values);
-                let texts = fields
-                    .filter(|(_, value)| self == Self::Literal || !value.is_null())
-                    .map(|(field, value)| {
-                        entry(&field.name.as_str().into(), Some(&field.schema), value)
-                    });
-                format!("{label}{{{}}}", Vec::from_iter(texts).join(","))
+                    .zip(values)
+                    .filter(|(_, value)| self == Self::Literal || !value.is_null());
+                out.extend(label.as_bytes());
+                join(*b"{}", ",", shown, out, |(field, value), out| {
+                    match self {
+                        Self::ToString => out.extend(field.name.as_bytes()),
+                        Self::Literal => quote(&field.name, out),
+                    }
+                    out.push(colon);
+                    self.nested(Some(&field.schema), value, out);
+                });
             }
         }
     }
 
-    fn nested(self, schema: Option<&Schema>, value: &Value) -> String {
-        let text = self.print(schema, value);
-        let is_text = matches!(value, Value::String(_) | Value::Bytes(_))
+    fn integer(self, schema: Option<&Schema>, number: i64, out: &mut Vec<u8>) {
+        let mut digits = itoa::Buffer::new();
+        match schema.and_then(|schema| self.time(to_millis(schema, number)?)) {
+            Some(time) => out.extend(time.as_bytes()),
+            None if number >= 0 => out.extend(digits.format(number).as_bytes()),
+            None => out.extend(digits.format(number::widen(schema, number)).as_bytes()),
+        }
+    }
+
+    #[inline(always)]
+    fn nested(self, schema: Option<&Schema>, value: &Value, out: &mut Vec<u8>) {
+        let is_quoted = self == Self::Literal
+            && matches!(value, Value::String(_) | Value::Bytes(_))
             && schema.and_then(decimal::scale_of).is_none();
-        match self == Self::Literal && is_text {
-            true => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),
-            false => text,
+        match value {
+            _ if is_quoted => quote(&self.print(schema, value), out),
+            Value::Int(number) => self.integer(schema, *number, out),
+            Value::String(text) => out.extend(text.as_bytes()),
+            _ => self.write(schema, value, out),
         }
     }
 
@@ -133,4 +151,32 @@ impl Notation {
         };
         Some(civil(millis)?.strftime(format).to_string())
     }
+}
+
+fn quote(text: &str, out: &mut Vec<u8>) {
+    out.push(b'"');
+    for byte in text.bytes() {
+        if matches!(byte, b'"' | b'\\') {
+            out.push(b'\\');
+        }
+        out.push(byte);
+    }
+    out.push(b'"');
+}
+
+fn join<T>(
+    [open, close]: [u8; 2],
+    comma: &str,
+    items: impl IntoIterator<Item = T>,
+    out: &mut Vec<u8>,
+    write: impl Fn(T, &mut Vec<u8>),
+) {
+    out.push(open);
+    for (index, item) in items.into_iter().enumerate() {
+        if index > 0 {
+            out.extend(comma.as_bytes());
+        }
+        write(item, out);
+    }
+    out.push(close);
 }

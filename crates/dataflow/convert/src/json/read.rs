@@ -8,7 +8,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use mainstem_plugin::{Datum, Field, Kind, Schema, Value};
 
 use super::error::JsonError;
-use super::scanner::Scanner;
+use super::scanner::{Scanner, expand};
 use crate::entries::deduplicate;
 use crate::{decimal, number};
 
@@ -57,9 +57,9 @@ impl Reader {
 
     fn null(self, schema: &Schema, json: &mut Scanner) -> Result {
         match &schema.default {
-            Some(default) if self.replaces_null || !schema.is_optional => json
-                .expand(default.memory_bytes())
-                .map(|()| default.clone()),
+            Some(default) if self.replaces_null || !schema.is_optional => {
+                expand(json, default.memory_bytes()).map(|()| default.clone())
+            }
             _ if schema.is_optional => Ok(Value::Null),
             _ => Err(JsonError::Required),
         }
@@ -82,11 +82,19 @@ impl Reader {
     ) -> Result {
         let mut values = Vec::with_capacity(fields.len());
         let mut is_in_order = true;
-        json.object(|json, name| {
+        json.members(|json| {
             let read = |field: &Field, json: &mut Scanner| {
-                value(&field.schema, json).map_err(|cause| cause.within(&name))
+                value(&field.schema, json).map_err(|cause| cause.within(&field.name))
             };
-            if let Some(next) = fields.get(values.len()).filter(|next| next.name == name) {
+            let next = fields.get(values.len());
+            if let Some(next) = next.filter(|next| json.accept_name(&next.name)) {
+                if !push_usual(&next.schema, json, &mut values) {
+                    values.push(read(next, json)?);
+                }
+                return Ok(());
+            }
+            let name = json.name()?;
+            if let Some(next) = next.filter(|next| next.name == name) {
                 values.push(read(next, json)?);
             } else if let Some(index) = fields.iter().position(|field| field.name == name) {
                 is_in_order = false;
@@ -104,13 +112,37 @@ impl Reader {
                 .zip(&mut values)
                 .filter(|(_, value)| value.is_null())
             {
-                json.expand(size_of::<Value>())?;
+                expand(json, size_of::<Value>())?;
                 *value = self
                     .null(&field.schema, json)
                     .map_err(|cause| cause.within(&field.name))?;
             }
         }
         Ok(Value::Struct(values))
+    }
+}
+
+/// Reads the most common fields in place, because returning a value costs more than parsing it. Consumes nothing if it returns false.
+#[inline(always)]
+fn push_usual(schema: &Schema, json: &mut Scanner, values: &mut Vec<Value>) -> bool {
+    match schema.kind {
+        Kind::Int32 | Kind::Int64 => {
+            let fits = |number| matches!(schema.kind, Kind::Int64) || i32::try_from(number).is_ok();
+            let whole = |number, scale| (scale == 0 && fits(number)).then_some(number);
+            json.accept_decimal(whole)
+                .map(|number| values.push(Value::Int(number)))
+                .is_some()
+        }
+        Kind::Boolean => json
+            .boolean()
+            .map(|truth| values.push(Value::Boolean(truth)))
+            .is_ok(),
+        // A name can give a string another meaning.
+        Kind::String if schema.name.is_none() => json
+            .string()
+            .map(|text| values.push(Value::String(text.into_owned())))
+            .is_ok(),
+        _ => false,
     }
 }
 
@@ -180,7 +212,7 @@ fn bytes(schema: &Schema, json: &mut Scanner) -> Result<Vec<u8>> {
         let bytes = json.number("a number that fits the decimal's scale", |text| {
             decimal::parse(text, scale)
         })?;
-        return json.expand(bytes.len()).map(|()| bytes);
+        return expand(json, bytes.len()).map(|()| bytes);
     }
     BASE64_STANDARD
         .decode(json.string()?.as_bytes())

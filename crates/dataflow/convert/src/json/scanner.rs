@@ -1,235 +1,29 @@
-//! JSON's syntax. Unlike serde_json, the scanner can jump over known text, and it returns numbers with all their digits.
+//! The JSON of Apache's converter, for the scanner of `mainstem-schema`.
 
-use std::borrow::Cow;
+use mainstem_schema::scanner::{self, Dialect};
 
 use super::error::JsonError;
 use crate::limits::{DEPTH_MAX, EXPANSION_BYTES_MAX};
 
-type Result<T> = std::result::Result<T, JsonError>;
+pub type Scanner<'a> = scanner::Scanner<'a, JsonError>;
 
-pub struct Scanner<'a> {
-    rest: &'a [u8],
-    length: usize,
-    depth: usize,
-    expansion: usize,
-}
+impl Dialect for JsonError {
+    const DEPTH_MAX: usize = DEPTH_MAX;
+    const HAS_LEADING_ZEROS: bool = true;
 
-impl<'a> Scanner<'a> {
-    /// Calls `read`, which must consume the whole text.
-    pub fn whole<T>(text: &'a [u8], read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
-        let mut json = Self {
-            rest: text,
-            length: text.len(),
-            depth: 0,
-            expansion: 0,
-        };
-        let value = read(&mut json)?;
-        match json.peek() {
-            None => Ok(value),
-            Some(_) => Err(json.expected("the end")),
-        }
+    fn expected(expected: &'static str, position: usize) -> Self {
+        Self::Expected { expected, position }
     }
 
-    /// Reads a value that [`Self::skip`] returned, within the limits of this scanner.
-    pub fn revisit<T>(
-        &mut self,
-        text: &'a [u8],
-        read: impl FnOnce(&mut Self) -> Result<T>,
-    ) -> Result<T> {
-        let mut json = Self {
-            rest: text,
-            length: text.len(),
-            ..*self
-        };
-        let value = read(&mut json);
-        self.expansion = json.expansion;
-        value
-    }
-
-    /// Counts memory for data that isn't in the text, such as defaults.
-    pub fn expand(&mut self, bytes: usize) -> Result<()> {
-        self.expansion += bytes;
-        match self.expansion <= EXPANSION_BYTES_MAX {
-            true => Ok(()),
-            false => Err(JsonError::TooLarge),
-        }
-    }
-
-    pub fn rest(&self) -> &'a [u8] {
-        self.rest
-    }
-
-    #[cold]
-    pub fn expected(&self, expected: &'static str) -> JsonError {
-        JsonError::Expected {
-            expected,
-            position: self.length - self.rest.len(),
-        }
-    }
-
-    /// Skips white space, and returns the byte after it.
-    #[inline]
-    pub fn peek(&mut self) -> Option<u8> {
-        while let [b' ' | b'\t' | b'\r' | b'\n', rest @ ..] = self.rest {
-            self.rest = rest;
-        }
-        self.rest.first().copied()
-    }
-
-    /// Consumes the text if it comes next.
-    #[inline]
-    pub fn accept(&mut self, text: &[u8]) -> bool {
-        let is_next = self.peek() == text.first().copied() && self.rest.starts_with(text);
-        if is_next {
-            self.rest = &self.rest[text.len()..];
-        }
-        is_next
-    }
-
-    #[inline]
-    pub fn require(&mut self, byte: u8, expected: &'static str) -> Result<()> {
-        if self.peek() != Some(byte) {
-            return Err(self.expected(expected));
-        }
-        self.rest = &self.rest[1..];
-        Ok(())
-    }
-
-    pub fn boolean(&mut self) -> Result<bool> {
-        let is_true = self.accept(b"true");
-        match is_true || self.accept(b"false") {
-            true => Ok(is_true),
-            false => Err(self.expected("true or false")),
-        }
-    }
-
-    /// Reads a number, and passes its text to `parse`.
-    pub fn number<T>(
-        &mut self,
-        expected: &'static str,
-        parse: impl FnOnce(&str) -> Option<T>,
-    ) -> Result<T> {
-        self.peek();
-        let parsed = number_length(self.rest).and_then(|length| {
-            let (text, rest) = self.rest.split_at(length);
-            let number = parse(str::from_utf8(text).ok()?)?;
-            self.rest = rest;
-            Some(number)
-        });
-        parsed.ok_or_else(|| self.expected(expected))
-    }
-
-    pub fn string(&mut self) -> Result<Cow<'a, str>> {
-        if self.peek() != Some(b'"') {
-            return Err(self.expected("a string"));
-        }
-        let (mut end, mut has_escapes) = (1, false);
-        loop {
-            end += plain_length(&self.rest[end..]);
-            match self.rest[end..] {
-                [b'"', ..] => break,
-                [b'\\', _, ..] => (end, has_escapes) = (end + 2, true),
-                [0x80..=0xff, ..] => end += 1,
-                _ => return Err(self.expected("a complete string")),
-            }
-        }
-        let text = match has_escapes {
-            true => serde_json::from_slice(&self.rest[..=end])
-                .ok()
-                .map(Cow::Owned),
-            false => str::from_utf8(&self.rest[1..end]).ok().map(Cow::Borrowed),
-        };
-        let text = text.ok_or_else(|| self.expected("a string of valid Unicode"))?;
-        self.rest = &self.rest[end + 1..];
-        Ok(text)
-    }
-
-    /// Calls `item` to read each item.
-    pub fn array(&mut self, item: impl FnMut(&mut Self) -> Result<()>) -> Result<()> {
-        self.require(b'[', "an array")?;
-        self.sequence(b']', item)
-    }
-
-    /// Calls `member` with each name, to read its value.
-    pub fn object(
-        &mut self,
-        mut member: impl FnMut(&mut Self, Cow<'a, str>) -> Result<()>,
-    ) -> Result<()> {
-        self.require(b'{', "an object")?;
-        self.sequence(b'}', |json| {
-            let name = json.string()?;
-            json.require(b':', "a colon")?;
-            member(json, name)
-        })
-    }
-
-    fn sequence(&mut self, close: u8, mut item: impl FnMut(&mut Self) -> Result<()>) -> Result<()> {
-        if self.depth == DEPTH_MAX {
-            return Err(JsonError::TooDeep);
-        }
-        self.depth += 1;
-        let mut has_more = self.peek() != Some(close);
-        while has_more {
-            item(self)?;
-            has_more = self.accept(b",");
-        }
-        self.depth -= 1;
-        self.require(close, "a comma or a closing bracket")
-    }
-
-    /// Returns the text of the next value.
-    pub fn skip(&mut self) -> Result<&'a [u8]> {
-        let start = self.rest;
-        match self.peek() {
-            Some(b'{') => self.object(|json, _| json.skip().map(drop))?,
-            Some(b'[') => self.array(|json| json.skip().map(drop))?,
-            Some(b'"') => drop(self.string()?),
-            _ if self.accept(b"null") || self.accept(b"true") || self.accept(b"false") => {}
-            _ => self.number("a value", |_| Some(()))?,
-        }
-        Ok(&start[..start.len() - self.rest.len()])
+    fn too_deep() -> Self {
+        Self::TooDeep
     }
 }
 
-/// The number of bytes before the first quote, backslash, control character or character of four bytes.
-#[inline]
-pub fn plain_length(bytes: &[u8]) -> usize {
-    const ONES: u64 = u64::MAX / 0xff;
-    // Sets the high bit of each byte that is below the limit. A borrow can mark later bytes too, but never an earlier one.
-    let below = |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & (ONES << 7);
-    let equal = |word: u64, byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
-    let (words, tail) = bytes.as_chunks::<8>();
-    for (index, word) in words.iter().enumerate() {
-        let word = u64::from_le_bytes(*word);
-        let marks = equal(word, b'"') | equal(word, b'\\') | below(word, 0x20) | below(!word, 0x10);
-        if marks != 0 {
-            return index * 8 + marks.trailing_zeros() as usize / 8;
-        }
-    }
-    let special = tail
-        .iter()
-        .position(|byte| matches!(byte, b'"' | b'\\' | ..0x20 | 0xf0..));
-    words.len() * 8 + special.unwrap_or(tail.len())
-}
-
-/// Leading zeros are allowed, as in Apache's converter.
-fn number_length(text: &[u8]) -> Option<usize> {
-    let after_digits = |start: usize| {
-        let count = text
-            .get(start..)?
-            .iter()
-            .take_while(|byte| byte.is_ascii_digit())
-            .count();
-        (count > 0).then_some(start + count)
-    };
-    let start = usize::from(text.first() == Some(&b'-'));
-    let mut end = after_digits(start)?;
-    if text.get(end) == Some(&b'.') {
-        end = after_digits(end + 1)?;
-    }
-    match text[end..] {
-        [b'e' | b'E', b'+' | b'-', ..] => after_digits(end + 2),
-        [b'e' | b'E', ..] => after_digits(end + 1),
-        _ => Some(end),
+/// Counts memory for data that isn't in the text, such as defaults.
+pub fn expand(json: &mut Scanner, bytes: usize) -> Result<(), JsonError> {
+    match json.expand(bytes) <= EXPANSION_BYTES_MAX {
+        true => Ok(()),
+        false => Err(JsonError::TooLarge),
     }
 }

@@ -2,9 +2,9 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use mainstem_plugin::{Kind, Schema, Value};
+use mainstem_schema::scanner::plain_length;
 
 use super::error::JsonError;
-use super::scanner::plain_length;
 use crate::{decimal, java, number};
 
 type Result = std::result::Result<(), JsonError>;

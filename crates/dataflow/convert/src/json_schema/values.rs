@@ -6,7 +6,7 @@ use mainstem_stdx::float::parse_exact;
 use super::{ANY, ENUM, JsonSchema, ONE_OF, entry_fields, is_named, is_property_name, symbols};
 use crate::json::error::JsonError;
 use crate::json::read::{Reader, list, object};
-use crate::json::scanner::Scanner;
+use crate::json::scanner::{Scanner, expand};
 use crate::json::write::{join, write_string};
 
 type Result<T = Value> = std::result::Result<T, JsonError>;
@@ -124,7 +124,7 @@ impl JsonSchema {
         for (index, branch) in branches.iter().enumerate() {
             let attempt = json.revisit(text, |json| self.read_value(&branch.schema, json));
             // Nested unions read the same text many times, so each attempt counts towards the limit.
-            json.expand(text.len() + size_of::<Value>())?;
+            expand(json, text.len() + size_of::<Value>())?;
             let Ok(value) = attempt else { continue };
             let score = score(&branch.schema, &value);
             if best.as_ref().is_none_or(|&(highest, _, _)| score > highest) {

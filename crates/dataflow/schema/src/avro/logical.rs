@@ -36,7 +36,7 @@ impl Logical {
     }
 
     /// ISO 8601. `None` for a time outside the day, or a year with more than four digits.
-    pub(super) fn format_time(self, number: i64) -> Option<String> {
+    pub(crate) fn format_time(self, number: i64) -> Option<String> {
         let after_epoch = |duration: SignedDuration| EPOCH.checked_add(duration).ok();
         Some(match self {
             Self::Date => {

@@ -4,6 +4,7 @@
 //! `interop/connect/check_avro.py` compares the two.
 
 pub mod binary;
+pub(crate) mod cell;
 mod compatibility;
 mod defaults;
 mod from_json;
@@ -25,6 +26,7 @@ pub use model::{
     split_name,
 };
 pub use strict::is_valid_name;
+pub(crate) use to_json::cells;
 
 use crate::{Incompatibility, SchemaError, Violation};
 

@@ -1,10 +1,11 @@
-//! Converts a payload to plain JSON in one pass.
+//! Converts a payload to plain JSON or to cells, in one pass.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Serialize;
 use uuid::Uuid;
 
 use super::binary::{BinaryError, Reader};
+use super::cell::{Cell, Visit};
 use super::logical::format_decimal;
 use super::{Kind, Logical, Record, Schema, TypeId};
 use crate::Violation;
@@ -33,6 +34,57 @@ pub(super) fn convert(
     let mut reader = Reader::new(payload);
     converter.value(id, &mut reader, 0)?;
     Ok(reader.finish()?)
+}
+
+/// See [`crate::Schema::cells`].
+pub(crate) fn cells<'a>(schema: &'a Schema, payload: &'a [u8], visit: Visit<'_, 'a>) -> Option<()> {
+    let Kind::Record(record) = &schema[schema.root].kind else {
+        return None;
+    };
+    let mut reader = Reader::new(payload);
+    reader.count_values(record.fields.len(), 0).ok()?;
+    for field in &record.fields {
+        visit(&field.name, cell(schema, field.type_id, &mut reader)?)?;
+    }
+    reader.finish().ok()
+}
+
+fn cell<'a>(schema: &'a Schema, id: TypeId, reader: &mut Reader<'a>) -> Option<Cell<'a>> {
+    let (this, mut json) = (&schema[id], Vec::new());
+    let mut converter = Converter {
+        schema,
+        start: 0,
+        out: &mut json,
+    };
+    let integer = |number| {
+        this.logical
+            .map_or(Cell::Decimal(number, 0), |time| Cell::Time(time, number))
+    };
+    match (&this.kind, this.logical) {
+        (Kind::Null, _) => return Some(Cell::Null),
+        (Kind::Boolean, _) => return reader.boolean().ok().map(Cell::Boolean),
+        (Kind::Int, _) => return Some(integer(reader.int().ok()?.into())),
+        (Kind::Long, _) => return reader.long().ok().map(integer),
+        (Kind::String, _) => return Some(Cell::Text(reader.string().ok()?.into())),
+        (Kind::Enum(all), _) => return Some(Cell::Text(reader.choice(&all.symbols).ok()?.into())),
+        (Kind::Union(all), _) => return cell(schema, *reader.choice(all).ok()?, reader),
+        (Kind::Double, _) => match reader.double().ok()? {
+            number if number.is_finite() => return Some(Cell::Double(number)),
+            number => converter.float(number),
+        },
+        (kind, Some(Logical::Decimal { scale, .. })) => {
+            let bytes = match kind {
+                Kind::Fixed(fixed) => reader.fixed(fixed.size).ok()?,
+                _ => reader.bytes().ok()?,
+            };
+            match Cell::decimal(bytes, scale) {
+                None => converter.bytes(bytes, this.logical).ok()?,
+                small => return small,
+            }
+        }
+        _ => converter.value(id, reader, 1).ok()?,
+    }
+    Cell::printed(json)
 }
 
 impl Converter<'_> {

@@ -23,6 +23,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 
 use crate::{Incompatibility, SchemaError, Violation};
 use model::{Enum, EnumId, Message, MessageId, Model, Type};
+pub(crate) use to_json::cells;
 pub use value::Value;
 
 /// A `.proto` file and the types that it uses.

@@ -1,4 +1,4 @@
-//! Prints a message as plain JSON.
+//! Prints a message as plain JSON, or reads it as cells.
 //!
 //! Unlike Protobuf's own JSON mapping, every field appears under its declared name, and 64-bit integers
 //! are numbers. A well-known message without a text form, such as a date with day 0, stays an object.
@@ -10,7 +10,9 @@ use serde::Serialize;
 use super::model::{Field, MessageId, Role, Type};
 use super::{Schema, Value};
 use crate::Violation;
+use crate::avro::cell::{Cell, Visit};
 use crate::avro::logical::format_decimal;
+use crate::avro::{Logical, TimeUnit};
 use crate::limits::{PROTOBUF_DECIMAL_DIGITS_MAX, PROTOBUF_JSON_BYTES_MAX};
 
 struct Printer<'a> {
@@ -41,6 +43,60 @@ pub(super) fn write(
         )));
     }
     Ok(())
+}
+
+/// See [`crate::Schema::cells`].
+pub(crate) fn cells<'a>(schema: &'a Schema, payload: &'a [u8], visit: Visit<'_, 'a>) -> Option<()> {
+    let (id, message) = schema.decode(payload).ok()?;
+    if schema[id].role != Role::Plain {
+        return None;
+    }
+    for (index, field) in schema[id].fields.iter().enumerate() {
+        let value = message.get(index);
+        let printed = || {
+            let (mut json, length_max) = (Vec::new(), PROTOBUF_JSON_BYTES_MAX);
+            Printer {
+                schema,
+                out: &mut json,
+                length_max,
+            }
+            .field(field, value);
+            Cell::printed(json)
+        };
+        visit(&field.name, cell(schema, field, value).or_else(printed)?)?;
+    }
+    Some(())
+}
+
+/// `None` if the value must be printed.
+fn cell<'a>(schema: &'a Schema, field: &Field, value: &Value<'a>) -> Option<Cell<'a>> {
+    match (value.or_implied(field), field.kind) {
+        (Value::Absent, _) => Some(Cell::Null),
+        (&Value::Bool(flag), _) => Some(Cell::Boolean(flag)),
+        (&Value::Int(number), Type::Enum(id)) => {
+            Some(Cell::Text(schema[id].symbol(number)?.into()))
+        }
+        (Value::Int(..0), Type::Uint64 | Type::Fixed64) => None,
+        (&Value::Int(number), _) => Some(Cell::Decimal(number, 0)),
+        (&Value::Float(number), Type::Double) if number.is_finite() => Some(Cell::Double(number)),
+        (Value::String(text), _) => Some(Cell::Text(text.clone())),
+        (Value::Message(_), Type::Message(id)) => match schema[id].role {
+            Role::Wrapper => cell(schema, &schema[id].fields[0], value.get(0)),
+            Role::Decimal => {
+                let (unscaled, scale) = value.to_decimal()?;
+                Cell::decimal(unscaled, scale.try_into().ok()?)
+            }
+            Role::Timestamp => {
+                let (seconds, nanos) = value.to_timestamp()?;
+                let nanos = seconds
+                    .checked_mul(1_000_000_000)?
+                    .checked_add(nanos.into())?;
+                Some(Cell::Time(Logical::Timestamp(TimeUnit::Nanos), nanos))
+            }
+            _ => None,
+        },
+        _ => None,
+    }
 }
 
 impl Printer<'_> {

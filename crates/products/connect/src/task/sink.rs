@@ -72,6 +72,7 @@ impl Sink<Rejection> for Converting<'_> {
 
     async fn prepare(&mut self, records: &[Record]) -> Result<(), JobError> {
         let tolerates_errors = self.task.plan.tolerates_errors();
+        self.converted.reserve(records.len());
         for record in records {
             let topic = &self.outlet.partition_of(record).topic;
             let converted = self.stages.read(topic, record).await;

@@ -1,0 +1,85 @@
+//! The value of a field, in one form for JSON, Avro and Protobuf. Each cell stands for exactly one JSON value, digit by digit.
+//! Decimals and times of all three formats are described as Avro's logical types.
+
+use std::borrow::Cow;
+
+use serde_json::Value;
+
+use super::{Logical, format_decimal};
+use crate::scanner::{Expected, Scanner};
+
+pub(crate) type Visit<'v, 'a> = &'v mut dyn FnMut(&str, Cell<'a>) -> Option<()>;
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Cell<'a> {
+    Null,
+    Boolean(bool),
+    /// The digits, and how many of them follow the point: at most 18.
+    Decimal(i64, u32),
+    /// Always finite.
+    Double(f64),
+    /// A count of days or of a unit of time.
+    Time(Logical, i64),
+    Text(Cow<'a, str>),
+    /// Any other value, such as an array.
+    Json(Cow<'a, str>),
+}
+
+impl<'a> Cell<'a> {
+    /// Reads the next value of JSON.
+    #[inline]
+    pub fn scan(json: &mut Scanner<'a, Expected>) -> Option<Self> {
+        match json.peek()? {
+            b'"' => json.string().ok().map(Self::Text),
+            b't' | b'f' => json.boolean().ok().map(Self::Boolean),
+            b'n' => json.accept(b"null").then_some(Self::Null),
+            _ => json
+                .accept_decimal(|digits, scale| Some(Self::Decimal(digits, scale)))
+                .or_else(|| Some(Self::Json(str::from_utf8(json.skip().ok()?).ok()?.into()))),
+        }
+    }
+
+    /// A decimal from its two's complement, if it is small enough.
+    pub(crate) fn decimal(unscaled: &[u8], scale: u32) -> Option<Self> {
+        let (first, rest) = unscaled.split_first()?;
+        let digits = rest
+            .iter()
+            .fold(i64::from(first.cast_signed()), |high, low| {
+                (high << 8) | i64::from(*low)
+            });
+        (unscaled.len() <= 8 && scale <= 18).then_some(Self::Decimal(digits, scale))
+    }
+
+    pub(crate) fn printed(json: Vec<u8>) -> Option<Self> {
+        Some(Self::Json(String::from_utf8(json).ok()?.into()))
+    }
+
+    pub fn into_json(self) -> Cow<'a, str> {
+        let value = match self {
+            Self::Json(json) => return json,
+            Self::Null => return "null".into(),
+            Self::Decimal(number, 0) => return number.to_string().into(),
+            Self::Decimal(digits, scale) => {
+                return format_decimal(&digits.to_be_bytes(), scale)
+                    .expect("eight bytes aren't too long")
+                    .into();
+            }
+            Self::Boolean(truth) => Value::from(truth),
+            Self::Double(number) => Value::from(number),
+            Self::Time(logical, count) => {
+                logical.format_time(count).map_or(count.into(), Value::from)
+            }
+            Self::Text(text) => Value::from(text),
+        };
+        value.to_string().into()
+    }
+
+    /// About the memory that it takes.
+    #[inline]
+    pub(crate) fn size(&self) -> usize {
+        match self {
+            Self::Text(text) | Self::Json(text) => size_of::<Self>() + text.len(),
+            _ => size_of::<Self>(),
+        }
+    }
+}

@@ -1,0 +1,331 @@
+//! JSON's syntax. Unlike serde_json, the scanner can jump over known text, and it returns numbers with all their digits.
+
+use std::borrow::Cow;
+use std::marker::PhantomData;
+
+/// The error of a reader, and the rules in which readers differ.
+pub trait Dialect {
+    const DEPTH_MAX: usize;
+    /// Whether `007` is a number.
+    const HAS_LEADING_ZEROS: bool;
+
+    fn expected(expected: &'static str, position: usize) -> Self;
+    fn too_deep() -> Self;
+}
+
+/// The error for standard JSON: what was expected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Expected(pub &'static str);
+
+impl Expected {
+    pub(crate) const UNICODE: Self = Self("a string of valid Unicode");
+}
+
+impl Dialect for Expected {
+    const DEPTH_MAX: usize = crate::limits::JSON_SCAN_DEPTH_MAX;
+    const HAS_LEADING_ZEROS: bool = false;
+
+    fn expected(expected: &'static str, _: usize) -> Self {
+        Self(expected)
+    }
+
+    fn too_deep() -> Self {
+        Self("fewer levels")
+    }
+}
+
+pub struct Scanner<'a, E> {
+    rest: &'a [u8],
+    length: usize,
+    depth: usize,
+    expansion: usize,
+    dialect: PhantomData<E>,
+}
+
+impl<'a, E: Dialect> Scanner<'a, E> {
+    pub fn new(text: &'a [u8]) -> Self {
+        Self {
+            rest: text,
+            length: text.len(),
+            depth: 0,
+            expansion: 0,
+            dialect: PhantomData,
+        }
+    }
+
+    /// Calls `read`, which must consume the whole text.
+    pub fn whole<T>(text: &'a [u8], read: impl FnOnce(&mut Self) -> Result<T, E>) -> Result<T, E> {
+        let mut json = Self::new(text);
+        let value = read(&mut json)?;
+        match json.peek() {
+            None => Ok(value),
+            Some(_) => Err(json.expected("the end")),
+        }
+    }
+
+    /// Reads a value that [`Self::skip`] returned, within the limits of this scanner.
+    pub fn revisit<T>(
+        &mut self,
+        text: &'a [u8],
+        read: impl FnOnce(&mut Self) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let mut json = Self {
+            rest: text,
+            length: text.len(),
+            ..*self
+        };
+        let value = read(&mut json);
+        self.expansion = json.expansion;
+        value
+    }
+
+    /// Counts memory for data that isn't in the text, such as defaults. Returns the total.
+    pub fn expand(&mut self, bytes: usize) -> usize {
+        self.expansion += bytes;
+        self.expansion
+    }
+
+    pub fn rest(&self) -> &'a [u8] {
+        self.rest
+    }
+
+    #[cold]
+    pub fn expected(&self, expected: &'static str) -> E {
+        E::expected(expected, self.length - self.rest.len())
+    }
+
+    /// Skips white space, and returns the byte after it.
+    #[inline]
+    pub fn peek(&mut self) -> Option<u8> {
+        while let [b' ' | b'\t' | b'\r' | b'\n', rest @ ..] = self.rest {
+            self.rest = rest;
+        }
+        self.rest.first().copied()
+    }
+
+    /// Consumes the text if it comes next.
+    #[inline]
+    pub fn accept(&mut self, text: &[u8]) -> bool {
+        let is_next = self.peek() == text.first().copied() && self.rest.starts_with(text);
+        if is_next {
+            self.rest = &self.rest[text.len()..];
+        }
+        is_next
+    }
+
+    #[inline]
+    pub fn require(&mut self, byte: u8, expected: &'static str) -> Result<(), E> {
+        if self.peek() != Some(byte) {
+            return Err(self.expected(expected));
+        }
+        self.rest = &self.rest[1..];
+        Ok(())
+    }
+
+    pub fn boolean(&mut self) -> Result<bool, E> {
+        let is_true = self.accept(b"true");
+        match is_true || self.accept(b"false") {
+            true => Ok(is_true),
+            false => Err(self.expected("true or false")),
+        }
+    }
+
+    /// Reads a number, and passes its text to `parse`.
+    pub fn number<T>(
+        &mut self,
+        expected: &'static str,
+        parse: impl FnOnce(&'a str) -> Option<T>,
+    ) -> Result<T, E> {
+        self.peek();
+        let parsed = number_length(self.rest, E::HAS_LEADING_ZEROS).and_then(|length| {
+            let (text, rest) = self.rest.split_at(length);
+            let number = parse(str::from_utf8(text).ok()?)?;
+            self.rest = rest;
+            Some(number)
+        });
+        parsed.ok_or_else(|| self.expected(expected))
+    }
+
+    #[inline]
+    pub fn string(&mut self) -> Result<Cow<'a, str>, E> {
+        if self.peek() != Some(b'"') {
+            return Err(self.expected("a string"));
+        }
+        let (mut end, mut has_escapes) = (1, false);
+        loop {
+            end += plain_length(&self.rest[end..]);
+            match self.rest[end..] {
+                [b'"', ..] => break,
+                [b'\\', _, ..] => (end, has_escapes) = (end + 2, true),
+                [0x80..=0xff, ..] => end += 1,
+                _ => return Err(self.expected("a complete string")),
+            }
+        }
+        let text = match has_escapes {
+            true => serde_json::from_slice(&self.rest[..=end])
+                .ok()
+                .map(Cow::Owned),
+            false => str::from_utf8(&self.rest[1..end]).ok().map(Cow::Borrowed),
+        };
+        let text = text.ok_or_else(|| self.expected(Expected::UNICODE.0))?;
+        self.rest = &self.rest[end + 1..];
+        Ok(text)
+    }
+
+    /// Calls `item` to read each item.
+    pub fn array(&mut self, item: impl FnMut(&mut Self) -> Result<(), E>) -> Result<(), E> {
+        self.require(b'[', "an array")?;
+        self.sequence(b']', item)
+    }
+
+    /// Calls `member` with each name, to read its value.
+    pub fn object(
+        &mut self,
+        mut member: impl FnMut(&mut Self, Cow<'a, str>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        self.members(|json| {
+            let name = json.name()?;
+            member(json, name)
+        })
+    }
+
+    /// Calls `member` to read each name and its value.
+    pub fn members(&mut self, member: impl FnMut(&mut Self) -> Result<(), E>) -> Result<(), E> {
+        self.require(b'{', "an object")?;
+        self.sequence(b'}', member)
+    }
+
+    /// Reads the name of a member, and its colon.
+    pub fn name(&mut self) -> Result<Cow<'a, str>, E> {
+        let name = self.string()?;
+        self.require(b':', "a colon")?;
+        Ok(name)
+    }
+
+    /// A shortcut for [`Self::name`]: consumes `"name":` if it comes next in just this spelling.
+    #[inline]
+    pub fn accept_name(&mut self, name: &str) -> bool {
+        self.peek();
+        match self.rest.split_at_checked(name.len() + 3) {
+            Some(([b'"', found @ .., b'"', b':'], rest))
+                if found == name.as_bytes() && plain_length(&self.rest[1..]) == name.len() =>
+            {
+                self.rest = rest;
+                true
+            }
+            _ => false,
+        }
+    }
+
+    /// A shortcut for [`Self::number`]: consumes a number of at most 18 digits without an exponent, if `convert` takes it.
+    /// `convert` gets its digits, and how many of them follow the point. No other spelling that is taken gives the same two.
+    #[inline]
+    pub fn accept_decimal<T>(&mut self, convert: impl FnOnce(i64, u32) -> Option<T>) -> Option<T> {
+        let is_negative = self.peek()? == b'-';
+        let unsigned = &self.rest[usize::from(is_negative)..];
+        let (mut rest, mut digits) = (unsigned, 0);
+        let whole = take_digits(&mut rest, &mut digits)?;
+        let mut scale = 0;
+        if let [b'.', fraction @ ..] = rest {
+            rest = fraction;
+            scale = take_digits(&mut rest, &mut digits)?;
+        }
+        let is_odd = (whole > 1 && unsigned[0] == b'0') || (is_negative && digits == 0);
+        if is_odd || whole + scale > 18 || matches!(rest, [b'e' | b'E', ..]) {
+            return None;
+        }
+        let number = convert(if is_negative { -digits } else { digits }, scale as u32)?;
+        self.rest = rest;
+        Some(number)
+    }
+
+    fn sequence(
+        &mut self,
+        close: u8,
+        mut item: impl FnMut(&mut Self) -> Result<(), E>,
+    ) -> Result<(), E> {
+        if self.depth == E::DEPTH_MAX {
+            return Err(E::too_deep());
+        }
+        self.depth += 1;
+        let mut has_more = self.peek() != Some(close);
+        while has_more {
+            item(self)?;
+            has_more = self.accept(b",");
+        }
+        self.depth -= 1;
+        self.require(close, "a comma or a closing bracket")
+    }
+
+    /// Returns the text of the next value.
+    pub fn skip(&mut self) -> Result<&'a [u8], E> {
+        let start = self.rest;
+        match self.peek() {
+            Some(b'{') => self.object(|json, _| json.skip().map(drop))?,
+            Some(b'[') => self.array(|json| json.skip().map(drop))?,
+            Some(b'"') => drop(self.string()?),
+            _ if self.accept(b"null") || self.accept(b"true") || self.accept(b"false") => {}
+            _ => self.number("a value", |_| Some(()))?,
+        }
+        Ok(&start[..start.len() - self.rest.len()])
+    }
+}
+
+/// The number of bytes before the first quote, backslash, control character or character of four bytes.
+#[inline]
+pub fn plain_length(bytes: &[u8]) -> usize {
+    const ONES: u64 = u64::MAX / 0xff;
+    // Sets the high bit of each byte that is below the limit. A borrow can mark later bytes too, but never an earlier one.
+    let below = |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & (ONES << 7);
+    let equal = |word: u64, byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
+    let (words, tail) = bytes.as_chunks::<8>();
+    for (index, word) in words.iter().enumerate() {
+        let word = u64::from_le_bytes(*word);
+        let marks = equal(word, b'"') | equal(word, b'\\') | below(word, 0x20) | below(!word, 0x10);
+        if marks != 0 {
+            return index * 8 + marks.trailing_zeros() as usize / 8;
+        }
+    }
+    let special = tail
+        .iter()
+        .position(|byte| matches!(byte, b'"' | b'\\' | ..0x20 | 0xf0..));
+    words.len() * 8 + special.unwrap_or(tail.len())
+}
+
+#[inline]
+fn number_length(text: &[u8], has_leading_zeros: bool) -> Option<usize> {
+    let after_digits = |start: usize| {
+        let count = text
+            .get(start..)?
+            .iter()
+            .take_while(|byte| byte.is_ascii_digit())
+            .count();
+        (count > 0).then_some(start + count)
+    };
+    let start = usize::from(text.first() == Some(&b'-'));
+    let mut end = after_digits(start)?;
+    if !has_leading_zeros && text[start] == b'0' && end > start + 1 {
+        return None;
+    }
+    if text.get(end) == Some(&b'.') {
+        end = after_digits(end + 1)?;
+    }
+    match text[end..] {
+        [b'e' | b'E', b'+' | b'-', ..] => after_digits(end + 2),
+        [b'e' | b'E', ..] => after_digits(end + 1),
+        _ => Some(end),
+    }
+}
+
+/// Appends the first digits of a text to a number. Returns their count, unless that is 0.
+#[inline]
+fn take_digits(text: &mut &[u8], number: &mut i64) -> Option<usize> {
+    let before = text.len();
+    while let [digit @ b'0'..=b'9', rest @ ..] = *text {
+        *number = number
+            .wrapping_mul(10)
+            .wrapping_add(i64::from(digit - b'0'));
+        *text = rest;
+    }
+    (text.len() < before).then(|| before - text.len())
+}
