@@ -1,11 +1,14 @@
 //! Writes rows as JSON text, with all digits.
 
-use std::fmt::Write as _;
-
-use datafusion::arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
-use datafusion::arrow::datatypes::{DataType, Int64Type};
+use datafusion::arrow::array::{Array, ArrayRef, AsArray, RecordBatch, StringArray};
+use datafusion::arrow::buffer::NullBuffer;
+use datafusion::arrow::datatypes::{
+    DataType, Decimal128Type, Int32Type, Int64Type, TimeUnit, TimestampMicrosecondType,
+};
 use datafusion::arrow::error::ArrowError;
 use datafusion::arrow::util::display::{ArrayFormatter, FormatOptions};
+use jiff::tz::Offset;
+use mainstem_schema::scanner::plain_length;
 
 /// RFC 3339 in UTC.
 const TIMESTAMP: &str = "%Y-%m-%dT%H:%M:%S%.fZ";
@@ -14,7 +17,23 @@ struct Column<'a> {
     /// As in a JSON object: `"name":`.
     name: String,
     formatter: ArrayFormatter<'a>,
-    values: &'a ArrayRef,
+    data_type: &'a DataType,
+    nulls: Option<&'a NullBuffer>,
+    typed: Typed<'a>,
+}
+
+/// The values of types that have a faster writer than Arrow's formatter. It gives the same bytes.
+enum Typed<'a> {
+    Text(&'a StringArray),
+    Int(&'a [i32]),
+    BigInt(&'a [i64]),
+    Decimal {
+        values: &'a [i128],
+        precision: usize,
+        scale: usize,
+    },
+    Timestamp(&'a [i64]),
+    Other,
 }
 
 /// Formats the cells of a batch.
@@ -35,7 +54,9 @@ impl<'a> Cells<'a> {
             Ok(Column {
                 name,
                 formatter: ArrayFormatter::try_new(values, OPTIONS)?,
-                values,
+                data_type: values.data_type(),
+                nulls: values.nulls(),
+                typed: Typed::of(values),
             })
         });
         Ok(Self {
@@ -54,52 +75,131 @@ impl<'a> Cells<'a> {
     /// A row as a JSON object.
     pub fn json(&self, row: usize) -> Result<String, ArrowError> {
         let mut out = String::with_capacity(16 + 24 * self.columns.len());
+        self.write_json(row, &mut out)?;
+        Ok(out)
+    }
+
+    /// Appends a row as a JSON object.
+    pub(crate) fn write_json(&self, row: usize, out: &mut String) -> Result<(), ArrowError> {
         for (at, column) in self.columns.iter().enumerate() {
             out.push(if at == 0 { '{' } else { ',' });
             out.push_str(&column.name);
-            column.write(row, &mut out)?;
+            column.write(row, out)?;
         }
         if self.columns.is_empty() {
             out.push('{');
         }
         out.push('}');
-        Ok(out)
+        Ok(())
+    }
+
+    /// Uses Arrow's formatter for every type.
+    #[cfg(test)]
+    pub(crate) fn plain(mut self) -> Self {
+        for column in &mut self.columns {
+            column.typed = Typed::Other;
+        }
+        self
     }
 }
 
 impl Column<'_> {
     fn write(&self, row: usize, out: &mut String) -> Result<(), ArrowError> {
-        if self.values.is_null(row) || *self.values.data_type() == DataType::Null {
+        if self.nulls.is_some_and(|nulls| nulls.is_null(row)) || self.data_type.is_null() {
             out.push_str("null");
-            return Ok(());
-        }
-        match self.values.data_type() {
-            DataType::Utf8 => text(self.values.as_string::<i32>().value(row), out),
-            DataType::Int64 => {
-                let value = self.values.as_primitive::<Int64Type>().value(row);
-                // Writing to a string can't fail.
-                let _ = write!(out, "{value}");
-            }
-            data_type => {
-                let shown = self.formatter.value(row).try_to_string()?;
-                // JSON has no infinity and no NaN, so they are written as strings.
-                let is_number = data_type.is_numeric() && !shown.contains(['N', 'n']);
-                match *data_type == DataType::Boolean || is_number {
-                    true => out.push_str(&shown),
-                    false => text(&shown, out),
-                }
+        } else if self.typed.write(row, out).is_none() {
+            let start = out.len();
+            self.formatter.value(row).write(out)?;
+            // JSON has no infinity and no NaN, so they are written as strings.
+            let is_number = self.data_type.is_numeric() && !out[start..].contains(['N', 'n']);
+            if !is_number && *self.data_type != DataType::Boolean {
+                text(&out.split_off(start), out);
             }
         }
         Ok(())
     }
 }
 
+impl<'a> Typed<'a> {
+    fn of(values: &'a ArrayRef) -> Self {
+        match *values.data_type() {
+            DataType::Utf8 => Self::Text(values.as_string()),
+            DataType::Int32 => Self::Int(values.as_primitive::<Int32Type>().values()),
+            DataType::Int64 => Self::BigInt(values.as_primitive::<Int64Type>().values()),
+            DataType::Decimal128(precision, scale @ 0..) => Self::Decimal {
+                values: values.as_primitive::<Decimal128Type>().values(),
+                precision: precision.into(),
+                scale: scale.unsigned_abs().into(),
+            },
+            DataType::Timestamp(TimeUnit::Microsecond, None) => {
+                Self::Timestamp(values.as_primitive::<TimestampMicrosecondType>().values())
+            }
+            _ => Self::Other,
+        }
+    }
+
+    /// Writes nothing, and returns `None`, if the value is left to the formatter.
+    fn write(&self, row: usize, out: &mut String) -> Option<()> {
+        let mut buffer = itoa::Buffer::new();
+        match *self {
+            Self::Text(values) => text(values.value(row), out),
+            Self::Int(values) => out.push_str(buffer.format(values[row])),
+            Self::BigInt(values) => out.push_str(buffer.format(values[row])),
+            Self::Decimal {
+                values,
+                precision,
+                scale,
+            } => {
+                let digits = buffer.format(u64::try_from(values[row].unsigned_abs()).ok()?);
+                if digits.len() > precision {
+                    return None;
+                }
+                let (whole, fraction) = digits.split_at(digits.len().saturating_sub(scale));
+                if values[row] < 0 {
+                    out.push('-');
+                }
+                padded(whole, 1, out);
+                if scale > 0 {
+                    out.push('.');
+                    padded(fraction, scale, out);
+                }
+            }
+            Self::Timestamp(values) if values[row] >= 0 => timestamp(values[row], out)?,
+            Self::Timestamp(_) | Self::Other => return None,
+        }
+        Some(())
+    }
+}
+
+fn timestamp(micros: i64, out: &mut String) -> Option<()> {
+    let time = Offset::UTC.to_datetime(jiff::Timestamp::from_microsecond(micros).ok()?);
+    let mut part = |before: char, number: i64, width: usize| {
+        out.push(before);
+        padded(itoa::Buffer::new().format(number), width, out);
+    };
+    part('"', time.year().into(), 4);
+    part('-', time.month().into(), 2);
+    part('-', time.day().into(), 2);
+    part('T', time.hour().into(), 2);
+    part(':', time.minute().into(), 2);
+    part(':', time.second().into(), 2);
+    match micros % 1_000_000 {
+        0 => {}
+        fraction if fraction % 1000 == 0 => part('.', fraction / 1000, 3),
+        fraction => part('.', fraction, 6),
+    }
+    out.push_str("Z\"");
+    Some(())
+}
+
+fn padded(digits: &str, width: usize, out: &mut String) {
+    (digits.len()..width).for_each(|_| out.push('0'));
+    out.push_str(digits);
+}
+
 /// Appends a JSON string.
 fn text(text: &str, out: &mut String) {
-    if text
-        .bytes()
-        .any(|byte| byte < b' ' || matches!(byte, b'"' | b'\\'))
-    {
+    if plain_length(text.as_bytes()) < text.len() {
         out.push_str(&serde_json::Value::from(text).to_string());
         return;
     }

@@ -124,3 +124,8 @@ pub const PROPOSED_NAME_BYTES_MAX: usize = 128;
 pub const DOUBTED_COLUMNS_MAX: usize = 8;
 /// Characters of a field that a warning shows.
 pub const EXAMPLE_CHARS_MAX: usize = 60;
+/// The fields whose order a decoder remembers, and the longest name among them.
+pub const EXPECTED_FIELDS_MAX: usize = 1024;
+pub const EXPECTED_NAME_BYTES_MAX: usize = 256;
+/// The keys and values of a view's result share buffers of this size.
+pub const OUTPUT_BUFFER_BYTES: usize = 32 * 1024;

@@ -17,7 +17,7 @@ impl ViewBody {
     ) -> Result<Vec<Decoded>, ArrowError> {
         self.origins.iter_mut().for_each(Vec::clear);
         let uses_time = self.pipeline.uses_time();
-        let mut by_record = Vec::new();
+        let mut by_record = Vec::with_capacity(if uses_time { records.len() } else { 0 });
         for (at, record) in records.iter().enumerate() {
             let watermark = self.push(at, record, output);
             if uses_time {

@@ -1,6 +1,6 @@
 //! The output of a step: the changed rows as records.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::error::ArrowError;
 use datafusion::common::HashSet;
@@ -9,6 +9,7 @@ use mainstem_jobs::{Output, OutputRecord};
 
 use super::{BodyError, ViewBody};
 use crate::encode::Cells;
+use crate::limits::OUTPUT_BUFFER_BYTES;
 use crate::registry::avro_record;
 use crate::stage::{Changes, Tickets};
 
@@ -28,14 +29,14 @@ impl ViewBody {
         let room = output.room();
         let write = |output: &mut Output,
                      from: Option<&Record>,
-                     key: Option<Vec<u8>>,
-                     value: Option<Vec<u8>>| {
+                     key: Option<Bytes>,
+                     value: Option<Bytes>| {
             output.write(OutputRecord {
                 topic: self.topic.clone(),
                 partition: from.map(|record| record.partition),
                 timestamp: from.map_or(timestamp, |record| record.timestamp),
-                key: key.map(Bytes::from),
-                value: value.map(Bytes::from),
+                key,
+                value,
             });
             match output.is_full() {
                 true => Err(BodyError::TooLarge { room }),
@@ -44,12 +45,13 @@ impl ViewBody {
         };
         let (old_keys, new_keys) = (removed.project(&self.key)?, added.project(&self.key)?);
         let key_id = self.avro.and_then(|ids| ids.key);
-        let (old_key, new_key) = (encoder(&old_keys, key_id)?, encoder(&new_keys, key_id)?);
+        let (old_key, mut new_key) = (encoder(&old_keys, key_id)?, encoder(&new_keys, key_id)?);
         // A key that can't be encoded was never written.
         let old_keys: Vec<_> = (0..removed.num_rows()).flat_map(old_key).collect();
-        let mut deleted: HashSet<&[u8]> = old_keys.iter().map(Vec::as_slice).collect();
-        let value = encoder(&added, self.avro.map(|ids| ids.value))?;
+        let mut deleted: HashSet<&[u8]> = old_keys.iter().map(|key| &key[..]).collect();
+        let mut value = encoder(&added, self.avro.map(|ids| ids.value))?;
         let order = self.by_record(&changes.added);
+        output.reserve(added.num_rows());
         for at in 0..added.num_rows() {
             let (record, row) = order.get(at).copied().unwrap_or((None, at));
             let key = (!self.key.is_empty()).then(|| new_key(row).unwrap_or_default());
@@ -66,12 +68,10 @@ impl ViewBody {
                     )?;
                 }
                 // Such as a timestamp in the year 300,000.
-                Err(cause) => output.reject_row(key.unwrap_or_default().into(), cause),
+                Err(cause) => output.reject_row(key.unwrap_or_default(), cause),
             }
         }
-        let mut deleted = old_keys
-            .iter()
-            .filter(|key| deleted.contains(key.as_slice()));
+        let mut deleted = old_keys.iter().filter(|key| deleted.contains(&key[..]));
         deleted.try_for_each(|key| write(output, None, Some(key.clone()), None))
     }
 
@@ -95,10 +95,23 @@ impl ViewBody {
 fn encoder(
     rows: &RecordBatch,
     id: Option<i32>,
-) -> Result<impl Fn(usize) -> Result<Vec<u8>, ArrowError>, ArrowError> {
+) -> Result<impl FnMut(usize) -> Result<Bytes, ArrowError>, ArrowError> {
     let cells = Cells::new(rows)?;
-    Ok(move |row| match id {
-        Some(id) => Ok(avro_record(id, rows, row)),
-        None => cells.json(row).map(String::into_bytes),
+    let (mut json, mut shared) = (String::new(), BytesMut::new());
+    Ok(move |row| {
+        if let Some(id) = id {
+            return Ok(avro_record(id, rows, row).into());
+        }
+        json.clear();
+        cells.write_json(row, &mut json)?;
+        // A long row could leave much of a buffer unused.
+        if json.len() > OUTPUT_BUFFER_BYTES / 8 {
+            return Ok(Bytes::copy_from_slice(json.as_bytes()));
+        }
+        if shared.capacity() < json.len() {
+            shared = BytesMut::with_capacity(OUTPUT_BUFFER_BYTES);
+        }
+        shared.extend_from_slice(json.as_bytes());
+        Ok(shared.split().freeze())
     })
 }

@@ -93,7 +93,10 @@ pub(crate) fn write_integer(value: i128, out: &mut Vec<u8>) {
         true => MINUS_ONE - tag,
         false => ZERO + tag,
     });
-    out.extend_from_slice(&value.to_be_bytes()[16 - length..]);
+    // Copying a fixed length needs no call.
+    let end = out.len() + length;
+    out.extend_from_slice(&value.unbounded_shl(128 - 8 * u32::from(tag)).to_be_bytes());
+    out.truncate(end);
 }
 
 /// Flips bits so that the bytes sort like the numbers. -0.0 becomes 0.0, and every NaN the same one, so that equal values are one group.

@@ -39,18 +39,19 @@ impl ColumnBuilder {
         }
     }
 
-    pub(super) fn push(&mut self, value: Value<'_>) {
+    #[inline]
+    pub(super) fn push(&mut self, value: &Value<'_>) {
         match (self, value) {
-            (Self::Boolean(builder), Value::Boolean(value)) => builder.append_value(value),
-            (Self::Int(builder), Value::Int(value)) => builder.append_value(value),
-            (Self::BigInt(builder), Value::BigInt(value)) => builder.append_value(value),
-            (Self::Double(builder), Value::Double(value)) => builder.append_value(value),
-            (Self::Decimal(builder, ..), Value::Decimal(value)) => builder.append_value(value),
+            (Self::Boolean(builder), Value::Boolean(value)) => builder.append_value(*value),
+            (Self::Int(builder), Value::Int(value)) => builder.append_value(*value),
+            (Self::BigInt(builder), Value::BigInt(value)) => builder.append_value(*value),
+            (Self::Double(builder), Value::Double(value)) => builder.append_value(*value),
+            (Self::Decimal(builder, ..), Value::Decimal(value)) => builder.append_value(*value),
             (Self::Text(builder), Value::Text(value)) => builder.append_value(value),
-            (Self::Timestamp(builder), Value::Timestamp(value)) => builder.append_value(value),
-            (Self::Date(builder), Value::Date(value)) => builder.append_value(value),
+            (Self::Timestamp(builder), Value::Timestamp(value)) => builder.append_value(*value),
+            (Self::Date(builder), Value::Date(value)) => builder.append_value(*value),
             (builder, value) => {
-                debug_assert_eq!(value, Value::Null, "a value has the type of its column");
+                debug_assert_eq!(*value, Value::Null, "a value has the type of its column");
                 builder.push_null();
             }
         }

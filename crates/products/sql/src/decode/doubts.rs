@@ -53,12 +53,30 @@ impl Doubts {
         self.has_lost[loss as usize][column] = true;
     }
 
-    /// Notes the time that a number gave. A midnight is a date, such as a birthday, or 0 for "none".
+    /// Notes the time that a number gave.
     pub(super) fn note_count(&mut self, column: usize, micros: i64) {
+        self.is_unlikely[column] |= !self.knows_count(column, micros);
+    }
+
+    pub(super) fn is_seen(&self, column: usize) -> bool {
+        self.is_seen[column]
+    }
+
+    pub(super) fn knows_loss(&self, column: usize, loss: Loss) -> bool {
+        self.has_lost[loss as usize][column]
+    }
+
+    /// True if such a time raises no new doubt. A midnight is a date, such as a birthday, or 0 for "none".
+    pub(super) fn knows_count(&self, column: usize, micros: i64) -> bool {
         let is_unlikely = [NEAR_1970, TO_THE_MINUTE, FAR_AHEAD]
             .iter()
             .any(|range| range.contains(&micros));
-        self.is_unlikely[column] |= is_unlikely && micros % DAY != 0;
+        !is_unlikely || micros % DAY == 0 || self.is_unlikely[column]
+    }
+
+    /// True while the names of unused fields can become part of a doubt.
+    pub(super) fn wants_sample(&self) -> bool {
+        self.sampled < SAMPLE_RECORDS && self.is_seen.contains(&false)
     }
 
     pub(super) fn sample(&mut self, fields: &Fields<'_>, mapping: &Mapping) {

@@ -14,11 +14,15 @@ pub(super) fn open(bytes: &[u8]) -> (&[u8], Option<&str>) {
     parts(bytes).unwrap_or((bytes, None))
 }
 
+/// The first name rules out most other records, so they aren't parsed twice.
+pub(super) fn is_possible(bytes: &[u8]) -> bool {
+    let first = bytes.trim_ascii_start().strip_prefix(b"{");
+    let first = first.unwrap_or_default().trim_ascii_start();
+    first.starts_with(b"\"schema\"") || first.starts_with(b"\"payload\"")
+}
+
 fn parts(bytes: &[u8]) -> Option<(&[u8], Option<&str>)> {
-    // The first name rules out most other records, so they aren't parsed twice.
-    let first = bytes.trim_ascii_start().strip_prefix(b"{")?;
-    let first = first.trim_ascii_start();
-    if !first.starts_with(b"\"schema\"") && !first.starts_with(b"\"payload\"") {
+    if !is_possible(bytes) {
         return None;
     }
     let fields = Fields::parse(bytes).ok()?;

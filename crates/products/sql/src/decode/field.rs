@@ -53,6 +53,13 @@ pub(super) fn value<'a>(
     }
 }
 
+/// True for a time that is a number in the unit of its topic.
+pub(super) fn is_count(column: &Column, origin: &Origin, scalar: &Scalar<'_>) -> bool {
+    column.column_type == ColumnType::Timestamp
+        && origin.meaning.is_none()
+        && value::count(scalar).is_some()
+}
+
 fn with_article(column_type: ColumnType) -> String {
     match column_type {
         ColumnType::Int => format!("an {column_type}"),
@@ -62,9 +69,7 @@ fn with_article(column_type: ColumnType) -> String {
 
 /// The field as a warning shows it, with the option that would make it fit.
 fn example(topic: &TopicSchema, column: &Column, origin: &Origin, scalar: Scalar<'_>) -> String {
-    let is_count = column.column_type == ColumnType::Timestamp
-        && origin.meaning.is_none()
-        && value::count(&scalar).is_some();
+    let is_count = is_count(column, origin, &scalar);
     let is_text = matches!(scalar, Scalar::Text(_) | Scalar::Nested(_));
     let text = match origin.meaning {
         Some(meaning) => meaning.convert(scalar, ColumnType::Text, topic.time_unit),

@@ -90,7 +90,7 @@ impl Names {
     }
 
     /// The names that equal this one if case is ignored.
-    fn like(&self, name: &str) -> impl Iterator<Item = &(String, usize)> {
+    pub(super) fn like(&self, name: &str) -> impl Iterator<Item = &(String, usize)> {
         let first = self
             .sorted
             .partition_point(|(own, _)| compare(own, name).is_lt());

@@ -13,6 +13,11 @@ use crate::schema::{Column, TopicSchema};
 pub(super) struct Mapping(Arc<(Vec<Origin>, Names)>);
 
 impl Mapping {
+    /// True for a clone.
+    pub(super) fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
     /// One for each declared column.
     pub(super) fn origins(&self) -> &[Origin] {
         &self.0.0

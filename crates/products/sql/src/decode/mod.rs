@@ -4,6 +4,7 @@ mod cause;
 mod column;
 mod csv;
 mod debezium;
+mod direct;
 mod doubts;
 mod envelope;
 mod field;
@@ -31,10 +32,11 @@ use mainstem_schema::{SchemaType, wire};
 use mainstem_sinks::Changes;
 
 use crate::limits::{EVENT_AHEAD_MAX, EVENT_TIME_END};
-use crate::schema::{ColumnType, Format, SYSTEM_COLUMNS, TopicSchema};
+use crate::schema::{Format, SYSTEM_COLUMNS, TopicSchema};
 pub use cause::Cause;
 use column::ColumnBuilder;
 use debezium::Change;
+use direct::Direct;
 use doubts::Doubts;
 use envelope::InlineSchemas;
 pub(crate) use guess::{guess_changes, guess_rows, is_change_event, key_fields};
@@ -68,6 +70,7 @@ pub struct Decoder {
     inline: InlineSchemas,
     /// Whether the row is the payload of a value that is an envelope.
     opens_envelopes: bool,
+    direct: Direct,
     doubts: Doubts,
     follower: Follower,
     watch: KeyWatch,
@@ -95,6 +98,7 @@ impl Decoder {
             writers: Writers::default(),
             inline: InlineSchemas::default(),
             opens_envelopes: schema.format == Format::Json && !envelope::is_declared(&schema),
+            direct: Direct::default(),
             doubts: Doubts::new(schema.columns.len()),
             follower: Follower::default(),
             watch: KeyWatch::default(),
@@ -158,11 +162,23 @@ impl Decoder {
     ///
     /// Most records add one row. An event that changes the primary key adds two, and a tombstone that repeats its event may add none.
     pub fn push(&mut self, record: &Record) -> Result<(), Cause> {
-        if self.schema.is_table()
+        match self.push_directly(record) {
+            Some(pushed) => pushed,
+            None => self.push_plainly(record),
+        }
+    }
+
+    fn wants_key(&self, record: &Record) -> bool {
+        self.schema.is_table()
             && self.watch.wants_key()
             && record.key.is_some()
             && record.value.is_some()
-        {
+    }
+
+    /// The plain path. It handles every record.
+    #[inline(never)]
+    pub(crate) fn push_plainly(&mut self, record: &Record) -> Result<(), Cause> {
+        if self.wants_key(record) {
             let key = self.record_key(record);
             self.watch.note_key(key.as_ref());
         }
@@ -213,24 +229,32 @@ impl Decoder {
                 (Some(old), None)
             }
         };
-        // For another key, the follower has a doubt of its own.
-        if self.schema.is_table() && !self.follower.has_other_key() {
-            for row in deleted.iter().chain(&added) {
-                self.watch.note_row(&self.schema, row, record.partition);
-            }
-        }
         if let Some(values) = deleted {
-            self.append(values, record, key_json);
+            self.watch_row(&values, record);
+            self.append(&values, record);
             self.deleted.push(true);
         }
         if let Some(values) = added {
-            self.watermark = self.watermark_of(&values, record)?;
-            self.follower.note_row(record);
-            self.append(values, record, key_json);
-            self.deleted.push(false);
+            self.add(&values, record)?;
         }
         self.bytes += record.size();
         Ok(())
+    }
+
+    fn add(&mut self, values: &[Value<'_>], record: &Record) -> Result<(), Cause> {
+        self.watch_row(values, record);
+        self.watermark = self.watermark_of(values, record)?;
+        self.follower.note_row(record);
+        self.append(values, record);
+        self.deleted.push(false);
+        Ok(())
+    }
+
+    fn watch_row(&mut self, values: &[Value<'_>], record: &Record) {
+        // For another key, the follower has a doubt of its own.
+        if self.schema.is_table() && !self.follower.has_other_key() {
+            self.watch.note_row(&self.schema, values, record.partition);
+        }
     }
 
     /// `None` if the record doesn't write a row, or is an event of a database.
@@ -265,16 +289,22 @@ impl Decoder {
         Ok((old, Some(new)))
     }
 
-    fn append<'a>(&mut self, mut values: Row<'a>, record: &'a Record, key_json: &'a mut Vec<u8>) {
-        if values.len() < self.builders.len() {
-            let key = Part::key(record);
-            values.push(key.map_or(Value::Null, |key| Value::Text(self.key_text(key, key_json))));
-            values.push(Value::Int(record.partition));
-            values.push(Value::BigInt(record.offset));
-            values.push(Value::Timestamp(record.timestamp.saturating_mul(1000)));
-        }
+    fn append(&mut self, values: &[Value<'_>], record: &Record) {
         for (builder, value) in self.builders.iter_mut().zip(values) {
             builder.push(value);
+        }
+        if values.len() < self.builders.len() {
+            let mut json = Vec::new();
+            let key = Part::key(record).map(|key| self.key_text(key, &mut json));
+            let system = [
+                key.map_or(Value::Null, Value::Text),
+                Value::Int(record.partition),
+                Value::BigInt(record.offset),
+                Value::Timestamp(record.timestamp.saturating_mul(1000)),
+            ];
+            for (builder, value) in self.builders[values.len()..].iter_mut().zip(&system) {
+                builder.push(value);
+            }
         }
     }
 
@@ -385,12 +415,10 @@ impl Decoder {
             }
         }
         let columns = self.schema.columns.iter().zip(mapping.origins());
-        let mut row = Vec::with_capacity(self.builders.len());
+        let mut row = Vec::with_capacity(scalars.len());
         for ((column, origin), scalar) in columns.zip(scalars) {
             let scalar = scalar.unwrap_or(Scalar::Null);
-            let is_count = column.column_type == ColumnType::Timestamp
-                && origin.meaning.is_none()
-                && value::count(&scalar).is_some();
+            let is_count = field::is_count(column, origin, &scalar);
             let note = |loss| self.doubts.note_loss(row.len(), loss);
             let value = field::value(&self.schema, column, origin, scalar, note)?;
             if let (true, Value::Timestamp(micros)) = (is_count, &value) {

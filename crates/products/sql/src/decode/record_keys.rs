@@ -1,7 +1,8 @@
 //! How the record keys of a TABLE relate to its primary key. They decide the partition of a record, what compaction keeps, and what a deletion names.
 
-use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
+
+use datafusion::common::HashMap;
 
 use super::keys;
 use super::mapping::Mapping;

@@ -7,12 +7,42 @@ use jiff::fmt::temporal::Pieces;
 
 use crate::limits::DAY;
 
+const EPOCH: Date = Date::constant(1970, 1, 1);
+
 /// Microseconds since 1970. Text without an offset or a zone is in UTC.
 pub(crate) fn timestamp(text: &str) -> Option<i64> {
     let text = text.trim();
     iso(text).or_else(|| {
         let text = with_iso_date(text)?;
         iso(&text).or_else(|| zoned(&text))
+    })
+}
+
+/// A shortcut for [`timestamp`]: `2026-01-31T12:00:00.123456Z`, also with a space, with a shorter fraction, or without the `Z`.
+pub(super) fn usual(text: &[u8]) -> Option<i64> {
+    let (head, rest) = text.split_first_chunk::<19>()?;
+    let [b'-', b'-', b'T' | b' ', b':', b':'] = [head[4], head[7], head[10], head[13], head[16]]
+    else {
+        return None;
+    };
+    let digit = |byte: u8| byte.is_ascii_digit().then(|| (byte - b'0').cast_signed());
+    let pair = |at: usize| Some(digit(head[at])? * 10 + digit(head[at + 1])?);
+    let year = i16::from(pair(0)?) * 100 + i16::from(pair(2)?);
+    let date = Date::new(year, pair(5)?, pair(8)?).ok()?;
+    let (hour @ ..24, minute @ ..60, second @ ..60) = (pair(11)?, pair(14)?, pair(17)?) else {
+        return None;
+    };
+    let seconds = date.duration_since(EPOCH).as_secs()
+        + i64::from(hour) * 3600
+        + i64::from(minute) * 60
+        + i64::from(second);
+    let fraction = match rest.strip_suffix(b"Z").unwrap_or(rest) {
+        [] => &[],
+        [b'.', fraction @ ..] if (1..=6).contains(&fraction.len()) => fraction,
+        _ => return None,
+    };
+    (0..6).try_fold(seconds, |time, at| {
+        Some(time * 10 + i64::from(digit(*fraction.get(at).unwrap_or(&b'0'))?))
     })
 }
 
@@ -76,5 +106,5 @@ fn with_iso_date(text: &str) -> Option<String> {
 }
 
 fn days(date: Date) -> Option<i32> {
-    Some(date.since(Date::constant(1970, 1, 1)).ok()?.get_days())
+    Some(date.since(EPOCH).ok()?.get_days())
 }

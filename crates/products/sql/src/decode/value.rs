@@ -38,6 +38,22 @@ pub(crate) enum Value<'a> {
     Date(i32),
 }
 
+impl Value<'_> {
+    pub(super) fn into_owned(self) -> Value<'static> {
+        match self {
+            Self::Null => Value::Null,
+            Self::Text(text) => Value::Text(text.into_owned().into()),
+            Self::Boolean(value) => Value::Boolean(value),
+            Self::Int(value) => Value::Int(value),
+            Self::BigInt(value) => Value::BigInt(value),
+            Self::Double(value) => Value::Double(value),
+            Self::Decimal(value) => Value::Decimal(value),
+            Self::Timestamp(value) => Value::Timestamp(value),
+            Self::Date(value) => Value::Date(value),
+        }
+    }
+}
+
 /// Converts a field. `None` if it doesn't fit the column exactly.
 pub(crate) fn convert<'a>(
     scalar: Scalar<'a>,

@@ -52,8 +52,10 @@ impl<'a> Part<'a> {
     }
 }
 
+type Writer = (Arc<Schema>, Mapping);
+
 #[derive(Debug, Default)]
-pub(super) struct Writers(BTreeMap<SchemaId, (Arc<Schema>, Mapping)>);
+pub(super) struct Writers(BTreeMap<SchemaId, Writer>);
 
 impl Writers {
     /// Loads the schemas of the topic's records. An id that is still unknown afterwards doesn't exist.
@@ -91,6 +93,12 @@ impl Writers {
             Schema::Json(_) | Schema::Protobuf(_) => mapping::by_name(topic),
         };
         self.0.insert(id, (schema, mapping));
+    }
+
+    /// The schema of a key or value, and its payload.
+    pub(super) fn find<'a>(&self, part: Part<'a>) -> Option<(&Writer, Cow<'a, [u8]>)> {
+        let (id, payload) = part.locate().ok()?;
+        Some((self.0.get(&id)?, payload))
     }
 
     /// Converts a key or value with a schema id to JSON.

@@ -1,5 +1,6 @@
 //! Damages statements and records at random, reproducibly from a seed. Nothing that a user or a producer sends may cause a panic.
 
+mod paths;
 mod records;
 #[path = "../../../../../fuzz/shared/seeds.rs"]
 mod seeds;

@@ -59,7 +59,7 @@ fn samples() -> Vec<(TopicSchema, [String; 2])> {
 }
 
 /// Replaces values by extreme ones. Some results are no JSON any more.
-fn damaged(dice: &mut Dice, json: &str) -> Bytes {
+pub(super) fn damaged(dice: &mut Dice, json: &str) -> Bytes {
     let edges: Vec<&str> = EDGES.split_whitespace().collect();
     let mut parts: Vec<String> = json
         .split_inclusive([',', '}'])

@@ -152,6 +152,7 @@ impl Session {
             }
             let ends = cluster.offsets(&inputs, OffsetSpec::LastStable).await?;
             let group = Job::new(name, &[]).id();
+            let began = Instant::now();
             loop {
                 let positions = cluster.committed(&group).await?;
                 let is_there = |(place, end): (&(Str, i32), &i64)| {
@@ -170,7 +171,8 @@ impl Session {
                         return Err(SqlError::new(format!("{name} is paused")).hint(hint));
                     }
                 }
-                tokio::time::sleep(GLANCE).await;
+                // Each look costs the node several requests, so a long wait looks less often.
+                tokio::time::sleep((began.elapsed() / 10).clamp(GLANCE, 25 * GLANCE)).await;
             }
             let result = definition.writes.as_deref().unwrap_or(name);
             if let Some(schema) = topics.get(result) {

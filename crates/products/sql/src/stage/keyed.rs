@@ -33,7 +33,6 @@ pub(crate) enum Rows {
 pub(crate) struct KeyedInput {
     relation: usize,
     rows: Rows,
-    prefix: [u8; PREFIX],
     /// The key's columns.
     key: SchemaRef,
     kinds: Vec<Kind>,
@@ -43,6 +42,8 @@ pub(crate) struct KeyedInput {
     is_linear: bool,
     before: RowReader,
     now: RowReader,
+    /// Room for the key of an entry. It starts with the prefix of the store.
+    entry: Vec<u8>,
 }
 
 impl KeyedInput {
@@ -60,7 +61,7 @@ impl KeyedInput {
         Ok(Self {
             relation,
             rows: Rows::Shared,
-            prefix: store.prefix,
+            entry: store.prefix.to_vec(),
             key: SchemaRef::new(Schema::new(fields)),
             kinds: kinds.collect::<Result<_, _>>()?,
             is_unique: store.is_identified_by(key),
@@ -102,11 +103,11 @@ impl KeyedInput {
 
     /// Reads the rows of a key as they are now.
     pub(super) fn read(&mut self, key: &[u8], state: &State) -> Result<(), Corrupt> {
-        let entry = [&self.prefix, key].concat();
+        let entry = entry_of(key, &mut self.entry);
         if self.is_unique {
-            return self.now.push(&entry, state.get(&entry));
+            return self.now.push(entry, state.get(entry));
         }
-        for (entry, value) in state.scan(&entry) {
+        for (entry, value) in state.scan(entry) {
             self.now.push(entry, Some(value))?;
         }
         Ok(())
@@ -127,18 +128,18 @@ impl KeyedInput {
             }
             return Ok(0);
         }
-        let entry = [&self.prefix, key].concat();
+        let entry = entry_of(key, &mut self.entry);
         if self.is_unique {
-            let value = state.get_before(&entry);
-            self.before.push(&entry, value)?;
-            self.now.push(&entry, value)?;
+            let value = state.get_before(entry);
+            self.before.push(entry, value)?;
+            self.now.push(entry, value)?;
             return Ok(0);
         }
         let rows = self.now.rows();
-        for (entry, value) in state.scan_before(&entry) {
+        for (entry, value) in state.scan_before(entry) {
             self.before.push(entry, Some(value))?;
         }
-        for (entry, value) in state.scan(&entry) {
+        for (entry, value) in state.scan(entry) {
             self.now.push(entry, Some(value))?;
         }
         Ok((self.now.rows() - rows).saturating_sub(touched.len()))
@@ -160,6 +161,12 @@ impl KeyedInput {
         let row = RecordBatch::try_new(self.key.clone(), columns)?;
         Ok(Cells::new(&row)?.json(0)?)
     }
+}
+
+fn entry_of<'a>(key: &[u8], entry: &'a mut Vec<u8>) -> &'a [u8] {
+    entry.truncate(PREFIX);
+    entry.extend_from_slice(key);
+    entry
 }
 
 /// The changed keys of a step, in order.

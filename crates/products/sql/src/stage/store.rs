@@ -3,11 +3,10 @@
 //! An entry's key has the columns that identify a row, and its value has the others. Rows without such columns are stored as a whole, with their
 //! number.
 
-use bytes::Bytes;
 use datafusion::arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::arrow::error::ArrowError;
-use mainstem_jobs::State;
+use mainstem_jobs::{SmallBytes, State};
 
 use super::{Changes, StepError};
 use crate::codec::{self, ColumnReader, Corrupt, Kind, RowWriter};
@@ -24,9 +23,9 @@ pub(super) fn prefix(store: u16) -> [u8; PREFIX] {
 /// An entry that changed in this step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Touched {
-    pub(crate) key: Bytes,
-    pub(crate) before: Option<Bytes>,
-    pub(crate) now: Option<Bytes>,
+    pub(crate) key: SmallBytes,
+    pub(crate) before: Option<SmallBytes>,
+    pub(crate) now: Option<SmallBytes>,
 }
 
 #[derive(Clone)]
@@ -79,11 +78,11 @@ impl Store {
         RowWriter::new(columns.iter().map(|at| rows.column(*at)))
     }
 
-    fn key(&self, writer: &RowWriter, row: usize, buffer: &mut Vec<u8>) -> Bytes {
+    fn key(&self, writer: &RowWriter, row: usize, buffer: &mut Vec<u8>) -> SmallBytes {
         buffer.clear();
         buffer.extend_from_slice(&self.prefix);
         writer.write(row, buffer);
-        Bytes::copy_from_slice(buffer)
+        SmallBytes::new(buffer)
     }
 
     /// Applies the records of a TABLE in their order. Returns the changed entries, in the order of their keys.
@@ -147,7 +146,7 @@ impl Store {
             };
             let before = state.get(key).map_or(Ok(0), count)?;
             let now = before + same.iter().map(|(_, weight)| weight).sum::<i64>();
-            let value = (now != 0).then(|| Bytes::copy_from_slice(&now.to_be_bytes()));
+            let value = (now != 0).then(|| SmallBytes::new(&now.to_be_bytes()));
             counted.push((key.clone(), value));
         }
         Ok(settle(state, counted))
@@ -220,10 +219,10 @@ impl std::fmt::Display for Store {
     }
 }
 
-fn value(writer: &RowWriter, row: usize, buffer: &mut Vec<u8>) -> Bytes {
+fn value(writer: &RowWriter, row: usize, buffer: &mut Vec<u8>) -> SmallBytes {
     buffer.clear();
     writer.write(row, buffer);
-    Bytes::copy_from_slice(buffer)
+    SmallBytes::new(buffer)
 }
 
 fn count(value: &[u8]) -> Result<i64, Corrupt> {
@@ -234,7 +233,7 @@ fn count(value: &[u8]) -> Result<i64, Corrupt> {
 }
 
 /// Changes entries of the state. If a key appears several times, its last entry counts.
-fn settle(state: &mut State, mut entries: Vec<(Bytes, Option<Bytes>)>) -> Vec<Touched> {
+fn settle(state: &mut State, mut entries: Vec<(SmallBytes, Option<SmallBytes>)>) -> Vec<Touched> {
     entries.sort_by(|(one, _), (other, _)| one.cmp(other));
     let mut touched = Vec::with_capacity(entries.len());
     let mut entries = entries.into_iter().peekable();
@@ -242,16 +241,10 @@ fn settle(state: &mut State, mut entries: Vec<(Bytes, Option<Bytes>)>) -> Vec<To
         if entries.peek().is_some_and(|(next, _)| *next == key) {
             continue;
         }
-        let before = state.get(&key);
-        if before == now.as_deref() {
-            continue;
+        let before = state.replace(key.clone(), now.clone());
+        if before != now {
+            touched.push(Touched { key, before, now });
         }
-        let before = before.map(Bytes::copy_from_slice);
-        match &now {
-            Some(value) => state.put(key.clone(), value.clone()),
-            None => state.remove(key.clone()),
-        }
-        touched.push(Touched { key, before, now });
     }
     touched
 }

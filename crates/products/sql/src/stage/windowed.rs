@@ -5,6 +5,7 @@ use datafusion::arrow::buffer::BooleanBuffer;
 use datafusion::arrow::compute::{filter_record_batch, sort_to_indices, take_record_batch};
 use datafusion::arrow::datatypes::TimestampMicrosecondType;
 use datafusion::arrow::error::ArrowError;
+use mainstem_jobs::SmallBytes;
 
 use super::{Aggregate, Changes, Flow, Keyed, StepError, Store, Tickets, Timers, Touched};
 use crate::statement::Emit;
@@ -125,9 +126,9 @@ impl WindowRows {
             .take_entries(flow, closing.delay, |entry| self.keyed.key_of(entry))?;
         // For the plan, all rows of a closed window arrive at once.
         let closed = closed.into_iter().map(|(key, value)| Touched {
-            key,
+            key: SmallBytes::new(&key),
             before: None,
-            now: Some(value),
+            now: Some(SmallBytes::new(&value)),
         });
         let mut result = self.keyed.compute(&[closed.collect()], flow)?;
         let order = sort_to_indices(result.added.column(self.order), None, None)?;

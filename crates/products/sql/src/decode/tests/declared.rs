@@ -346,7 +346,7 @@ fn a_column_and_a_cast_agree() {
                 TimestampUnit::Milliseconds,
             );
             let mut builder = crate::decode::ColumnBuilder::new(column_type);
-            builder.push(found.unwrap_or_else(|| panic!("{text} as {column_type}")));
+            builder.push(&found.unwrap_or_else(|| panic!("{text} as {column_type}")));
             assert_eq!(&builder.finish().unwrap(), &wanted, "{text}");
             compared += 1;
         }

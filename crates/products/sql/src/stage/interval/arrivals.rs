@@ -2,7 +2,6 @@
 
 use std::ops::RangeInclusive;
 
-use bytes::Bytes;
 use datafusion::arrow::array::{Array, AsArray};
 use datafusion::arrow::buffer::NullBuffer;
 use datafusion::arrow::datatypes::TimestampMicrosecondType;
@@ -14,6 +13,8 @@ use crate::stage::{Flow, StepError, Tickets};
 
 /// Where the parts of a row are in the buffer.
 struct Slot {
+    /// The first bytes after the prefix. They decide most comparisons.
+    head: u64,
     start: usize,
     key_end: usize,
     entry_end: usize,
@@ -23,7 +24,7 @@ struct Slot {
 
 #[derive(Default)]
 pub(super) struct Arrivals {
-    pub(super) buffer: Bytes,
+    buffer: Vec<u8>,
     /// Sorted by key and time.
     slots: Vec<Slot>,
     /// Rows with a null in the key or the time. They have no partner.
@@ -48,7 +49,8 @@ impl Arrivals {
             NullBuffer::union(valid.as_ref(), rows.column(*at).logical_nulls().as_ref())
         });
         let numbers = side.take_numbers(rows.num_rows(), flow.state)?;
-        let (mut buffer, mut slots, mut nulls) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut buffer, mut slots, mut nulls) =
+            (Vec::new(), Vec::with_capacity(rows.num_rows()), Vec::new());
         for (row, (time, number)) in times.iter().zip(numbers).enumerate() {
             if time
                 .is_some_and(|time| time.saturating_add(input.slack) < tickets.watermark(row, flow))
@@ -67,7 +69,12 @@ impl Arrivals {
             codec::write_integer(number, &mut buffer);
             let entry_end = buffer.len();
             values.write(row, &mut buffer);
+            let first = buffer[start + PREFIX..entry_end]
+                .iter()
+                .chain(&[0; 8])
+                .take(8);
             let slot = Slot {
+                head: first.fold(0, |head, byte| (head << 8) | u64::from(*byte)),
                 start,
                 key_end,
                 entry_end,
@@ -80,9 +87,14 @@ impl Arrivals {
             }
         }
         // The stable sort merges sorted runs, and the ids of a partition often ascend.
-        slots.sort_by_key(|slot| &buffer[slot.start..slot.entry_end]);
+        let entry = |slot: &Slot| &buffer[slot.start..slot.entry_end];
+        slots.sort_by(|one, other| {
+            one.head
+                .cmp(&other.head)
+                .then_with(|| entry(one).cmp(entry(other)))
+        });
         Ok(Self {
-            buffer: buffer.into(),
+            buffer,
             slots,
             nulls,
         })

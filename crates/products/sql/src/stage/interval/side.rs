@@ -148,11 +148,11 @@ impl JoinSide {
                 written.push(entry, row.value, row.time)?;
             } else if closes > flow.time.watermark {
                 let value = match singles {
-                    Singles::None => arrivals.buffer.slice_ref(row.value),
-                    _ => marked(row.value, is_matched),
+                    Singles::None => row.value,
+                    _ => &marked(row.value, is_matched),
                 };
                 open.push((Open { closes, entry }, entry.len() + value.len()));
-                flow.state.put(arrivals.buffer.slice_ref(entry), value);
+                flow.state.set(entry, Some(value));
             } else if !is_matched && singles == Singles::Unmatched {
                 written.push(entry, row.value, closes)?;
             }
@@ -232,7 +232,7 @@ impl JoinSide {
                 .cancel(flow.state, due, rows.first().ok_or(Corrupt)?.entry);
             let (closed, open) = rows.split_at(rows.partition_point(|row| row.closes <= watermark));
             for row in closed {
-                flow.state.remove(value.slice_ref(row.entry));
+                flow.state.set(row.entry, None);
             }
             self.set_timer(open, flow.state);
         }

@@ -1,0 +1,283 @@
+//! The fast path: fills a row straight from the cells of JSON, Avro or Protobuf, and expects the fields in the order of the previous record.
+//!
+//! For a record that is broken, or that would raise a new doubt, it gives up, and the plain path decides. `fuzz/paths.rs` compares the two.
+
+use std::borrow::Cow;
+
+use mainstem_client::Record;
+use mainstem_schema::avro::{Logical, TimeUnit};
+use mainstem_schema::scanner::{Expected, Scanner};
+use mainstem_schema::{Cell, Schema};
+
+use super::doubts::Doubts;
+use super::mapping::Mapping;
+use super::value::{self, Scalar, Value};
+use super::{Cause, Decoder, Part, Row, envelope, field, json, stand_in, time};
+use crate::limits::{DAY, EXPECTED_FIELDS_MAX, EXPECTED_NAME_BYTES_MAX};
+use crate::schema::{ColumnType, Format, TopicSchema};
+
+/// The powers of ten that the scale of a cell can need.
+const TENS: [i64; 19] = {
+    let (mut all, mut at) = ([1; 19], 1);
+    while at < all.len() {
+        all[at] = all[at - 1] * 10;
+        at += 1;
+    }
+    all
+};
+
+/// What stays from one record to the next.
+#[derive(Debug, Default)]
+pub(super) struct Direct {
+    /// The fields of the previous record, with their columns under `mapping`.
+    expected: Vec<(String, Option<usize>)>,
+    mapping: Option<Mapping>,
+    is_filled: Vec<bool>,
+    spare: Row<'static>,
+}
+
+/// Reads one record.
+struct Reading<'r> {
+    direct: &'r mut Direct,
+    topic: &'r TopicSchema,
+    mapping: &'r Mapping,
+    doubts: &'r Doubts,
+    record: &'r Record,
+}
+
+impl Decoder {
+    /// `None` if the record needs the plain path.
+    pub(crate) fn push_directly(&mut self, record: &Record) -> Option<Result<(), Cause>> {
+        if self.doubts.wants_sample() || self.wants_key(record) {
+            return None;
+        }
+        let value = Part::value(record)?;
+        let reading = Reading {
+            direct: &mut self.direct,
+            topic: &self.schema,
+            mapping: &self.by_name,
+            doubts: &self.doubts,
+            record,
+        };
+        match self.schema.format {
+            Format::Json if !envelope::is_possible(value.bytes) => {
+                let row = reading.json(value.bytes)?;
+                Some(self.accept(row, record))
+            }
+            Format::Registry(_) => {
+                let ((writer, mapping), payload) = self.writers.find(value)?;
+                let writer = writer.clone();
+                let row = Reading { mapping, ..reading }.binary(&writer, &payload)?;
+                Some(self.accept(row, record))
+            }
+            _ => None,
+        }
+    }
+
+    fn accept(&mut self, mut row: Row<'_>, record: &Record) -> Result<(), Cause> {
+        self.add(&row, record)?;
+        self.bytes += record.size();
+        row.clear();
+        // This collects in place, so it changes only the lifetime.
+        self.direct.spare = row.into_iter().map(|_| Value::Null).collect();
+        Ok(())
+    }
+
+    #[cfg(test)]
+    pub(crate) fn with_writer(mut self, id: i32, writer: std::sync::Arc<Schema>) -> Self {
+        self.writers.insert(&self.schema, id.into(), writer);
+        self
+    }
+}
+
+impl Reading<'_> {
+    fn json(mut self, text: &[u8]) -> Option<Row<'_>> {
+        let (mut row, mut position) = (self.start(), 0);
+        let read = Scanner::whole(text, |json| {
+            json.members(|json| {
+                let column = match self.direct.expected.get(position) {
+                    Some((name, column)) if json.accept_name(name) => *column,
+                    _ => self
+                        .column(position, &json.name()?)
+                        .ok_or(Expected("a field of one column"))?,
+                };
+                position += 1;
+                let Some(column) = column else {
+                    return json.skip().map(drop);
+                };
+                let filled = Cell::scan(json).and_then(|cell| self.fill(&mut row, column, cell));
+                filled.ok_or(Expected("a value that fits"))
+            })
+        });
+        read.ok()?;
+        self.finish(row)
+    }
+
+    fn binary<'a>(mut self, writer: &'a Schema, payload: &'a [u8]) -> Option<Row<'a>> {
+        let (mut row, mut positions) = (self.start(), 0..);
+        writer.cells(payload, |name, cell| {
+            match self.column(positions.next()?, name)? {
+                Some(column) => self.fill(&mut row, column, cell),
+                None => Some(()),
+            }
+        })?;
+        self.finish(row)
+    }
+
+    #[inline]
+    fn start<'a>(&mut self) -> Row<'a> {
+        let (direct, columns) = (&mut *self.direct, self.topic.columns.len());
+        if !direct
+            .mapping
+            .as_ref()
+            .is_some_and(|known| known.is(self.mapping))
+        {
+            direct.mapping = Some(self.mapping.clone());
+            direct.expected.clear();
+        }
+        direct.is_filled.clear();
+        direct.is_filled.resize(columns, false);
+        let mut row = std::mem::take(&mut direct.spare);
+        row.resize_with(columns, || Value::Null);
+        row
+    }
+
+    /// The column of a field, if it has one. Gives up if it has several.
+    fn column(&mut self, position: usize, name: &str) -> Option<Option<usize>> {
+        let expected = &mut self.direct.expected;
+        if let Some((_, column)) = expected.get(position).filter(|(known, _)| known == name) {
+            return Some(*column);
+        }
+        let mut columns = self.mapping.names().like(name).map(|(_, column)| *column);
+        let (column, None) = (columns.next(), columns.next()) else {
+            return None;
+        };
+        if position < EXPECTED_FIELDS_MAX && name.len() <= EXPECTED_NAME_BYTES_MAX {
+            match expected.get_mut(position) {
+                Some(known) => {
+                    name.clone_into(&mut known.0);
+                    known.1 = column;
+                }
+                None => expected.push((name.to_owned(), column)),
+            }
+        }
+        Some(column)
+    }
+
+    #[inline(always)]
+    fn fill<'a>(&mut self, row: &mut Row<'a>, at: usize, cell: Cell<'a>) -> Option<()> {
+        if std::mem::replace(&mut self.direct.is_filled[at], true) || !self.doubts.is_seen(at) {
+            return None;
+        }
+        let has_no_marker = self.topic.null.is_none();
+        let is_literal = has_no_marker && self.mapping.origins()[at].meaning.is_none();
+        let column_type = self.topic.columns[at].column_type;
+        let quick = match (&cell, column_type) {
+            (&Cell::Decimal(digits, scale), _) if is_literal => self.number(at, digits, scale),
+            (&Cell::Text(Cow::Borrowed(text)), ColumnType::Text) if is_literal => {
+                Some(Value::Text(text.into()))
+            }
+            (Cell::Text(text), ColumnType::Timestamp) if is_literal => {
+                time::usual(text.as_bytes()).map(Value::Timestamp)
+            }
+            (&Cell::Boolean(truth), ColumnType::Boolean) => Some(Value::Boolean(truth)),
+            (&Cell::Double(number), ColumnType::Double) if is_literal => {
+                Some(Value::Double(number + 0.0))
+            }
+            (&Cell::Time(logical, count), _) if has_no_marker => {
+                counted(logical, count, column_type)
+            }
+            _ => None,
+        };
+        row[at] = match quick {
+            Some(value) => value,
+            None => self.convert(at, cell)?,
+        };
+        Some(())
+    }
+
+    #[inline(always)]
+    fn number(&self, at: usize, digits: i64, scale: u32) -> Option<Value<'static>> {
+        let at_scale = |wanted: i32| {
+            let missing = usize::try_from(wanted - scale.cast_signed()).ok()?;
+            digits.checked_mul(*TENS.get(missing)?)
+        };
+        match self.topic.columns[at].column_type {
+            ColumnType::BigInt if scale == 0 => Some(Value::BigInt(digits)),
+            ColumnType::Int if scale == 0 => digits.try_into().ok().map(Value::Int),
+            ColumnType::Decimal(precision, scale) => {
+                let value = at_scale(scale.into())?;
+                let limit = TENS.get(usize::from(precision));
+                let fits = limit.is_none_or(|limit| value.unsigned_abs() < limit.unsigned_abs());
+                fits.then_some(Value::Decimal(value.into()))
+            }
+            // Both operands are exact, so the quotient is the nearest DOUBLE.
+            ColumnType::Double if digits.unsigned_abs() < 10_u64.pow(f64::DIGITS) => Some(
+                Value::Double(digits as f64 / *TENS.get(scale as usize)? as f64),
+            ),
+            ColumnType::Timestamp => {
+                let micros = at_scale(self.topic.time_unit.scale())?;
+                value::instant(micros).filter(|_| self.doubts.knows_count(at, micros))
+            }
+            _ => None,
+        }
+    }
+
+    /// Converts one cell by the rules of the plain path.
+    #[inline(never)]
+    fn convert(&self, at: usize, cell: Cell<'_>) -> Option<Value<'static>> {
+        let (column, origin) = (&self.topic.columns[at], &self.mapping.origins()[at]);
+        let text;
+        let mut scalar = match cell {
+            Cell::Text(text) => Scalar::Text(text),
+            other => {
+                text = other.into_json();
+                json::scalar(&text).ok()?
+            }
+        };
+        let mut is_known = true;
+        if scalar == Scalar::Null
+            && let Some(other) = stand_in(origin, self.record).ok()?
+        {
+            (scalar, is_known) = (other, self.doubts.is_seen(at));
+        }
+        let is_count = field::is_count(column, origin, &scalar);
+        let note = |loss| is_known &= self.doubts.knows_loss(at, loss);
+        let value = field::value(self.topic, column, origin, scalar, note).ok()?;
+        if let (true, Value::Timestamp(micros)) = (is_count, &value) {
+            is_known &= self.doubts.knows_count(at, *micros);
+        }
+        is_known.then(|| value.into_owned())
+    }
+
+    #[inline]
+    fn finish<'a>(&self, mut row: Row<'a>) -> Option<Row<'a>> {
+        for (at, is_filled) in self.direct.is_filled.iter().enumerate() {
+            if !is_filled {
+                row[at] = self.convert(at, Cell::Null)?;
+            }
+        }
+        Some(row)
+    }
+}
+
+/// A date or a time of Avro or Protobuf, in a column of the same type.
+fn counted(logical: Logical, count: i64, column_type: ColumnType) -> Option<Value<'static>> {
+    match (logical, column_type) {
+        (Logical::Date, ColumnType::Date) => {
+            value::instant(count.checked_mul(DAY)?)?;
+            count.try_into().ok().map(Value::Date)
+        }
+        (Logical::Timestamp(unit) | Logical::LocalTimestamp(unit), ColumnType::Timestamp) => {
+            let micros = match unit {
+                TimeUnit::Millis => count.checked_mul(1000)?,
+                TimeUnit::Micros => count,
+                TimeUnit::Nanos => (count % 1000 == 0).then_some(count / 1000)?,
+            };
+            // Without a text form, the unit of the topic can apply.
+            jiff::Timestamp::from_microsecond(micros).ok()?;
+            value::instant(micros)
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,310 @@
+//! Compares the fast paths with the plain ones: the rows, errors and doubts of the decoder, and the bytes of the encoder.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use mainstem_client::Record;
+use mainstem_schema::{Schema, SchemaType, wire};
+use mainstem_stdx::Dice;
+
+use super::records::damaged;
+use super::{below, drive, pick, shuffle};
+use crate::decode::Decoder;
+use crate::schema::{Format, TopicSchema};
+use crate::{Cells, Statement, parse};
+
+/// A field's type in Avro and in Protobuf, the types of columns for it, and its values. `#` is any digit, and `~` a space.
+const KINDS: [[&str; 4]; 12] = [
+    [
+        r#""long""#,
+        "int64",
+        "BIGINT INT DOUBLE DECIMAL(4,2) DECIMAL(38,20) TIMESTAMP DATE BOOLEAN",
+        "# -# 1## 0# 214748364# 17########### 2026013# 9############### -922337203685477580#",
+    ],
+    [
+        r#""int""#,
+        "uint64",
+        "BIGINT DECIMAL(19,0)",
+        "# 1######## 1844674407370955161#",
+    ],
+    [
+        r#""double""#,
+        "double",
+        "DOUBLE DECIMAL(12,3) TIMESTAMP",
+        r#"#.# -0.0 -#.### 0.00000############# 1#######.######## #.#e## #e-3## "NaN" 1."#,
+    ],
+    [
+        r#""float""#,
+        "float",
+        "DOUBLE",
+        r#"#.# 1####.#### "-Infinity""#,
+    ],
+    [
+        r#"{"type":"bytes","logicalType":"decimal","precision":30,"scale":2}"#,
+        "confluent.type.Decimal",
+        "DECIMAL(4,2) DECIMAL(38,4) DECIMAL(9,1) DOUBLE BIGINT",
+        "#.## -0.0# 10#.#0 99.9# -9################.## #.00",
+    ],
+    [
+        r#""boolean""#,
+        "google.protobuf.BoolValue",
+        "BOOLEAN",
+        "true false",
+    ],
+    [
+        r#""string""#,
+        "string",
+        "TEXT BIGINT DOUBLE",
+        r####""#" "0#" "" "é😀" "a\"\n\u00e#" "~###""####,
+    ],
+    [
+        r#"{"type":"enum","name":"E@","symbols":["A","B"]}"#,
+        "E",
+        "TEXT",
+        r#""A" "B" 7"#,
+    ],
+    [
+        r#"{"type":"long","logicalType":"timestamp-micros"}"#,
+        "google.protobuf.Timestamp",
+        "TIMESTAMP TIMESTAMP DATE",
+        TIMES,
+    ],
+    [
+        r#"{"type":"long","logicalType":"local-timestamp-nanos"}"#,
+        "string",
+        "TIMESTAMP",
+        TIMES,
+    ],
+    [
+        r#"{"type":"int","logicalType":"date"}"#,
+        "google.type.Date",
+        "DATE TIMESTAMP",
+        r#""19##-0#-2#" "000#-01-01" "9999-12-3#" 293289#"#,
+    ],
+    [
+        r#"{"type":"array","items":"long"}"#,
+        "repeated int64",
+        "TEXT",
+        r#"[] [#,~1#] [0#] {"a":[null]} [#,]"#,
+    ],
+];
+const TIMES: &str = r#""20##-0#-2#T1#:5#:0#Z" "19##-02-29~2#:00:00.###" "196#-12-31T23:59:59.######Z" "2026-01-3#T00:#0:#0.#" "000#-01-01T00:00:00Z"
+    "9999-12-3#T23:59:59Z" "2026-01-01T00:00:00.00000###Z" "2026-01-01T00:00:00+0#:00" "2026-01-01T00:00:00.Z""#;
+/// A header can stand in for the last one.
+const NAMES: [&str; 3] = ["a", "b", "ce_x"];
+
+#[derive(Debug)]
+struct Case {
+    topic: TopicSchema,
+    writers: Vec<(SchemaType, String)>,
+    records: Vec<Record>,
+}
+
+fn word<'a>(dice: &mut Dice, words: &'a str) -> &'a str {
+    pick::<&str>(dice, &Vec::from_iter(words.split_whitespace()))
+}
+
+fn topic(dice: &mut Dice, kinds: [[&str; 4]; 3]) -> TopicSchema {
+    let [a, b, c] = kinds.map(|kind| {
+        if dice.is_one_in(5) {
+            "TEXT"
+        } else {
+            word(dice, kind[2])
+        }
+    });
+    let (kind, more) = match dice.below(8) {
+        0 | 1 if a == "TIMESTAMP" => (
+            "SOURCE",
+            ", WATERMARK FOR a AS a - INTERVAL '1' DAY".to_owned(),
+        ),
+        0 if a == "TEXT" => ("TABLE", ", PRIMARY KEY (a)".to_owned()),
+        2 => ("SOURCE", format!(", b {b} NOT NULL")),
+        3 | 4 => ("SOURCE", String::new()),
+        _ => ("SOURCE", format!(", b {b}")),
+    };
+    let options = pick(
+        dice,
+        &[
+            "",
+            "",
+            "",
+            "WITH (null = '1')",
+            "WITH (timestamp.unit = 'seconds')",
+        ],
+    );
+    let create = format!("CREATE {kind} t (a {a}, ce_x {c}{more}) {options}");
+    match parse(&create).unwrap().remove(0).statement {
+        Statement::CreateTopic { schema, .. } => schema,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn writer(format: SchemaType, fields: &[(&str, [&str; 4])]) -> String {
+    if format == SchemaType::Avro {
+        let fields = fields.iter().map(|(name, [avro, ..])| {
+            format!(r#"{{"name":"@","type":["null",{avro}]}}"#).replace('@', name)
+        });
+        return format!(
+            r#"{{"type":"record","name":"R","fields":[{}]}}"#,
+            Vec::from_iter(fields).join(",")
+        );
+    }
+    let imports = [
+        "confluent/type/decimal",
+        "google/protobuf/timestamp",
+        "google/protobuf/wrappers",
+        "google/type/date",
+    ];
+    let imports = imports
+        .map(|file| format!("import '{file}.proto';"))
+        .concat();
+    let fields = fields
+        .iter()
+        .zip(1..)
+        .map(|((name, kind), at)| format!("{} {name} = {at};", kind[1]));
+    let fields = String::from_iter(fields);
+    format!("syntax = 'proto3'; {imports} message M {{ {fields} }} enum E {{ A = 0; B = 1; }}")
+}
+
+fn object(dice: &mut Dice, fields: &[(&str, [&str; 4])]) -> String {
+    let member = |(name, kind): &(&str, [&str; 4])| {
+        let name = if dice.is_one_in(30) {
+            word(dice, r"A \u0061 payload other")
+        } else {
+            name
+        };
+        let value = if dice.is_one_in(8) {
+            "null"
+        } else {
+            word(dice, kind[3])
+        };
+        format!("\"{name}\"{}{value}", word(dice, ": : : :~ ~:"))
+    };
+    let mut members = Vec::from_iter(fields.iter().map(member));
+    if dice.is_one_in(6) {
+        shuffle(dice, &mut members);
+    }
+    let fill = |letter| match letter {
+        '#' => char::from_digit(dice.below(10), 10).unwrap(),
+        '~' => ' ',
+        other => other,
+    };
+    format!("{{{}}}", members.join(","))
+        .chars()
+        .map(fill)
+        .collect()
+}
+
+fn load(writers: &[(SchemaType, String)]) -> Vec<Arc<Schema>> {
+    writers
+        .iter()
+        .map(|(format, text)| Schema::parse(*format, text, &[]).unwrap().into())
+        .collect()
+}
+
+fn case(dice: &mut Dice, format: Format) -> Case {
+    let kinds = NAMES.map(|_| *pick(dice, &KINDS));
+    let fields = Vec::from_iter(NAMES.into_iter().zip(kinds));
+    let versions = [&fields[..], &fields[1..]];
+    let writers = versions.map(|fields| format.schema_type().map(|it| (it, writer(it, fields))));
+    let writers = Vec::from_iter(writers.into_iter().flatten());
+    let schemas = load(&writers);
+    let record = |offset| {
+        let version = usize::from(dice.is_one_in(8));
+        let json = object(dice, versions[version]);
+        let value = match schemas.get(version) {
+            Some(schema) => {
+                let mut bytes = Vec::new();
+                wire::write_header(version as i32 + 1, &mut bytes);
+                schema.encode_json(json.as_bytes(), &mut bytes).ok()?;
+                let at = below(dice, bytes.len());
+                match dice.below(8) {
+                    0 => shuffle(dice, &mut bytes),
+                    1 => bytes[at] ^= 1 << dice.below(8),
+                    _ => {}
+                }
+                bytes.into()
+            }
+            None if dice.is_one_in(4) => damaged(
+                dice,
+                &format!(r#"{{"p":0,"q":0,"r":0,"s":0,{}"#, &json[1..]),
+            ),
+            None => Bytes::from(json),
+        };
+        Some(Record {
+            topic: "t".into(),
+            partition: dice.below(2).cast_signed(),
+            offset,
+            timestamp: 3_000_000_000_000,
+            key: Some("1".into()),
+            value: Some(value).filter(|_| !dice.is_one_in(30)),
+            headers: Vec::from_iter(
+                dice.is_one_in(4)
+                    .then(|| ("ce_x".into(), Some("01".into()))),
+            ),
+        })
+    };
+    let records = (0..60).filter_map(record).collect();
+    Case {
+        topic: TopicSchema {
+            format,
+            ..topic(dice, kinds)
+        },
+        writers,
+        records,
+    }
+}
+
+/// Returns how many records took the fast path.
+fn compare(case: &Case) -> usize {
+    let schemas = load(&case.writers);
+    let [mut fast, mut plain] = [(); 2].map(|()| {
+        let new = Decoder::new(case.topic.clone());
+        (1..)
+            .zip(&schemas)
+            .fold(new, |decoder, (id, it)| decoder.with_writer(id, it.clone()))
+    });
+    let (mut taken, seen) = (0, |it: &Decoder| {
+        (it.all_doubts(true), it.watermark(), it.bytes())
+    });
+    for record in &case.records {
+        let pushed = fast.push_directly(record).inspect(|_| taken += 1);
+        let pushed = pushed.unwrap_or_else(|| fast.push_plainly(record));
+        assert_eq!(pushed, plain.push_plainly(record), "{record:?}");
+        assert_eq!(seen(&fast), seen(&plain), "{record:?}");
+    }
+    let (fast, plain) = (fast.finish().unwrap(), plain.finish().unwrap());
+    let cells = (
+        Cells::new(&fast.rows).unwrap(),
+        Cells::new(&plain.rows).unwrap().plain(),
+    );
+    for row in 0..plain.rows.num_rows() {
+        assert_eq!(cells.0.json(row).unwrap(), cells.1.json(row).unwrap());
+    }
+    assert_eq!((&fast.rows, &fast.deleted), (&plain.rows, &plain.deleted));
+    taken
+}
+
+/// A case counts as accepted if most of it takes the fast path, so the test fails if that path is never taken.
+fn check(format: Format, rounds: u64) {
+    drive(
+        rounds,
+        |dice| case(dice, format),
+        |case| 2 * compare(case) > case.records.len(),
+    );
+}
+
+#[test]
+fn both_paths_agree_on_json() {
+    check(Format::Json, 300);
+}
+
+#[test]
+fn both_paths_agree_on_avro() {
+    check(Format::AVRO, 200);
+}
+
+#[test]
+fn both_paths_agree_on_protobuf() {
+    check(Format::Registry(SchemaType::Protobuf), 60);
+}
