@@ -1,7 +1,7 @@
 """`cargo xtask bench connect`: our worker beside Apache Kafka Connect with Debezium, on the same node and the same PostgreSQL.
 
 They take turns with each load. A first round warms up the JVM and doesn't count. Only the worker's CPU time is measured, including the start
-of the connector. Arguments: rows, rounds.
+of the connector. Arguments: rows, rounds, and `file` to measure only the file sink.
 """
 
 import os
@@ -19,9 +19,10 @@ from confluent_kafka import Consumer, TopicPartition
 from harness import DIR, Cluster, Postgres, Worker, wait
 from targets import Moto, OpenSearch, Redis
 
-ROWS, ROUNDS = map(int, sys.argv[1:])
+ROWS, ROUNDS = map(int, sys.argv[1:3])
+ONLY_FILE = sys.argv[3:] == ["file"]
 # The last loads need it. Failing there would lose all results.
-if not shutil.which("redis-server"):
+if not ONLY_FILE and not shutil.which("redis-server"):
     sys.exit("error: redis-server is missing; install it: apt-get install redis-server")
 TRANSACTIONS = 200
 # Hibernate loads every Jackson module that it finds, and fails on the copy of the worker.
@@ -145,9 +146,10 @@ def jdbc(worker, table, url):
 
 
 def shared_loads(worker, name):
-    capture(worker, name)
-    sink("upsert into PostgreSQL", worker, f"{name}_db", jdbc(worker, f"{name}_copy", f"jdbc:postgresql://127.0.0.1:{postgres.port}/postgres"))
-    assert postgres.sql(f"SELECT count(*) FROM {name}_copy; DROP TABLE {name}_copy") == [(ROWS,)]
+    if not ONLY_FILE:
+        capture(worker, name)
+        sink("upsert into PostgreSQL", worker, f"{name}_db", jdbc(worker, f"{name}_copy", f"jdbc:postgresql://127.0.0.1:{postgres.port}/postgres"))
+        assert postgres.sql(f"SELECT count(*) FROM {name}_copy; DROP TABLE {name}_copy") == [(ROWS,)]
     sink("into a file", worker, f"{name}_file", {"connector.class": "org.apache.kafka.connect.file.FileStreamSinkConnector", "file": str(DIR / name)})
     assert (DIR / name).read_text().count("\n") == ROWS
 
@@ -184,6 +186,8 @@ for turn in range(ROUNDS + 1):
         results.clear()
 memory = f"Peak memory: {peak_mib(ours):.0f} MiB, and Apache's {peak_mib(theirs):.0f} MiB."
 theirs.kill()
-own_loads()
+if not ONLY_FILE:
+    own_loads()
+    memory += f" With the other sinks: {peak_mib(ours):.0f} MiB."
 report()
-print(f"\n{memory} With the other sinks: {peak_mib(ours):.0f} MiB.")
+print(f"\n{memory}")

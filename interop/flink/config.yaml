@@ -7,6 +7,8 @@ taskmanager.bind-host: 127.0.0.1
 rest.address: 127.0.0.1
 rest.bind-address: 127.0.0.1
 rest.port: {rest}
+# The benchmark must see at once that a job has started.
+web.refresh-interval: 50ms
 io.tmp.dirs: {dir}
 
 # Notice a dead task manager soon.

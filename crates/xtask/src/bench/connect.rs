@@ -15,6 +15,9 @@ pub(super) struct Options {
     /// Rounds that count.
     #[arg(long, default_value_t = 3)]
     rounds: u32,
+    /// Measure only the file sink.
+    #[arg(long)]
+    only_file: bool,
     /// Measure this build of Mainstem instead of building one.
     #[arg(long, value_name = "PATH")]
     built: Option<PathBuf>,
@@ -26,5 +29,6 @@ pub(super) fn run(options: &Options) -> Result<()> {
         .clone()
         .map_or_else(|| binary(Profile::Dist), Ok)?;
     let mut script = crate::connect::script("bench.py", &mainstem)?;
-    must(script.args([options.rows.to_string(), options.rounds.to_string()]))
+    script.args([options.rows.to_string(), options.rounds.to_string()]);
+    must(script.args(options.only_file.then_some("file")))
 }

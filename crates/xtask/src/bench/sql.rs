@@ -2,9 +2,11 @@
 //! queries cost producers.
 //!
 //! A view runs in the node, so its CPU time is that of the node. Flink needs the node and its own processes. The last column leaves out the
-//! node, so it's what Flink would need with a log that costs nothing.
+//! node, so it's what Flink would need with a log that costs nothing. Flink's time counts from when all tasks of its job run until its last commit,
+//! so without the job's start and stop.
 
 mod delay;
+mod duckdb;
 mod producers;
 pub(super) mod queries;
 mod state;
@@ -27,12 +29,10 @@ const FLINK: &str = "flink and its node";
 const FLINK_ALONE: &str = "flink alone";
 const CONTENDERS: [&str; 3] = [MAINSTEM, FLINK, FLINK_ALONE];
 
-/// Orders, and as many payments.
-const ORDERS: i64 = 1_000_000;
 /// A quick run has so many times fewer events.
 const QUICK: i64 = 50;
-/// Rounds before the first figure counts, for Flink's JIT compiler.
-const WARM_UP_ROUNDS: usize = 2;
+/// The pause between two questions to Flink, which cost it CPU time.
+const FLINK_GLANCE: Duration = Duration::from_secs(1);
 /// The heap of each of Flink's task managers, in MiB, and the time between its commits. With shorter ones, Flink would need more CPU time.
 const FLINK_HEAP: u32 = 2048;
 const FLINK_INTERVAL: Duration = Duration::from_secs(10);
@@ -49,6 +49,12 @@ pub struct Options {
     /// Rounds that count.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
+    /// Rounds before those, for Flink's JIT compiler.
+    #[arg(long, default_value_t = 2)]
+    warm_up: usize,
+    /// Orders, and as many payments.
+    #[arg(long, default_value_t = 1_000_000, value_parser = 1000..=10_000_000)]
+    orders: i64,
     /// Use few events and one round, to try things out. The figures mean nothing.
     #[arg(long)]
     quick: bool,
@@ -70,6 +76,8 @@ pub(super) enum Case {
     Window,
     /// A time-bounded join of two streams, beside Flink.
     TimeJoin,
+    /// The filter, beside DuckDB on one thread from file to file.
+    Duckdb,
     /// The delay of a view, and how long producers wait during queries.
     Latency,
     /// A view with ten million keys.
@@ -79,6 +87,7 @@ pub(super) enum Case {
 struct Bench {
     mainstem: Mainstem,
     report: Report,
+    orders: i64,
     quick: bool,
     /// Declared before its directory, so that it ends first.
     node: System,
@@ -103,15 +112,20 @@ pub fn run(options: &Options) -> Result<()> {
             bootstrap: node.bootstrap(),
         },
         report: Report::new(rounds),
+        orders: options.orders,
         quick: options.quick,
         node,
         dir,
     };
     let has = |case| options.only.is_empty() || options.only.contains(&case);
-    topics::fill(&bench.mainstem, bench.count(ORDERS))?;
+    topics::fill(&bench.mainstem, bench.orders())?;
     let queries: Vec<&Query> = QUERIES.iter().filter(|query| has(query.case)).collect();
     if !queries.is_empty() {
-        bench.beside_flink(&queries, rounds)?;
+        let warm_up = if options.quick { 0 } else { options.warm_up };
+        bench.beside_flink(&queries, warm_up + rounds)?;
+    }
+    if has(Case::Duckdb) {
+        duckdb::measure(&bench, rounds)?;
     }
     if has(Case::Latency) {
         for _ in 0..rounds {
@@ -134,6 +148,10 @@ impl Bench {
         if self.quick { count / QUICK } else { count }
     }
 
+    fn orders(&self) -> i64 {
+        self.count(self.orders)
+    }
+
     fn print_table(&self) {
         println!("{}", self.report.table(&CONTENDERS));
     }
@@ -141,11 +159,6 @@ impl Bench {
     /// Runs each query in both systems, in turns.
     fn beside_flink(&mut self, queries: &[&Query], rounds: usize) -> Result<()> {
         let flink = Flink::start(self.dir.path().join("flink"), FLINK_HEAP, FLINK_INTERVAL)?;
-        let rounds = if self.quick {
-            1
-        } else {
-            rounds + WARM_UP_ROUNDS
-        };
         for round in 1..=rounds {
             for (at, query) in queries.iter().enumerate() {
                 eprintln!("{}, round {round}", query.name);
@@ -167,18 +180,23 @@ impl Bench {
     }
 
     fn note(&mut self, query: &Query, contender: &'static str, cpu: f64) {
-        let events = (self.count(ORDERS) * query.events) as f64;
+        let events = (self.orders() * query.events) as f64;
         let row = (query.name, "events per CPU-s");
         self.report.note_rate(row, contender, events / cpu);
     }
 
-    fn run_view(&mut self, query: &Query, result: &str) -> Result<()> {
+    /// The CPU seconds and the seconds until a new view has caught up.
+    fn time_view(&self, query: &Query, result: &str) -> Result<(f64, f64)> {
         let (cpu, began) = (self.node_cpu()?, Instant::now());
         let create = format!("CREATE MATERIALIZED VIEW {result} AS {}", query.sql);
         self.mainstem.run(&["sql", "--wait", "-e", &create])?;
-        let (cpu, seconds) = (self.node_cpu()? - cpu, began.elapsed().as_secs_f64());
+        Ok((self.node_cpu()? - cpu, began.elapsed().as_secs_f64()))
+    }
+
+    fn run_view(&mut self, query: &Query, result: &str) -> Result<()> {
+        let (cpu, seconds) = self.time_view(query, result)?;
         self.note(query, MAINSTEM, cpu);
-        let events = (self.count(ORDERS) * query.events) as f64;
+        let events = (self.orders() * query.events) as f64;
         let row = (query.name, "events per second");
         self.report.note_rate(row, MAINSTEM, events / seconds);
         self.drop_view(result)
@@ -204,17 +222,21 @@ impl Bench {
             .replace("{common}", FLINK_COMMON)
             .replace("{bootstrap}", &self.mainstem.bootstrap)
             .replace("{result}", result);
-        let (node, alone) = (self.node_cpu()?, flink_cpu(flink)?);
         let job = flink.run(&script)?;
+        // Events that it reads before this count too, in its favour.
+        wait("all tasks of Flink run", FLINK_MAX, || {
+            flink.is_running(&job)
+        })?;
+        let (node, alone) = (self.node_cpu()?, flink_cpu(flink)?);
         wait("Flink has processed every event", FLINK_MAX, || {
+            std::thread::sleep(FLINK_GLANCE);
             // The group exists after the first checkpoint, and has all partitions after the second.
             Ok(flink.checkpoints(&job)? > 1 && self.mainstem.has_no_lag(result)?)
         })?;
-        flink.stop(job)?;
         let (node, alone) = (self.node_cpu()? - node, flink_cpu(flink)? - alone);
         self.note(query, FLINK, node + alone);
         self.note(query, FLINK_ALONE, alone);
-        Ok(())
+        flink.stop(job)
     }
 
     /// Fails unless both systems wrote the same rows. Otherwise their speeds couldn't be compared.

@@ -1,11 +1,10 @@
 //! The orders and payments that the queries read.
 
 use anyhow::Result;
-use serde_json::json;
 
 use super::queries::TABLES;
 use crate::interop::Mainstem;
-use crate::interop::flink::events::{SECOND, closing, event, scattered};
+use crate::interop::flink::events::{SECOND, closing, scattered, time_text};
 
 /// Creates a topic and fills it.
 pub(super) fn send(
@@ -36,18 +35,29 @@ pub fn fill(mainstem: &Mainstem, orders: i64) -> Result<()> {
     let time = |at: i64| at + scattered(at, SECOND);
     let timed = (0..orders).map(|at| {
         let id = spread(at);
-        let row =
-            json!({"order_id": id, "customer": format!("c{}", id % 1000), "amount": id % 100});
-        event("order_id", time(at), row)
+        let (customer, amount) = (id % 1000, id % 100);
+        event(
+            id,
+            &format!(r#""customer":"c{customer}","amount":{amount}"#),
+            time(at),
+        )
     });
     send(mainstem, "timed_orders", timed.chain(closing("order_id")))?;
     let timed = (0..orders).map(|at| {
-        let row = json!({"order_id": spread(at), "status": "PAID"});
-        event("order_id", time(at) + (9 + at % 3) * SECOND, row)
+        event(
+            spread(at),
+            r#""status":"PAID""#,
+            time(at) + (9 + at % 3) * SECOND,
+        )
     });
     send(mainstem, "timed_payments", timed.chain(closing("order_id")))?;
     mainstem.run(&["sql", "-e", TABLES])?;
     Ok(())
+}
+
+fn event(id: i64, fields: &str, time: i64) -> String {
+    let time = time_text(time);
+    format!("{{\"order_id\":{id}}}\t{{\"order_id\":{id},{fields},\"ts\":\"{time}\"}}")
 }
 
 /// Turns consecutive numbers into distinct ids that are far apart, like those of many producers.

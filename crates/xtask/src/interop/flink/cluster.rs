@@ -116,6 +116,15 @@ impl Flink {
         Ok(Job { id, runner })
     }
 
+    /// True once all tasks of the job are deployed and initialised.
+    pub fn is_running(&self, job: &Job) -> Result<bool> {
+        let found = self.get(&format!("/jobs/{}", job.id))?;
+        let runs = |vertex: &Value| vertex["tasks"]["RUNNING"] == vertex["parallelism"];
+        Ok(found["vertices"]
+            .as_array()
+            .is_some_and(|all| !all.is_empty() && all.iter().all(runs)))
+    }
+
     /// How many checkpoints the job has completed.
     pub fn checkpoints(&self, job: &Job) -> Result<u64> {
         let found = self.get(&format!("/jobs/{}/checkpoints", job.id))?;

@@ -10,10 +10,15 @@ const CLOSING_KEYS: i64 = 32;
 
 /// A row whose field `key` is the key of its record. `time` is in milliseconds of one day, and becomes the field `ts`.
 pub fn event(key: &str, time: i64, mut row: Value) -> String {
+    row["ts"] = time_text(time).into();
+    format!("{}\t{row}", json!({key: row[key]}))
+}
+
+/// The field `ts` for a time in milliseconds of one day.
+pub fn time_text(time: i64) -> String {
     let (hour, minute) = (time / HOUR, time / MINUTE % 60);
     let (second, rest) = (time / SECOND % 60, time % SECOND);
-    row["ts"] = format!("2024-01-01 {hour:02}:{minute:02}:{second:02}.{rest:03}").into();
-    format!("{}\t{row}", json!({key: row[key]}))
+    format!("2024-01-01 {hour:02}:{minute:02}:{second:02}.{rest:03}")
 }
 
 /// Events at the end of the day, with negative keys. They move the watermark of each partition past all other events.
