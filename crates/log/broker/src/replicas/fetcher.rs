@@ -21,8 +21,7 @@ use tokio::time::{Instant, timeout};
 use super::limits::{CALL, FETCH_BYTES, FETCH_VERSION, FETCH_WAIT, RETRY_MAX, RETRY_MIN};
 use super::loans::Loans;
 use super::responses::{CopyError, Received, add_ranges, carry_out};
-use super::session::{Positions, Session};
-use crate::fetch_sessions::FINAL_EPOCH;
+use super::session::{Positions, Session, sessionless};
 use crate::node::Node;
 use crate::partition::{Partition, PartitionError, PartitionId, Position};
 use crate::peers::{Link, LinkError, Peers};
@@ -41,6 +40,7 @@ pub(super) struct Fetcher {
     /// True if a log start has moved since the last checkpoint. The leader hears of it only afterwards.
     must_checkpoint: bool,
     warnings: Warnings,
+    served_first: PartitionId,
     loans: Loans,
     /// The partitions of the express twin. `None` in the twin itself.
     express: Option<watch::Sender<Assigned>>,
@@ -115,6 +115,7 @@ impl Fetcher {
             connection: None,
             must_checkpoint: false,
             warnings: Warnings::default(),
+            served_first: PartitionId::default(),
             loans: Loans::default(),
             express: None,
         }
@@ -166,11 +167,11 @@ impl Fetcher {
             ),
         };
         let wait = if may_park { wait } else { Duration::ZERO };
-        let mut request = self.request(session.request(&wanted), wait)?;
-        if self.express.is_none() {
-            // The leader keeps only one session for this node.
-            request.session_epoch = FINAL_EPOCH;
-        }
+        let listed = match self.express {
+            Some(_) => session.request(&wanted),
+            None => sessionless(&wanted, self.served_first),
+        };
+        let request = self.request(listed, wait)?;
         let response = tokio::select! {
             biased;
             response = link.call(&request, FETCH_VERSION, CALL) => response?,
@@ -290,20 +291,26 @@ impl Fetcher {
     }
 
     fn received(&mut self, response: FetchResponse, sent: &Positions) -> Vec<Received> {
-        let mut received = Vec::new();
+        let (mut received, mut fed) = (Vec::new(), Vec::new());
         for topic in response.responses {
             for data in topic.partitions {
                 let id = (topic.topic_id, data.partition_index);
-                if self.express.is_some() && data.records.as_ref().is_some_and(|it| !it.is_empty())
-                {
-                    self.loans
-                        .on_records(id, self.members.len(), Instant::now());
-                }
+                fed.extend(
+                    data.records
+                        .as_ref()
+                        .filter(|it| !it.is_empty())
+                        .map(|_| id),
+                );
                 if let (Some(member), Some(sent)) = (self.members.get_mut(&id), sent.get(&id)) {
                     member.leaders_log_start = member.leaders_log_start.max(data.log_start_offset);
                     received.push(Received::new(member.partition.clone(), sent.fetch, data));
                 }
             }
+        }
+        self.served_first = fed.first().copied().unwrap_or(self.served_first);
+        for id in fed.into_iter().filter(|_| self.express.is_some()) {
+            self.loans
+                .on_records(id, self.members.len(), Instant::now());
         }
         received
     }

@@ -27,7 +27,8 @@ pub(super) const PROPOSALS_MAX: usize = 5_000;
 pub(super) const LOAN_MEMBERS_MIN: usize = 100;
 /// It lends at most one in so many.
 pub(super) const LOAN_SHARE: usize = 8;
-/// A partition is busy if two responses within this time have records for it.
-pub(super) const LOAN_GAP: Duration = Duration::from_secs(1);
+/// A partition is busy if so many responses within [`LOAN_WINDOW`] have records for it.
+pub(super) const LOAN_RESPONSES: u32 = 4;
+pub(super) const LOAN_WINDOW: Duration = Duration::from_secs(1);
 /// A lent partition returns once it has stood still for so long.
 pub(super) const LOAN: Duration = Duration::from_secs(5);

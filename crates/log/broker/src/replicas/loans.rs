@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use tokio::time::Instant;
 
-use super::limits::{LOAN, LOAN_GAP, LOAN_MEMBERS_MIN, LOAN_SHARE};
+use super::limits::{LOAN, LOAN_MEMBERS_MIN, LOAN_RESPONSES, LOAN_SHARE, LOAN_WINDOW};
 use crate::partition::{Offsets, PartitionId};
 
 #[derive(Debug, Default)]
 pub(super) struct Loans {
-    /// When each partition that isn't lent last had records.
-    fed: BTreeMap<PartitionId, Instant>,
+    /// Since when each partition's responses with records are counted, and their number.
+    fed: BTreeMap<PartitionId, (Instant, u32)>,
     /// When each loan is reviewed, and the offsets at its last review.
     lent: BTreeMap<PartitionId, (Instant, Option<Offsets>)>,
 }
@@ -29,24 +29,23 @@ impl Loans {
 
     /// Records that a response had records for one of so many partitions.
     pub(super) fn on_records(&mut self, id: PartitionId, members: usize, now: Instant) {
-        if members >= LOAN_MEMBERS_MIN
-            && self.lent.len() < members / LOAN_SHARE
-            && self
-                .fed
-                .insert(id, now)
-                .is_some_and(|it| now <= it + LOAN_GAP)
-        {
+        if members < LOAN_MEMBERS_MIN || self.lent.len() >= members / LOAN_SHARE {
+            return;
+        }
+        let (_, responses) = self.fed.entry(id).or_insert((now, 0));
+        *responses += 1;
+        if *responses >= LOAN_RESPONSES {
             self.lent.insert(id, (now, None));
         }
     }
 
-    /// Ends the loans of partitions that stand still. `offsets` returns `None` for one that has left.
+    /// Call it before each round. It ends the loans of partitions that stand still. `offsets` returns `None` for one that has left.
     pub(super) fn review(
         &mut self,
         offsets: impl Fn(&PartitionId) -> Option<Offsets>,
         now: Instant,
     ) {
-        self.fed.retain(|_, when| now <= *when + LOAN_GAP);
+        self.fed.retain(|_, (since, _)| now <= *since + LOAN_WINDOW);
         self.lent.retain(|id, (due, seen)| {
             if now < *due {
                 return true;
@@ -64,14 +63,15 @@ mod tests {
     #[test]
     fn a_few_busy_partitions_among_many_are_lent_until_they_stand_still() {
         for (members, gap, lent) in [
-            (800, LOAN_GAP, 100),
-            (800, LOAN_GAP * 2, 0),
-            (99, LOAN_GAP, 0),
+            (800, LOAN_WINDOW, 100),
+            (800, LOAN_WINDOW * 2, 0),
+            (99, LOAN_WINDOW, 0),
         ] {
             let (mut loans, began) = (Loans::default(), Instant::now());
-            for now in [began, began + gap] {
+            for now in [began, began, began, began + gap] {
+                loans.review(|_| None, now);
                 (0..members).for_each(|at| {
-                    loans.on_records((mainstem_protocol::Uuid::ZERO, at as i32), members, now)
+                    loans.on_records((mainstem_protocol::Uuid::ZERO, at as i32), members, now);
                 });
             }
             for (reviews, log_end, expected) in

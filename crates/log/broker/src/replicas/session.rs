@@ -9,6 +9,7 @@ use mainstem_protocol::messages::FetchRequest;
 use mainstem_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 
 use super::limits::PARTITION_BYTES;
+use crate::fetch_sessions::FINAL_EPOCH;
 use crate::partition::{PartitionId, Position};
 
 pub(super) type Positions = BTreeMap<PartitionId, Position>;
@@ -62,6 +63,19 @@ impl Session {
     }
 }
 
+/// A request outside the session, of which a leader keeps only one for each follower. It starts after the partition that the last response
+/// served first, so that none starves when responses are full.
+pub(super) fn sessionless(wanted: &Positions, served: PartitionId) -> FetchRequest {
+    let all = wanted.iter().map(|(id, position)| (*id, *position));
+    let (first, last) = all.partition(|(id, _)| *id > served);
+    let topics = [first, last].map(|part| Session::default().request(&part).topics);
+    FetchRequest {
+        session_epoch: FINAL_EPOCH,
+        topics: topics.into_iter().flatten().collect(),
+        ..FetchRequest::default()
+    }
+}
+
 pub(super) fn by_topic<T>(
     entries: impl Iterator<Item = (PartitionId, T)>,
 ) -> impl Iterator<Item = (mainstem_protocol::Uuid, Vec<T>)> {
@@ -109,6 +123,13 @@ mod tests {
             )
         };
         offsets.iter().map(position).collect()
+    }
+
+    #[test]
+    fn without_a_session_the_partitions_take_turns() {
+        let request = sessionless(&positions(&[(0, 0), (1, 0), (2, 0)]), (Uuid::ZERO, 1));
+        let listed = request.topics.iter().flat_map(|it| &it.partitions);
+        assert_eq!(Vec::from_iter(listed.map(|it| it.partition)), [2, 0, 1]);
     }
 
     #[test]

@@ -82,7 +82,7 @@ fn each_end_of_a_tail_leaves_whole_files_and_frees_its_memory() {
     });
     let (bytes, reserved_bytes) = (100 << 10, 100 << 10);
     check("no memory", TailOptions { bytes, ..OPTIONS }, |log, _| {
-        append_kib(log, 100)
+        append_kib(log, 100);
     });
     let options = TailOptions {
         reserved_bytes,
