@@ -104,7 +104,19 @@ impl PackedMap {
             self.index.remove(&bound.clone());
             *page = Page::default();
             self.free.push(at);
+            if self.free.len() > self.index.len() {
+                self.drop_free_pages();
+            }
         }
+    }
+
+    fn drop_free_pages(&mut self) {
+        let mut old = std::mem::take(&mut self.pages);
+        for at in self.index.values_mut() {
+            self.pages.push(std::mem::take(&mut old[*at]));
+            *at = self.pages.len() - 1;
+        }
+        self.free = Vec::new();
     }
 
     fn add(&mut self, bound: SmallBytes, page: Page) -> usize {

@@ -109,7 +109,8 @@ fn encoder(
             return Ok(Bytes::copy_from_slice(json.as_bytes()));
         }
         if shared.capacity() < json.len() {
-            shared = BytesMut::with_capacity(OUTPUT_BUFFER_BYTES);
+            let all_rows = json.len().saturating_mul(rows.num_rows());
+            shared = BytesMut::with_capacity(all_rows.min(OUTPUT_BUFFER_BYTES));
         }
         shared.extend_from_slice(json.as_bytes());
         Ok(shared.split().freeze())
