@@ -8,7 +8,7 @@ use std::os::fd::AsFd;
 use mainstem_protocol::batch::BatchHeader;
 
 use crate::disk::{DiskFile, SystemFile};
-use crate::limits::{SEND_BATCHES_SCANNED, SEND_BYTES_MIN};
+use crate::limits::{SEND_BATCHES_SCANNED, SEND_BYTES_MIN, TAIL_ENTRY_BYTES_MAX};
 use crate::read::{LogSlice, ReadError};
 use crate::scan::{Found, to_u64, to_usize};
 use crate::span::Span;
@@ -100,16 +100,21 @@ impl Span {
     pub fn find_or_read(&self) -> Result<Option<FoundBatches>, ReadError> {
         let start = self.start()?;
         self.view.file.note_reader(start);
-        if let Some(stored) = self.find_stored(start)? {
+        let mut in_file = self.clone();
+        in_file.view.size = self.view.size.min(self.view.file.tail_start());
+        if let Some(stored) = in_file.find_stored(start)? {
             return Ok(Some(FoundBatches::Stored(stored)));
         }
-        Ok(self.read_from(start)?.map(FoundBatches::Read))
+        let mut read = self.clone();
+        if start < in_file.view.size && in_file.view.size < self.view.size {
+            read.max_bytes = self.max_bytes.min(TAIL_ENTRY_BYTES_MAX);
+        }
+        Ok(read.read_from(start)?.map(FoundBatches::Read))
     }
 
     /// The batches in their file. `None` if they are few, or if the system can't send from the file.
     fn find_stored(&self, start: u64) -> Result<Option<StoredBatches>, ReadError> {
-        let file_end = self.view.size.min(self.view.file.tail_start());
-        let left = to_usize(file_end.saturating_sub(start));
+        let left = to_usize(self.view.size.saturating_sub(start));
         if left.min(self.max_bytes) < SEND_BYTES_MIN {
             return Ok(None);
         }
@@ -124,16 +129,13 @@ impl Span {
         };
         let end = self.find_end(position, &first_header);
         let (length, next_offset) = end.map_err(|error| self.view.disk_error(&error))?;
-        let is_in_file = position + to_u64(length) <= file_end;
-        Ok(
-            (length >= SEND_BYTES_MIN && is_in_file).then_some(StoredBatches {
-                file,
-                position,
-                length,
-                next_offset,
-                first_header,
-            }),
-        )
+        Ok((length >= SEND_BYTES_MIN).then_some(StoredBatches {
+            file,
+            position,
+            length,
+            next_offset,
+            first_header,
+        }))
     }
 
     /// The size of the batches to return from `position` on, and the next offset after them.
@@ -141,7 +143,9 @@ impl Span {
         let (mut length, mut next_offset) = (0, first.base_offset);
         let mut scan = self.scan_headers(position);
         if first.size_in_bytes() < self.max_bytes / SEND_BATCHES_SCANNED {
-            let most = position.saturating_add(to_u64(self.max_bytes));
+            let most = position
+                .saturating_add(to_u64(self.max_bytes))
+                .min(self.view.size);
             let near_end = self.near_end.position(most)?;
             // An index is only a hint, so the batch must confirm it.
             if (position..=most).contains(&near_end)

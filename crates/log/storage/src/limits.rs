@@ -85,6 +85,8 @@ pub const TAIL_BUSY_BYTES: u64 = 1024 * 1024;
 pub const TAIL_RESERVED_BYTES: u64 = 32 * 1024 * 1024;
 /// Nothing is reserved on a disk with less free space, so that all of it is left for records.
 pub const TAIL_FREE_BYTES_MIN: u64 = 2 * 1024 * 1024 * 1024;
+/// The most that a fetch copies while it passes from the file to the tail. That may wait for the disk, so many threads can do it at once.
+pub const TAIL_ENTRY_BYTES_MAX: usize = 1024 * 1024;
 /// Seconds without a tail, after one had no room or a batch had to reach the page cache.
 pub const TAIL_REST_TICKS: u64 = 10;
 

@@ -43,23 +43,23 @@ pub(super) async fn read_all(
     isolation: Isolation,
     max_bytes: i32,
 ) -> Read {
-    // While memory is short, every consumer makes progress in small steps.
-    let short = cx.node.memory.is_short();
-    let most = match short {
-        true => FETCH_BYTES_SHORT,
-        false => FETCH_BYTES_MAX,
-    };
-    let mut left = usize::try_from(max_bytes).unwrap_or(0).min(most);
+    // Other fetches go on while this one waits for the disk, so they must know what it holds.
+    let mut held = cx.node.memory.charge(0);
+    let mut left = usize::try_from(max_bytes).unwrap_or(0).min(FETCH_BYTES_MAX);
     let mut read = Read {
         found: Vec::with_capacity(wanted.len()),
         bytes: 0,
         missing: 0,
         failed: false,
-        short,
+        short: false,
     };
     let mut missing = Vec::new();
     for (at, wanted) in wanted.iter().enumerate() {
         turn(at).await;
+        // While memory is short, every consumer makes progress in small steps.
+        if cx.node.memory.is_short() {
+            (left, read.short) = (left.min(FETCH_BYTES_SHORT), true);
+        }
         let budget = left.min(usize::try_from(wanted.max_bytes).unwrap_or(0));
         let found = match read_one(cx, wanted, isolation, budget, read.bytes == 0).await {
             Ok(found) => found,
@@ -73,6 +73,14 @@ pub(super) async fn read_all(
             }
         };
         let bytes = found.data.records.as_ref().map_or(0, RecordBatches::len);
+        if let Some(copied) = found
+            .data
+            .records
+            .as_ref()
+            .and_then(RecordBatches::in_memory)
+        {
+            held.add(copied.len());
+        }
         read.bytes += bytes;
         left = left.saturating_sub(bytes);
         read.found.push(found);
