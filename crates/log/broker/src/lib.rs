@@ -73,6 +73,7 @@ pub use mainstem_metadata::control::METADATA_VERSION;
 pub use mainstem_metadata::redacted;
 pub use mainstem_storage::Repair;
 pub use mainstem_storage::disk;
+pub use mainstem_storage::log_dir::file::JOURNAL;
 pub use mainstem_storage::log_dir::{LogDirError, MetaProperties, read_meta};
 pub use metrics::Text as MetricsText;
 pub use pages::{MoreMetrics, Pages};

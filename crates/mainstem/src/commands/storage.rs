@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use mainstem_broker::disk::RealDisk;
 use mainstem_broker::{
-    FormatError, ImportError, ImportedSecurity, LogDirError, METADATA_VERSION, MetaProperties,
-    NewNode, Replay, format, random_id, read_meta,
+    FormatError, ImportError, ImportedSecurity, JOURNAL, LogDirError, METADATA_VERSION,
+    MetaProperties, NewNode, Replay, format, random_id, read_meta,
 };
 use mainstem_security::sasl::ScramUser;
 use serde_json::json;
@@ -27,7 +27,13 @@ pub(crate) fn run(global: &Global, command: StorageCommand) -> Result<(), Failur
         }
         StorageCommand::RandomUuid => print(&format!("{}\n", random_id())),
         StorageCommand::Info(place) => {
-            formatted(&place).and_then(|(dir, meta)| show(global, &dir, &meta))
+            let (dir, meta) = formatted(&place)?;
+            if dir.join(JOURNAL).exists() {
+                warn(
+                    "some records may be only in the journal; before another system reads this directory, stop its node cleanly or run: mainstem storage flush",
+                );
+            }
+            show(global, &dir, &meta)
         }
         StorageCommand::Flush(place) => flush(global, &place),
         StorageCommand::Format {

@@ -219,3 +219,12 @@ fn a_formatted_directory_cannot_be_formatted_again() {
     let done = storage(dir.path(), "info");
     assert!(done.err.contains("version is not 1"), "{done:?}");
 }
+
+#[test]
+fn info_warns_of_a_journal() {
+    let dir = tempfile::tempdir().unwrap();
+    storage(dir.path(), "format --cluster-id my-cluster");
+    assert_eq!(storage(dir.path(), "info").err, "");
+    std::fs::write(dir.path().join("mainstem-journal"), "").unwrap();
+    assert!(storage(dir.path(), "info").err.contains("storage flush"));
+}

@@ -99,7 +99,7 @@ const OWN: &[PropertyDoc] = &[
         value_type: "LONG",
         default: Some("134217728"),
         dynamic: false,
-        text: "The most memory for the latest records of busy partitions, which are written past the page cache. It serves one partition for each 3 MiB, and 256 at most. With 0, all records go through the page cache.",
+        text: "The most memory for the latest records of busy partitions, which are written past the page cache: from 3 MiB to 1 TiB. It serves one partition for each 3 MiB, and 256 at most. Each reserves 32 MiB of disk, and needs `acks=all`, ext4 or XFS, and 2 GiB of free space. With 0, all records go through the page cache.",
         served: Served::Yes,
     },
     PropertyDoc {
