@@ -182,11 +182,12 @@ fn held(node: &RunningNode, name: &str) -> Vec<u8> {
 fn is_kept_aside(dir: &Path, topic: &str, files: &BTreeMap<PathBuf, Vec<u8>>) -> bool {
     let log = "00000000000000000000.log";
     let before = &files[&dir.join(format!("{topic}-0")).join(log)];
-    let now = tree(dir);
-    let prefix = format!("{topic}-0.");
-    now.iter().any(|(path, bytes)| {
-        let path = path.strip_prefix(dir).unwrap().to_string_lossy();
-        path.starts_with(&prefix) && path.ends_with(&format!("-stray/{log}")) && bytes == before
+    // The node runs, so its other files come and go.
+    std::fs::read_dir(dir).unwrap().any(|entry| {
+        let name = entry.unwrap().file_name().into_string().unwrap();
+        name.starts_with(&format!("{topic}-0."))
+            && name.ends_with("-stray")
+            && std::fs::read(dir.join(name).join(log)).unwrap() == *before
     })
 }
 

@@ -146,7 +146,8 @@ fn a_fetch_waits_for_min_bytes_or_its_timeout() {
 #[test]
 fn large_batches_arrive_whole_at_a_slow_reader() {
     let dir = tempfile::tempdir().unwrap();
-    let node = node(dir.path());
+    // A response from the file would end where a tail begins.
+    let node = mainstem_broker::start(crate::wire::config(dir.path(), &["tail.bytes=0"])).unwrap();
     let mut wire = Wire::to(&node);
     topic(&mut wire, "orders");
     for number in 0..100 {
