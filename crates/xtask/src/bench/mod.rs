@@ -390,6 +390,7 @@ impl Run {
             bytes: 100,
             producer: &[],
         };
+        let bytes = bytes / 4.0;
         self.by_turns(0, what, |on| loads::apache(on, (what, out), records, bytes))
     }
 
