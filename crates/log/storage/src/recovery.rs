@@ -358,8 +358,9 @@ impl Recovery {
             }
             break Some(what);
         };
+        let may_be_padded = next.is_none() && !mode.clean && end >= mode.recovery_point;
         let cut = match bad {
-            Some(what) => cut_bad_end(&segment, length, next.is_none())?.map(|bytes| (bytes, what)),
+            Some(what) => cut_bad_end(&segment, length, may_be_padded)?.map(|bytes| (bytes, what)),
             None => None,
         };
         // The indexes of the active segment are written when it closes. Writing them now would cost a sync for each partition.
@@ -379,9 +380,9 @@ impl Recovery {
 }
 
 /// Returns how many bytes were cut. `None` if they were only the zeros with which a [tail](crate::Tails) fills its last page.
-fn cut_bad_end(segment: &Segment, length: u64, is_last: bool) -> io::Result<Option<u64>> {
+fn cut_bad_end(segment: &Segment, length: u64, may_be_padded: bool) -> io::Result<Option<u64>> {
     let (file, size) = (segment.file(), segment.size());
-    let is_padding = is_last
+    let is_padding = may_be_padded
         && length == size.next_multiple_of(to_u64(PAGE_BYTES))
         && read_exact(&*file, size, to_usize(length - size))?
             .iter()

@@ -180,3 +180,15 @@ fn the_padding_that_a_kill_leaves_is_cut_and_no_repair() {
     .unwrap();
     assert!(repair.is_none() && survives_kill(&log, &disk));
 }
+
+#[test]
+fn zeros_in_place_of_synced_batches_are_reported() {
+    let (mut log, disk, _) = busy(OPTIONS);
+    log.flush().unwrap();
+    let mode = OpenMode {
+        recovery_point: log.log_end() + 1,
+        ..OpenMode::default()
+    };
+    let (_, repair) = open(Arc::new(disk), LogConfig::default(), mode).unwrap();
+    assert_eq!(repair.map(|it| it.at_offset), Some(log.log_end()));
+}
