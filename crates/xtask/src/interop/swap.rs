@@ -99,6 +99,8 @@ fn kcat(bootstrap: &str) -> Command {
 }
 
 /// The kill takes a busy log's tail. After `mainstem storage flush`, Apache Kafka must find every record.
+///
+/// The flush prints how many batches it has restored. That is 0 on a file system without tails, or if the kill follows a flush.
 fn after_kill_under_load(profile: Profile) -> Result<()> {
     let (dir, settings) = (
         TempDir::new("killed-busy")?,
@@ -107,9 +109,10 @@ fn after_kill_under_load(profile: Profile) -> Result<()> {
     let mut flush = Command::new(settings.binary()?);
     let mut system = System::start(Which::Mainstem, dir.path().to_owned(), settings)?;
     let (bootstrap, input) = (system.bootstrap(), dir.path().join("records"));
-    let records = String::from_iter((0..60_000).map(|number| format!("{number:0999}\n")));
+    let records = String::from_iter((0..20_000).map(|number| format!("{number:0999}\n")));
     std::fs::write(&input, &records)?;
-    let options = ["-X", "batch.size=8192", "-X", "max.in.flight=5"];
+    // Larger batches would pause the journal, and each response would then wait for a flush.
+    let options = ["-X", "batch.num.messages=1", "-X", "max.in.flight=5"];
     must(
         kcat(&bootstrap)
             .args(options)
