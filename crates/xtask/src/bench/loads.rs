@@ -116,6 +116,7 @@ pub fn with_singles<R>(
     let topic = node.create_topic(SINGLE.partitions, configs)?;
     let bootstrap = node.system.bootstrap();
     lean::wait_until_led(&bootstrap, &topic, SINGLE.partitions)?;
+    node.wait_for_disk()?;
     work(lean::Load {
         target: (&bootstrap).into(),
         topic: &topic,
@@ -230,7 +231,7 @@ pub fn rest(nodes: &[Node], report: &mut Report, when: &str) -> Result<()> {
     std::thread::sleep(super::IDLE);
     for (node, before) in nodes.iter().zip(before) {
         let (after, name) = (cpu(node)?, node.contender.name);
-        let used = after.user + after.system - before.user - before.system;
+        let used = (after.user - before.user) + (after.system - before.system);
         let percent = used / super::IDLE.as_secs_f64() * 100.0;
         report.note((when, "% of a core"), name, percent);
         let memory = process::resident_mib(node.system.process())?;

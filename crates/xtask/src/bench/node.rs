@@ -197,6 +197,11 @@ impl Node {
         Ok(())
     }
 
+    /// The kernel writes pages back later. Wait for it, or the next contender would pay for it.
+    pub fn wait_for_disk(&self) -> Result<()> {
+        must(Command::new("sync").arg("--file-system").arg(&self.dir))
+    }
+
     /// Runs `work` and returns the resources it used.
     pub fn measure<R>(&mut self, work: impl FnOnce() -> Result<R>) -> Result<(Usage, R)> {
         let syncs = self.syncs()?;
@@ -205,8 +210,7 @@ impl Node {
         self.delete_old_topics()?;
         let result = work()?;
         let cpu_after = self.cpu_time()?;
-        // The kernel writes pages back later. Wait for it, or the next contender would pay for it.
-        must(Command::new("sync").arg("--file-system").arg(&self.dir))?;
+        self.wait_for_disk()?;
         let threads_after = process::kernel_threads()?;
         let grown = threads_after.iter().map(|(thread, after)| {
             let before = threads.get(thread).copied().unwrap_or(0.0);
