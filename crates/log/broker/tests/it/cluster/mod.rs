@@ -2,6 +2,7 @@
 
 mod coordinators;
 mod disks;
+mod express;
 mod faults;
 mod forming;
 mod replication;

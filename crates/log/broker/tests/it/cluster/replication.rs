@@ -25,7 +25,7 @@ use crate::wire::{Wire, batch, code, produce, produce_request, request_bytes, se
 pub(super) const TOPIC: &str = "orders";
 
 /// Three nodes with faults that a test can turn on, and a topic that node 1 leads.
-fn faulty() -> (Nodes, [Arc<Faults>; 3]) {
+pub(super) fn faulty() -> (Nodes, [Arc<Faults>; 3]) {
     let (nodes, faults) = start_faulty();
     nodes.create(TOPIC, &[&[1, 2, 3]]);
     (nodes, faults)
@@ -511,36 +511,4 @@ fn a_replica_whose_log_is_gone_is_not_elected_but_copied_anew() {
     nodes.restart(&[2]);
     await_isr(&nodes, 2);
     assert_eq!([1, 2].map(|id| headers(&stored(&nodes, id)).len()), [1, 1]);
-}
-
-#[test]
-fn a_busy_partition_among_many_is_copied_while_its_quiet_neighbour_hangs() {
-    let (mut nodes, faults) = faulty();
-    nodes.create("quiet", &[&[1, 2, 3][..]; 100]);
-    let mut sequences = 0..;
-    let mut write = |nodes: &Nodes| {
-        for sequence in sequences.by_ref().take(20) {
-            assert_eq!(
-                commit(nodes, &sequenced(900, 0, sequence)),
-                i64::from(sequence)
-            );
-        }
-    };
-    write(&nodes);
-    let hang = faults[1].inject("quiet-0", Fault::WritesHang);
-    assert_eq!(
-        produce_with(&mut nodes.wire(1), "quiet", 1, b"value"),
-        ErrorCode::None
-    );
-    until("a write that hangs", || {
-        faults[1].is_hanging.load(Ordering::Acquire).then_some(())
-    });
-    write(&nodes);
-    let isr = super::routing::partitions(&nodes, TOPIC)
-        .remove(0)
-        .isr_nodes;
-    assert_eq!(isr.len(), 3);
-    drop(hang);
-    nodes.kill(1);
-    write(&nodes);
 }
