@@ -75,7 +75,7 @@ pub const TAIL_BYTES_MAX: u64 = 1 << 40;
 pub const TAILS_MAX: u64 = 256;
 /// The unit of a tail's memory.
 pub const TAIL_BLOCK_BYTES: u64 = 512 * 1024;
-/// Blocks in one write. The journal's next group may wait behind it.
+/// Blocks in one write. The journal's next group may wait for that write.
 pub const TAIL_WRITE_BLOCKS: usize = 3;
 /// A node has at most one tail for so many blocks. With fewer, tails would run out of memory between two flushes.
 pub const TAIL_BLOCKS_MIN: u64 = 6;

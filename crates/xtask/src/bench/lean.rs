@@ -188,7 +188,7 @@ pub fn produce(load: Load<'_>) -> Result<Outcome> {
     })
 }
 
-/// Sends requests at a fixed rate. A connection that is behind sends several together. Latency counts from when a request is due, so a stall counts for every
+/// Sends requests at a fixed rate. A late connection sends several together. Latency counts from when a request is due, so a stall counts for every
 /// request that it delays.
 pub fn produce_paced(load: Load<'_>, per_second: f64) -> Result<Outcome> {
     let step = Duration::from_secs_f64(1.0 / per_second);

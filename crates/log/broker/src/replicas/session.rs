@@ -63,8 +63,9 @@ impl Session {
     }
 }
 
-/// A request outside the session, of which a leader keeps only one for each follower. It starts after the partition that the last response
-/// served first, so that none starves when responses are full.
+/// A leader keeps only one session for each follower, so this request has none.
+///
+/// It starts after the partition that was `served` first last time. So full responses starve no partition.
 pub(super) fn sessionless(wanted: &Positions, served: PartitionId) -> FetchRequest {
     let all = wanted.iter().map(|(id, position)| (*id, *position));
     let (first, last) = all.partition(|(id, _)| *id > served);

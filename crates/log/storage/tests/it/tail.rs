@@ -130,7 +130,7 @@ fn a_reader_gets_every_byte_while_the_real_disk_is_written() {
         std::thread::scope(|scope| {
             scope.spawn(|| ticket.sync().unwrap());
             append_kib(&mut log, 1 + round * 37 % 90);
-            // At first the reader keeps up, and later it falls behind.
+            // The reader keeps up for 50 rounds, and then lags.
             if round >= 50 && round % 25 != 24 {
                 return;
             }
