@@ -2,6 +2,7 @@
 
 #[cfg(feature = "products")]
 mod alert;
+mod cluster;
 mod complete;
 mod connection;
 #[cfg(feature = "products")]
@@ -23,6 +24,7 @@ mod reference;
 #[cfg(feature = "products")]
 mod schema;
 mod security;
+mod server;
 #[cfg(feature = "products")]
 pub(crate) mod service_urls;
 #[cfg(feature = "products")]
@@ -36,12 +38,12 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use clap_complete::engine::ArgValueCandidates;
 
-use crate::address::Listen;
 use crate::defaults::{BOOTSTRAP, BOOTSTRAP_VARIABLE, CA_VARIABLE, CONFIG_VARIABLE, USER_VARIABLE};
 use crate::profile::Profile;
 
 #[cfg(feature = "products")]
 pub(crate) use alert::{AlertCommand, AlertOptions, DoctorOptions, StatusOptions};
+pub(crate) use cluster::ClusterCommand;
 #[cfg(feature = "products")]
 pub(crate) use connector::{
     ConnectorCommand, ConnectorConfig, ConnectorOptions, Named, ServiceOptions,
@@ -61,6 +63,7 @@ pub(crate) use schema::{
 pub(crate) use security::{
     AclCommand, CheckOptions, PasswordOptions, QuotaCommand, RuleOptions, UserCommand, spelled,
 };
+pub(crate) use server::{LogFormat, ServerOptions};
 #[cfg(feature = "products")]
 pub(crate) use sql::{SqlOptions, WorkerOptions};
 pub(crate) use topic::{TopicCommand, retention_ms};
@@ -221,11 +224,8 @@ pub(crate) enum Command {
     /// Show and change the configuration, and explain properties.
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Show the cluster's id, nodes, controller and features.
-    #[command(before_help = "Examples:
-  mainstem cluster
-  mainstem cluster --bootstrap 127.0.0.1:9092 --json")]
-    Cluster,
+    /// Show the cluster and its nodes, check whether one may stop, remove one, and make keys.
+    Cluster(cluster::ClusterOptions),
     #[cfg(feature = "products")]
     /// Find the causes of problems: measure trends, and check addresses, settings and transactions.
     Doctor(DoctorOptions),
@@ -254,88 +254,6 @@ pub(crate) enum Command {
         /// The shell.
         shell: clap_complete::Shell,
     },
-}
-
-#[derive(Debug, Args)]
-#[command(before_help = "Examples:
-  mainstem server
-  mainstem server --data-dir /var/lib/mainstem --secure
-  mainstem server --config server.properties -o num.partitions=6")]
-pub(crate) struct ServerOptions {
-    /// Where the node stores its data [default: ./mainstem-data]
-    #[arg(long, value_name = "DIR")]
-    pub(crate) data_dir: Option<PathBuf>,
-    /// The address for Kafka clients [default: 127.0.0.1:9092]
-    #[arg(long, value_name = "HOST:PORT", env = "MAINSTEM_LISTEN")]
-    pub(crate) listen: Option<String>,
-    /// The address for /healthz, /readyz and /metrics. On loopback or with logins, it also serves the console and /sql [default: 127.0.0.1:8080]
-    #[arg(long, value_name = "HOST:PORT|off", env = "MAINSTEM_HTTP", value_parser = crate::address::listen)]
-    pub(crate) http: Option<Listen>,
-    /// Be a node of a cluster. Give every node the same list of the first three or five. The default port is 9093.
-    #[arg(
-        long,
-        value_name = "HOST[:PORT],…",
-        env = "MAINSTEM_CLUSTER",
-        conflicts_with = "secure"
-    )]
-    pub(crate) cluster: Option<String>,
-    /// The address for the other nodes [default: port 9093, on all addresses unless the list has only loopback]
-    #[arg(
-        long,
-        value_name = "HOST:PORT",
-        env = "MAINSTEM_CLUSTER_LISTEN",
-        requires = "cluster"
-    )]
-    pub(crate) cluster_listen: Option<String>,
-    /// The host that other nodes and clients are told [default: the listed one at which the node finds itself]
-    #[arg(
-        long,
-        value_name = "HOST",
-        env = "MAINSTEM_ADVERTISE",
-        requires = "cluster"
-    )]
-    pub(crate) advertise: Option<String>,
-    #[cfg(feature = "products")]
-    #[command(flatten)]
-    pub(crate) services: ServiceOptions,
-    #[cfg(feature = "products")]
-    #[command(flatten)]
-    pub(crate) alerts: AlertSources,
-    /// Where sinks and connectors may use files. Can be repeated. By default anywhere, but nowhere if the node serves other machines.
-    #[cfg(feature = "products")]
-    #[arg(long, value_name = "DIR")]
-    pub(crate) files: Vec<PathBuf>,
-    /// Memory for the state of all views, such as 4GiB. If they need more, the largest fails [default: half of the machine's]
-    #[cfg(feature = "products")]
-    #[arg(long, value_name = "SIZE", value_parser = sql::memory)]
-    pub(crate) state_memory: Option<u64>,
-    /// Serve all addresses with TLS, logins and ACLs. The first start creates the certificates and the user admin.
-    #[arg(long, conflicts_with = "insecure")]
-    pub(crate) secure: bool,
-    /// Give the user admin a new password.
-    #[arg(long, requires = "secure")]
-    pub(crate) reset_admin: bool,
-    /// Serve other machines without login or encryption.
-    #[arg(long)]
-    pub(crate) insecure: bool,
-    /// A properties file, as for Apache Kafka.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) config: Option<PathBuf>,
-    /// Set a property. Overrides the file.
-    #[arg(short = 'o', long = "set", value_name = "KEY=VALUE")]
-    pub(crate) options: Vec<String>,
-    /// The format of the log. With json, the node prints nothing but JSON.
-    #[arg(long, value_name = "FORMAT", default_value = "text")]
-    pub(crate) log_format: LogFormat,
-    /// Stop when the process that started the node ends.
-    #[arg(long, hide = true)]
-    pub(crate) with_parent: bool,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum LogFormat {
-    Text,
-    Json,
 }
 
 #[derive(Debug, Subcommand)]
@@ -439,6 +357,14 @@ pub(crate) enum StorageCommand {
     Info(PlaceOptions),
     /// Move all records from the journal to their logs, so that Apache Kafka finds them after a crash.
     Flush(PlaceOptions),
+    /// Continue a cluster from this node, after a majority of its voters is lost for good. Stop all nodes first.
+    RecoverQuorum {
+        #[command(flatten)]
+        place: PlaceOptions,
+        /// Only show how recent this node's metadata is.
+        #[arg(long)]
+        dry_run: bool,
+    },
     /// Prepare a data directory for the first start of a node.
     #[command(
         before_help = "Examples:

@@ -201,7 +201,7 @@ impl From<StartError> for Failure {
 fn cluster_hint(error: &mainstem_broker::ClusterError) -> &'static str {
     use mainstem_broker::ClusterError;
     match error {
-        ClusterError::LoneData { .. } => {
+        ClusterError::LoneData { .. } | ClusterError::TwoLone { .. } => {
             "choose an empty directory: --data-dir DIR   ·   or run this one alone, without --cluster"
         }
         ClusterError::NotAlone { .. } => "add the cluster's list: --cluster HOST,HOST,HOST",
@@ -218,7 +218,13 @@ fn cluster_hint(error: &mainstem_broker::ClusterError) -> &'static str {
         ClusterError::Thread(_) => {
             "the limit of threads or files is reached; raise it: ulimit -u, ulimit -n"
         }
+        ClusterError::Config(mainstem_broker::ClusterConfigError::NoKey) => {
+            "make one, once: mainstem cluster key > cluster.key   ·   give it to every node: --cluster-key cluster.key"
+        }
         ClusterError::Config(_)
+        | ClusterError::Unlisted
+        | ClusterError::NoVoter { .. }
+        | ClusterError::Dir(_)
         | ClusterError::File { .. }
         | ClusterError::NotAdmitted(_)
         | ClusterError::NotRegistered(_)

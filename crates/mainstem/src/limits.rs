@@ -46,3 +46,11 @@ pub(crate) const STATUS_FINDINGS_SHOWN: usize = 8;
 pub(crate) const HUGE_PAGES_FROM_KIB: u64 = 16 * 1024;
 /// How often a smaller node checks that.
 pub(crate) const HUGE_PAGES_CHECK: Duration = Duration::from_secs(2);
+/// How often a command that waits for a cluster looks at it, and how often a node looks for new authorities in its cluster's key.
+pub(crate) const CLUSTER_LOOK: Duration = Duration::from_millis(500);
+/// The topics whose configurations one request asks for.
+pub(crate) const CONFIGS_PER_REQUEST: usize = 500;
+/// The reasons against a stop that a message names. `--json` has all.
+pub(crate) const OBSTACLES_SHOWN: usize = 3;
+/// How far the metadata of a node may be behind.
+pub(crate) const CLUSTER_LAG: Duration = Duration::from_secs(10);

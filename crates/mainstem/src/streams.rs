@@ -133,6 +133,14 @@ fn push_printable(shown: &mut String, character: char) {
     }
 }
 
+/// A shell creates the file of `> secret` for all users to read.
+pub(crate) fn make_stdout_private() {
+    use rustix::fs::{FileType, Mode, fchmod, fstat};
+    if fstat(io::stdout()).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_file()) {
+        let _ = fchmod(io::stdout(), Mode::RUSR | Mode::WUSR);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

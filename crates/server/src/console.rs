@@ -34,6 +34,7 @@ impl LoneConsole {
         let shown = ConsoleOptions {
             cluster: watched.cluster.clone(),
             bootstrap,
+            other_nodes: std::sync::Arc::new(Vec::new),
             registry: registry_url.map(Endpoint::foreign),
             connect: watched.connect_url.clone().map(Endpoint::foreign),
             connect_configs: None,

@@ -82,7 +82,7 @@ impl NodeProducts {
 
     fn worker(&self, node: &RunningNode) -> WorkerOptions {
         let cluster = match node.own_login() {
-            Some(own) => ClusterOptions::own_login(own.address, &own.user, own.password),
+            Some(own) => ClusterOptions::own_login(own.address, &own.user, own.password, own.tls),
             None => ClusterOptions {
                 bootstrap: reachable(node.kafka_address).to_string(),
                 ..ClusterOptions::default()
@@ -90,11 +90,12 @@ impl NodeProducts {
         };
         let node_id = node.report.node_id;
         let name = format!("node {node_id}");
+        let origin = node.grown_from().map(|id| format!("node {id}"));
         let is_in_cluster = node.advertised_host().is_some();
         WorkerOptions {
             cluster,
             files: self.files.clone(),
-            site: is_in_cluster.then(|| Site::of_node(&name, &self.files)),
+            site: is_in_cluster.then(|| Site::of_node(&name, &self.files).grown_from(origin)),
             owners: Owners::OfNode(node.authority()),
             state_memory: self.state_memory,
             helps_out: false,
@@ -142,6 +143,7 @@ impl NodeProducts {
         let shown = ConsoleOptions {
             cluster: worker.cluster.clone(),
             bootstrap: bootstrap(node),
+            other_nodes: Arc::new(node.follow_other_nodes()),
             registry: services.registry_api.clone(),
             connect: services.connect_api.clone(),
             connect_configs: Some(services.connect_configs.clone()),

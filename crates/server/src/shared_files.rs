@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use mainstem_broker::NodeConfig;
 use mainstem_security::Files;
-use mainstem_security::tls::CRL_FILE;
+use mainstem_security::tls::{CRL_FILE, ClusterKey};
 
 use crate::error::PrepareError;
 
@@ -37,6 +37,7 @@ pub(crate) fn of_node(options: &FileOptions, config: &NodeConfig) -> Result<File
     let own = [
         Some(config.data_dir.as_path()),
         options.properties.as_deref(),
+        config.cluster_key().map(ClusterKey::path),
     ];
     let secrets = config.properties.secret_files();
     for private in stores

@@ -2,10 +2,11 @@
 
 use std::fmt::Debug;
 use std::pin::Pin;
+use std::sync::Arc;
 
 use mainstem_stdx::Secret;
 
-use crate::{AuditEvent, Caller, Operation, Principal, Resource};
+use crate::{AuditEvent, Caller, Operation, Principal, Resource, SessionStore};
 
 /// A successful password check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,4 +32,9 @@ pub trait Authority: Debug + Send + Sync {
 
     /// Never waits.
     fn audit(&self, event: AuditEvent);
+
+    /// `None` outside a cluster. Sessions then stay in the process.
+    fn sessions(&self) -> Option<Arc<dyn SessionStore>> {
+        None
+    }
 }

@@ -14,6 +14,7 @@ mod principal;
 mod resource;
 mod rights;
 mod role;
+mod sessions;
 #[cfg(test)]
 mod tests;
 
@@ -29,3 +30,4 @@ pub use principal::{Caller, Principal};
 pub use resource::{Operation, Resource, ResourceType};
 pub use rights::{Denied, Rights};
 pub use role::Role;
+pub use sessions::{ChangeFuture, SessionChange, SessionStore};

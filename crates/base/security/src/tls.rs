@@ -4,6 +4,7 @@
 
 mod acceptor;
 mod certificate;
+mod cluster_key;
 mod connector;
 mod der;
 mod error;
@@ -24,6 +25,7 @@ mod workers;
 
 pub use acceptor::{Accepted, Peer, ServerStream, TlsAcceptor};
 pub use certificate::Certificate;
+pub use cluster_key::{ClusterKey, ClusterKeyError, Insider};
 pub use connector::{ClientStream, TlsConnector};
 pub use error::{HandshakeError, StoreError, TlsError};
 pub use generate::{GenerateError, Generated};

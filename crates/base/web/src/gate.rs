@@ -6,6 +6,7 @@ mod attempts;
 pub(crate) mod certificate;
 pub(crate) mod logins;
 pub(crate) mod sessions;
+mod shared;
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};

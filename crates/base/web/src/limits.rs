@@ -57,3 +57,7 @@ impl Default for Limits {
         }
     }
 }
+/// A cluster stores the last use of a session only this often. So a session may end this much before [`SESSION_IDLE_MAX`].
+pub(crate) const SESSION_RENEWAL: Duration = Duration::from_mins(2);
+/// How long a node waits to hear of a session that it doesn't know.
+pub(crate) const SESSION_SPREAD: Duration = Duration::from_millis(200);

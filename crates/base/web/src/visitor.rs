@@ -91,21 +91,21 @@ impl Visitor {
             .check_password((user, password), self.peer, self.surface)
             .await?;
         let rights = self.note_login(&login.principal, PASSWORD);
-        let secret = logins.open(Kind::Cookie, login, SESSION_LIFETIME)?;
+        let secret = logins.open(Kind::Cookie, login, SESSION_LIFETIME).await?;
         Ok((rights, cookie(secret.reveal(), SESSION_LIFETIME)))
     }
 
     /// Ends the session or the token of this request. Returns the value for `Set-Cookie` that removes the cookie.
-    pub fn log_out(&self) -> HeaderValue {
+    pub async fn log_out(&self) -> Result<HeaderValue, ApiError> {
         if let (Some(logins), Some(Proof::Session(_, digest, _))) = (&self.gate.logins, &self.proof)
         {
-            logins.close(digest);
+            logins.close(digest).await?;
         }
-        cookie("", Duration::ZERO)
+        Ok(cookie("", Duration::ZERO))
     }
 
-    /// Issues a token with the visitor's rights. It ends after `lifetime`, with the user's password, or with the process.
-    pub fn issue_token(&self, lifetime: Duration) -> Result<Secret, ApiError> {
+    /// Issues a token with the visitor's rights. It ends after `lifetime`, with the user's password, or with a lone node's process.
+    pub async fn issue_token(&self, lifetime: Duration) -> Result<Secret, ApiError> {
         let logins = self.logins()?;
         // Otherwise a stolen token could renew itself forever. A token would also outlive a revoked certificate.
         let Some(Proof::Password(login) | Proof::Session(Kind::Cookie, _, login)) = &self.proof
@@ -120,7 +120,7 @@ impl Visitor {
             );
             return Err(ApiError::with_status(StatusCode::BAD_REQUEST, message));
         }
-        let token = logins.open(Kind::Token, login.clone(), lifetime)?;
+        let token = logins.open(Kind::Token, login.clone(), lifetime).await?;
         self.rights_of(&login.principal)
             .audit(AuditAction::Changed {
                 what: "token.create",
@@ -180,6 +180,7 @@ impl Visitor {
                 guard::check_write(method, headers)?;
                 let (digest, login) = logins
                     .visit(Kind::Cookie, secret)
+                    .await
                     .ok_or(LoginError::Ended)?;
                 Proof::Session(Kind::Cookie, digest, login)
             }
@@ -215,7 +216,7 @@ impl Visitor {
             .filter(|_| header.len() <= AUTHORIZATION_BYTES_MAX);
         let (scheme, value) = parts.ok_or(LoginError::Malformed)?;
         if scheme.eq_ignore_ascii_case("bearer") {
-            let Some((digest, login)) = logins.visit(Kind::Token, value.trim()) else {
+            let Some((digest, login)) = logins.visit(Kind::Token, value.trim()).await else {
                 logins
                     .fail(Principal::anonymous(), "token", self.peer, self.surface)
                     .await;

@@ -37,6 +37,10 @@ pub enum ConfigChange {
     Set(String, String),
     /// Back to the default.
     Delete(String),
+    /// Add an entry to a list.
+    Append(String, String),
+    /// Take an entry out of a list.
+    Subtract(String, String),
 }
 
 /// A partition.

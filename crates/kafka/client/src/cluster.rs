@@ -171,7 +171,7 @@ impl Cluster {
     }
 
     /// True if the cluster has never listed a second broker.
-    pub(crate) fn is_lone(&self) -> bool {
+    pub fn is_lone(&self) -> bool {
         self.metadata().is_lone()
     }
 

@@ -256,17 +256,18 @@ impl Cluster {
         validate_only: bool,
     ) -> Result<(), ClientError> {
         let (resource_type, resource_name) = target.wire();
-        let configs = changes.iter().map(|change| match change {
-            ConfigChange::Set(name, value) => AlterableConfig {
+        let configs = changes.iter().map(|change| {
+            let (name, config_operation, value) = match change {
+                ConfigChange::Set(name, value) => (name, 0, Some(value)),
+                ConfigChange::Delete(name) => (name, 1, None),
+                ConfigChange::Append(name, value) => (name, 2, Some(value)),
+                ConfigChange::Subtract(name, value) => (name, 3, Some(value)),
+            };
+            AlterableConfig {
                 name: Str::from(name),
-                config_operation: 0,
-                value: Some(Str::from(value)),
-            },
-            ConfigChange::Delete(name) => AlterableConfig {
-                name: Str::from(name),
-                config_operation: 1,
-                value: None,
-            },
+                config_operation,
+                value: value.map(Str::from),
+            }
         });
         let resource = AlterConfigsResource {
             resource_type,

@@ -26,6 +26,7 @@ mod group_consumer;
 pub mod limits;
 mod log_dirs;
 mod membership;
+mod moves;
 mod offsets;
 mod options;
 mod pauses;

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use mainstem_access::{Delegation, Grant, Rights};
+use mainstem_security::tls::TlsConnector;
 use mainstem_stdx::Secret;
 
 use crate::Security;
@@ -25,10 +26,15 @@ pub struct ClusterOptions {
 
 impl ClusterOptions {
     /// The options of a node's own products, for its own listener.
-    pub fn own_login(address: SocketAddr, user: &str, password: Secret) -> Self {
+    pub fn own_login(
+        address: SocketAddr,
+        user: &str,
+        password: Secret,
+        tls: Option<TlsConnector>,
+    ) -> Self {
         Self {
             bootstrap: address.to_string(),
-            security: Security::own_login(user, password),
+            security: Security::own_login(user, password, tls),
             ..Self::default()
         }
     }

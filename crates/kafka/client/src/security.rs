@@ -42,7 +42,7 @@ impl Login {
 }
 
 impl Security {
-    pub(crate) fn own_login(user: &str, password: Secret) -> Self {
+    pub(crate) fn own_login(user: &str, password: Secret, tls: Option<TlsConnector>) -> Self {
         let login = Login {
             mechanism: Mechanism::Plain.into(),
             user: user.to_owned(),
@@ -50,6 +50,7 @@ impl Security {
             is_own: true,
         };
         Self {
+            tls,
             login: Some(Arc::new(login)),
             ..Self::default()
         }

@@ -18,3 +18,13 @@ pub const SALT_BYTES_MAX: usize = 1_024;
 pub const TICKS_BETWEEN_SCANS_MIN: u64 = 20;
 /// Most partitions that one scan returns to their preferred leaders. Each move interrupts its clients.
 pub const PREFERRED_ELECTIONS_PER_SCAN_MAX: usize = 1_000;
+/// The fewest nodes of a cluster, and the replicas of a partition after growth. Three survive the death of one.
+pub const NODES_MIN: usize = 3;
+/// The shortest time between two plans of the balancer.
+pub const BALANCE_PAUSE_MS: u64 = 250;
+/// Most replicas that the balancer has one node copy at once. They share its rate, and each must outrun its producers.
+pub const MOVES_PER_NODE_MAX: usize = 8;
+/// A recovered quorum assumes that it has missed at most so many elections of a partition, and so many blocks of producer ids.
+pub const LOST_CHANGES_MAX: i32 = 100_000;
+/// Most moves that one plan considers. It runs within a tick of the controller.
+pub const MOVES_PER_PLAN_MAX: usize = 1_000;

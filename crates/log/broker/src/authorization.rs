@@ -153,6 +153,12 @@ impl Access {
         Ok(())
     }
 
+    /// Leaves the checks to the node that the request is forwarded to. Returns the grants that it needs for them.
+    pub(crate) fn hand_over(&self) -> Vec<Grant> {
+        let restricted = self.to(Operation::All).restricted;
+        restricted.map_or_else(Vec::new, |it| it.decisions.grants.clone())
+    }
+
     /// True if ACLs apply to the caller, and nothing has called [`Self::to`].
     pub(crate) fn is_unchecked(&self) -> bool {
         self.0

@@ -19,7 +19,7 @@ use crate::listeners::OpenListener;
 use crate::logins::UsedCredential;
 use crate::metrics::{Account, CoreCounters};
 use crate::node::Node;
-use crate::node::forwarding::Sender;
+use crate::node::forwarding::{Sender, forward};
 use crate::quota::Usage;
 use crate::response_budget::ResponseBudget;
 
@@ -88,13 +88,14 @@ impl RequestContext {
         request: &Q,
         version: i16,
     ) -> Result<Q::Response, ErrorCode> {
-        let peers = self.node.peers.as_ref().ok_or(ErrorCode::NotController)?;
+        let leaders = self.node.leaders().ok_or(ErrorCode::NotController)?;
         let sender = Sender {
             caller: &self.caller,
+            grants: self.access.hand_over(),
             client_id: self.client_id.clone(),
             version,
         };
-        self.node.forward(peers, sender, request).await
+        forward(&leaders, sender, request).await
     }
 
     /// Changes the metadata for the caller, and records that in the audit log.

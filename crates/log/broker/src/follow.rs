@@ -63,19 +63,9 @@ impl Applier {
         for id in &changed.removed_topics {
             self.remove_topic(&before, *id);
         }
-        let mut has_removed = !changed.removed_topics.is_empty();
-        for topic in changed
-            .topics
-            .iter()
-            .filter_map(|id| image.topic_by_id(*id))
-        {
-            has_removed |= self.remove_departed(topic);
-        }
-        if has_removed
-            && let Err(error) = self.log_dirs.checkpoint(&self.partitions, &self.metadata)
-        {
-            // Checkpoints contain topic names. An entry of a deleted topic must not be used for a new topic with the same name.
-            tracing::warn!(%error, "can't remove a deleted topic from the checkpoints");
+        let has_removed = !changed.removed_topics.is_empty();
+        if has_removed {
+            self.forget_checkpoints();
         }
         let topics = changed.topics.iter().copied();
         let unopened = topics.filter(|id| self.open_logs(image, *id).is_err());
@@ -107,7 +97,22 @@ impl Applier {
         if changed.features {
             self.transactions.level_changed(image);
         }
+        // This comes last, so that clients hear of a new leader, and never of a missing partition.
+        let topics = changed
+            .topics
+            .iter()
+            .filter_map(|id| image.topic_by_id(*id));
+        if topics.filter(|topic| self.remove_departed(topic)).count() > 0 {
+            self.forget_checkpoints();
+        }
         unopened
+    }
+
+    /// Checkpoints contain topic names. The entry of a deleted log must not be used for a new one with the same name.
+    fn forget_checkpoints(&self) {
+        if let Err(error) = self.log_dirs.checkpoint(&self.partitions, &self.metadata) {
+            tracing::warn!(%error, "can't remove a deleted log from the checkpoints");
+        }
     }
 
     /// Opens the partitions of a topic that aren't open yet. Does nothing if the topic was deleted.

@@ -1,6 +1,7 @@
 //! The HTTP server: `/healthz`, `/readyz` and `/metrics`. `/` lists them.
 //!
-//! Healthy means that the process responds. Ready means that the node serves Kafka. [`LimitedListener`] limits how many connections there are and how
+//! Healthy means that the process responds. Ready means that the node serves Kafka. `/readyz?in-sync` also needs its replicas to have caught up.
+//! [`LimitedListener`] limits how many connections there are and how
 //! slow they may be.
 //!
 //! With logins, `/metrics` needs DESCRIBE on the cluster. On loopback it needs a local `Host`, so that no web page can read it.
@@ -21,7 +22,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::Router;
 use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, Request};
+use axum::extract::{Query, RawQuery, Request};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
@@ -49,6 +50,19 @@ pub(crate) async fn serve(
 ) -> std::io::Result<()> {
     // Without logins, an address for other machines has names that the node doesn't know.
     let is_guarded = gate.has_logins() || listener.local_addr()?.ip().is_loopback();
+    let (metadata, node_id) = (page.metadata.clone(), page.node_id);
+    let ready = move |RawQuery(query): RawQuery| {
+        let asked = query.filter(|it| it == "in-sync");
+        let lagging = asked.map_or(0, |_| replicas::lagging(&metadata.load(), node_id));
+        std::future::ready(match (is_ready.load(Ordering::Relaxed), lagging) {
+            (true, 0) => (StatusCode::OK, "ready\n".to_owned()),
+            (true, _) => (
+                StatusCode::SERVICE_UNAVAILABLE,
+                format!("not ready: {lagging} of its replicas are behind\n"),
+            ),
+            (false, _) => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n".to_owned()),
+        })
+    };
     let metrics = move |scope: Result<Query<_>, QueryRejection>, request: Request| {
         let page = page.clone();
         async move {
@@ -66,16 +80,6 @@ pub(crate) async fn serve(
                 )
             };
             Ok::<_, PageError>((kind, page.write(scope, rights).await.ok_or_else(missing)?))
-        }
-    };
-    let ready = move || {
-        let is_ready = is_ready.load(Ordering::Relaxed);
-        async move {
-            if is_ready {
-                (StatusCode::OK, "ready\n")
-            } else {
-                (StatusCode::SERVICE_UNAVAILABLE, "not ready\n")
-            }
         }
     };
     let index = || {

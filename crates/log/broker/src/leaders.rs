@@ -4,11 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use mainstem_metadata::{MetadataImage, PartitionState};
-use mainstem_protocol::{ErrorCode, Request};
+use bytes::Bytes;
+use mainstem_metadata::{METADATA_TOPIC, MetadataImage, PartitionState};
+use mainstem_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use mainstem_protocol::messages::{DescribeQuorumRequest, ProduceRequest, describe_quorum_request};
+use mainstem_protocol::{ErrorCode, Request, Str};
 use tokio::sync::watch;
 
+use crate::limits::CONTRACT_WAIT;
 use crate::peers::Peers;
+use crate::peers::limits::CONTROLLER_SEARCH;
+
+/// The last version of Produce that names topics.
+const BY_NAME: i16 = 12;
 
 /// A member's way to the leaders of partitions. A lone node has none.
 #[derive(Clone, Debug)]
@@ -66,6 +74,55 @@ impl Leaders {
             () = self.fenced(node_id) => Err(ErrorCode::NotLeaderOrFollower),
             () = tokio::time::sleep(wait) => Err(ErrorCode::RequestTimedOut),
         }
+    }
+
+    /// Sends one batch, with acks=all.
+    pub(crate) async fn produce(
+        &self,
+        leader: i32,
+        (topic, index): (&str, i32),
+        batch: Bytes,
+    ) -> Result<(), ErrorCode> {
+        let records = Some(batch.into());
+        let request = ProduceRequest {
+            transactional_id: None,
+            acks: -1,
+            timeout_ms: i32::try_from(CONTRACT_WAIT.as_millis()).unwrap_or(i32::MAX),
+            topic_data: vec![TopicProduceData {
+                name: Str::from(topic),
+                partition_data: vec![PartitionProduceData { index, records }],
+                ..TopicProduceData::default()
+            }],
+        };
+        let response = self.call(leader, &request, BY_NAME, CONTRACT_WAIT).await?;
+        let mut results = response
+            .responses
+            .iter()
+            .flat_map(|it| &it.partition_responses);
+        match results.next().map(|it| ErrorCode::from_code(it.error_code)) {
+            Some(ErrorCode::None) => Ok(()),
+            code => Err(code.unwrap_or(ErrorCode::UnknownServerError)),
+        }
+    }
+
+    /// Waits until the image has everything that is committed now. `None` if that takes too long.
+    pub(crate) async fn catch_up(&self) -> Option<()> {
+        let request = DescribeQuorumRequest {
+            topics: vec![describe_quorum_request::TopicData {
+                topic_name: Str::from_static(METADATA_TOPIC),
+                partitions: vec![describe_quorum_request::PartitionData::default()],
+            }],
+        };
+        let mut images = self.published.subscribe();
+        let caught_up = async {
+            let quorum = self.peers.ask_controller(&request, 0).await.ok()?;
+            let end = quorum.topics.first()?.partitions.first()?.high_watermark;
+            let has_all = |(): &()| self.metadata.load().at.offset + 1 >= end;
+            images.wait_for(has_all).await.ok().map(drop)
+        };
+        tokio::time::timeout(CONTROLLER_SEARCH, caught_up)
+            .await
+            .ok()?
     }
 
     async fn fenced(&self, node_id: i32) {

@@ -53,7 +53,7 @@ mod threads;
 mod wakeups;
 mod warnings;
 
-pub use cluster::ClusterError;
+pub use cluster::{ClusterError, QuorumRecovery};
 pub use config::{
     ClusterConfig, ClusterConfigError, Durability, Halt, Halted, Listener, ListenerError,
     NodeConfig, Properties, PropertyError, STANDARD_AUTHORIZER, SecurityProtocol,
@@ -66,6 +66,7 @@ pub use lifecycle::{RunningNode, StartError, StartReport, flush, start};
 pub use listeners::ListenerTlsError;
 pub use log_dirs::{DataDirError, Replay};
 pub use logins::OwnLogin;
+pub use mainstem_metadata::config::cluster::LEAVING;
 pub use mainstem_metadata::config::{
     ConfigError, Contract, PropertyDoc, Served, markdown, property_docs,
 };

@@ -272,3 +272,9 @@ pub(crate) const LAG_LOOK_BYTES: usize = 4 << 10;
 pub(crate) const LAG_LOOKS_MAX: usize = 16;
 /// Bytes of batches whose records are counted for one lag. Each later offset is taken for a record.
 pub(crate) const LAG_COUNT_BYTES: usize = 256 << 10;
+/// How long a leader with a throttle parks a follower's Fetch.
+pub(crate) const THROTTLED_FETCH_WAIT: Duration = Duration::from_millis(100);
+/// The pause before a member tries again to create or to write the audit topic.
+pub(crate) const AUDIT_RETRY: Duration = Duration::from_millis(200);
+/// How long a stop waits for the last audit events to be committed.
+pub(crate) const AUDIT_STOP: Duration = Duration::from_secs(2);

@@ -37,7 +37,7 @@ use crate::partition::Leadership;
 use crate::partitions::{Partitions, TopicKey};
 use crate::peers::Peers;
 use crate::producer_ids::ProducerIds;
-use crate::quota::Quotas;
+use crate::quota::{CopyThrottles, Quotas};
 use crate::space::DiskSpace;
 use crate::sync::SyncQueue;
 use crate::warnings::Warnings;
@@ -76,6 +76,7 @@ pub(crate) struct Node {
     pub(crate) rejections: Warnings,
     pub(crate) audit: Arc<Audit>,
     pub(crate) quotas: Arc<Quotas>,
+    pub(crate) copying: CopyThrottles,
     pub(crate) metrics: Arc<Metrics>,
     /// `None` on a lone node.
     pub(crate) peers: Option<Arc<Peers>>,

@@ -31,7 +31,7 @@ pub(crate) struct Committed {
     pub(crate) log_start: i64,
     /// Bytes of the entries since the last capture.
     pub(crate) new_bytes: usize,
-    last_ms: i64,
+    pub(crate) last_ms: i64,
     batches: VecDeque<Batch>,
 }
 

@@ -1,7 +1,11 @@
 //! The controller of one term. It starts once the leader has applied its first entry, and is active once its LeaderChange is
 //! committed. All of it is dropped when the term is lost.
 
-use mainstem_metadata::control::{Decision, Sessions, alter_partition, grant_producer_ids};
+use mainstem_metadata::config::cluster;
+use mainstem_metadata::control::{
+    Balancer, Decision, Sessions, alter_partition, emptied_nodes, grant_producer_ids,
+    http_sessions, unregister,
+};
 use mainstem_metadata::stream::leader_change;
 use mainstem_protocol::batch::{ControlKind, control_batch};
 use mainstem_protocol::messages::{BrokerRegistrationRequest, VotersRecord};
@@ -12,15 +16,18 @@ use crate::describe::describe;
 use crate::draft::{Draft, Waiter};
 use crate::fault::Fault;
 use crate::interface::{Effect, Step};
+use crate::limits::TICK;
 use crate::observers::{Observers, fetch_snapshot};
 use crate::requests::{Caller, Request};
 use crate::roster::{Applicant, JoinError, Seat};
+use crate::succession::{Next, Succession};
 use crate::voter::Voter;
 
 pub(crate) struct Controller {
     epoch: i32,
     draft: Draft,
     sessions: Sessions,
+    balancer: Balancer,
     observers: Observers,
     /// The voters that the metadata log was last seen to list. Comparing with these allocates nothing.
     listed: Vec<Seat>,
@@ -45,6 +52,7 @@ impl Controller {
             epoch,
             draft,
             sessions,
+            balancer: Balancer::default(),
             observers: Observers::default(),
             listed: Vec::new(),
         })
@@ -61,8 +69,37 @@ impl Controller {
     pub(crate) fn tick(&mut self, voter: &Voter) -> Result<(), Fault> {
         self.observers.expire(voter.ticks);
         let records = self.sessions.tick(&self.draft.image);
-        let added = self.draft.add_many(&records);
+        let added = self.draft.add_many(&records).and_then(|()| self.balance());
         added.map_err(|code| Fault::encode(code.name()))
+    }
+
+    /// Moves replicas, and removes the leaving nodes that have neither a replica nor a vote.
+    fn balance(&mut self) -> Result<(), ErrorCode> {
+        let draft = &mut self.draft;
+        if draft.is_changing_quorum() {
+            return Ok(());
+        }
+        let seated = draft.roster.seats.iter().map(|seat| seat.node_id);
+        let Some(moves) = self
+            .balancer
+            .tick(&draft.image, seated, TICK.subsec_millis().into())
+        else {
+            return Ok(());
+        };
+        draft.add_many(&moves)?;
+        for id in emptied_nodes(&draft.image) {
+            let mut roster = draft.roster.clone();
+            if roster.members().any(|member| member.node_id == id) {
+                continue;
+            }
+            // The seat goes first. If the controller dies in between, the next one still finds the node leaving.
+            for seat in draft.roster.seats.iter().filter(|it| it.node_id == id) {
+                roster.retire(seat.directory);
+            }
+            draft.set_roster(roster);
+            draft.add(&unregister(&draft.image, id))?;
+        }
+        Ok(())
     }
 
     pub(crate) fn on_closed(&mut self, connection: u64) {
@@ -96,7 +133,9 @@ impl Controller {
             seat.directory == voter.options.directory
                 || (seat.address != address && self.sessions.is_connected(seat.node_id))
         };
-        let is_registered = |id| self.draft.image.broker(id).is_some();
+        // Jobs name the machine with their files by that node's id, so no other machine gets it.
+        let origin = cluster::value(&self.draft.image, cluster::GROWN_FROM);
+        let is_registered = |id| self.draft.image.broker(id).is_some() || origin == Some(id);
         let mut roster = self.draft.roster.clone();
         let result = roster.join(applicant, is_running, is_registered);
         self.draft.set_roster(roster);
@@ -131,6 +170,9 @@ impl Controller {
             Request::Register(request) => self.register(voter, caller, &request, out),
             Request::AlterPartition(request) => {
                 self.commit(caller, &alter_partition(image, &request), out);
+            }
+            Request::HttpSessions(request) => {
+                self.commit(caller, &http_sessions::store(image, &request), out);
             }
             Request::AllocateProducerIds(request) => {
                 self.commit(caller, &grant_producer_ids(image, &request), out);
@@ -193,11 +235,21 @@ impl Controller {
             let options = self.draft.next_batch();
             let batch = control_batch(options, ControlKind::KraftVoters, now_ms, &value);
             self.draft.add_control(batch.map_err(Fault::encode)?);
-        } else if let Some(next) = roster.next(own, |learner| voter.is_caught_up(learner)) {
-            self.draft.set_roster(next);
-        } else if roster.seat(own).is_none() && voter.may_propose() {
-            // The library would go on leading after its own removal.
-            voter.hand_over();
+            return Ok(());
+        }
+        let image = &self.draft.image;
+        let succession = Succession {
+            roster,
+            image,
+            leader: own,
+            leaving: cluster::leaving(image),
+            dead: self.balancer.dead_voters(image),
+            is_caught_up: &|member| voter.is_caught_up(member),
+        };
+        match succession.next() {
+            Some(Next::Roster(next)) => self.draft.set_roster(next),
+            Some(Next::HandOver) if voter.may_propose() => voter.hand_over(),
+            Some(Next::HandOver) | None => {}
         }
         Ok(())
     }

@@ -21,15 +21,18 @@ mod interface;
 pub mod limits;
 mod observers;
 mod quorum;
+mod recovery;
 mod requests;
 mod roster;
 mod snapshot;
 mod store;
+mod succession;
 mod voter;
 
 pub use fault::Fault;
 pub use interface::{Effect, Input, Options, Reply, Status, Step};
 pub use limits::TICK;
 pub use quorum::Quorum;
+pub use recovery::Survivor;
 pub use roster::{JoinError, Seat};
 pub use store::{Founding, QUORUM_DIR, Store, StoreError, Stored, Write, Written};

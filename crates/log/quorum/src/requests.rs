@@ -3,12 +3,14 @@
 use bytes::Bytes;
 use mainstem_metadata::METADATA_TOPIC;
 use mainstem_protocol::frame::{RequestHeader, encode_response};
+use mainstem_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use mainstem_protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest,
     AlterPartitionResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
     BrokerRegistrationRequest, BrokerRegistrationResponse, DescribeQuorumRequest,
     DescribeQuorumResponse, FetchRequest, FetchResponse, FetchSnapshotRequest,
-    FetchSnapshotResponse, fetch_response, fetch_snapshot_response,
+    FetchSnapshotResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
+    fetch_response, fetch_snapshot_response,
 };
 use mainstem_protocol::{ApiKey, Decoder, ErrorCode, Message, Str, Uuid};
 
@@ -26,6 +28,7 @@ pub(crate) enum Request {
     Heartbeat(BrokerHeartbeatRequest),
     AlterPartition(AlterPartitionRequest),
     AllocateProducerIds(AllocateProducerIdsRequest),
+    HttpSessions(IncrementalAlterConfigsRequest),
     Fetch(FetchRequest),
     FetchSnapshot(FetchSnapshotRequest),
     DescribeQuorum(DescribeQuorumRequest),
@@ -66,6 +69,7 @@ pub(crate) fn decode(connection: u64, frame: Bytes) -> Option<(Caller, Request)>
         ApiKey::BrokerHeartbeat => Request::Heartbeat(body(rest, version)?),
         ApiKey::AlterPartition => Request::AlterPartition(body(rest, version)?),
         ApiKey::AllocateProducerIds => Request::AllocateProducerIds(body(rest, version)?),
+        ApiKey::IncrementalAlterConfigs => Request::HttpSessions(body(rest, version)?),
         ApiKey::Fetch if version >= FETCH_VERSION_MIN => Request::Fetch(body(rest, version)?),
         ApiKey::FetchSnapshot => Request::FetchSnapshot(body(rest, version)?),
         ApiKey::DescribeQuorum => Request::DescribeQuorum(body(rest, version)?),
@@ -109,6 +113,13 @@ impl Caller {
             ApiKey::AllocateProducerIds => refusal!(AllocateProducerIdsResponse),
             ApiKey::Fetch => refusal!(FetchResponse),
             ApiKey::FetchSnapshot => refusal!(FetchSnapshotResponse),
+            ApiKey::IncrementalAlterConfigs => self.respond(&IncrementalAlterConfigsResponse {
+                responses: vec![AlterConfigsResourceResponse {
+                    error_code: code.code(),
+                    ..Default::default()
+                }],
+                throttle_time_ms: 0,
+            }),
             _ => refusal!(DescribeQuorumResponse),
         }
     }

@@ -54,7 +54,7 @@ pub enum JoinError {
     #[error("node {node_id} is running at {address}; choose another node id or address")]
     InUse { node_id: i32, address: String },
     #[error(
-        "another data directory has taken the place of this one; empty it and start the node again"
+        "it was removed from the cluster, or another data directory has taken its place; to join as a new node, start it with an empty directory"
     )]
     Replaced,
     #[error("the node id is negative, or the address is longer than {ADDRESS_BYTES_MAX} bytes")]
@@ -191,34 +191,16 @@ impl Roster {
         });
         seats.sort_by_key(|seat| seat.node_id);
         self.seats = seats;
-        self.retired.extend(replaced.iter().map(|it| it.directory));
-        let excess = self.retired.len().saturating_sub(RETIRED_MAX);
-        self.retired.drain(..excess);
+        replaced.iter().for_each(|seat| self.retire(seat.directory));
         Ok(node_id)
     }
 
-    /// The next step towards the wanted voters: remove a wiped member, add a learner, or promote one. The leader never removes itself.
-    pub(crate) fn next(&self, leader: Uuid, is_caught_up: impl Fn(&Seat) -> bool) -> Option<Self> {
-        let is_wiped = |it: &&Seat| it.directory != leader && self.seat(it.directory).is_none();
-        if let Some(wiped) = self.members().find(is_wiped) {
-            let mut next = self.clone();
-            next.voters.retain(|voter| voter != wiped);
-            next.learners.retain(|learner| learner != wiped);
-            return Some(next);
-        }
-        if self.members().count() < self.voters_wanted {
-            let is_outside = |seat: &&Seat| self.member(seat.raft_id()).is_none();
-            if let Some(seat) = self.seats.iter().find(is_outside) {
-                let mut next = self.clone();
-                next.learners.push(seat.clone());
-                return Some(next);
-            }
-        }
-        let position = self.learners.iter().position(is_caught_up)?;
-        let mut next = self.clone();
-        next.voters.push(next.learners.remove(position));
-        next.voters.sort_by_key(|voter| voter.node_id);
-        Some(next)
+    /// Takes a directory's seat away for good.
+    pub(crate) fn retire(&mut self, directory: Uuid) {
+        self.seats.retain(|seat| seat.directory != directory);
+        self.retired.push(directory);
+        let excess = self.retired.len().saturating_sub(RETIRED_MAX);
+        self.retired.drain(..excess);
     }
 }
 

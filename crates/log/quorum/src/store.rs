@@ -134,6 +134,15 @@ impl Store {
         write_small(&**disk, &path, &snapshot.encoded).map_err(failed(&dir))
     }
 
+    /// Removes the store, if there is one. That is safe only if no quorum counts on its vote. After a crash, repeat it.
+    pub fn forget(disk: &dyn Disk, data_dir: &Path) -> Result<(), StoreError> {
+        let dir = data_dir.join(QUORUM_DIR);
+        let removed = disk.create_dir(&dir).and_then(|()| disk.remove_dir(&dir));
+        removed
+            .and_then(|()| disk.sync_dir(data_dir))
+            .map_err(failed(&dir))
+    }
+
     /// Opens the store, or creates an empty one. Everything that it returns is durable.
     pub fn open(disk: Arc<dyn Disk>, data_dir: &Path) -> Result<(Self, Stored), StoreError> {
         let dir = data_dir.join(QUORUM_DIR);
@@ -360,23 +369,34 @@ fn first_snapshot(founding: &Founding) -> Result<Snapshot, String> {
     };
     let founder = roster.seat(founding.founder).cloned();
     roster.voters = vec![founder.ok_or("the founder isn't listed")?];
+    let base = Base {
+        cluster_id: founding.cluster_id.clone(),
+        index: 1,
+        term: 1,
+        roster,
+        // A snapshot that ends at 0 has another meaning in Kafka.
+        id: SnapshotId { end: 1, epoch: 1 },
+        last_ms: founding.now_ms,
+    };
+    snapshot_of(base, &founding.records)
+}
+
+/// A broker's epoch is an offset, and must never fall. So the snapshot ends after all of them.
+pub(crate) fn snapshot_of(mut base: Base, records: &[MetadataRecord]) -> Result<Snapshot, String> {
     let mut image = MetadataImage::default();
-    for record in &founding.records {
+    for record in records {
         let applied = image.apply(record, &mut Changed::default());
         applied.map_err(|error| error.to_string())?;
     }
+    base.id.end = image
+        .brokers()
+        .map(|it| it.epoch + 1)
+        .fold(base.id.end, i64::max);
+    let voters = base.roster.listed_voters();
     let capture = Capture {
-        voters: roster.listed_voters(),
+        base,
         image,
-        base: Base {
-            cluster_id: founding.cluster_id.clone(),
-            index: 1,
-            term: 1,
-            roster,
-            // A snapshot that ends at 0 has another meaning in Kafka.
-            id: SnapshotId { end: 1, epoch: 1 },
-            last_ms: founding.now_ms,
-        },
+        voters,
     };
     let checkpoint = capture.checkpoint().map_err(|error| error.to_string())?;
     Ok(codec::encode_snapshot(capture.base, &checkpoint))

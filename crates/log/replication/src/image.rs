@@ -22,7 +22,7 @@ impl Assignment {
             partition_epoch: state.partition_epoch,
             replicas: state.replicas.clone(),
             isr: state.isr.clone(),
-            min_isr: min_isr(image, &topic.name),
+            min_isr: min_isr(image, &topic.name).min(state.settled()),
             is_recovering: state.leader_recovery != 0,
         })
     }

@@ -190,6 +190,17 @@ impl Leader {
         progress.is_some_and(|it| it.log_start.replace(log_start) != Some(log_start))
     }
 
+    pub(crate) fn waits_for(&self, id: i32) -> bool {
+        self.isr.counts(id) || self.followers.get(&id).is_some_and(|it| it.is_joining)
+    }
+
+    /// The in-sync followers from which a consumer can read at this offset.
+    pub(crate) fn holders(&self, offset: i64) -> impl Iterator<Item = i32> {
+        let holds = move |it: &Progress| it.log_start <= Some(offset) && it.end >= Some(offset);
+        let members = self.isr.committed().iter().copied();
+        members.filter(move |id| self.followers.get(id).is_some_and(holds))
+    }
+
     pub(crate) fn have_deleted(&self, offset: i64, brokers: &impl Brokers) -> bool {
         let mut followers = self.followers.iter();
         followers.all(|(id, it)| !brokers.is_active(*id) || it.log_start >= Some(offset))

@@ -225,6 +225,18 @@ impl Replica {
             .is_none_or(|it| it.have_deleted(offset, brokers))
     }
 
+    /// Whether the high watermark waits for a follower.
+    pub fn waits_for(&self, id: i32) -> bool {
+        self.leader().is_some_and(|it| it.waits_for(id))
+    }
+
+    /// The in-sync followers from which a consumer can read at this offset.
+    pub fn holders(&self, offset: i64) -> impl Iterator<Item = i32> {
+        self.leader()
+            .into_iter()
+            .flat_map(move |it| it.holders(offset))
+    }
+
     /// Each follower with the number of offsets that it lacks.
     pub fn follower_lags(&self, ends: &Ends) -> Vec<(i32, i64)> {
         let leader = self.leader();

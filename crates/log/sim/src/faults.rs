@@ -1,5 +1,13 @@
 //! The faults that strike a cluster, and how often.
 
+use mainstem_metadata::control::alter_partition_reassignments;
+use mainstem_protocol::messages::AlterPartitionReassignmentsRequest;
+use mainstem_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use mainstem_quorum::Input;
+
+use crate::limits::{PARTITIONS, REPLICAS, TOPIC};
 use crate::schedule::{Schedule, Weather};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,4 +68,27 @@ pub(crate) fn weather(schedule: &mut Schedule) -> Weather {
         late: rate(),
         slow_sync: rate(),
     }
+}
+
+/// Moves a partition to any three of so many nodes, or cancels its move.
+pub(crate) fn reassignment(nodes: usize, schedule: &mut Schedule) -> Input {
+    let mut ids = Vec::from_iter((1..).take(nodes));
+    let target = Vec::from_iter((0..REPLICAS).map(|_| ids.swap_remove(schedule.pick(ids.len()))));
+    let partition = ReassignablePartition {
+        partition_index: schedule.pick(PARTITIONS as usize) as i32,
+        replicas: Some(target).filter(|_| !schedule.happens(4)),
+    };
+    let request = AlterPartitionReassignmentsRequest {
+        topics: vec![ReassignableTopic {
+            name: TOPIC.into(),
+            partitions: vec![partition],
+        }],
+        ..AlterPartitionReassignmentsRequest::default()
+    };
+    Input::Change(Box::new(move |image| {
+        (
+            alter_partition_reassignments(image, &request).records,
+            Box::new(drop),
+        )
+    }))
 }

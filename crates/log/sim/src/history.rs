@@ -43,6 +43,7 @@ pub(crate) struct History {
     pub(crate) snapshots: u64,
     pub(crate) truncations: u64,
     pub(crate) restarts: u64,
+    pub(crate) departures: u64,
     pub(crate) restored: u64,
     pub(crate) partitions: [Partition; PARTITIONS as usize],
     pub(crate) acknowledged: Acknowledged,

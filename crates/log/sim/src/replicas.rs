@@ -80,6 +80,30 @@ impl Local {
             }
             None => {}
         }
+        let state = topic.and_then(|it| it.partition(self.index));
+        let is_current = image
+            .broker(id)
+            .is_some_and(|it| it.incarnation == incarnation);
+        if is_current
+            && state.is_some_and(|it| !it.replicas.contains(&id))
+            && self.log.log_end() > 0
+        {
+            history.departures += 1;
+            return self.depart();
+        }
+        Ok(())
+    }
+
+    /// A replica that has moved away loses its log.
+    fn depart(&mut self) -> Result<(), Stop> {
+        (
+            self.stored.recovery_point,
+            self.stored.high_watermark,
+            self.checked,
+        ) = (0, 0, 0);
+        self.log.restart_at(0, 0).map_err(Stop::disk)?;
+        self.replica = Replica::recovered(0, &ends(&self.log));
+        self.checkpoint();
         Ok(())
     }
 

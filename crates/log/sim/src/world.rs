@@ -37,6 +37,8 @@ pub struct Report {
     pub truncations: u64,
     /// Times that a replica emptied its log, because the leader had deleted its next records.
     pub restarts: u64,
+    /// Replicas that moved to another node.
+    pub departures: u64,
     /// Batches that only a journal had.
     pub restored: u64,
     /// Retries of the idempotent producer that a leader recognised.
@@ -132,6 +134,7 @@ impl World {
             truncations: history.truncations,
             restored: history.restored,
             restarts: history.restarts,
+            departures: history.departures,
             duplicates: history.acknowledged.duplicates,
             producer_epochs: history.acknowledged.producers.len() as u64,
             ..self.report.clone()
@@ -147,6 +150,7 @@ impl World {
             self.pass(pause)?;
             let strike = strikes[self.shared.schedule.pick(strikes.len())];
             self.strike(strike);
+            self.reassign()?;
         }
         self.calm();
         self.wait_for("heal", |it| it.is_whole() || it.needs_operator())?;
@@ -370,6 +374,23 @@ impl World {
         }
     }
 
+    /// Starts or cancels a move, in a cluster that has a node to spare.
+    fn reassign(&mut self) -> Result<(), Stop> {
+        let (count, schedule) = (self.machines.len(), &mut self.shared.schedule);
+        let mut processes = self
+            .machines
+            .iter_mut()
+            .filter_map(|it| it.process.as_mut());
+        let Some(active) = processes.find(|it| count > REPLICAS && it.quorum.is_active()) else {
+            return Ok(());
+        };
+        let request = faults::reassignment(count, schedule);
+        active
+            .quorum
+            .handle(request, schedule.now_ms)
+            .map_err(Stop::violation)
+    }
+
     fn calm(&mut self) {
         self.has_faults = false;
         self.shared.schedule.note(0, "the faults end");
@@ -415,7 +436,9 @@ impl World {
                     it.is_active() && it.incarnation == process.member.incarnation
                 })
         };
-        let in_sync = history.states().filter(|(_, it)| it.isr.len() == REPLICAS);
+        let in_sync = history
+            .states()
+            .filter(|(_, it)| it.isr.len() == REPLICAS && !it.is_moving());
         self.can_spare_a_disk()
             && self.processes().filter(serves).count() == self.machines.len()
             && self.processes().any(|it| it.quorum.is_active())

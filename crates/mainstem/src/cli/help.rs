@@ -21,7 +21,7 @@ pub(super) fn connects(path: &str) -> bool {
 /// The global options that a command uses, apart from those that follow from [`connects`].
 fn used(path: &str) -> &'static [&'static str] {
     match path {
-        "server" | "completions" => &[],
+        "server" | "completions" | "cluster key" => &[],
         "man" | "alert check" => &["quiet"],
         _ if path.starts_with("alert") => &["timeout", "json", "quiet"],
         "demo" => &["bootstrap"],
@@ -33,8 +33,9 @@ fn used(path: &str) -> &'static [&'static str] {
         "verify" => &["bootstrap", "json", "quiet"],
         "config docs" | "log" | "log dump" | "storage random-uuid" => &["json"],
         "storage" | "storage info" | "storage format" => &["json", "quiet"],
-        "topic" | "topic delete" | "group" | "group delete" | "group reset" | "txn"
-        | "txn abort" | "user" | "user delete" | "acl" | "acl delete" | "config where" => {
+        "storage recover-quorum" => &["json", "quiet", "yes"],
+        "cluster remove" | "topic" | "topic delete" | "group" | "group delete" | "group reset"
+        | "txn" | "txn abort" | "user" | "user delete" | "acl" | "acl delete" | "config where" => {
             &["bootstrap", "timeout", "json", "quiet", "yes"]
         }
         "connector" | "connector delete" | "connector offsets" | "connector redrive" => {

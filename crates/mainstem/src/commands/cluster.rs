@@ -1,14 +1,22 @@
 //! `mainstem cluster`: the nodes, the quorum, the partitions at risk and the features of the cluster.
 
+mod may_stop;
+mod remove;
+mod survey;
+
+use std::time::SystemTime;
+
 use mainstem_client::{Cluster, ClusterDetail};
+use mainstem_security::tls::Generated;
 use serde::Serialize;
 use serde_json::json;
 
 use super::{connect, topic};
-use crate::cli::Global;
+use crate::cli::{ClusterCommand, Global};
 use crate::failure::Failure;
 use crate::output::{Column, counted, print, rows, say, warn};
 use crate::streams::stdout_is_terminal;
+use survey::Survey;
 
 /// Counts of the partitions that the user may see, with those of internal topics.
 #[derive(Default, Serialize)]
@@ -19,25 +27,51 @@ struct Partitions {
     /// Those of the under-replicated ones that refuse `acks=all`.
     under_min_isr: i64,
     offline: i64,
+    /// Their replicas are being reassigned.
+    moving: usize,
+}
+
+/// What only a cluster of several nodes has.
+#[derive(Default)]
+struct Replication {
+    partitions: Option<Partitions>,
+    /// Any one of these may stop, as far as the user's topics show.
+    may_stop: Vec<i32>,
+    leaving: Vec<i32>,
+}
+
+pub(crate) async fn run(global: &Global, command: Option<ClusterCommand>) -> Result<(), Failure> {
+    match command {
+        None => show(global).await,
+        Some(ClusterCommand::Key) => print_key(),
+        Some(ClusterCommand::MayStop { id, wait }) => {
+            may_stop::run(global, id, wait.unwrap_or_default()).await
+        }
+        Some(ClusterCommand::Remove { id, cancel }) => remove::run(global, id, cancel).await,
+    }
+}
+
+fn print_key() -> Result<(), Failure> {
+    let key = Generated::random_authority(SystemTime::now());
+    let key = key.map_err(|error| Failure::no(error.to_string()))?;
+    crate::streams::make_stdout_private();
+    print(&key.pem())
 }
 
 /// Shows nodes and features as tables. With `--json`, one object has everything.
-pub(crate) async fn run(global: &Global) -> Result<(), Failure> {
+async fn show(global: &Global) -> Result<(), Failure> {
     let client = connect(global).await?;
-    let cluster = client.describe_with_quorum(None).await?;
-    let partitions = match cluster.is_lone() {
-        true => None,
-        false => Some(partitions(&client).await?),
-    };
+    let survey = Survey::take(&client).await?;
+    let (more, cluster) = (replication(&client, &survey).await, survey.cluster);
     if cluster.quorum.iter().any(|it| it.leader.is_none()) {
         warn(
             "this node reaches no leader of the quorum, so the states of partitions may be stale; start or reconnect a majority of the nodes",
         );
     }
     if global.json {
-        return print(&format!("{}\n", object(&cluster, partitions.as_ref())));
+        return print(&format!("{}\n", object(&cluster, &more)));
     }
-    summarize(global, &cluster, partitions.as_ref());
+    summarize(global, &cluster, &more);
     let columns = [
         Column("NODE", "node", true),
         Column("ADDRESS", "address", false),
@@ -78,31 +112,42 @@ pub(crate) async fn run(global: &Global) -> Result<(), Failure> {
     Ok(rows(global, &columns, &features.collect::<Vec<_>>())?)
 }
 
-async fn partitions(cluster: &Cluster) -> Result<Partitions, Failure> {
-    let topics = cluster.topics().await?;
-    let at_risk = topics.iter().filter(|one| {
-        one.partitions
-            .iter()
-            .any(|it| it.isr.len() < it.replicas.len())
-    });
-    let names: Vec<_> = at_risk.map(|one| one.name.as_str()).collect();
-    let configs = cluster.topic_configs(&names).await?;
+async fn replication(client: &Cluster, survey: &Survey) -> Replication {
+    if survey.cluster.is_lone() {
+        return Replication::default();
+    }
+    // Without a quorum, or without the permission, the rest is still worth showing.
+    let moves = client.moves().await.unwrap_or_default();
+    let ids = survey.cluster.nodes.iter().map(|node| node.id);
+    Replication {
+        partitions: Some(Partitions {
+            moving: moves.len(),
+            ..partitions(survey)
+        }),
+        may_stop: ids.filter(|id| survey.obstacles(*id).is_empty()).collect(),
+        leaving: remove::leaving(client).await.unwrap_or_default(),
+    }
+}
+
+fn listed(ids: &[i32]) -> String {
+    Vec::from_iter(ids.iter().map(i32::to_string)).join(",")
+}
+
+fn partitions(survey: &Survey) -> Partitions {
     let mut counts = Partitions::default();
-    for one in &topics {
-        let mut entries = configs.get(&one.name).into_iter().flatten();
-        let min_isr = entries.find(|entry| entry.name == topic::MIN_ISR);
+    for one in &survey.topics {
         for partition in &one.partitions {
-            let state = topic::state(partition, min_isr.and_then(|it| it.value.as_deref()));
+            let state = topic::state(partition, survey.min_isr.get(&one.name).map(String::as_str));
             counts.total += 1;
             counts.under_replicated += i64::from(!matches!(state, "online" | "offline"));
             counts.under_min_isr += i64::from(state == "under-min-isr");
             counts.offline += i64::from(state == "offline");
         }
     }
-    Ok(counts)
+    counts
 }
 
-fn summarize(global: &Global, cluster: &ClusterDetail, partitions: Option<&Partitions>) {
+fn summarize(global: &Global, cluster: &ClusterDetail, more: &Replication) {
     let count = i64::try_from(cluster.all_nodes().len()).unwrap_or(i64::MAX);
     let controller = cluster.active_controller();
     let controller = controller.map_or("no controller".to_owned(), |id| format!("controller {id}"));
@@ -114,22 +159,35 @@ fn summarize(global: &Global, cluster: &ClusterDetail, partitions: Option<&Parti
     if let Some(quorum) = &cluster.quorum
         && let Some((leader, epoch)) = quorum.leader.zip(quorum.epoch)
     {
-        let voters: Vec<_> = quorum.voters.iter().map(i32::to_string).collect();
-        let voters = voters.join(",");
+        let voters = listed(&quorum.voters);
         say(
             global,
             &format!("quorum · leader {leader} · epoch {epoch} · voters {voters}"),
         );
     }
-    if let Some(counts) = partitions {
+    if let Some(counts) = &more.partitions {
         let line = format!(
-            "{} · {} under-replicated · {} under min ISR · {} offline",
+            "{} · {} under-replicated · {} under min ISR · {} offline · {} moving",
             counted(counts.total, "partition"),
             counts.under_replicated,
             counts.under_min_isr,
-            counts.offline
+            counts.offline,
+            counts.moving
         );
         say(global, &line);
+        let answer = match more.may_stop.is_empty() {
+            true => {
+                "no node may stop now; for the reasons: mainstem cluster may-stop ID".to_owned()
+            }
+            false => format!(
+                "any one of these nodes may stop now: {}",
+                listed(&more.may_stop)
+            ),
+        };
+        say(global, &answer);
+    }
+    if !more.leaving.is_empty() {
+        say(global, &format!("leaving: {}", listed(&more.leaving)));
     }
 }
 
@@ -141,7 +199,7 @@ fn state(cluster: &ClusterDetail, node: i32, is_fenced: bool) -> &'static str {
     }
 }
 
-fn object(cluster: &ClusterDetail, partitions: Option<&Partitions>) -> serde_json::Value {
+fn object(cluster: &ClusterDetail, more: &Replication) -> serde_json::Value {
     let nodes = cluster.all_nodes().into_iter().map(|(node, is_fenced)| {
         let state = state(cluster, node.id, is_fenced);
         json!({"id": node.id, "address": node.address, "rack": node.rack, "state": state})
@@ -156,7 +214,9 @@ fn object(cluster: &ClusterDetail, partitions: Option<&Partitions>) -> serde_jso
         "cluster": cluster.id,
         "controller": cluster.active_controller().unwrap_or(-1),
         "quorum": quorum,
-        "partitions": partitions,
+        "partitions": more.partitions,
+        "may_stop": more.may_stop,
+        "leaving": more.leaving,
         "apis": cluster.apis,
         "nodes": nodes.collect::<Vec<_>>(),
         "features": features.collect::<Vec<_>>(),

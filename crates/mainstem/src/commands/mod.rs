@@ -80,12 +80,12 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Failure
         Command::Config(command) => config::run(global, command).await,
         #[cfg(feature = "products")]
         Command::Status(options) => status::run(global, &options).await,
-        Command::Cluster => cluster::run(global).await,
+        Command::Cluster(options) => cluster::run(global, options.command).await,
         #[cfg(feature = "products")]
         Command::Doctor(options) => doctor::run(global, &options).await,
         #[cfg(feature = "products")]
         Command::Alert(options) => alert::run(global, options).await,
-        Command::Storage(command) => storage::run(global, command),
+        Command::Storage(command) => storage::run(global, command).await,
         Command::Log(command) => log::run(global, command),
         Command::Man { dir } => man::run(global, &dir),
         Command::Completions { shell } => {

@@ -87,10 +87,7 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
         None => mainstem_broker::start(config)?,
         Some(halt) => match runtime.block_on(start_member(config, halt, &mut signals))? {
             Some(node) => node,
-            None => {
-                tell(format, &Halted::Requested.to_string());
-                return Ok(());
-            }
+            None => return halted(Halted::Requested, format),
         },
     };
     #[cfg(feature = "products")]
@@ -111,7 +108,7 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
     if let Some(fault) = runtime.block_on(signal_or_fault(&mut signals, halt.unwrap_or_default())) {
         #[cfg(feature = "products")]
         std::mem::forget(products);
-        return Err(StartError::Cluster(fault.into()).into());
+        return halted(fault, format);
     }
     tell(format, "stopping (Ctrl-C again stops at once)");
     std::thread::spawn(move || {
@@ -128,6 +125,15 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
     drop(products);
     node.stop()?;
     tell(format, "stopped cleanly");
+    Ok(())
+}
+
+/// A removal is no failure, so a service manager doesn't start the node again.
+fn halted(why: Halted, format: LogFormat) -> Result<(), Failure> {
+    if let Halted::Fault(_) = why {
+        return Err(StartError::Cluster(why.into()).into());
+    }
+    tell(format, &why.to_string());
     Ok(())
 }
 

@@ -1,5 +1,7 @@
 //! `mainstem storage …`: inspects, formats and flushes data directories without a node.
 
+mod recover;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -20,7 +22,7 @@ use crate::output::{Column, counted, print, rows, say, warn};
 const RELEASE: &str = "4.4";
 const RELEASE_LEVELS: &[&str] = &["4.4-IV2"];
 
-pub(crate) fn run(global: &Global, command: StorageCommand) -> Result<(), Failure> {
+pub(crate) async fn run(global: &Global, command: StorageCommand) -> Result<(), Failure> {
     match command {
         StorageCommand::RandomUuid if global.json => {
             print(&format!("{}\n", json!({"id": random_id()})))
@@ -34,6 +36,9 @@ pub(crate) fn run(global: &Global, command: StorageCommand) -> Result<(), Failur
                 );
             }
             show(global, &dir, &meta)
+        }
+        StorageCommand::RecoverQuorum { place, dry_run } => {
+            recover::run(global, &formatted(&place)?.0, dry_run).await
         }
         StorageCommand::Flush(place) => flush(global, &place),
         StorageCommand::Format {

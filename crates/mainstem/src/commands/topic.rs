@@ -99,7 +99,7 @@ fn properties(
 pub(super) fn values_of(changes: &[ConfigChange]) -> impl Iterator<Item = (&str, &str)> {
     changes.iter().filter_map(|change| match change {
         ConfigChange::Set(name, value) => Some((name.as_str(), value.as_str())),
-        ConfigChange::Delete(_) => None,
+        ConfigChange::Delete(_) | ConfigChange::Append(..) | ConfigChange::Subtract(..) => None,
     })
 }
 

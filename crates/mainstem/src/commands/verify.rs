@@ -15,8 +15,6 @@ use crate::failure::Failure;
 use screen::Screen;
 use verdict::Verdict;
 
-/// Records per second, without the copies that read-process-write loops make.
-const RATE: u32 = 2_000;
 const PARTITIONS: u16 = 3;
 /// With `--chaos`, the time between two kills.
 const KILL_EVERY: Duration = Duration::from_secs(3);
@@ -92,7 +90,7 @@ async fn run_rounds(
         let workload = Options {
             seed: seed(),
             duration,
-            rate: RATE,
+            rate: options.rate,
             partitions: PARTITIONS,
         };
         let mut next_kill = KILL_EVERY;

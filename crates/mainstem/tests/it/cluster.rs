@@ -11,8 +11,8 @@ use crate::examples::reserve_port;
 use crate::node::{BINARY, Node, run, signal};
 use crate::sql::{check, sql};
 
-struct Nodes {
-    dir: tempfile::TempDir,
+pub(crate) struct Nodes {
+    pub(crate) dir: tempfile::TempDir,
     /// The ports of each node: for clients, and for the cluster.
     ports: [[TcpSocket; 2]; 3],
 }
@@ -22,14 +22,14 @@ fn address(socket: &TcpSocket) -> String {
 }
 
 impl Nodes {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             dir: tempfile::tempdir().unwrap(),
             ports: std::array::from_fn(|_| [reserve_port(), reserve_port()]),
         }
     }
 
-    fn command(&self, at: usize) -> Command {
+    pub(crate) fn command(&self, at: usize) -> Command {
         let [kafka, cluster] = &self.ports[at];
         let list = self.ports.each_ref().map(|[_, cluster]| address(cluster));
         let mut command = Node::server(&self.dir.path().join(at.to_string()), &address(kafka));
@@ -53,11 +53,27 @@ impl Nodes {
     }
 
     fn start_all(&self) -> Vec<Node> {
-        std::thread::scope(|scope| {
-            let starts = [0, 1, 2].map(|at| scope.spawn(move || self.start(at)));
-            starts.map(|start| start.join().unwrap()).into()
-        })
+        together(|at| self.start(at))
     }
+}
+
+/// Starts three nodes at once, because each waits for the others.
+pub(crate) fn together<T: Send>(start: impl Fn(usize) -> T + Sync) -> Vec<T> {
+    let start = &start;
+    std::thread::scope(|scope| {
+        let starts = [0, 1, 2].map(|at| scope.spawn(move || start(at)));
+        starts.map(|start| start.join().unwrap()).into()
+    })
+}
+
+/// Starts a node that must wait, and stops it once it has said why.
+pub(crate) fn await_words(mut command: Command, words: &str) {
+    let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().contains(words)));
+    signal("TERM", child.id());
+    assert!(lines.any(|line| line.unwrap().contains("stopped before it had joined")));
+    assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
 fn produce(node: &Node, ids: std::ops::Range<u32>) {
@@ -108,13 +124,7 @@ fn records_and_a_view_outlive_a_node_and_then_all() {
 #[test]
 fn a_waiting_node_names_its_peers_and_stops_on_a_signal() {
     let cluster = Nodes::new();
-    let mut child = cluster.command(0).stderr(Stdio::piped()).spawn().unwrap();
-    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
-    let missing = address(&cluster.ports[2][1]);
-    assert!(lines.any(|line| line.unwrap().contains(&missing)));
-    signal("TERM", child.id());
-    assert!(lines.any(|line| line.unwrap().contains("stopped before it had joined")));
-    assert_eq!(child.wait().unwrap().code(), Some(0));
+    await_words(cluster.command(0), &address(&cluster.ports[2][1]));
 }
 
 #[test]

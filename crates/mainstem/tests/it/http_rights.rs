@@ -29,7 +29,7 @@ pub(crate) fn start(dir: &std::path::Path, level: &str) -> Secured {
 }
 
 /// Sends `USER SERVICE METHOD PATH [BODY]` over HTTPS. The user `-` doesn't log in. Returns the body and the status.
-fn request(secured: &Secured, line: &str, header: &str) -> String {
+pub(crate) fn request(secured: &Secured, line: &str, header: &str) -> String {
     let words: Vec<&str> = line.splitn(5, ' ').collect();
     let url = secured
         .node

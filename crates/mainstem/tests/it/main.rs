@@ -65,6 +65,8 @@ mod schema_records;
 #[cfg(feature = "products")]
 mod schemas;
 mod secure_clients;
+#[cfg(feature = "products")]
+mod secure_cluster;
 mod secure_server;
 #[cfg(feature = "products")]
 mod secure_sql;

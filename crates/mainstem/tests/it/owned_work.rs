@@ -9,7 +9,7 @@ use crate::node::run;
 use crate::secured::{Secured, fails, succeeded};
 
 /// Runs SQL through the console, so that the user owns what it creates.
-fn sql(secured: &Secured, user: &str, statements: &str) -> String {
+pub(crate) fn sql(secured: &Secured, user: &str, statements: &str) -> String {
     let options = format!(
         "sql --command-config {}/admin.properties",
         secured.dir.display()

@@ -49,12 +49,16 @@ impl Shell {
     /// Kills the node, if there is one, and starts another.
     fn start(&mut self, options: &str) {
         self.node = None;
+        self.node = Some(self.spawn(options));
+    }
+
+    fn spawn(&self, options: &str) -> Node {
         let addresses = "--listen 127.0.0.1:0 --http 127.0.0.1:0";
         let mut server = self.command(&format!("exec mainstem server {addresses} {options}"));
         server.envs(["MAINSTEM_REGISTRY", "MAINSTEM_CONNECT"].map(|name| (name, "127.0.0.1:0")));
         let mut node = Node::spawn(server);
         node.listen();
-        self.node = Some(node);
+        node
     }
 
     fn command(&self, line: &str) -> Command {

@@ -1,7 +1,7 @@
 //! What the workers know about each other, so that each task runs where it can.
 
 use mainstem_jobs::team::Member;
-use mainstem_security::Site;
+use mainstem_security::{Home, Site};
 
 use crate::ownership::CHECKS_OWNERS;
 use crate::topics::configs::Definition;
@@ -34,9 +34,15 @@ impl Abilities {
 }
 
 /// Whether a connector suits a worker. If no worker has what it needs, any takes its tasks, and their statuses explain that.
-pub(crate) fn suits(team: &[Abilities], worker: usize, definition: &Definition) -> bool {
+pub(crate) fn suits(
+    team: &[Abilities],
+    worker: usize,
+    definition: &Definition,
+    home: Option<&Home>,
+) -> bool {
     let is_able = |one: &Abilities| {
-        (one.checks_owners || definition.runs_as.is_none()) && definition.away(&one.site).is_none()
+        (one.checks_owners || definition.runs_as.is_none())
+            && home.is_none_or(|home| one.site.has(home))
     };
     team.get(worker).is_some_and(is_able) || !team.iter().any(is_able)
 }

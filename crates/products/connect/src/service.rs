@@ -6,7 +6,7 @@ use std::time::Instant;
 use mainstem_client::{Cluster, OffsetSpec};
 use mainstem_jobs::Host;
 use mainstem_jobs::team::Member;
-use mainstem_security::Site;
+use mainstem_security::{Home, Site};
 use mainstem_stdx::Secret;
 use tokio::sync::{Notify, OnceCell};
 
@@ -16,8 +16,9 @@ use crate::limits::{CREATION_TIME, RETRY_FIRST};
 use crate::loggers::Loggers;
 use crate::metrics::TaskMetrics;
 use crate::options::ConnectOptions;
-use crate::plan::Environment;
+use crate::plan::{Environment, check};
 use crate::redrives::Redrives;
+use crate::topics::configs::Definition;
 use crate::topics::{Names, Topics};
 
 pub(crate) struct Service {
@@ -36,6 +37,21 @@ pub(crate) struct Service {
 }
 
 impl Service {
+    /// A connector's stored home. One that a lone node has left to its cluster has that node's, unless it certainly needs no file.
+    pub(crate) fn home_of(&self, definition: &Definition) -> Option<Home> {
+        let may_need_files = |_: &Home| {
+            let plan = check(&self.environment, &definition.properties).plan;
+            plan.ok().is_none_or(|plan| plan.local_path().is_some())
+        };
+        let stored = definition.local.as_ref().map(|local| local.home.clone());
+        stored.or_else(|| self.site.inherited_home().filter(may_need_files))
+    }
+
+    /// A connector's home, if this worker doesn't have it.
+    pub(crate) fn away(&self, definition: &Definition) -> Option<Home> {
+        self.home_of(definition).filter(|home| !self.site.has(home))
+    }
+
     pub(crate) fn new(options: ConnectOptions, site: Site) -> Self {
         Self {
             environment: Environment {

@@ -171,7 +171,9 @@ impl Definitions for Following {
     }
 
     fn share(&self, team: &Team) -> BTreeSet<TaskId> {
-        self.topics.configs.read(|configs| share(configs, team))
+        self.topics
+            .configs
+            .read(|configs| share(&self.service, configs, team))
     }
 
     fn update(&self, task: &TaskId, slot: &mut Slot<Run>) -> bool {
@@ -237,7 +239,7 @@ impl Definitions for Following {
 }
 
 /// The tasks of this worker.
-fn share(configs: &Configs, team: &Team) -> BTreeSet<TaskId> {
+fn share(service: &Service, configs: &Configs, team: &Team) -> BTreeSet<TaskId> {
     let tasks = configs.all().flat_map(|(name, definition)| {
         (0..definition.tasks()).map(|index| TaskId::new(name, index))
     });
@@ -245,11 +247,16 @@ fn share(configs: &Configs, team: &Team) -> BTreeSet<TaskId> {
     let names: Vec<String> = tasks.keys().cloned().collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let all: Vec<Abilities> = team.workers.iter().map(Abilities::of).collect();
+    let homes = BTreeMap::from_iter(
+        configs
+            .all()
+            .map(|(name, it)| (name, (it, service.home_of(it)))),
+    );
     let suits = |worker: usize, name: &str| {
-        let definition = tasks
-            .get(name)
-            .and_then(|task| configs.get(&task.connector));
-        definition.is_none_or(|definition| abilities::suits(&all, worker, definition))
+        let found = tasks.get(name).and_then(|task| homes.get(&task.connector));
+        found.is_none_or(|(definition, home)| {
+            abilities::suits(&all, worker, definition, home.as_ref())
+        })
     };
     team.mine(&names, suits)
         .into_iter()

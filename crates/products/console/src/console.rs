@@ -24,12 +24,16 @@ use crate::limits::{CLUSTER_TIMEOUT, FIXED_SPAN_MS};
 use crate::tokens::Tokens;
 use crate::visible::Visible;
 
+type Addresses = dyn Fn() -> Vec<(i32, String)> + Send + Sync;
+
 /// What a console shows.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct ConsoleOptions {
     pub cluster: ClusterOptions,
     /// The address of the cluster in the commands that pages show.
     pub bootstrap: String,
+    /// Where clients reach the other nodes, by id.
+    pub other_nodes: Arc<Addresses>,
     pub registry: Option<Endpoint>,
     pub connect: Option<Endpoint>,
     /// The topic with the configurations of connectors, if it is known.
@@ -200,11 +204,12 @@ impl UserConsole {
             return Ok(all);
         }
         let (mut shown, options) = (self.visible().snapshot(&all), &self.shared.options);
-        // The monitor reaches the node through a listener that nobody else can use.
+        // The monitor reaches the nodes through a listener that nobody else can use.
+        let others = (options.other_nodes)();
         for node in &mut shown.nodes {
-            if node.address == options.cluster.bootstrap {
-                node.address.clone_from(&options.bootstrap);
-            }
+            let other = others.iter().find(|(id, _)| *id == node.id);
+            node.address
+                .clone_from(other.map_or(&options.bootstrap, |(_, address)| address));
         }
         Ok(Arc::new(shown))
     }

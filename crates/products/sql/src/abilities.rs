@@ -74,7 +74,7 @@ pub(crate) fn suited(team: &[Abilities], ids: &[&str], job: &Definition) -> Vec<
         (0..team.len()).filter(|at| suits(&team[*at])).collect()
     };
     let or = |first: Vec<usize>, second| if first.is_empty() { second } else { first };
-    if let Some(home) = &job.home {
+    if let Some(home) = &team.iter().find_map(|one| job.home_in(&one.site)) {
         // A worker without the files only reports that the sink waits.
         let at_home = able(&|one| one.allow(file) && one.site.has(home));
         return or(at_home, able(&|one| !one.site.has(home)));
@@ -145,6 +145,22 @@ mod tests {
             ..Definition::new(Kind::Sink)
         };
         assert_eq!(suited(&team, &IDS, &job), [0]);
+        let grown = team.clone().map(|one| Abilities {
+            site: one.site.grown_from(Some("node 3".to_owned())),
+            ..one
+        });
+        assert_eq!(suited(&grown, &IDS, &job), [0]);
+        assert_eq!(
+            suited(
+                &grown,
+                &IDS,
+                &Definition {
+                    near: None,
+                    ..job.clone()
+                }
+            ),
+            [2]
+        );
         job.home = team[1].site.home_of("/srv/db".as_ref());
         assert_eq!(suited(&team, &IDS, &job), [1, 2]);
         assert_eq!(suited(&team[..1], &IDS[..1], &job), [0], "to report");

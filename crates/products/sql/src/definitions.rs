@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 
 use mainstem_client::stored::{Unreadable, Version, field};
 use mainstem_client::{Cluster, LogTable, TableError};
-use mainstem_security::Home;
+use mainstem_security::{Home, Site};
 use mainstem_stdx::Backoff;
 use serde::{Deserialize, Serialize};
 
@@ -56,6 +56,7 @@ pub(crate) struct Definition {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) home: Option<Home>,
     /// The id of the shared directory in which the sink's author saw the file. A node with that directory gets the sink first.
+    /// It is empty if the author saw none, but worked on a cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) near: Option<String>,
     /// The topic for what a job can't process. Empty for sources and tables.
@@ -81,6 +82,14 @@ pub(crate) struct Definition {
 }
 
 impl Definition {
+    /// Its stored home. A sink that a lone node has left to its cluster has that node's.
+    pub(crate) fn home_in(&self, site: &Site) -> Option<Home> {
+        let is_inherited = self.file.is_some() && self.near.is_none();
+        self.home
+            .clone()
+            .or(site.inherited_home().filter(|_| is_inherited))
+    }
+
     /// A definition without a statement, rows and inputs. Its number is set when it is stored.
     pub(crate) fn new(kind: Kind) -> Self {
         Self {

@@ -24,6 +24,9 @@ pub struct Site {
     has_all_files: bool,
     working_directory: String,
     directories: Vec<Directory>,
+    /// The lone node from which the cluster has grown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    origin: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +65,7 @@ impl Site {
         let working_directory = std::env::current_dir().unwrap_or_default();
         Self {
             node: None,
+            origin: None,
             has_all_files: false,
             working_directory: working_directory.display().to_string(),
             directories: shared(files).iter().map(directory).collect(),
@@ -78,6 +82,20 @@ impl Site {
             has_all_files: *files == Files::Anywhere,
             ..Self::survey(files)
         }
+    }
+
+    #[must_use]
+    pub fn grown_from(self, origin: Option<String>) -> Self {
+        Self { origin, ..self }
+    }
+
+    /// The home of the jobs that a lone node has left to its cluster. They have stored none.
+    pub fn inherited_home(&self) -> Option<Home> {
+        Some(Home {
+            node: self.origin.clone()?,
+            directory: None,
+            working_directory: None,
+        })
     }
 
     /// The id of the innermost directory with a marker that contains a path of this machine.
@@ -120,7 +138,8 @@ impl Site {
     /// True if a job with this home finds its own files here.
     pub fn has(&self, home: &Home) -> bool {
         let has_directory = match &home.directory {
-            _ if self.has_all_files => true,
+            // The path of an inherited job may be relative.
+            _ if self.has_all_files && Some(home) != self.inherited_home().as_ref() => true,
             Some(wanted) if wanted.id.is_some() => self.directories.contains(wanted),
             _ => self.node.as_ref() == Some(&home.node),
         };

@@ -75,7 +75,7 @@ pub struct Accepted {
 }
 
 /// A client with a valid certificate.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Peer {
     /// As Java prints it: `CN=alice,O=Example`.
     pub subject: String,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use arc_swap::ArcSwap;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use rustls::sign::SingleCertAndKey;
@@ -14,7 +15,11 @@ pub type ClientStream = tokio_rustls::client::TlsStream<TcpStream>;
 
 /// Opens TLS connections. Clones share their sessions.
 #[derive(Clone)]
-pub struct TlsConnector(Arc<ClientConfig>);
+pub struct TlsConnector {
+    config: Arc<ArcSwap<ClientConfig>>,
+    /// Replaces the host as the name that the server must have.
+    name: Option<&'static str>,
+}
 
 impl TlsConnector {
     /// Reads the stores. Without a truststore, the client trusts the system's certificate authorities.
@@ -40,7 +45,18 @@ impl TlsConnector {
             }
             None => builder.with_no_client_auth(),
         };
-        Ok(Self(Arc::new(config)))
+        let config = Arc::new(ArcSwap::from_pointee(config));
+        Ok(Self { config, name: None })
+    }
+
+    pub(super) fn expecting(&self, name: &'static str) -> Self {
+        let (config, name) = (self.config.clone(), Some(name));
+        Self { config, name }
+    }
+
+    /// Gives the stores of another connector to this one and to its clones.
+    pub(super) fn replace(&self, other: &Self) {
+        self.config.store(other.config.load_full());
     }
 
     /// The certificates of the truststore, as DER. Empty without a truststore.
@@ -56,15 +72,15 @@ impl TlsConnector {
         stream: TcpStream,
     ) -> Result<ClientStream, HandshakeError> {
         let bare = host.trim_start_matches('[').trim_end_matches(']');
-        let name = ServerName::try_from(bare.to_owned())
+        let name = ServerName::try_from(self.name.unwrap_or(bare).to_owned())
             .map_err(|_| HandshakeError::Host(host.to_owned()))?;
-        let connector = tokio_rustls::TlsConnector::from(self.0.clone());
+        let connector = tokio_rustls::TlsConnector::from(self.config.load_full());
         Ok(connector.connect(name, stream).await?)
     }
 
     /// For HTTP clients: reqwest's `use_preconfigured_tls` takes this.
     pub fn config(&self) -> ClientConfig {
-        (*self.0).clone()
+        (**self.config.load()).clone()
     }
 }
 

@@ -1,5 +1,6 @@
 //! Creates a certificate authority, and server certificates that it signs. All keys are P-256, which signs 15 times faster than RSA.
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
@@ -11,6 +12,9 @@ use rcgen::{
 };
 use x509_parser::extensions::GeneralName;
 use x509_parser::pem::parse_x509_pem;
+
+use super::{StoreError, pem};
+use crate::sasl::random_bytes;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Every client has a copy of the authority, so it should outlive the node.
@@ -44,12 +48,74 @@ impl Generated {
         })
     }
 
+    /// A client may trust several authorities, and finds them by name. So each has its own.
+    pub fn random_authority(now: SystemTime) -> Result<Self, GenerateError> {
+        Self::authority(
+            &format!("Mainstem CA {:08x}", u32::from_be_bytes(random_bytes())),
+            now,
+        )
+    }
+
+    /// The key, and then the certificate.
+    pub fn pem(&self) -> String {
+        format!("{}{}", self.key.reveal(), self.certificate)
+    }
+
+    /// Reads any number of texts of [`Self::pem`].
+    pub fn parse(text: &[u8]) -> Result<Vec<Self>, StoreError> {
+        let (keys, certificates) = (
+            pem::all(text, "PRIVATE KEY")?,
+            pem::all(text, "CERTIFICATE")?,
+        );
+        let pairs = keys
+            .iter()
+            .zip(&certificates)
+            .map(|(key, certificate)| Self {
+                certificate: pem::encode("CERTIFICATE", certificate),
+                key: Secret::new(pem::encode("PRIVATE KEY", key)),
+            });
+        match keys.len().cmp(&certificates.len()) {
+            Ordering::Less => Err(StoreError::NoKey),
+            Ordering::Equal => Ok(pairs.collect()),
+            Ordering::Greater => Err(StoreError::NoCertificate),
+        }
+    }
+
+    /// The text for a truststore.
+    pub fn certificates(all: &[Self]) -> String {
+        all.iter().map(|one| one.certificate.as_str()).collect()
+    }
+
+    pub(super) fn is_authority(&self) -> bool {
+        let block = parse_x509_pem(self.certificate.as_bytes());
+        block.is_ok_and(|(_, block)| block.parse_x509().is_ok_and(|it| it.is_ca()))
+    }
+
     /// Creates a server certificate for host names and addresses. `self` is the authority.
     pub fn issue(&self, names: &[String], now: SystemTime) -> Result<Self, GenerateError> {
-        let mut params = params("Mainstem node", names, now, SERVER_DAYS)?;
+        self.sign(params("Mainstem node", names, now, SERVER_DAYS)?)
+    }
+
+    /// Like [`Self::issue`], for a server that is also a client.
+    pub(super) fn issue_for_peer(
+        &self,
+        subject: &str,
+        names: &[String],
+        now: SystemTime,
+    ) -> Result<Self, GenerateError> {
+        let mut params = params(subject, names, now, SERVER_DAYS)?;
+        params
+            .extended_key_usages
+            .push(ExtendedKeyUsagePurpose::ClientAuth);
+        self.sign(params)
+    }
+
+    fn sign(&self, mut params: CertificateParams) -> Result<Self, GenerateError> {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+        params
+            .extended_key_usages
+            .push(ExtendedKeyUsagePurpose::ServerAuth);
         // Python 3.13 rejects certificates without it.
         params.use_authority_key_identifier_extension = true;
         let signer = KeyPair::from_pem(self.key.reveal())?;

@@ -23,6 +23,17 @@ pub(super) fn all(pem: &[u8], wanted: &str) -> Result<Vec<Vec<u8>>, StoreError> 
     blocks.map(|(_, body)| decode(body)).collect()
 }
 
+/// One block, with lines of 64 characters.
+pub(super) fn encode(label: &str, der: &[u8]) -> String {
+    let lines = der
+        .chunks(48)
+        .map(|line| BASE64_STANDARD.encode(line) + "\n");
+    format!(
+        "-----BEGIN {label}-----\n{}-----END {label}-----\n",
+        lines.collect::<String>()
+    )
+}
+
 /// The first private key.
 pub(super) fn key(pem: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, StoreError> {
     let text = text(pem);

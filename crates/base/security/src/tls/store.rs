@@ -3,6 +3,7 @@
 //! A file's first bytes decide its format, not `ssl.keystore.type`: Java opens PKCS#12 files under the type JKS, and `keytool` writes them by default.
 
 use std::io::Read;
+use std::path::Path;
 
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -100,7 +101,7 @@ impl Source {
         }
         if name.ends_with(".location") {
             let place = format!("{name} = {}", value.escape_debug());
-            return match read_file(value) {
+            return match read_file(value.as_ref()) {
                 Ok(bytes) => Ok(Some(Self { place, bytes })),
                 Err(cause) => Err(TlsError::Store { place, cause }),
             };
@@ -122,7 +123,7 @@ impl Source {
     }
 }
 
-fn read_file(path: &str) -> Result<Vec<u8>, StoreError> {
+pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, StoreError> {
     // Opening a pipe would block forever.
     let file = std::fs::metadata(path)?;
     if !file.is_file() || file.len() > STORE_BYTES_MAX {

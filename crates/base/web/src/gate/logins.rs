@@ -9,7 +9,7 @@ use aws_lc_rs::{constant_time, hmac};
 use axum::http::StatusCode;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64_URL, Engine};
 use mainstem_access::{AuditAction, AuditEvent, Authority, Caller, Login, Principal, Surface};
-use mainstem_security::sasl::random_bytes;
+use mainstem_security::sasl::{fingerprint, random_bytes};
 use mainstem_stdx::{Secret, lock};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use super::Peer;
 use super::attempts::{Attempt, Attempts, Verdict};
 use super::sessions::{Digest, Kind, Session, Sessions};
+use super::shared::Shared;
 use crate::ApiError;
 use crate::limits::{FAILURE_DELAY, PASSWORD_CHECKS_MAX, USER_BYTES_MAX};
 
@@ -33,6 +34,7 @@ pub(crate) enum LoginError {
     Certificate,
     Blocked,
     Full,
+    NotStored,
 }
 
 impl From<LoginError> for ApiError {
@@ -56,6 +58,10 @@ impl From<LoginError> for ApiError {
                 StatusCode::TOO_MANY_REQUESTS,
                 "Too many logins from this address have failed. Try again in a minute.",
             ),
+            LoginError::NotStored => (
+                StatusCode::SERVICE_UNAVAILABLE,
+                "The cluster has no majority of its voters, or too many sessions. Try again later.",
+            ),
             LoginError::Full => (
                 StatusCode::SERVICE_UNAVAILABLE,
                 "The node has too many sessions. Try again later.",
@@ -70,13 +76,18 @@ pub(crate) struct Logins {
     /// Random, and never leaves the process.
     key: hmac::Key,
     attempts: Mutex<Attempts>,
+    /// Those that only this process knows. Their times count from `started`.
     sessions: Mutex<Sessions>,
+    started: Instant,
+    shared: Option<Shared>,
     checks: Semaphore,
 }
 
 impl Logins {
     pub(super) fn new(authority: Arc<dyn Authority>) -> Self {
         Self {
+            shared: authority.sessions().map(Shared::new),
+            started: Instant::now(),
             authority,
             key: hmac::Key::new(hmac::HMAC_SHA256, &random_bytes::<32>()),
             attempts: Mutex::default(),
@@ -161,7 +172,7 @@ impl Logins {
     }
 
     /// Starts a session, and returns its secret.
-    pub(crate) fn open(
+    pub(crate) async fn open(
         &self,
         kind: Kind,
         login: Login,
@@ -172,27 +183,53 @@ impl Logins {
         } else {
             ""
         };
-        let secret = format!("{prefix}{}", BASE64_URL.encode(random_bytes::<32>()));
-        let session = Session::new(kind, login, Instant::now(), lifetime);
-        match lock(&self.sessions).insert(self.digest("session", &secret), session) {
+        let draw = || {
+            let secret = format!("{prefix}{}", BASE64_URL.encode(random_bytes::<32>()));
+            (fingerprint(secret.as_bytes()), secret)
+        };
+        if let Some(shared) = &self.shared {
+            let (digest, secret) = draw();
+            match (
+                shared.open(digest, kind, login.clone(), lifetime).await,
+                kind,
+            ) {
+                (true, _) => return Ok(Secret::new(secret)),
+                (false, Kind::Token) => return Err(LoginError::NotStored),
+                // The console is needed most when the cluster is broken.
+                (false, Kind::Cookie) => {}
+            }
+        }
+        // The shared session may exist in spite of the error. With the same secret, it would outlive a logout.
+        let (digest, secret) = draw();
+        let session = Session::new(kind, login, self.started.elapsed(), lifetime);
+        match lock(&self.sessions).insert(digest, session) {
             true => Ok(Secret::new(secret)),
             false => Err(LoginError::Full),
         }
     }
 
     /// The session with a secret, unless it has ended.
-    pub(crate) fn visit(&self, kind: Kind, secret: &str) -> Option<(Digest, Login)> {
-        let digest = self.digest("session", secret);
-        let login = lock(&self.sessions).visit(&digest, kind, Instant::now())?;
+    pub(crate) async fn visit(&self, kind: Kind, secret: &str) -> Option<(Digest, Login)> {
+        let digest = fingerprint(secret.as_bytes());
+        let own = lock(&self.sessions).visit(&digest, kind, self.started.elapsed());
+        let login = match own {
+            Some(login) => login,
+            None => self.shared.as_ref()?.visit(&digest, kind).await?,
+        };
         self.authority.is_current(&login).then_some((digest, login))
     }
 
     pub(crate) fn is_open(&self, digest: &Digest) -> bool {
-        lock(&self.sessions).is_live(digest, Instant::now())
+        lock(&self.sessions).is_live(digest, self.started.elapsed())
+            || (self.shared.as_ref()).is_some_and(|it| it.live(digest).is_some())
     }
 
-    pub(crate) fn close(&self, digest: &Digest) {
+    pub(crate) async fn close(&self, digest: &Digest) -> Result<(), LoginError> {
         lock(&self.sessions).remove(digest);
+        match &self.shared {
+            Some(shared) if !shared.close(digest).await => Err(LoginError::NotStored),
+            _ => Ok(()),
+        }
     }
 
     /// A user name and a password with which this process acts as a caller. They are valid on one port, and only from this machine.

@@ -171,7 +171,7 @@ impl Site {
         let visitor = self.get(REMOTE, &basic("ann:right")).await.unwrap();
         format!(
             "Authorization: Bearer {}",
-            visitor.issue_token(lifetime).unwrap().reveal()
+            visitor.issue_token(lifetime).await.unwrap().reveal()
         )
     }
 
@@ -335,7 +335,7 @@ async fn a_new_password_ends_every_credential_and_its_streams() {
     .await;
     let visitors: Vec<Visitor> = visitors.into_iter().map(Result::unwrap).collect();
     assert!(visitors.iter().all(Visitor::is_current));
-    assert!(visitors[1].issue_token(TOKEN_LIFETIME_MAX).is_err());
+    assert!(visitors[1].issue_token(TOKEN_LIFETIME_MAX).await.is_err());
     *site.users.password.lock().unwrap() = "new";
     for (credential, visitor) in credentials.iter().zip(visitors) {
         assert_eq!(site.status(REMOTE, credential).await, 401, "{credential}");
@@ -352,7 +352,12 @@ async fn sessions_and_tokens_end() {
         site.cookie("ann").await,
     ];
     let (token, began) = (site.token(2 * SESSION_LIFETIME).await, Instant::now());
-    site.get(REMOTE, &closed).await.unwrap().log_out();
+    site.get(REMOTE, &closed)
+        .await
+        .unwrap()
+        .log_out()
+        .await
+        .unwrap();
     assert_eq!(site.status(REMOTE, &closed).await, 401);
     let stream = site.get(REMOTE, &idle).await.unwrap();
     while site.status(REMOTE, &busy).await == 200 {

@@ -57,7 +57,7 @@ fn only_the_own_login_acts_as_a_caller() {
         let refused = other.credentials(caller.as_ref());
         assert!(matches!(refused, Err(SecurityError::NotOwnLogin)));
     }
-    let own = Security::own_login("node", Secret::new("s3cret"));
+    let own = Security::own_login("node", Secret::new("s3cret"), None);
     let credentials = own.credentials(caller.as_ref()).unwrap().unwrap();
     assert_eq!(credentials.act_as.as_deref(), Some("User:alice@10.0.0.5"));
     assert!(own.user_and_password().is_none());

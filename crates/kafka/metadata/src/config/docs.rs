@@ -141,8 +141,8 @@ const OWN: &[PropertyDoc] = &[
 ];
 
 /// Properties that Apache Kafka's broker doesn't define.
-pub fn own_properties() -> &'static [PropertyDoc] {
-    OWN
+pub fn own_properties() -> impl Iterator<Item = PropertyDoc> {
+    OWN.iter().copied().chain(super::cluster::docs())
 }
 
 /// All properties: those of topics, those of brokers, and our own.
@@ -168,5 +168,5 @@ pub fn property_docs() -> impl Iterator<Item = PropertyDoc> {
             served: doc.served,
         })
     });
-    topics.chain(brokers).chain(OWN.iter().copied())
+    topics.chain(brokers).chain(own_properties())
 }

@@ -3,6 +3,7 @@
 //! `definitions` holds the tables. This file holds their types, the errors and the lookups.
 
 mod check;
+pub mod cluster;
 mod contract;
 mod definitions;
 mod docs;

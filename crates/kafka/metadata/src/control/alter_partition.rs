@@ -1,4 +1,4 @@
-//! AlterPartition (key 56): a leader changes its ISR (KIP-497, KIP-903). The leader epoch stays.
+//! AlterPartition (key 56): a leader changes its ISR (KIP-497, KIP-903). That may end a reassignment.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use mainstem_protocol::messages::alter_partition_response::{PartitionData, Topic
 use mainstem_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse, MetadataRecord};
 
 use super::Decision;
-use super::partition_change::{PartitionChange, RECOVERED, RECOVERING, TopicRules};
+use super::partition_change::{Candidates, PartitionChange, RECOVERED, RECOVERING, TopicRules};
 use crate::{MetadataImage, PartitionState, Topic};
 
 /// Each partition succeeds or fails on its own. The response must wait for the commit, also a rejection.
@@ -82,9 +82,15 @@ fn alter(
     }
     change.set_isr(isr.clone());
     change.set_recovery(proposal.leader_recovery_state);
+    if state.is_moving() {
+        change.finish_move(&Candidates::new(image));
+    }
     let record = change.record();
     let partition_epoch = state.partition_epoch + i32::from(record.is_some());
     records.extend(record);
+    if change.ends_leader_epoch() {
+        return Err(ErrorCode::NewLeaderElected);
+    }
     Ok(PartitionData {
         partition_index: index,
         error_code: 0,

@@ -6,9 +6,18 @@ use mainstem_protocol::messages::{MetadataRecord, TopicRecord};
 use mainstem_protocol::{Str, Uuid};
 
 use super::configs::{current, difference};
-use super::placement::new_partition;
+use super::features::is_cluster;
+use super::min_isr::min_isr;
+use super::placement::{Placer, new_partition};
 use crate::image::partition_record;
+use crate::limits::NODES_MIN;
 use crate::{AUDIT_TOPIC, ConfigResource, MetadataImage, Topic};
+
+/// A client could otherwise lose or hold up events through the cluster's defaults.
+const DURABLE: [(&str, &str); 2] = [
+    ("min.insync.replicas", "2"),
+    ("unclean.leader.election.enable", "false"),
+];
 
 /// What the audit topic must look like.
 #[derive(Clone, Debug)]
@@ -16,7 +25,7 @@ pub struct AuditTopic {
     /// The id to use if the topic doesn't exist.
     pub new_id: Uuid,
     pub broker: i32,
-    pub partitions: i32,
+    pub partitions: usize,
     pub configs: BTreeMap<Str, Str>,
 }
 
@@ -36,14 +45,25 @@ pub fn prepare_audit_topic(image: &MetadataImage, wanted: &AuditTopic) -> Vec<Me
         &new
     });
     let resource = ConfigResource::topic(&name);
-    records.extend(difference(
-        &resource,
-        &current(image, &resource),
-        &wanted.configs,
-    ));
-    let state = new_partition(image, vec![wanted.broker]);
-    for index in (0..wanted.partitions).skip(topic.partitions.len()) {
-        records.push(partition_record(topic, index, &state).into());
+    let mut configs = wanted.configs.clone();
+    if is_cluster(image) {
+        configs.extend(DURABLE.map(|(name, value)| (Str::from(name), Str::from(value))));
+    }
+    records.extend(difference(&resource, &current(image, &resource), &configs));
+    let missing = topic.partitions.len()..wanted.partitions;
+    let placed = match is_cluster(image) {
+        true => Placer::new(image, topic.id, min_isr(image, &name)).place(missing, NODES_MIN),
+        false => Ok(vec![
+            new_partition(image, vec![wanted.broker]);
+            missing.len()
+        ]),
+    };
+    // Too few nodes have joined so far.
+    let Ok(placed) = placed else {
+        return Vec::new();
+    };
+    for (index, state) in (0..).skip(topic.partitions.len()).zip(&placed) {
+        records.push(partition_record(topic, index, state).into());
     }
     records
 }

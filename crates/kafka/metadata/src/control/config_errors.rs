@@ -29,6 +29,16 @@ pub enum BrokerConfigError {
     Value(#[from] ConfigError),
     #[error("Cannot update these configs dynamically: [{name}]")]
     NotDynamic { name: String },
+    #[error("{name} can only be set for all brokers.")]
+    OnlyForAll { name: String },
+    #[error("The cluster has no node {id}.")]
+    NoSuchNode { id: i32 },
+    #[error("Too few nodes would remain: {left}, and {who} needs {needed}. Add a node first.")]
+    TooFewNodes {
+        left: usize,
+        who: String,
+        needed: usize,
+    },
     #[error(
         "{name} has a placeholder, and those work only in the properties file; send the value itself"
     )]

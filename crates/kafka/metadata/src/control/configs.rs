@@ -17,8 +17,10 @@ use super::create_topics::check_topic_name;
 use super::errors::fields;
 use super::min_isr::prepare_min_isr;
 use crate::config::{
-    Contract, ValueType, broker_config, check_broker_value, check_topic_value, topic_config,
+    Contract, ValueType, broker_config, check_broker_value, check_topic_value, cluster,
+    topic_config,
 };
+use crate::limits::NODES_MIN;
 use crate::{AUDIT_TOPIC, ConfigResource, METADATA_TOPIC, MetadataImage, is_internal};
 
 /// Checks that a resource is valid, and that its type has configurations. Whether a topic exists is checked after its values, see
@@ -83,6 +85,10 @@ fn check_value(
             let name = name.to_owned();
             return Err(AlterConfigsError::UnknownLogger { name });
         }
+        _ if !resource.name.is_empty() && cluster::is_only_for_all(name) => {
+            let name = name.to_owned();
+            return Err(BrokerConfigError::OnlyForAll { name }.into());
+        }
         _ => check_broker_property(name, value)?,
     }
     Ok(())
@@ -90,7 +96,8 @@ fn check_value(
 
 fn check_broker_property(name: &str, value: &str) -> Result<(), BrokerConfigError> {
     let Some(row) = broker_config(name) else {
-        return Ok(()); // a custom property: Apache Kafka keeps it for plug-ins
+        // An unknown property passes: Apache Kafka keeps it for plug-ins.
+        return Ok(cluster::check(name, value)?);
     };
     if !row.dynamic {
         let name = name.to_owned();
@@ -102,7 +109,7 @@ fn check_broker_property(name: &str, value: &str) -> Result<(), BrokerConfigErro
 fn value_type(resource: &ConfigResource, name: &str) -> Option<ValueType> {
     match resource.resource_type {
         ConfigResource::TOPIC => topic_config(name).map(|row| row.value_type),
-        _ => broker_config(name).map(|row| row.value_type),
+        _ => (broker_config(name).map(|row| row.value_type)).or(cluster::value_type(name)),
     }
 }
 
@@ -181,9 +188,46 @@ fn check_all(
             check_together(&resource.name, after)?;
             check_topic(image, resource)
         }
-        ConfigResource::BROKER => Ok(check_broker(image, resource, after)?),
+        ConfigResource::BROKER => {
+            check_leaving(image, after)?;
+            Ok(check_broker(image, resource, after)?)
+        }
         _ => Ok(()),
     }
+}
+
+/// The nodes that stay must be able to hold every replica.
+fn check_leaving(
+    image: &MetadataImage,
+    after: &BTreeMap<Str, Str>,
+) -> Result<(), BrokerConfigError> {
+    let leaving = cluster::ids(after.get(cluster::LEAVING).map_or("", Str::as_str));
+    if leaving.is_subset(&cluster::leaving(image)) {
+        return Ok(());
+    }
+    if let Some(&id) = leaving.iter().find(|id| image.broker(**id).is_none()) {
+        return Err(BrokerConfigError::NoSuchNode { id });
+    }
+    let left = image.brokers().count() - leaving.len();
+    let topics = image.topics().map(|topic| {
+        let widest = topic.partitions.iter().map(|it| it.target().len()).max();
+        (format!("topic {}", topic.name), widest.unwrap_or(0))
+    });
+    let mut needs = std::iter::once(("a cluster".to_owned(), NODES_MIN)).chain(topics);
+    match needs.find(|(_, needed)| *needed > left) {
+        Some((who, needed)) => Err(BrokerConfigError::TooFewNodes { left, who, needed }),
+        None => Ok(()),
+    }
+}
+
+/// Sets or removes a property of all brokers.
+pub(super) fn cluster_record(name: &'static str, value: Option<&str>) -> MetadataRecord {
+    MetadataRecord::from(ConfigRecord {
+        resource_type: ConfigResource::BROKER,
+        resource_name: Str::EMPTY,
+        name: Str::from_static(name),
+        value: value.map(Str::from),
+    })
 }
 
 /// Rejects duplicate names and missing values, whatever the type of the resource.

@@ -60,6 +60,7 @@ impl ElectionScan {
         let mut moved = 0;
         let records = change_partitions(image, |change| {
             change.elect(&candidates);
+            change.finish_move(&candidates);
             if change.preferred(&candidates).is_none() {
                 return;
             }

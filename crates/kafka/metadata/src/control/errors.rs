@@ -52,6 +52,10 @@ pub(super) enum ReplicaError {
     #[error("The manual partition assignment includes the broker {broker} more than once.")]
     RepeatedBroker { broker: i32 },
     #[error(
+        "The manual partition assignment includes broker {broker}, which is leaving the cluster."
+    )]
+    LeavingBroker { broker: i32 },
+    #[error(
         "Unable to replicate the partition {factor} time(s): All brokers are currently fenced."
     )]
     AllFenced { factor: usize },
@@ -70,6 +74,7 @@ impl ReplicaError {
             Self::NoReplicas
             | Self::UnknownBroker { .. }
             | Self::RepeatedBroker { .. }
+            | Self::LeavingBroker { .. }
             | Self::AssignmentFenced { .. } => ErrorCode::InvalidReplicaAssignment,
         }
     }
@@ -230,8 +235,16 @@ pub(super) enum ReassignError {
     NothingToCancel,
     #[error(transparent)]
     Replicas(#[from] ReplicaError),
-    #[error("Moving replicas between brokers is not supported yet.")]
-    OtherReplicas,
+    #[error("Replicas can't move, because this node runs alone.")]
+    Alone,
+    #[error("The replication factor is changed from {from} to {to}")]
+    Factor { from: usize, to: usize },
+    #[error(
+        "The reassignment can't be cancelled now, because only its new replicas have all records."
+    )]
+    UncleanCancel,
+    #[error("Unable to perform excessively large batch operation.")]
+    TooMany,
 }
 
 impl ReassignError {
@@ -242,7 +255,9 @@ impl ReassignError {
             }
             Self::NothingToCancel => ErrorCode::NoReassignmentInProgress,
             Self::Replicas(error) => error.code(),
-            Self::OtherReplicas => ErrorCode::InvalidReplicaAssignment,
+            Self::Alone | Self::UncleanCancel => ErrorCode::InvalidReplicaAssignment,
+            Self::Factor { .. } => ErrorCode::InvalidReplicationFactor,
+            Self::TooMany => ErrorCode::PolicyViolation,
         }
     }
 }

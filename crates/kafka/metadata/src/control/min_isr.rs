@@ -31,14 +31,7 @@ pub(super) fn topic_value<'a>(
     name: &str,
 ) -> Option<&'a Str> {
     let value = |resource: ConfigResource| image.config(&resource)?.get(name);
-    value(ConfigResource::topic(topic)).or_else(|| value(all_brokers()))
-}
-
-fn all_brokers() -> ConfigResource {
-    ConfigResource {
-        resource_type: ConfigResource::BROKER,
-        name: Str::EMPTY,
-    }
+    value(ConfigResource::topic(topic)).or_else(|| value(ConfigResource::ALL_BROKERS))
 }
 
 /// Sets the value of one broker. An empty name sets the cluster-wide default.
@@ -93,7 +86,8 @@ pub(super) fn prepare_elr_level(image: &MetadataImage, level: i16) -> Vec<Metada
             && is_set(resource)
     });
     let removals = brokers.map(|broker| min_isr_record(broker.name.clone(), None));
-    let default = (!is_set(&all_brokers())).then(|| min_isr_record(Str::EMPTY, Some(1)));
+    let default =
+        (!is_set(&ConfigResource::ALL_BROKERS)).then(|| min_isr_record(Str::EMPTY, Some(1)));
     default.into_iter().chain(removals).collect()
 }
 

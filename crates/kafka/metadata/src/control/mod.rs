@@ -1,11 +1,12 @@
 //! The controller's decisions: functions from an image and a request to records and a response.
 //!
-//! Nothing here changes the image, and only [`Sessions`] has state of its own.
+//! Nothing here changes the image, and only [`Sessions`] and [`Balancer`] have state of their own.
 //! The driver appends the records, applies them, and sends the response when they are committed.
 
 mod acls;
 mod alter_partition;
 mod audit_topic;
+mod balance;
 mod bootstrap;
 mod brokers;
 mod config_errors;
@@ -17,12 +18,15 @@ mod election_scan;
 mod elections;
 mod errors;
 mod features;
+pub mod http_sessions;
 mod min_isr;
 mod partition_change;
 mod placement;
 mod producer_ids;
 mod quotas;
 mod reassign;
+mod refounding;
+mod removal;
 mod sessions;
 mod update_features;
 mod users;
@@ -32,6 +36,7 @@ use mainstem_protocol::messages::MetadataRecord;
 pub use acls::{AclError, create_acls, delete_acls, read_acl_filter};
 pub use alter_partition::alter_partition;
 pub use audit_topic::{AuditTopic, prepare_audit_topic};
+pub use balance::Balancer;
 pub use bootstrap::{
     Registration, bootstrap, cluster_records, fence_and_resign, lead_partitions, register_broker,
     unfence_broker,
@@ -52,7 +57,9 @@ pub use features::{
 pub use min_isr::min_isr;
 pub use producer_ids::{allocate_producer_ids, grant_producer_ids};
 pub use quotas::alter_client_quotas;
-pub use reassign::alter_partition_reassignments;
+pub use reassign::{alter_partition_reassignments, list_partition_reassignments};
+pub use refounding::{growth_records, recovery_records};
+pub use removal::{emptied_nodes, unregister};
 pub use sessions::{SessionTicks, Sessions};
 pub use update_features::update_features;
 pub use users::{UserError, UserOutcomes, alter_users};

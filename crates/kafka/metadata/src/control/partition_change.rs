@@ -6,6 +6,8 @@
 //!   replica that leaves such an ISR stays complete.
 //! - A change is one record. So any prefix of a decision keeps these invariants.
 
+mod moves;
+
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
@@ -14,6 +16,7 @@ use mainstem_protocol::messages::{MetadataRecord, PartitionChangeRecord};
 
 use super::features::ELR_FEATURE;
 use super::min_isr::{min_isr, topic_value};
+use crate::config::cluster;
 use crate::{Broker, MetadataImage, PartitionState, Topic};
 
 /// The leader field of a partition without a leader.
@@ -28,6 +31,7 @@ pub(super) struct Candidates {
     pub(super) active: BTreeSet<i32>,
     /// Brokers with an open connection. They are elected before the others, which may be about to be fenced.
     pub(super) connected: BTreeSet<i32>,
+    pub(super) leaving: BTreeSet<i32>,
 }
 
 impl Candidates {
@@ -36,6 +40,7 @@ impl Candidates {
         Self {
             active: active.map(|broker| broker.id).collect(),
             connected: BTreeSet::new(),
+            leaving: cluster::leaving(image),
         }
     }
 
@@ -142,8 +147,7 @@ impl<'a> PartitionChange<'a> {
     /// Replaces the ISR. If it is below the minimum, the members that leave enter the ELR.
     pub(super) fn set_isr(&mut self, isr: Vec<i32>) {
         let state = self.after.to_mut();
-        let settled = state.replicas.len().saturating_sub(state.adding.len());
-        let minimum = self.rules.min_isr.min(settled).max(1);
+        let minimum = self.rules.min_isr.min(state.settled()).max(1);
         let old = std::mem::replace(&mut state.isr, isr);
         if self.rules.has_elr && state.isr.len() < minimum {
             let complete = |id: &i32| old.contains(id) || state.eligible_leaders.contains(id);
@@ -205,7 +209,7 @@ impl<'a> PartitionChange<'a> {
         let has_none_complete = has_no_isr && state.eligible_leaders.is_empty();
         let eligible = choose(&state.eligible_leaders).filter(|_| has_no_isr);
         let last_known = choose(&state.last_eligible_leaders).filter(|_| has_none_complete);
-        let any = choose(&state.replicas).filter(|_| self.rules.allows_unclean);
+        let any = choose(&self.last_resorts(candidates)).filter(|_| self.rules.allows_unclean);
         if let Some(leader) = choose(&state.isr) {
             self.after.to_mut().leader = leader;
         } else if let Some(leader) = eligible {
@@ -237,7 +241,13 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// `None` if nothing has changed. Only a change of the leader starts a new leader epoch.
+    /// A removed replica deletes its log. If a later move adds it again, its old Fetch must not count.
+    pub(super) fn ends_leader_epoch(&self) -> bool {
+        let is_removed = |id: &i32| !self.after.replicas.contains(id);
+        self.before.leader != self.after.leader || self.before.replicas.iter().any(is_removed)
+    }
+
+    /// `None` if nothing has changed.
     pub(super) fn record(&self) -> Option<MetadataRecord> {
         let (before, Cow::Owned(after)) = (self.before, &self.after) else {
             return None;
@@ -247,12 +257,15 @@ impl<'a> PartitionChange<'a> {
         }
         let mut record = PartitionChangeRecord {
             isr: if_changed(&before.isr, &after.isr),
+            replicas: if_changed(&before.replicas, &after.replicas),
+            adding_replicas: if_changed(&before.adding, &after.adding),
+            removing_replicas: if_changed(&before.removing, &after.removing),
             directories: if_changed(&before.directories, &after.directories),
             eligible_leader_replicas: if_changed(&before.eligible_leaders, &after.eligible_leaders),
             last_known_elr: if_changed(&before.last_eligible_leaders, &after.last_eligible_leaders),
             ..self.epoch_bump()
         };
-        if before.leader != after.leader {
+        if self.ends_leader_epoch() {
             record.leader = after.leader;
         }
         if before.leader_recovery != after.leader_recovery {

@@ -22,6 +22,7 @@ use mainstem_protocol::messages::{
 };
 
 use super::Decision;
+use super::balance::ask_to_even_out;
 use super::bootstrap::{fence_broker, unfence_broker};
 use super::brokers::{check_registration, is_wiped, registration_record, retire_incarnation};
 use super::election_scan::ElectionScan;
@@ -165,7 +166,10 @@ impl Sessions {
             true => ReplicaLog::Intact,
             false => ReplicaLog::MaybeTruncated,
         };
-        let records = retire_incarnation(image, request, log, self.candidates(image));
+        let mut records = retire_incarnation(image, request, log, self.candidates(image));
+        if image.broker(id).is_none_or(|old| old.rack != request.rack) {
+            records.extend(ask_to_even_out(image));
+        }
         let session = Session {
             presented_epoch: is_clean.then_some(presented),
             ..Session::new(0)

@@ -1,5 +1,6 @@
 //! Tests of decisions, and an image with one broker for them.
 
+mod balance;
 mod cluster;
 mod configs;
 mod features;

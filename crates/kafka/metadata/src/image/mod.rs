@@ -106,6 +106,27 @@ pub struct PartitionState {
     pub last_eligible_leaders: Vec<i32>,
 }
 
+impl PartitionState {
+    /// True during a reassignment.
+    pub fn is_moving(&self) -> bool {
+        !self.adding.is_empty() || !self.removing.is_empty()
+    }
+
+    /// The replicas once its reassignment has ended.
+    pub fn target(&self) -> Vec<i32> {
+        let staying = self
+            .replicas
+            .iter()
+            .filter(|id| !self.removing.contains(id));
+        staying.copied().collect()
+    }
+
+    /// The number of replicas without those that a reassignment adds. It caps the minimum ISR, so a copy blocks no producer.
+    pub fn settled(&self) -> usize {
+        self.replicas.len().saturating_sub(self.adding.len())
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
     pub name: Str,
@@ -159,6 +180,18 @@ impl ConfigResource {
     pub const CLIENT_METRICS: i8 = 16;
     /// Wire value for groups.
     pub const GROUP: i8 = 32;
+
+    pub const ALL_BROKERS: Self = Self {
+        resource_type: Self::BROKER,
+        name: Str::EMPTY,
+    };
+
+    pub fn broker(id: i32) -> Self {
+        Self {
+            resource_type: Self::BROKER,
+            name: Str::from(id.to_string()),
+        }
+    }
 
     pub fn topic(name: &Str) -> Self {
         Self {

@@ -5,10 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_access::AuditAction;
-use mainstem_metadata::config::broker_config;
+use mainstem_metadata::config::{broker_config, cluster};
 use mainstem_metadata::{Changed, ConfigResource, MetadataImage, QuotaEntity, Topic, read_acl};
 use mainstem_protocol::Str;
-use mainstem_protocol::messages::{ConfigRecord, MetadataRecord};
+use mainstem_protocol::messages::{ConfigRecord, MetadataRecord, PartitionChangeRecord};
 use mainstem_security::sasl::ScramHash;
 use mainstem_stdx::HIDDEN;
 
@@ -72,9 +72,34 @@ fn summary(image: &MetadataImage, topic: &Topic) -> String {
     format!("partitions={}{configs}", topic.partitions.len())
 }
 
+fn of_move(before: &MetadataImage, change: &PartitionChangeRecord) -> Option<AuditAction> {
+    change
+        .replicas
+        .as_ref()
+        .or(change.removing_replicas.as_ref())?;
+    let topic = before.topic_by_id(change.topic_id)?;
+    let old = topic.partition(change.partition_id)?;
+    let mut new = change.replicas.as_ref().unwrap_or(&old.replicas).clone();
+    new.retain(|id| {
+        !change
+            .removing_replicas
+            .as_ref()
+            .unwrap_or(&old.removing)
+            .contains(id)
+    });
+    let [old, new] = [old.target(), new].map(|ids| Some(format!("{ids:?}")));
+    Some(changed(
+        "partition.reassign",
+        &format!("{}-{}", topic.name, change.partition_id),
+        old,
+        new,
+    ))
+}
+
 /// Describes a record that sets or removes one value.
 fn of_record(before: &MetadataImage, record: &MetadataRecord) -> Option<AuditAction> {
     match record {
+        MetadataRecord::PartitionChange(change) => of_move(before, change),
         MetadataRecord::UserScramCredential(set) => {
             let hash = ScramHash::from_code(set.mechanism)?;
             let old = before
@@ -141,7 +166,8 @@ fn of_config(before: &MetadataImage, record: &ConfigRecord) -> Option<AuditActio
             .map(|_| ("topic.config", true))?,
         _ => (
             "broker.config",
-            broker_config(&record.name).is_some_and(|row| !row.secret),
+            broker_config(&record.name).is_some_and(|row| !row.secret)
+                || cluster::value_type(&record.name).is_some(),
         ),
     };
     let old = before

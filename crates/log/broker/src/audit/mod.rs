@@ -25,11 +25,13 @@ use crate::clock::now_ms;
 use crate::metrics::{Text, of};
 use backlog::Backlog;
 
-pub(crate) use writer::{AuditWriter, audit_topic};
+pub(crate) use writer::{AuditWriter, audit_topic, may_use_reserve};
 
 #[derive(Debug)]
 pub(crate) struct Audit {
-    is_enabled: bool,
+    pub(crate) is_enabled: bool,
+    /// Held while events are on their way, so that a stop waits for them.
+    writing: tokio::sync::Mutex<()>,
     backlog: Mutex<Backlog>,
     /// Wakes the writer.
     has_events: Notify,
@@ -41,6 +43,7 @@ impl Audit {
     pub(crate) fn new(is_enabled: bool) -> Self {
         Self {
             is_enabled,
+            writing: tokio::sync::Mutex::default(),
             backlog: Mutex::default(),
             has_events: Notify::new(),
             written: AtomicU64::new(0),
@@ -104,14 +107,24 @@ impl Auditor {
         });
     }
 
-    /// Describes what `records` change in `image`. Call the result once they are committed.
+    /// Describes what `records` change in `image`. Call the result with true once they are committed, or with false if that is unknown.
     pub(crate) fn prepare(
         self,
         image: &MetadataImage,
         records: &[MetadataRecord],
-    ) -> impl FnOnce() + Send + use<> {
+    ) -> impl FnOnce(bool) + Send + use<> {
         let actions = changes::describe(image, records);
-        move || actions.into_iter().for_each(|action| self.record(action))
+        move |is_confirmed| {
+            for mut action in actions {
+                if let (false, AuditAction::Changed { after, .. }) = (is_confirmed, &mut action) {
+                    *after = Some(format!(
+                        "unconfirmed: {}",
+                        after.as_deref().unwrap_or("deleted")
+                    ));
+                }
+                self.record(action);
+            }
+        }
     }
 
     /// Announces a change that another task carries out.

@@ -1,20 +1,24 @@
 //! Appends the backlog to the audit topic, which the node prepares at its start.
+//!
+//! A member sends each batch to its leader until it is committed. So an event may be there twice, with the same id.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use bytes::Bytes;
 use mainstem_metadata::AUDIT_TOPIC;
 use mainstem_metadata::control::AuditTopic;
-use mainstem_protocol::Str;
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions, BatchRejection};
+use mainstem_protocol::{ErrorCode, Str};
 
 use super::Audit;
 use super::backlog::{Entry, Lane};
 use super::cloud_event::{CONTENT_TYPE, cloud_event};
 use crate::clock::{now_ms, random_uuid};
 use crate::config::Properties;
-use crate::limits::{AUDIT_BATCH_ENTRIES, AUDIT_MINUTE};
+use crate::leaders::Leaders;
+use crate::limits::{AUDIT_BATCH_ENTRIES, AUDIT_MINUTE, AUDIT_RETRY};
 use crate::partition::{Conditions, PartitionError};
 use crate::partitions::Partitions;
 use crate::space::{DiskFull, DiskSpace};
@@ -40,17 +44,24 @@ pub(crate) fn audit_topic(properties: &Properties, node_id: i32) -> AuditTopic {
     AuditTopic {
         new_id: random_uuid(),
         broker: node_id,
-        partitions: Lane::ALL.len() as i32,
+        partitions: Lane::ALL.len(),
         configs: configs
             .map(|(name, value)| (Str::from(name), Str::from(value)))
             .collect(),
     }
 }
 
+/// Only changes may use the space that a node reserves for itself.
+pub(crate) fn may_use_reserve(topic: &str, partition: i32) -> bool {
+    topic == AUDIT_TOPIC && partition == Lane::Changes as i32
+}
+
 #[derive(Debug, thiserror::Error)]
 enum WriteError {
     #[error("the audit topic isn't open")]
     NotOpen,
+    #[error("the leader responded with {0}")]
+    Refused(ErrorCode),
     #[error(transparent)]
     DiskFull(#[from] DiskFull),
     #[error(transparent)]
@@ -63,6 +74,7 @@ enum WriteError {
 pub(crate) struct AuditWriter {
     pub(crate) audit: Arc<Audit>,
     pub(crate) partitions: Arc<Partitions>,
+    pub(crate) leaders: Option<Leaders>,
     pub(crate) space: Arc<DiskSpace>,
     /// The `source` of the events.
     pub(crate) source: String,
@@ -79,24 +91,25 @@ impl AuditWriter {
         minutes.reset();
         loop {
             tokio::select! {
-                () = self.audit.has_events.notified() => self.write(),
-                _ = minutes.tick() => self.flush(),
+                () = self.audit.has_events.notified() => self.write().await,
+                _ = minutes.tick() => self.flush().await,
             }
             tokio::task::yield_now().await;
         }
     }
 
     /// Writes everything, including the sums of the current minute.
-    pub(crate) fn flush(&self) {
+    pub(crate) async fn flush(&self) {
         self.audit.backlog().end_minute(now_ms());
-        self.write();
+        self.write().await;
     }
 
-    fn write(&self) {
+    async fn write(&self) {
+        let _alone = self.audit.writing.lock().await;
         for lane in Lane::ALL {
             let entries = self.audit.backlog().take(lane);
             for entries in entries.chunks(AUDIT_BATCH_ENTRIES) {
-                let appended = self.append(lane, entries);
+                let appended = self.append(lane, entries).await;
                 self.count(lane, entries, appended);
             }
         }
@@ -120,20 +133,49 @@ impl AuditWriter {
         }
     }
 
-    fn append(&self, lane: Lane, entries: &[Entry]) -> Result<(), WriteError> {
-        let partition = self.partitions.led(AUDIT_TOPIC, lane as i32);
-        let partition = partition.ok_or(WriteError::NotOpen)?;
+    async fn append(&self, lane: Lane, entries: &[Entry]) -> Result<(), WriteError> {
         let mut batch = BatchBuilder::new(BatchOptions::default());
         for entry in entries {
             let event = cloud_event(&self.source, &random_uuid().to_string(), entry).to_string();
             batch.append(entry.at_ms, None, Some(event.as_bytes()), &[CONTENT_TYPE]);
         }
         let batch = batch.build().map_err(BatchRejection::from)?;
-        if lane != Lane::Changes {
-            // Only changes may use the space that the node reserves for itself.
+        let partition = self.partitions.led(AUDIT_TOPIC, lane as i32);
+        if partition.is_some() && !may_use_reserve(AUDIT_TOPIC, lane as i32) {
             self.space.take(batch.len())?;
         }
+        if let Some(leaders) = &self.leaders {
+            return self.commit(leaders, lane as i32, batch).await;
+        }
+        let partition = partition.ok_or(WriteError::NotOpen)?;
         partition.append_internal(batch, Conditions::default())?;
         Ok(())
+    }
+
+    /// Waits as long as the partition lacks a leader or replicas. New events stay in the backlog meanwhile.
+    async fn commit(&self, leaders: &Leaders, index: i32, batch: Bytes) -> Result<(), WriteError> {
+        loop {
+            let written = match (
+                self.partitions.led(AUDIT_TOPIC, index),
+                leaders.elsewhere(AUDIT_TOPIC, index),
+            ) {
+                (Some(led), _) => match led.append_internal(batch.clone(), Conditions::default()) {
+                    Ok((appended, _)) => led.committed_on_control(appended.last + 1).await,
+                    Err(error) => Err(error.code()),
+                },
+                (None, Some(leader)) => {
+                    leaders
+                        .produce(leader, (AUDIT_TOPIC, index), batch.clone())
+                        .await
+                }
+                (None, None) => Err(ErrorCode::LeaderNotAvailable),
+            };
+            match written {
+                Err(code) if code.is_retriable() && code != ErrorCode::KafkaStorageError => {
+                    tokio::time::sleep(AUDIT_RETRY).await;
+                }
+                written => return written.map_err(WriteError::Refused),
+            }
+        }
     }
 }

@@ -19,7 +19,7 @@ const ENTRY_BYTES: usize = 64;
 pub(super) struct Decisions {
     pub(super) authorizer: Arc<Authorizer>,
     pub(super) caller: Caller,
-    grants: Vec<Grant>,
+    pub(super) grants: Vec<Grant>,
     cache: Mutex<Cache>,
 }
 

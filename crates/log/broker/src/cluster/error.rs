@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use mainstem_protocol::ErrorCode;
 use mainstem_quorum::StoreError;
+use mainstem_storage::log_dir::LogDirError;
 
 use crate::config::{ClusterConfigError, Halted};
 
@@ -11,8 +12,22 @@ use crate::config::{ClusterConfigError, Halted};
 pub enum ClusterError {
     #[error(transparent)]
     Config(#[from] ClusterConfigError),
-    #[error("{} has the data of a lone node, and a cluster begins with empty directories", dir.display())]
-    LoneData { dir: PathBuf },
+    #[error(
+        "this node has the data of a lone node, so it can only found a cluster; but {member} already belongs to one"
+    )]
+    LoneData { member: String },
+    #[error(
+        "{one} and {other} both have the data of a lone node, and a cluster can grow from only one"
+    )]
+    TwoLone { one: String, other: String },
+    #[error(
+        "this node has the data of a lone node, so it must be in the list; it isn't at any of those addresses"
+    )]
+    Unlisted,
+    #[error("{} has no copy of a cluster's metadata; only a voter has one", dir.display())]
+    NoVoter { dir: PathBuf },
+    #[error(transparent)]
+    Dir(#[from] LogDirError),
     #[error("{} belongs to a cluster of several nodes, so the node can't run alone", dir.display())]
     NotAlone { dir: PathBuf },
     #[error("{}: {what}", path.display())]

@@ -8,7 +8,7 @@ use mainstem_storage::disk::{Disk, read_small, write_small};
 use serde::{Deserialize, Serialize};
 
 use super::error::ClusterError;
-use crate::clock::random_uuid;
+use crate::controller::is_marked_as_replicated;
 use crate::peers::hello::uuid_text;
 
 const NAME: &str = "mainstem-cluster.json";
@@ -27,12 +27,21 @@ pub(super) struct Membership {
     pub(super) durable_epoch: Option<i64>,
     /// True from finding a log incomplete until the controller knows it.
     pub(super) has_lost_data: bool,
+    /// The addresses of the voters. After years, none of them may be listed.
+    #[serde(default)]
+    pub(super) voters: Vec<String>,
+    /// Of the quorum that the store belongs to.
+    #[serde(default)]
+    pub(super) generation: i64,
+    /// True until the node has registered in that generation. Its metadata may have forgotten logs that exist nowhere else.
+    #[serde(default)]
+    pub(super) is_recovered: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct MemberFile {
     disk: Arc<dyn Disk>,
-    path: PathBuf,
+    pub(super) path: PathBuf,
     pub(super) content: Membership,
 }
 
@@ -59,14 +68,21 @@ impl MemberFile {
         }))
     }
 
-    pub(super) fn create(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Self, ClusterError> {
+    pub(super) fn create(
+        disk: &Arc<dyn Disk>,
+        dir: &Path,
+        directory: Uuid,
+    ) -> Result<Self, ClusterError> {
         let content = Membership {
             version: VERSION,
-            directory: random_uuid(),
+            directory,
             cluster_id: None,
             address: None,
             durable_epoch: None,
             has_lost_data: false,
+            voters: Vec::new(),
+            generation: 0,
+            is_recovered: false,
         };
         let mut file = Self {
             disk: disk.clone(),
@@ -103,10 +119,15 @@ pub(crate) fn check_alone(disk: &Arc<dyn Disk>, dir: &Path) -> Result<(), Cluste
     if disk.open(&dir.join(NAME), false).is_err() {
         return Ok(());
     }
-    match MemberFile::read(disk, dir)?.and_then(|file| file.content.cluster_id) {
-        Some(_) => Err(ClusterError::NotAlone {
-            dir: dir.to_owned(),
-        }),
-        None => Ok(()),
-    }
+    let not_alone = || ClusterError::NotAlone {
+        dir: dir.to_owned(),
+    };
+    is_lone(disk, dir)?.then_some(()).ok_or_else(not_alone)
+}
+
+/// Whether a formatted directory is a lone node's.
+pub(crate) fn is_lone(disk: &Arc<dyn Disk>, dir: &Path) -> Result<bool, ClusterError> {
+    let has_joined = MemberFile::read(disk, dir)?.is_some_and(|it| it.content.cluster_id.is_some());
+    let is_marked = is_marked_as_replicated(&**disk, dir).map_err(|it| error(dir, it))?;
+    Ok(!has_joined && !is_marked)
 }

@@ -48,8 +48,13 @@ pub(super) fn decide(own: &Card, answers: &[Answer]) -> Result<Verdict, ClusterE
     if let Some((one, other, _)) = pair(&cards, is_other_cluster) {
         return Err(ClusterError::TwoClusters { one, other });
     }
-    if let Some(id) = cards.iter().find_map(|(_, card)| card.cluster_id.clone()) {
-        return Ok(Verdict::Join(id));
+    let mut members = cards
+        .iter()
+        .filter_map(|(at, card)| Some(((*at).clone(), card.cluster_id.clone()?)));
+    match members.next() {
+        Some((member, _)) if own.is_lone => return Err(ClusterError::LoneData { member }),
+        Some((_, id)) => return Ok(Verdict::Join(id)),
+        None => {}
     }
     check_distinct(&cards)?;
     if let Some(verdict) = compare_lists(own, &cards)? {
@@ -60,12 +65,24 @@ pub(super) fn decide(own: &Card, answers: &[Answer]) -> Result<Verdict, ClusterE
             "all listed nodes, to found the cluster; missing: {missing}"
         )));
     }
-    Ok(match cards.iter().min_by_key(|(address, _)| *address) {
-        Some((founder, card)) if card.incarnation != own.incarnation => {
-            Verdict::Wait(format!("{founder} to found the cluster"))
-        }
-        _ => Verdict::Found(seats(&cards)),
-    })
+    if own.is_lone
+        && cards
+            .iter()
+            .all(|(_, card)| card.incarnation != own.incarnation)
+    {
+        return Err(ClusterError::Unlisted);
+    }
+    Ok(
+        match cards
+            .iter()
+            .min_by_key(|(address, card)| (!card.is_lone, *address))
+        {
+            Some((founder, card)) if card.incarnation != own.incarnation => {
+                Verdict::Wait(format!("{founder} to found the cluster"))
+            }
+            _ => Verdict::Found(seats(&cards)),
+        },
+    )
 }
 
 /// The addresses that didn't answer, each with the reason.
@@ -92,6 +109,9 @@ fn pair<'a>(
 fn check_distinct(cards: &[(&String, &Card)]) -> Result<(), ClusterError> {
     if let Some((one, other, _)) = pair(cards, |one, other| one.directory == other.directory) {
         return Err(ClusterError::SameNode { one, other });
+    }
+    if let Some((one, other, _)) = pair(cards, |one, other| one.is_lone && other.is_lone) {
+        return Err(ClusterError::TwoLone { one, other });
     }
     match pair(cards, |one, other| {
         one.node_id.is_some() && one.node_id == other.node_id
@@ -154,7 +174,7 @@ mod tests {
 
     use super::*;
 
-    /// A card is written as its number, then `@CLUSTER`, `#NODE_ID`, `~OTHER_LIST` or `=COPIED_NUMBER`. `-` is no answer.
+    /// A card is written as its number, then `!` for a lone node, `@CLUSTER`, `#NODE_ID`, `~OTHER_LIST` or `=COPIED_NUMBER`. `-` is no answer.
     fn card(text: &str) -> Result<Card, String> {
         let number: u8 = text[..1].parse().map_err(|_| "down".to_owned())?;
         let after = |mark: char| text.split_once(mark).map(|(_, rest)| rest);
@@ -163,12 +183,13 @@ mod tests {
             directory: Uuid([after('=').map_or(number, |of| of.parse().unwrap()); 16]),
             cluster_id: after('@').map(str::to_owned),
             node_id: after('#').map(|id| id.parse().unwrap()),
-            address: None,
+            is_lone: text.contains('!'),
             listed: after('~')
                 .unwrap_or("abc")
                 .chars()
                 .map(String::from)
                 .collect(),
+            ..Card::default()
         })
     }
 
@@ -184,6 +205,8 @@ mod tests {
                 "1 2 -",
                 "all listed nodes, to found the cluster; missing: c (down)",
             ),
+            ("3!#1", "1 2 3!#1", "found [2, 3, 1]"),
+            ("1", "1 2 3!#1", "c to found the cluster"),
             ("1", "1 2@x -", "join x"),
             ("1@x", "1@x - -", "join x"),
             ("1@x", "1@x 2@y 3@y", "join x"),

@@ -8,7 +8,7 @@ use mainstem_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatRespons
 use mainstem_protocol::{ErrorCode, Message};
 use mainstem_quorum::Input;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::limits::{CONTROL_CALL, HEARTBEAT_EAGER};
 use super::voter::Voter;
@@ -64,10 +64,7 @@ impl Heartbeats {
                 }
                 ErrorCode::None => {}
                 ErrorCode::StaleBrokerEpoch => {
-                    let id = self.peers.node_id;
-                    self.halt.fault(format!(
-                        "another process has registered as node {id}, so this one stops"
-                    ));
+                    self.end_replaced().await;
                     return Some(());
                 }
                 _ => return None,
@@ -86,6 +83,23 @@ impl Heartbeats {
                 () = link.closed() => return None,
                 () = &mut deposed => return None,
             }
+        }
+    }
+
+    /// The image shows whether the node was removed, or whether its id has a new registration.
+    async fn end_replaced(&self) {
+        let id = self.peers.node_id;
+        let is_over = |image: &MetadataImage| {
+            image
+                .broker(id)
+                .is_none_or(|it| it.epoch > self.peers.broker_epoch())
+        };
+        let _ = timeout(CONTROL_CALL, self.node.image_where(is_over)).await;
+        match self.node.metadata.load().broker(id) {
+            None => self.halt.note_removal(),
+            Some(_) => self.halt.fault(format!(
+                "another process has registered as node {id}, so this one stops"
+            )),
         }
     }
 

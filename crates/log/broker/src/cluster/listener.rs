@@ -1,44 +1,64 @@
 //! The cluster listener. A connection begins with a Hello, which says whether it is for the voter, the controller or the broker.
+//!
+//! With a cluster key, a TLS handshake comes first. It may show that the caller is a node's product, which then speaks only Kafka's protocol.
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 use bytes::Buf;
 use mainstem_protocol::ApiKey;
 use mainstem_quorum::{Input, JoinError, Seat};
+use mainstem_security::tls::{ClusterKey, HandshakeError, Insider};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
 use super::transport::receive;
 use super::voter::{Outcome, Voter};
-use crate::net::Entrance;
+use crate::net::{Entrance, Transport};
 use crate::peers::hello::{self, Card, Hello, HelloError, Purpose, Refusal, Welcome};
 use crate::peers::limits::{CONNECT, FRAME_BYTES_MAX, HELLO_BYTES_MAX, RETRY_MAX};
 use crate::peers::{Dialer, LinkError, read_frame, write_frame};
+use crate::strangers::{Source, Stranger, Strangers};
 use crate::warnings::Warnings;
 
 /// The parts that serve the listener. They are set while the node starts.
 #[derive(Debug)]
 pub(super) struct Front {
     pub(super) dialer: Arc<Dialer>,
+    pub(super) key: Option<ClusterKey>,
     pub(super) voter: OnceLock<Voter>,
     pub(super) broker: OnceLock<Entrance>,
     pub(super) warnings: Warnings,
 }
 
 pub(super) async fn accept(front: Arc<Front>, socket: TcpListener) {
+    let strangers = Arc::new(Strangers::default());
     for connection in 0.. {
         let Ok((stream, peer)) = socket.accept().await else {
             // No descriptor is free.
             sleep(RETRY_MAX).await;
             continue;
         };
-        let front = front.clone();
+        let (source, now) = (
+            Source::new(stream.local_addr().unwrap_or(peer), peer.ip()),
+            Instant::now(),
+        );
+        if strangers.is_full() && !strangers.make_room(source, now) {
+            continue;
+        }
+        let (front, (stranger, eviction)) = (front.clone(), strangers.enter(source, now));
         tokio::spawn(async move {
-            match front.serve(stream, peer, connection).await {
+            let served = tokio::select! {
+                served = front.serve((stream, stranger), peer, connection) => served,
+                Ok(()) = eviction => return,
+            };
+            match served {
                 Err(LinkError::Socket(error)) if error.kind() != io::ErrorKind::InvalidData => {}
+                // A search for the controller drops its other attempts.
+                Err(LinkError::Key(HandshakeError::Closed(_))) => {}
                 Err(error) => front.warn(peer, &error),
                 Ok(()) => {}
             }
@@ -48,19 +68,48 @@ pub(super) async fn accept(front: Arc<Front>, socket: TcpListener) {
 
 impl Front {
     fn warn(&self, peer: SocketAddr, error: &LinkError) {
-        if let Some(more) = self.warnings.permit(std::time::Instant::now()) {
+        if let Some(more) = self.warnings.permit(Instant::now()) {
             tracing::warn!(%peer, %error, more, "closed a connection to the cluster listener, which is only for other nodes");
         }
     }
 
+    /// Makes the caller prove that it has the key, if the cluster has one.
+    async fn identify(&self, mut stream: TcpStream) -> Result<(Transport, Insider), LinkError> {
+        let Some(acceptor) = self.key.as_ref().map(ClusterKey::acceptor) else {
+            return Ok((Transport::Plain(stream), Insider::Node));
+        };
+        // A small frame begins with a zero, and TLS never does.
+        let mut first = [0];
+        stream.peek(&mut first).await?;
+        if first == [0] {
+            read_frame(&mut stream, HELLO_BYTES_MAX).await?;
+            let welcome = Welcome {
+                refusal: Some(Refusal::NeedsKey),
+                ..Welcome::default()
+            };
+            write_frame(&mut stream, hello::encode(&welcome)).await?;
+            return Err(HandshakeError::NotTls.into());
+        }
+        let accepted = acceptor.accept(stream).await?;
+        let insider = ClusterKey::insider(&accepted).ok_or(LinkError::Outsider)?;
+        Ok((Transport::of_tls(acceptor.clone(), accepted), insider))
+    }
+
     async fn serve(
         &self,
-        mut stream: TcpStream,
+        (stream, stranger): (TcpStream, Stranger),
         peer: SocketAddr,
         connection: u64,
     ) -> Result<(), LinkError> {
         stream.set_nodelay(true)?;
         socket2::SockRef::from(&stream).set_keepalive(true)?;
+        let (mut transport, insider) = timeout(CONNECT, self.identify(stream)).await??;
+        drop(stranger);
+        if insider == Insider::Product {
+            self.pass_on(transport, peer, insider);
+            return Ok(());
+        }
+        let mut stream = transport.stream();
         let frame = timeout(CONNECT, read_frame(&mut stream, HELLO_BYTES_MAX)).await??;
         let Hello { purpose, card } = match hello::decode(frame) {
             Err(error @ HelloError::Version(_)) => {
@@ -84,16 +133,29 @@ impl Front {
         let Some(voter) = self.voter.get().filter(|_| welcome.refusal.is_none()) else {
             return Ok(());
         };
-        match (purpose, self.broker.get()) {
-            (Purpose::Raft, _) => carry_messages(voter, stream, card).await,
-            (Purpose::Control, _) => {
-                self.answer_requests(voter, stream, connection).await;
+        let distrusted = transport.distrusted();
+        match purpose {
+            Purpose::Raft => tokio::select! {
+                () = carry_messages(voter, transport, card) => {}
+                () = distrusted => {}
+            },
+            Purpose::Control => {
+                tokio::select! {
+                    _ = self.answer_requests(voter, transport, connection) => {}
+                    () = distrusted => {}
+                }
                 voter.tell(Input::Closed { connection });
             }
-            (Purpose::Broker, Some(broker)) => broker.adopt(stream.into_std()?, peer),
-            (Purpose::Probe | Purpose::Join | Purpose::Broker, _) => {}
+            Purpose::Broker => self.pass_on(transport, peer, insider),
+            Purpose::Probe | Purpose::Join => {}
         }
         Ok(())
+    }
+
+    fn pass_on(&self, transport: Transport, peer: SocketAddr, insider: Insider) {
+        if let Some(broker) = self.broker.get() {
+            broker.adopt(transport, peer, insider);
+        }
     }
 
     /// Returns the node id of a Join.
@@ -114,9 +176,18 @@ impl Front {
         if card.directory == own.directory && card.incarnation != own.incarnation {
             return Err(Refusal::SameDirectory);
         }
+        if card.generation != own.generation {
+            return Err(Refusal::OtherGeneration);
+        }
         let is_active = voter.status.borrow().is_active;
         match purpose {
             Purpose::Control | Purpose::Join if !is_active => Err(Refusal::NotController),
+            Purpose::Control | Purpose::Join if card.has_acls != own.has_acls => {
+                Err(Refusal::NotAdmitted(
+                    "some nodes have ACLs and others don't; give all of them --secure, or none"
+                        .to_owned(),
+                ))
+            }
             Purpose::Broker if self.broker.get().is_none() => Err(Refusal::Starting),
             Purpose::Join => join(voter, card, connection).await.map(Some),
             Purpose::Probe | Purpose::Raft | Purpose::Control | Purpose::Broker => Ok(None),
@@ -127,11 +198,13 @@ impl Front {
     async fn answer_requests(
         &self,
         voter: &Voter,
-        mut stream: TcpStream,
+        mut transport: Transport,
         connection: u64,
     ) -> Option<()> {
         loop {
-            let frame = read_frame(&mut stream, FRAME_BYTES_MAX).await.ok()?;
+            let frame = read_frame(&mut transport.stream(), FRAME_BYTES_MAX)
+                .await
+                .ok()?;
             let answer = async {
                 if frame.clone().try_get_i16().ok()? == ApiKey::Envelope.code() {
                     return crate::net::answer_envelope(self.broker.get(), frame).await;
@@ -144,12 +217,12 @@ impl Front {
                     Outcome::Joined(_) => None,
                 }
             };
-            let mut byte = [0];
             let response = tokio::select! {
                 response = answer => response?,
-                Ok(0) | Err(_) = stream.peek(&mut byte) => return None,
+                true = transport.has_ended() => return None,
             };
-            stream.write_all(&response).await.ok()?;
+            transport.stream().write_all(&response).await.ok()?;
+            transport.stream().flush().await.ok()?;
         }
     }
 }
@@ -172,7 +245,7 @@ async fn join(voter: &Voter, card: &Card, connection: u64) -> Result<i32, Refusa
 }
 
 /// A message counts as one from the node that said Hello, whatever it claims.
-async fn carry_messages(voter: &Voter, stream: TcpStream, card: Card) {
+async fn carry_messages(voter: &Voter, mut transport: Transport, card: Card) {
     let directory = card.directory;
     if let Some(address) = card.address {
         voter.learn(Seat {
@@ -181,7 +254,7 @@ async fn carry_messages(voter: &Voter, stream: TcpStream, card: Card) {
             address,
         });
     }
-    receive(stream, |bytes| {
+    receive(transport.stream(), |bytes| {
         voter.tell(Input::Message {
             from: directory,
             bytes,

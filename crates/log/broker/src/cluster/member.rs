@@ -2,8 +2,10 @@
 
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
+use std::time::Instant;
 
 use mainstem_metadata::control::{Registration, registration_request};
+use mainstem_metadata::limits::NODES_MIN;
 use mainstem_metadata::{Endpoint, MetadataImage};
 use mainstem_protocol::messages::BrokerRegistrationRequest;
 use mainstem_protocol::{ErrorCode, Message, Str};
@@ -13,10 +15,11 @@ use tokio::time::{sleep, timeout};
 
 use super::error::ClusterError;
 use super::heartbeats::{Heartbeats, Phase};
-use super::joining::{Base, Joined, given_time};
+use super::joining::Joined;
 use super::limits::{
     FIRST_UNFENCING, HAND_OVER_PARTITIONS, HAND_OVER_QUORUM, HEARTBEAT, HEARTBEAT_EAGER,
 };
+use super::meeting::{Base, given_time};
 use super::voter::{Voter, VoterThreads, until_fault};
 use crate::config::Durability;
 use crate::controller::Controller;
@@ -27,9 +30,6 @@ use crate::peers::hello::Purpose;
 use crate::peers::limits::CONTROLLER_CALL;
 use crate::peers::{Backoff, Link, Peers};
 use crate::threads::spawn;
-
-/// A cluster has at least this many voters once it is complete.
-const VOTERS_MIN: usize = 3;
 
 /// The control plane of a registered node. Dropping it ends all of its threads.
 #[derive(Debug)]
@@ -99,13 +99,14 @@ impl Joined {
         let is_durable = properties.durability() == Durability::Disk;
         self.file.change(|content| {
             content.durable_epoch = is_durable.then_some(epoch);
-            content.has_lost_data = false;
+            (content.has_lost_data, content.is_recovered) = (false, false);
         })?;
         peers.set_broker_epoch(epoch);
         let Self {
             observer,
             voter,
             base,
+            file,
             ..
         } = self;
         let stop = Arc::new(SetOnce::new());
@@ -116,7 +117,11 @@ impl Joined {
                 base.halt.clone(),
                 base.network.handle.clone(),
             );
-            move || until_fault(&halt, || observer.follow(&applier, &peers, &runtime, &stop))
+            move || {
+                until_fault(&halt, || {
+                    observer.follow((&applier, file), &peers, &runtime, &stop)
+                });
+            }
         };
         let thread = Some(spawn("observer", follow).map_err(ClusterError::Thread)?);
         let phase = watch::Sender::new(Phase::Starting);
@@ -179,7 +184,7 @@ impl Base {
 impl Member {
     /// Waits until a new cluster has all listed nodes and its voters. Otherwise its first topics would lack replicas.
     pub(crate) fn await_founders(&self) -> Result<(), ClusterError> {
-        let listed = self.peers.dialer.card().listed;
+        let (listed, began) = (self.peers.dialer.card().listed, Instant::now());
         self.base.wait(async {
             loop {
                 let (image, seats) = (
@@ -191,12 +196,16 @@ impl Member {
                 });
                 let missing: Vec<_> = missing.map(|seat| seat.address.as_str()).collect();
                 let is_complete = missing.is_empty()
-                    && image.brokers().count() >= VOTERS_MIN
-                    && self.peers.view().voters >= VOTERS_MIN;
-                // A node that has served before must not wait for a dead one.
+                    && image.brokers().count() >= NODES_MIN
+                    && self.peers.view().voters >= NODES_MIN;
+                // A node that has served before must not wait for a dead one. A lone node that grows gives the others a moment.
+                let (has_all, has_topics) = (
+                    image.brokers().count() >= NODES_MIN,
+                    image.topics().next().is_some(),
+                );
                 if is_complete
-                    || image.topics().next().is_some()
-                    || (!self.is_new && image.brokers().count() >= VOTERS_MIN)
+                    || (has_all && (has_topics || !self.is_new))
+                    || (has_topics && began.elapsed() > FIRST_UNFENCING)
                 {
                     return Ok(());
                 }

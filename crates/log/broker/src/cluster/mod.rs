@@ -14,17 +14,24 @@
 mod error;
 mod file;
 mod founding;
+mod growth;
 mod heartbeats;
 mod joining;
+mod key;
 mod limits;
 mod listener;
+mod meeting;
 mod member;
 mod observer;
+mod recovery;
 mod transport;
 mod voter;
 mod waiting;
 
 pub use error::ClusterError;
-pub(crate) use file::check_alone;
-pub(crate) use joining::{Joined, Sockets};
+pub(crate) use file::{check_alone, is_lone};
+pub(crate) use growth::Lone;
+pub(crate) use joining::Joined;
+pub(crate) use meeting::Sockets;
 pub(crate) use member::Member;
+pub use recovery::QuorumRecovery;

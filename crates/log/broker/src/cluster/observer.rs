@@ -1,6 +1,6 @@
 //! Follows the metadata log. The active controller sends only committed batches, so the observer never takes anything back.
 //!
-//! The observer stores nothing: a member does nothing before it has reached the controller, and then gets the latest snapshot.
+//! The observer stores only where the voters are: a member does nothing before it has reached the controller, and then gets the latest snapshot.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use mainstem_protocol::batch::batches;
 use mainstem_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use mainstem_protocol::messages::{FetchRequest, FetchSnapshotRequest, fetch_snapshot_request};
 use mainstem_protocol::{Message, Request, Str, Uuid};
-use mainstem_stdx::lock;
 use tokio::runtime::Handle;
 use tokio::sync::SetOnce;
 
+use super::file::MemberFile;
 use super::limits::{CONTROL_CALL, OBSERVER_BYTES, OBSERVER_WAIT_MS};
 use crate::config::address_text;
 use crate::follow::Applier;
@@ -72,7 +72,7 @@ impl Observer {
     /// Makes the node follow the log until `stop` is set. This blocks on the disk, so it needs a thread.
     pub(super) fn follow(
         mut self,
-        applier: &Applier,
+        (applier, mut file): (&Applier, MemberFile),
         peers: &Peers,
         runtime: &Handle,
         stop: &SetOnce<()>,
@@ -80,6 +80,12 @@ impl Observer {
         let mut unopened = BTreeSet::new();
         loop {
             peers.note_heard(self.view);
+            let voters = self.dialer.card().voters;
+            if voters != file.content.voters
+                && let Err(error) = file.change(|it| it.voters = voters)
+            {
+                tracing::warn!(%error, "can't store the addresses of the voters");
+            }
             let advanced = runtime.block_on(async {
                 tokio::select! {
                     advanced = self.advance(OBSERVER_WAIT_MS) => Some(advanced),
@@ -131,9 +137,9 @@ impl Observer {
         }
         let voters = &self.fold.quorum.voters;
         let endpoints = voters.iter().flat_map(|voter| &voter.endpoints);
-        *lock(&self.dialer.voters) = endpoints
-            .map(|endpoint| address_text(&endpoint.host, endpoint.port))
-            .collect();
+        let addresses = endpoints.map(|it| address_text(&it.host, it.port));
+        self.dialer
+            .change_card(|card| card.voters = addresses.collect());
         self.view.voters = voters.len();
         Ok(is_caught_up && !self.fold.is_in_transaction())
     }

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use mainstem_protocol::Uuid;
 use mainstem_quorum::Seat;
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -15,7 +14,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::limits::{RAFT_PULSE, RAFT_QUEUE, RAFT_SEND, RAFT_SILENCE};
 use crate::peers::hello::Purpose;
 use crate::peers::limits::FRAME_BYTES_MAX;
-use crate::peers::{Dialer, read_frame};
+use crate::peers::{Dialer, Stream, read_frame};
 
 /// The queues of outgoing messages.
 pub(super) struct Outboxes {
@@ -82,15 +81,15 @@ async fn converse(
 }
 
 /// Passes on the messages of a peer until its connection ends.
-pub(super) async fn receive(mut stream: TcpStream, pass_on: impl Fn(Bytes)) {
-    let (mut reader, mut writer) = stream.split();
+pub(super) async fn receive(stream: impl Stream, pass_on: impl Fn(Bytes)) {
+    let (mut reader, mut writer) = tokio::io::split(stream);
     let read = async {
         while let Ok(message) = read_frame(&mut reader, FRAME_BYTES_MAX).await {
             pass_on(message);
         }
     };
     let pulse = async {
-        while writer.write_all(&[0]).await.is_ok() {
+        while writer.write_all(&[0]).await.is_ok() && writer.flush().await.is_ok() {
             sleep(RAFT_PULSE).await;
         }
     };

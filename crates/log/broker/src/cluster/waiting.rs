@@ -4,14 +4,18 @@ use axum::Router;
 use axum::http::StatusCode;
 use axum::http::header::CONNECTION;
 use axum::routing::get;
-use mainstem_web::LimitedListener;
+use mainstem_access::Surface;
+use mainstem_web::{Gate, LimitedListener};
 use tokio::sync::watch;
 
 use super::limits::WAITING_LOOK;
 use crate::limits::{HTTP_CONNECTIONS_MIN, HTTP_TIMEOUT};
 
 /// Serves until the sender of `what` is dropped. The node's own HTTP server then takes over the socket.
-pub(super) async fn tell(mut what: watch::Receiver<String>, http: Option<std::net::TcpListener>) {
+pub(super) async fn tell(
+    mut what: watch::Receiver<String>,
+    http: Option<(std::net::TcpListener, Gate)>,
+) {
     let (logged, shown) = (what.clone(), what.clone());
     tokio::select! {
         () = log(logged) => {}
@@ -34,7 +38,7 @@ async fn log(what: watch::Receiver<String>) {
 }
 
 async fn serve(
-    socket: std::net::TcpListener,
+    (socket, gate): (std::net::TcpListener, Gate),
     what: watch::Receiver<String>,
 ) -> std::io::Result<()> {
     // A connection that stayed open would never see the node ready.
@@ -49,6 +53,7 @@ async fn serve(
         .fallback(not_ready);
     let socket = tokio::net::TcpListener::from_std(socket)?;
     LimitedListener::new(socket, HTTP_CONNECTIONS_MIN, HTTP_TIMEOUT)
+        .with_gate(gate, Surface::Console)
         .serve(router)
         .await
 }

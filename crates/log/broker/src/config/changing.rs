@@ -71,9 +71,7 @@ pub(crate) fn check_change(
 
 /// Whether only a file or an option can set the property.
 fn is_fixed(name: &str) -> bool {
-    own_properties()
-        .iter()
-        .any(|own| own.name == name && !own.dynamic)
+    own_properties().any(|own| own.name == name && !own.dynamic)
         || is_revocation_list(name)
         || definition(name).is_some_and(|row| !row.dynamic)
 }

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use mainstem_metadata::limits::NODES_MIN;
+use mainstem_security::tls::ClusterKey;
 use tokio::sync::SetOnce;
 
 use super::{NodeConfig, address_text};
-
-/// The fewest nodes that survive the death of one.
-const NODES_MIN: usize = 3;
 
 /// A member's defaults, where they differ from a lone node's.
 const DEFAULTS: [(&str, &str); 5] = [
@@ -27,6 +26,8 @@ pub struct ClusterConfig {
     pub listen: (String, u16),
     /// The host that other nodes and clients are told. By default, the listed one at which the node finds itself.
     pub advertise: Option<String>,
+    /// With it, nodes prove themselves to each other by mutual TLS.
+    pub key: Option<ClusterKey>,
     pub halt: Halt,
 }
 
@@ -39,8 +40,10 @@ pub enum ClusterConfigError {
     TooFew(usize),
     #[error("the list of nodes has {0} twice")]
     Twice(String),
-    #[error("a cluster can't have {0}")]
-    Unsupported(&'static str),
+    #[error(
+        "a cluster with TLS, logins or ACLs needs a cluster key, or anybody could act as a node"
+    )]
+    NoKey,
 }
 
 impl ClusterConfig {
@@ -65,19 +68,19 @@ impl ClusterConfig {
             return Err(ClusterConfigError::TooFew(self.nodes.len()));
         }
         let listeners = config.listeners().unwrap_or_default();
-        if config.has_logins() || listeners.iter().any(|listener| listener.protocol.has_tls()) {
-            return Err(ClusterConfigError::Unsupported(
-                "TLS, logins or ACLs, because the traffic between its nodes has none",
-            ));
-        }
-        match config.properties.has_audit_log(false) {
-            true => Err(ClusterConfigError::Unsupported("an audit log")),
+        let is_guarded = config.has_logins() || listeners.iter().any(|it| it.protocol.has_tls());
+        match is_guarded && self.key.is_none() {
+            true => Err(ClusterConfigError::NoKey),
             false => Ok(()),
         }
     }
 }
 
 impl NodeConfig {
+    pub fn cluster_key(&self) -> Option<&ClusterKey> {
+        self.cluster.as_ref()?.key.as_ref()
+    }
+
     pub(crate) fn note_cluster_defaults(&mut self) {
         for (name, value) in DEFAULTS {
             self.properties.note(name, value.to_owned());
@@ -93,6 +96,8 @@ pub struct Halt(Arc<SetOnce<Halted>>);
 pub enum Halted {
     #[error("the node was stopped before it had joined its cluster")]
     Requested,
+    #[error("this node was removed from its cluster; its data directory can be deleted")]
+    Removed,
     /// The node can't go on. The text has advice.
     #[error("{0}")]
     Fault(String),
@@ -104,8 +109,16 @@ impl Halt {
         let _ = self.0.set(Halted::Requested);
     }
 
+    pub(crate) fn note_removal(&self) {
+        let _ = self.0.set(Halted::Removed);
+    }
+
     pub(crate) fn fault(&self, what: impl std::fmt::Display) {
         let _ = self.0.set(Halted::Fault(what.to_string()));
+    }
+
+    pub fn reason(&self) -> Option<Halted> {
+        self.0.get().cloned()
     }
 
     pub async fn wait(&self) -> Halted {

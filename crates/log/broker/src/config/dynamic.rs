@@ -14,13 +14,7 @@ type Values = BTreeMap<Str, Str>;
 
 /// The changed properties of one broker, and those of all brokers.
 pub(crate) fn dynamic_configs(image: &MetadataImage, node_id: i32) -> [Option<&Arc<Values>>; 2] {
-    let of = |name: String| {
-        image.config(&ConfigResource {
-            resource_type: ConfigResource::BROKER,
-            name: Str::from(name),
-        })
-    };
-    [of(node_id.to_string()), of(String::new())]
+    [ConfigResource::broker(node_id), ConfigResource::ALL_BROKERS].map(|it| image.config(&it))
 }
 
 /// The properties in effect. Changes for this broker override changes for all brokers.

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use mainstem_metadata::config::{
     BrokerConfig, ConfigError, ValueType, broker_config, check_broker_together, check_broker_value,
-    check_type, own_properties,
+    check_type, cluster, own_properties,
 };
 
 use mainstem_protocol::Str;
@@ -202,6 +202,10 @@ impl Properties {
             check_size(name, value, bounds).map_err(refuse)?;
         } else if let Some(row) = definition(name) {
             check_broker_value(row, value).map_err(refuse)?;
+        } else if cluster::value_type(name).is_some() {
+            self.warnings.push(format!(
+                "{place}: {name} has no effect here; set it while the cluster runs: mainstem config set --brokers {name}=VALUE"
+            ));
         } else if !name.starts_with(PROVIDERS) && !is_revocation_list(name) {
             // A line of a private key looks like a name if the line before it lacks its backslash. Such a line has no dot.
             let shown = if name.contains('.') {
@@ -345,12 +349,7 @@ impl Properties {
 
     /// One of Mainstem's own properties, or its default.
     pub(crate) fn own(&self, name: &str) -> Option<&str> {
-        let default = || {
-            own_properties()
-                .iter()
-                .find(|doc| doc.name == name)?
-                .default
-        };
+        let default = || own_properties().find(|doc| doc.name == name)?.default;
         self.given(name).or_else(default)
     }
 

@@ -325,13 +325,20 @@ fn stored_state(disk: &dyn Disk, dir: &Path) -> Result<StoredState, MetadataLogE
     })
 }
 
+/// The `quorum-state` of a member.
+const REPLICATED: &str = r#"{"leaderId":-1,"leaderEpoch":0,"votedId":-1,"currentVoters":[{"voterId":1},{"voterId":2},{"voterId":3}],"data_version":0}"#;
+
+pub(crate) fn is_marked_as_replicated(disk: &dyn Disk, data_dir: &Path) -> std::io::Result<bool> {
+    let state = read_small(disk, &data_dir.join(METADATA_DIR).join(QUORUM_STATE))?;
+    Ok(state.is_some_and(|it| it == REPLICATED.as_bytes()))
+}
+
 /// Makes every program that knows no clusters refuse a member's directory. It finds voters that it can't be.
 pub(crate) fn mark_as_replicated(disk: &dyn Disk, data_dir: &Path) -> Result<(), MetadataLogError> {
     let dir = data_dir.join(METADATA_DIR);
-    let state = r#"{"leaderId":-1,"leaderEpoch":0,"votedId":-1,"currentVoters":[{"voterId":1},{"voterId":2},{"voterId":3}],"data_version":0}"#;
-    if read_small(disk, &dir.join(QUORUM_STATE))?.is_none() {
+    if !is_marked_as_replicated(disk, data_dir)? {
         disk.create_dir(&dir)?;
-        write_small(disk, &dir.join(QUORUM_STATE), state.as_bytes())?;
+        write_small(disk, &dir.join(QUORUM_STATE), REPLICATED.as_bytes())?;
         disk.sync_dir(data_dir)?;
     }
     Ok(())

@@ -33,7 +33,8 @@ use tokio::sync::oneshot;
 
 pub use import::{ImportError, ImportedSecurity};
 pub(crate) use metadata_log::{
-    MetadataLog, MetadataLogError, mark_as_replicated, write_first_snapshot,
+    MetadataLog, MetadataLogError, is_marked_as_replicated, mark_as_replicated,
+    write_first_snapshot,
 };
 pub(crate) use upkeep::SnapshotLimits;
 
@@ -121,8 +122,9 @@ impl Controller {
             let Decision { records, response } = decide(image);
             let audit = auditor.map(|auditor| auditor.prepare(image, &records));
             let reply: Reply = Box::new(move |result| {
-                if let Some(audit) = audit.filter(|_| result.is_ok()) {
-                    audit();
+                // After a timeout, the next controller may still commit the records.
+                if let (Some(audit), Ok(()) | Err(ErrorCode::RequestTimedOut)) = (audit, result) {
+                    audit(result.is_ok());
                 }
                 let _ = sender.send(result.map(|()| response));
             });

@@ -11,6 +11,14 @@ pub(crate) async fn handle(
     cx: RequestContext,
     request: AlterPartitionReassignmentsRequest,
 ) -> Staged<AlterPartitionReassignmentsResponse> {
-    let image = cx.node.metadata.load();
-    Staged::Ready(alter_partition_reassignments(&image, &request))
+    Staged::pending(async move {
+        cx.budget.pause();
+        let decided = cx.change(move |image| alter_partition_reassignments(image, &request));
+        decided
+            .await
+            .unwrap_or_else(|code| AlterPartitionReassignmentsResponse {
+                error_code: code.code(),
+                ..AlterPartitionReassignmentsResponse::default()
+            })
+    })
 }

@@ -30,17 +30,23 @@ pub(crate) async fn handle(
             Ok(outcomes) => outcomes,
             Err(code) => return response(users.into_iter().map(|user| result(user, code, None))),
         };
-        response(outcomes.into_iter().map(|(user, outcome)| match outcome {
-            Ok(()) => {
-                // A connection that has changed its own password stays open.
-                if let Some(used) = &cx.credential {
-                    used.follow_change(&user, cx.node.metadata.load().users());
-                }
-                result(user, ErrorCode::None, None)
-            }
+        let response = response(outcomes.into_iter().map(|(user, outcome)| match outcome {
+            Ok(()) => result(user, ErrorCode::None, None),
             Err(error) => result(user, error.code(), Some(error.to_string())),
-        }))
+        }));
+        keep_connection(&cx, &response);
+        response
     })
+}
+
+/// A connection that has changed its own password stays open.
+pub(super) fn keep_connection(cx: &RequestContext, response: &AlterUserScramCredentialsResponse) {
+    let Some(used) = &cx.credential else {
+        return;
+    };
+    for changed in response.results.iter().filter(|it| it.error_code == 0) {
+        used.follow_change(&changed.user, cx.node.metadata.load().users());
+    }
 }
 
 fn names(request: &AlterUserScramCredentialsRequest) -> impl Iterator<Item = &Str> {

@@ -3,6 +3,7 @@
 //! The table is the only list of APIs. Dispatch, ApiVersions and the page of supported APIs are based on it. It contains every API of the schema,
 //! with its handler or with the reason why it has none.
 
+use std::any::Any;
 use std::future::Future;
 use std::pin::{Pin, pin};
 use std::time::Instant;
@@ -204,7 +205,7 @@ apis! {
         "the quorum has its own protocol and chooses its voters": Vote BeginQuorumEpoch EndQuorumEpoch ControllerRegistration
             AddRaftVoter RemoveRaftVoter UpdateRaftVoter UnregisterController;
         "a node has one directory": AssignReplicasToDirs;
-        "nodes can't be removed yet": UnregisterBroker;
+        "the cluster unregisters a node itself, after mainstem cluster remove": UnregisterBroker;
     }
 }
 
@@ -216,6 +217,7 @@ pub(crate) const fn is_forwarded(api: ApiKey) -> bool {
             | ApiKey::DeleteTopics
             | ApiKey::CreatePartitions
             | ApiKey::ElectLeaders
+            | ApiKey::AlterPartitionReassignments
             | ApiKey::CreateAcls
             | ApiKey::DeleteAcls
             | ApiKey::AlterClientQuotas
@@ -380,10 +382,16 @@ async fn forward<Q, F>(
     handler: impl FnOnce(RequestContext, Q) -> F,
 ) -> Q::Response
 where
-    Q: Request,
+    Q: Request<Response: Any + HasThrottleTime>,
     F: Future<Output = Staged<Q::Response>>,
 {
     if let Ok(response) = cx.forward(&request, cx.version).await {
+        if let Some(users) = (&response as &dyn Any).downcast_ref() {
+            super::alter_user_scram_credentials::keep_connection(&cx, users);
+        }
+        if let Some(usage) = &cx.usage {
+            usage.obey_controller(response.throttle_time());
+        }
         return response;
     }
     match handler(cx, request).await {

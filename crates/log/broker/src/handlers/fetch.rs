@@ -7,6 +7,7 @@ mod delivery;
 mod read;
 mod replica;
 mod response;
+mod source;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,10 +21,11 @@ use tokio::time::Instant;
 use crate::clock::random_bytes;
 use crate::context::{RequestContext, Staged};
 use crate::fetch_sessions::{OpenSession, SessionError, Wanted, named};
-use crate::partition::{Isolation, Leadership};
+use crate::partition::Isolation;
 use crate::wakeups::FetchWait;
-use read::{Found, available, failed, find, read_all};
+use read::{Found, available, failed, read_all};
 use response::{build, failure, push};
+use source::{Reader, Source};
 
 /// Memory for one partition of the response, besides its records.
 const ENTRY_BYTES: usize = 512;
@@ -35,7 +37,7 @@ struct Plan {
     session: Option<OpenSession>,
     min_bytes: usize,
     max_bytes: i32,
-    isolation: Isolation,
+    reader: Reader,
 }
 
 pub(crate) async fn handle(cx: RequestContext, request: FetchRequest) -> Staged<FetchResponse> {
@@ -69,20 +71,20 @@ pub(crate) async fn handle(cx: RequestContext, request: FetchRequest) -> Staged<
     let quota = cx.usage.as_ref().and_then(|usage| usage.fetch_bytes_max());
     let max_bytes = max_bytes.min(quota.unwrap_or(i32::MAX));
     let plan = Plan {
+        reader: Reader::of(&cx, &request),
         cx,
         wanted,
         session,
         // Don't wait for more than may be returned.
         min_bytes: usize::try_from(request.min_bytes.min(max_bytes)).unwrap_or(0),
         max_bytes,
-        isolation: Isolation::from_level(request.isolation_level),
     };
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     // If little is wanted, read at once. Otherwise only count until there is enough.
     let reads_now = plan.min_bytes <= 1 || wait.is_zero() || plan.wanted.is_empty();
     let others_missing = plan.wanted.len().saturating_sub(1);
     if reads_now || plan.has_enough(plan.min_bytes, others_missing).await {
-        let read = read_all(&plan.cx, &plan.wanted, plan.isolation, plan.max_bytes).await;
+        let read = read_all(&plan.cx, &plan.wanted, &plan.reader, plan.max_bytes).await;
         let all_missing = read.missing == plan.wanted.len();
         if read.bytes >= plan.min_bytes || read.failed || wait.is_zero() || all_missing {
             return Staged::Ready(plan.respond(read.found));
@@ -109,7 +111,7 @@ impl Plan {
     async fn wait(self, wait: Duration) -> FetchResponse {
         let deadline = Instant::now() + wait;
         // Register before checking, so that nothing is missed in between.
-        let waiting = Waiting::begin(&self.cx, &self.wanted);
+        let waiting = Waiting::begin(&self.cx, &self.wanted, &self.reader);
         let mut enough = Some(self.min_bytes);
         loop {
             let is_over = Instant::now() >= deadline;
@@ -118,7 +120,7 @@ impl Plan {
                 _ => true,
             };
             if is_due {
-                let read = read_all(&self.cx, &self.wanted, self.isolation, self.max_bytes).await;
+                let read = read_all(&self.cx, &self.wanted, &self.reader, self.max_bytes).await;
                 let fails = read.failed || read.missing > waiting.missing;
                 let must_do = is_over || read.short || enough.is_none();
                 if read.bytes >= self.min_bytes || fails || must_do {
@@ -134,7 +136,7 @@ impl Plan {
     /// Whether about `bytes` can be read. Also true if the response must be sent at once, because a partition can't be read or more than `missing` of
     /// them don't exist.
     async fn has_enough(&self, bytes: usize, missing: usize) -> bool {
-        let counted = available(&self.cx, &self.wanted, self.isolation, bytes).await;
+        let counted = available(&self.cx, &self.wanted, &self.reader, bytes).await;
         counted.is_none_or(|counted| counted.bytes >= bytes || counted.missing > missing)
     }
 
@@ -167,7 +169,7 @@ impl Plan {
             if let Some(delivery) = &found.delivery {
                 delivery.count(&self.cx);
             }
-            if self.isolation == Isolation::Committed {
+            if self.reader.isolation == Isolation::Committed {
                 found.data.aborted_transactions.get_or_insert_default();
             }
         }
@@ -178,15 +180,17 @@ impl Plan {
 /// Registers a fetch with its partitions until this is dropped, which also happens if the connection is lost.
 struct Waiting {
     fetch: Arc<FetchWait>,
-    partitions: Vec<Leadership>,
+    partitions: Vec<Source>,
     /// Partitions that didn't exist.
     missing: usize,
 }
 
 impl Waiting {
-    fn begin(cx: &RequestContext, wanted: &[Wanted]) -> Self {
+    fn begin(cx: &RequestContext, wanted: &[Wanted], reader: &Reader) -> Self {
         let fetch = Arc::new(FetchWait::new(cx.core));
-        let found = wanted.iter().filter_map(|wanted| find(cx, wanted).ok());
+        let found = wanted
+            .iter()
+            .filter_map(|wanted| reader.find(cx, wanted).ok());
         let partitions: Vec<_> = found.inspect(|partition| partition.join(&fetch)).collect();
         Self {
             fetch,

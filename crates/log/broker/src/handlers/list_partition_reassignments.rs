@@ -1,5 +1,6 @@
-//! ListPartitionReassignments (key 46): there are none, because replicas never move.
+//! ListPartitionReassignments (key 46).
 
+use mainstem_metadata::control::list_partition_reassignments;
 use mainstem_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
@@ -7,11 +8,11 @@ use mainstem_protocol::messages::{
 use crate::context::{RequestContext, Staged};
 
 pub(crate) async fn handle(
-    _cx: RequestContext,
-    _request: ListPartitionReassignmentsRequest,
+    cx: RequestContext,
+    request: ListPartitionReassignmentsRequest,
 ) -> Staged<ListPartitionReassignmentsResponse> {
-    Staged::Ready(ListPartitionReassignmentsResponse {
-        error_message: None,
-        ..ListPartitionReassignmentsResponse::default()
-    })
+    Staged::Ready(list_partition_reassignments(
+        &cx.node.metadata.load(),
+        &request,
+    ))
 }

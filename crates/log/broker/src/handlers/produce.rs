@@ -23,6 +23,7 @@ use mainstem_protocol::{ApiKey, ErrorCode, RecordBatches, Str};
 use mainstem_storage::Verification;
 
 use super::leader_hints::LeaderHints;
+use crate::audit::may_use_reserve;
 use crate::authorization::denial_message;
 use crate::context::{RequestContext, Staged};
 use crate::contract::ContractError;
@@ -163,7 +164,10 @@ impl Rules {
         if !matches!(self.acks, -1..=1) {
             return Err(ProduceError::Acks);
         }
-        let may_write_internal = self.may_write_internal && partition.topic != AUDIT_TOPIC;
+        let may_write_internal = match partition.topic == AUDIT_TOPIC {
+            true => cx.listener.is_cluster(),
+            false => self.may_write_internal,
+        };
         if is_internal(&partition.topic) && !may_write_internal {
             return Err(ProduceError::InternalTopic);
         }
@@ -291,9 +295,13 @@ async fn append(
     let records = records.unwrap_or_default();
     let bytes = records.len();
     let space = &cx.node.space;
-    space.take(bytes)?;
+    let has_reserve = cx.listener.is_cluster()
+        && matches!(topic, TopicKey::Name(name) if may_use_reserve(name, data.index));
+    if !has_reserve {
+        space.take(bytes)?;
+    }
     let appended = match partition.contract() {
-        // Another node's dead letters. Like our own, they may exceed the topic's limits for size and age.
+        // Another node's dead letters or audit events. Like our own, they may exceed the topic's limits for size and age.
         None if cx.listener.is_cluster() && !says_transactional(&records) => {
             partition.append_internal(records, Conditions::default())
         }

@@ -28,6 +28,7 @@ pub(super) fn write(text: &mut Text, peers: &Peers, image: &MetadataImage) {
     let view = peers.view();
     for (name, help, value) in [
         ("mainstem_node_fenced", "1 while this node is fenced, otherwise 0.", i64::from(is_fenced)),
+        ("mainstem_cluster_moves", "Partitions whose replicas are being reassigned.", i64::try_from(totals.moving).unwrap_or(i64::MAX)),
         ("mainstem_quorum_leader", "Node id of the active controller. -1 while this node reaches none.", view.leader.into()),
         ("mainstem_quorum_epoch", "Leader epoch of the metadata quorum.", view.epoch.into()),
         ("mainstem_quorum_voters", "Voters of the metadata quorum.", i64::try_from(view.voters).unwrap_or(i64::MAX)),

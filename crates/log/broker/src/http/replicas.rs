@@ -15,6 +15,9 @@ pub(super) struct Replicas {
     /// The first replica leads.
     pub(super) is_preferred: bool,
     has_leader: bool,
+    /// A replica that a reassignment adds isn't missing, as in Apache Kafka.
+    is_under_replicated: bool,
+    is_moving: bool,
 }
 
 impl Replicas {
@@ -22,9 +25,11 @@ impl Replicas {
         Self {
             all: state.replicas.len(),
             in_sync: state.isr.len(),
-            min_isr: min_isr.min(state.replicas.len()),
+            min_isr: min_isr.min(state.settled()),
             is_preferred: state.replicas.first() == Some(&state.leader),
             has_leader: state.leader >= 0,
+            is_under_replicated: state.isr.len() < state.settled(),
+            is_moving: state.is_moving(),
         }
     }
 
@@ -46,6 +51,7 @@ pub(super) struct Totals {
     pub(super) at_min_isr: usize,
     /// Without a leader.
     pub(super) offline: usize,
+    pub(super) moving: usize,
 }
 
 impl Totals {
@@ -62,9 +68,18 @@ impl Totals {
 
     pub(super) fn add(&mut self, replicas: &Replicas) {
         self.partitions += 1;
-        self.under_replicated += usize::from(replicas.in_sync < replicas.all);
+        self.under_replicated += usize::from(replicas.is_under_replicated);
+        self.moving += usize::from(replicas.is_moving);
         self.under_min_isr += usize::from(replicas.in_sync < replicas.min_isr);
         self.at_min_isr += usize::from(replicas.in_sync == replicas.min_isr);
         self.offline += usize::from(!replicas.has_leader);
     }
+}
+
+/// The replicas of a node that have yet to catch up with a leader, apart from those that are moving there.
+pub(super) fn lagging(image: &MetadataImage, id: i32) -> usize {
+    let all = image.topics().flat_map(|topic| &topic.partitions);
+    let own =
+        all.filter(|it| it.leader >= 0 && it.replicas.contains(&id) && !it.adding.contains(&id));
+    own.filter(|it| !it.isr.contains(&id)).count()
 }

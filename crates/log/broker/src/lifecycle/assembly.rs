@@ -25,7 +25,7 @@ use crate::offload::Offloads;
 use crate::partitions::Partitions;
 use crate::peers::Peers;
 use crate::producer_ids::ProducerIds;
-use crate::quota::Quotas;
+use crate::quota::{CopyThrottles, Quotas};
 use crate::space::DiskSpace;
 use crate::sync::SyncQueue;
 use crate::threads::{Core, core_count};
@@ -64,11 +64,11 @@ impl Assembly {
             peers,
             broker_epoch,
         } = found;
-        let tail_bytes = config.properties.tail_bytes();
         let journal = log_dirs.new_journal(&config.properties)?;
         let (housekeeping, chores) = housekeeping::mailbox();
         let wakes = Arc::new(Wakeups::new(core_count()));
         let control = Core::start("control".to_owned(), &wakes, wakes.control())?;
+        let sync = SyncQueue::new(wakes.clone()).with_journal(journal);
         let image = metadata.load_full();
         let partitions = Arc::new(Partitions::default());
         let producer_ids = Arc::new(ProducerIds::default());
@@ -87,7 +87,9 @@ impl Assembly {
             node_id: log_dirs.meta.node_id,
             cluster_id: Str::from(&log_dirs.meta.cluster_id),
             listeners,
-            passwords: Arc::new(Passwords::new(log_dirs.meta.directory_id)),
+            passwords: Arc::new(
+                Passwords::new(log_dirs.meta.directory_id).in_cluster(config.cluster_key()),
+            ),
             groups,
             transactions,
             fetch_sessions: fetch_sessions(&config),
@@ -95,11 +97,7 @@ impl Assembly {
             metadata,
             published,
             partitions,
-            sync: Arc::new(
-                SyncQueue::new(wakes.clone())
-                    .with_journal(journal)
-                    .with_tails(tail_bytes),
-            ),
+            sync: Arc::new(sync.with_tails(config.properties.tail_bytes())),
             controller,
             producer_ids,
             housekeeping,
@@ -111,6 +109,7 @@ impl Assembly {
             checker: SetOnce::new(),
             rejections: Warnings::default(),
             audit,
+            copying: CopyThrottles::default(),
             quotas: Arc::new(Quotas::new(&config.properties, &image)),
             metrics: Arc::new(Metrics::new(core_count())),
             peers,

@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use mainstem_access::{
-    AuditEvent, Authority, Caller, Login, LoginFuture, Operation, Principal, Resource,
+    AuditEvent, Authority, Caller, Login, LoginFuture, Operation, Principal, Resource, SessionStore,
 };
 use mainstem_metadata::MetadataImage;
 use mainstem_stdx::Secret;
 
+use super::sessions::ClusterSessions;
 use crate::audit::Audit;
 use crate::authorization::Authorizer;
+use crate::leaders::Leaders;
 use crate::logins::Passwords;
 use crate::node::Node;
 
@@ -20,6 +22,7 @@ pub(super) struct NodeAuthority {
     metadata: Arc<ArcSwap<MetadataImage>>,
     passwords: Arc<Passwords>,
     audit: Arc<Audit>,
+    leaders: Option<Leaders>,
     authorizer: Option<Arc<Authorizer>>,
 }
 
@@ -29,6 +32,7 @@ impl NodeAuthority {
             metadata: node.metadata.clone(),
             passwords: node.passwords.clone(),
             audit: node.audit.clone(),
+            leaders: node.leaders(),
             authorizer: node.authorizer.clone(),
         }
     }
@@ -59,5 +63,9 @@ impl Authority for NodeAuthority {
 
     fn audit(&self, event: AuditEvent) {
         self.audit.record(event);
+    }
+
+    fn sessions(&self) -> Option<Arc<dyn SessionStore>> {
+        Some(Arc::new(ClusterSessions(self.leaders.clone()?)))
     }
 }

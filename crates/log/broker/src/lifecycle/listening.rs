@@ -25,7 +25,7 @@ use crate::threads::Core;
 pub(super) struct Bound {
     sockets: Vec<(Listener, TcpListener, SocketAddr)>,
     pub(super) first_address: SocketAddr,
-    own: Option<OwnListener>,
+    pub(super) own: Option<OwnListener>,
 }
 
 pub(super) fn bind_all(config: &NodeConfig) -> Result<Bound, StartError> {
@@ -61,6 +61,14 @@ pub(super) fn bind_one(
 }
 
 impl Bound {
+    /// The TLS of a member's probes while it waits for its cluster. A broken store is reported when the listeners open.
+    pub(super) fn early_gate(&self, config: &NodeConfig) -> mainstem_web::Gate {
+        let opened = self.sockets.iter().filter_map(|(listener, _, address)| {
+            OpenListener::new(listener.clone(), *address, &config.properties, None).ok()
+        });
+        Listeners(opened.map(Arc::new).collect()).gate(None)
+    }
+
     /// Gives a member's host to the listeners on all addresses, or to all if the user chose it. `advertised.listeners` comes first.
     pub(super) fn advertise(&mut self, host: &str, is_chosen: bool) {
         for (listener, _, address) in &mut self.sockets {
@@ -118,7 +126,7 @@ impl Bound {
         closing: &watch::Receiver<bool>,
     ) {
         let sockets = self.sockets.into_iter().map(|(_, socket, _)| socket);
-        let own = self.own.map(|own| (own.listener, own.socket));
+        let own = self.own.and_then(|own| Some((own.listener, own.socket?)));
         for listener in node.listeners.0.iter().cloned().zip(sockets).chain(own) {
             let cores = cores.iter().map(|core| core.handle.clone()).collect();
             control

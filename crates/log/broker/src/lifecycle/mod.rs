@@ -16,6 +16,7 @@ mod logins;
 mod member;
 mod own_listener;
 mod parts;
+mod sessions;
 mod steps;
 
 use std::net::SocketAddr;
@@ -46,8 +47,8 @@ use crate::threads::{Core, spawn, start_cores};
 use assembly::{Assembly, Found};
 use disk_threads::DiskThreads;
 use steps::{
-    bind_http, close_partitions, open_partitions, read_metadata, register, report, serve_http,
-    start_audit,
+    bind_http, close_partitions, flush_audit, open_partitions, read_metadata, register, report,
+    serve_http, start_audit,
 };
 
 /// Why a node cannot start.
@@ -217,7 +218,7 @@ fn start_alone(
     };
     let assembly = Assembly::new(found, descriptors).map_err(thread_error)?;
     let mut repairs: Vec<Repair> = repair.into_iter().collect();
-    repairs.extend(open_partitions(&assembly.node, &removed_topics)?);
+    repairs.extend(open_partitions(&assembly.node, &removed_topics, false)?);
     checkpoint(&assembly.node)?;
     let http = bind_http(&assembly.node.config)?;
     let applier = parts::applier(&assembly.node);
@@ -330,17 +331,6 @@ impl RunningNode {
         self.report.took = began.elapsed();
     }
 
-    /// The address of a member's cluster listener, and the number of registered nodes. `None` for a lone node.
-    pub fn cluster(&self) -> Option<(String, usize)> {
-        let address = self.node.peers.as_ref()?.dialer.card().address?;
-        Some((address, self.node.metadata.load().brokers().count()))
-    }
-
-    /// The host at which the other nodes of its cluster reach this one. `None` for a lone node.
-    pub fn advertised_host(&self) -> Option<&str> {
-        self.node.config.cluster.as_ref()?.advertise.as_deref()
-    }
-
     #[cfg(test)]
     pub(crate) fn node(&self) -> &Arc<Node> {
         &self.node
@@ -383,9 +373,14 @@ impl RunningNode {
             std::thread::sleep(Duration::from_millis(2));
         }
         let node = self.node.clone();
+        // A member needs its threads to reach the leaders. A lone node's last changes are in the backlog once its controller has stopped.
+        if node.peers.is_some() {
+            flush_audit(&node);
+        }
         let metadata_log = self.end_threads();
-        // The controller has stopped, so its last changes are in the backlog.
-        parts::audit_writer(&node).flush();
+        if node.peers.is_none() {
+            flush_audit(&node);
+        }
         let clean = close_partitions(&node)?;
         match metadata_log {
             Some(Ok(mut log)) => {

@@ -85,6 +85,7 @@ pub(super) fn audit_writer(node: &Node) -> AuditWriter {
     AuditWriter {
         audit: node.audit.clone(),
         partitions: node.partitions.clone(),
+        leaders: node.leaders(),
         space: node.space.clone(),
         source: format!("/mainstem/{}/{}", node.cluster_id, node.node_id),
         warnings: Warnings::default(),

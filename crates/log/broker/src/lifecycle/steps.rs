@@ -17,7 +17,7 @@ use mainstem_protocol::messages::MetadataRecord;
 use mainstem_storage::{Repair, in_parallel};
 use mainstem_web::Gate;
 
-use super::parts::{applier, metrics_page};
+use super::parts::{applier, audit_writer, metrics_page};
 use super::{StartError, StartReport};
 use crate::audit::{Audit, audit_topic};
 use crate::clock::random_uuid;
@@ -25,7 +25,7 @@ use crate::config::{NodeConfig, effective};
 use crate::connection_limits::Connections;
 use crate::controller::{MetadataLog, SnapshotLimits};
 use crate::fetch_sessions::FetchSessions;
-use crate::limits::SYNC_THREADS;
+use crate::limits::{AUDIT_STOP, SYNC_THREADS};
 use crate::log_dirs::{DataDirError, LogDirs};
 use crate::node::Node;
 use crate::threads::Core;
@@ -102,6 +102,28 @@ pub(super) fn start_audit(
     Ok(Arc::new(Audit::new(is_enabled)))
 }
 
+/// Writes the last events. It has a thread of its own, because the caller's may be inside a runtime.
+pub(super) fn flush_audit(node: &Node) {
+    let flush = || {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .ok()?;
+        runtime.block_on(async {
+            tokio::time::timeout(AUDIT_STOP, audit_writer(node).flush())
+                .await
+                .ok()
+        })
+    };
+    if node.audit.is_enabled
+        && !std::thread::scope(|it| matches!(it.spawn(flush).join(), Ok(Some(()))))
+    {
+        tracing::error!(
+            "the last audit events may be lost, because their partitions didn't commit them in time"
+        );
+    }
+}
+
 fn append(
     log: &mut MetadataLog,
     image: &mut MetadataImage,
@@ -120,6 +142,7 @@ fn append(
 pub(super) fn open_partitions(
     node: &Node,
     removed_topics: &BTreeSet<Uuid>,
+    was_away: bool,
 ) -> Result<Vec<Repair>, StartError> {
     let image = node.metadata.load_full();
     let applier = applier(node);
@@ -133,8 +156,7 @@ pub(super) fn open_partitions(
         let (name, _) = directory.rsplit_once('-').unwrap_or_default();
         image.topic(name).is_some() || node.log_dirs.was_checkpointed(directory)
     };
-    let is_removed =
-        |name: &str, id| removed_topics.contains(&id) || (node.peers.is_some() && was_ours(name));
+    let is_removed = |name: &str, id| removed_topics.contains(&id) || (was_away && was_ours(name));
     node.log_dirs
         .clear_strays(|name| names.contains(name), is_removed)?;
     let topics: Vec<_> = image.topics().cloned().collect();

@@ -4,21 +4,25 @@ use std::net::{IpAddr, SocketAddr};
 
 use mainstem_access::{Caller, Delegation, Principal};
 use mainstem_security::sasl::{PlainMessage, Refusal, equal_secrets, random_token};
+use mainstem_security::tls::TlsConnector;
 use mainstem_stdx::Secret;
 
-/// The address and the credentials for the node's own listener. It speaks SASL_PLAINTEXT with PLAIN.
+/// The address and the credentials for the node's own listener. Its mechanism is PLAIN.
 #[derive(Clone, Debug)]
 pub struct OwnLogin {
     pub address: SocketAddr,
     pub user: String,
     /// New with every start, and only in this process's memory.
     pub password: Secret,
+    /// Set in a cluster. The certificate of a member then stands in for the password, which other nodes don't know.
+    pub tls: Option<TlsConnector>,
 }
 
 impl OwnLogin {
-    pub(crate) fn new(address: SocketAddr) -> Self {
+    pub(crate) fn new(address: SocketAddr, tls: Option<TlsConnector>) -> Self {
         Self {
             address,
+            tls,
             user: "mainstem".to_owned(),
             password: random_token(),
         }
@@ -31,7 +35,8 @@ impl OwnLogin {
         peer: IpAddr,
     ) -> Result<Delegation, Refusal> {
         let (given, expected) = (message.password.reveal(), self.password.reveal());
-        if !equal_secrets(given.as_bytes(), expected.as_bytes()) || message.user != self.user {
+        let is_proved = self.tls.is_some() || equal_secrets(given.as_bytes(), expected.as_bytes());
+        if !is_proved || message.user != self.user {
             return Err(Refusal::Credentials);
         }
         match message.authzid.as_str() {

@@ -11,6 +11,7 @@ use mainstem_protocol::Uuid;
 use mainstem_security::sasl::{
     ScramCredential, ScramHash, equal_secrets, fingerprint, random_token,
 };
+use mainstem_security::tls::ClusterKey;
 use mainstem_stdx::{Secret, lock};
 
 use super::Guesses;
@@ -31,6 +32,7 @@ pub(crate) struct Passwords {
     /// Only for the Kafka port. HTTP counts its own failures.
     pub(crate) guesses: Guesses,
     decoy_key: Secret,
+    cluster_key: Option<ClusterKey>,
     cache_key: Secret,
     cache: Mutex<Cache>,
     queues: AddressQueues,
@@ -44,10 +46,20 @@ impl Passwords {
         Self {
             guesses: Guesses::default(),
             decoy_key: Secret::new(directory_id.to_string()),
+            cluster_key: None,
             cache_key: random_token(),
             cache: Mutex::default(),
             queues: AddressQueues::default(),
             threads: Offload::new(core_count().div_ceil(CORES_PER_PASSWORD_THREAD)),
+        }
+    }
+
+    /// All nodes of a cluster must give the same decoy. A difference would reveal that the user doesn't exist.
+    pub(crate) fn in_cluster(self, key: Option<&ClusterKey>) -> Self {
+        let cluster_key = key.cloned();
+        Self {
+            cluster_key,
+            ..self
         }
     }
 
@@ -59,8 +71,13 @@ impl Passwords {
         hash: ScramHash,
     ) -> Arc<ScramCredential> {
         let like = users.first_credential(hash).map(Arc::as_ref);
+        let shared = self
+            .cluster_key
+            .as_ref()
+            .map(|it| it.authorities().swap_remove(0).key);
+        let key = shared.as_ref().unwrap_or(&self.decoy_key);
         // Known users pay for a decoy too, so that both take equally long.
-        let decoy = ScramCredential::decoy(hash, self.decoy_key.reveal().as_bytes(), user, like);
+        let decoy = ScramCredential::decoy(hash, key.reveal().as_bytes(), user, like);
         let real = users.credential(user, hash).cloned();
         real.unwrap_or(Arc::new(decoy))
     }

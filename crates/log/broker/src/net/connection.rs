@@ -164,10 +164,23 @@ async fn converse(
         established = establish(&listener, stream, peer, &node.audit) => established,
         _ = closing.wait_for(|is_closing| *is_closing) => return,
     };
-    let mut connection = match established {
-        Ok(established) => Connection::new((node, core, listener), established, peer, closing),
-        Err(error) => return log_end(&node, error.into(), peer),
-    };
+    match established {
+        Ok(established) => {
+            resume((node, core, listener), established, stranger, peer, closing).await;
+        }
+        Err(error) => log_end(&node, error.into(), peer),
+    }
+}
+
+/// Serves a connection after its handshake.
+pub(super) async fn resume(
+    place: (Arc<Node>, usize, Arc<OpenListener>),
+    established: Established,
+    stranger: Option<Stranger>,
+    peer: SocketAddr,
+    closing: watch::Receiver<bool>,
+) {
+    let mut connection = Connection::new(place, established, peer, closing);
     connection.stranger = stranger.filter(|_| connection.login.is_some());
     let end = connection.run().await;
     // Log first, so that the reason is in the log by the time the peer notices.

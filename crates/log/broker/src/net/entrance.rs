@@ -1,17 +1,20 @@
 //! The way from the cluster listener to the handlers: connections of other brokers, and requests that they forward in an Envelope.
 
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use mainstem_access::{Caller, Delegation, Principal};
 use mainstem_protocol::frame::{RequestHeader, encode_response};
 use mainstem_protocol::messages::{EnvelopeRequest, EnvelopeResponse};
 use mainstem_protocol::{ApiKey, Decoder, ErrorCode, Message, Str};
+use mainstem_security::tls::Insider;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use super::connection::serve;
+use super::connection::resume;
+use super::transport::{Established, Transport};
 use crate::authorization::ConnectionAccess;
 use crate::context::{RequestContext, Staged};
 use crate::handlers::{dispatch, is_forwarded};
@@ -26,6 +29,8 @@ use crate::response_budget::ResponseBudget;
 pub(crate) struct Entrance {
     pub(crate) node: Arc<Node>,
     pub(crate) listener: Arc<OpenListener>,
+    /// For the products of all nodes. `None` if they need no login.
+    pub(crate) own: Option<Arc<OpenListener>>,
     pub(crate) cores: Vec<Handle>,
     pub(crate) closing: watch::Receiver<bool>,
     pub(crate) turn: AtomicUsize,
@@ -37,17 +42,30 @@ impl Entrance {
     }
 
     /// Serves a connection like a client's. No limit on connections applies, because clients must not crowd out replication.
-    pub(crate) fn adopt(&self, stream: TcpStream, peer: SocketAddr) {
-        let core = self.next_core();
-        let place = (self.node.clone(), core, self.listener.clone());
+    pub(crate) fn adopt(&self, mut transport: Transport, peer: SocketAddr, insider: Insider) {
+        let (listener, principal) = match (insider, &self.own) {
+            (Insider::Node, _) => (&self.listener, Principal::node()),
+            (Insider::Product, Some(own)) => (own, Principal::anonymous()),
+            (Insider::Product, None) => return,
+        };
+        let (core, closing) = (self.next_core(), self.closing.clone());
+        let place = (self.node.clone(), core, listener.clone());
         let open = self.node.connections.enter_as_node(peer.ip());
-        self.cores[core].spawn(serve(
-            place,
-            stream,
-            (open, None),
-            peer,
-            self.closing.clone(),
-        ));
+        let (caller, told_host) = (
+            Caller::new(principal, peer.ip()),
+            listener.endpoint.host.clone(),
+        );
+        self.cores[core].spawn(async move {
+            if transport.settle_here().is_ok() {
+                let established = Established {
+                    transport,
+                    caller,
+                    told_host,
+                };
+                resume(place, established, None, peer, closing).await;
+            }
+            drop(open);
+        });
     }
 
     async fn unwrap(&self, envelope: EnvelopeRequest) -> Result<Bytes, ErrorCode> {
@@ -91,7 +109,8 @@ async fn handle(
     listener: Arc<OpenListener>,
     envelope: EnvelopeRequest,
 ) -> Result<Bytes, ErrorCode> {
-    let caller = caller_of(&envelope).ok_or(ErrorCode::PrincipalDeserializationFailure)?;
+    let Delegation { caller, grants } =
+        caller_of(&envelope).ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     let frame_bytes = envelope.request_data.len();
     let mut decoder = Decoder::with_budget(envelope.request_data, DECODE_BYTES_MAX);
     let header = RequestHeader::decode(&mut decoder).ok();
@@ -103,7 +122,7 @@ async fn handle(
         core,
         version: header.api_version,
         credential: None,
-        access: ConnectionAccess::default().for_request(node.authorizer.as_ref(), &caller),
+        access: ConnectionAccess::new(grants).for_request(node.authorizer.as_ref(), &caller),
         client_id: header.client_id.clone(),
         client_host: Str::from(format!("/{}", caller.address)),
         told_host: listener.endpoint.host.clone(),

@@ -11,3 +11,4 @@ mod transport;
 
 pub(crate) use entrance::{Entrance, answer_envelope};
 pub(crate) use listener::{accept, bind};
+pub(crate) use transport::Transport;

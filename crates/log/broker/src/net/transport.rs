@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::task::Poll;
 use std::time::SystemTime;
@@ -16,17 +17,19 @@ use tokio::net::TcpStream;
 
 use crate::audit::Audit;
 use crate::config::SecurityProtocol;
+use crate::limits::CERTIFICATE_CHECK;
 use crate::listeners::OpenListener;
+use crate::peers::Stream;
 
 /// The name of a login by certificate in the audit log.
 const MECHANISM: &str = "certificate";
 
-pub(super) enum Transport {
+pub(crate) enum Transport {
     Plain(TcpStream),
     Tls(Box<Tls>),
 }
 
-pub(super) struct Tls {
+pub(crate) struct Tls {
     pub(super) stream: ServerStream,
     acceptor: TlsAcceptor,
     peer: Option<Peer>,
@@ -116,6 +119,55 @@ pub(super) async fn establish(
 }
 
 impl Transport {
+    pub(crate) fn of_tls(acceptor: TlsAcceptor, Accepted { stream, peer, .. }: Accepted) -> Self {
+        Self::Tls(Box::new(Tls {
+            stream,
+            acceptor,
+            peer,
+        }))
+    }
+
+    pub(crate) fn stream(&mut self) -> &mut dyn Stream {
+        match self {
+            Self::Plain(stream) => stream,
+            Self::Tls(tls) => &mut tls.stream,
+        }
+    }
+
+    /// Moves the socket to the current runtime. Otherwise the thread that accepted it would have to wake its task.
+    pub(super) fn settle_here(&mut self) -> io::Result<()> {
+        let socket = match self {
+            Self::Plain(stream) => stream,
+            Self::Tls(tls) => tls.stream.get_mut().0,
+        };
+        *socket = TcpStream::from_std(socket.as_fd().try_clone_to_owned()?.into())?;
+        Ok(())
+    }
+
+    /// Waits for bytes without taking them. Returns true if the peer closes instead.
+    pub(crate) async fn has_ended(&mut self) -> bool {
+        match self {
+            Self::Plain(stream) => !matches!(stream.peek(&mut [0]).await, Ok(1)),
+            Self::Tls(tls) => !matches!(tls.stream.fill_buf().await, Ok([_, ..])),
+        }
+    }
+
+    /// Completes soon after [`Self::check_certificate`] would fail.
+    pub(crate) fn distrusted(&self) -> impl Future<Output = ()> + use<> {
+        let known = match self {
+            Self::Plain(_) => None,
+            Self::Tls(tls) => tls.peer.clone().map(|peer| (tls.acceptor.clone(), peer)),
+        };
+        async move {
+            let Some((acceptor, mut peer)) = known else {
+                return std::future::pending().await;
+            };
+            while acceptor.recheck(&mut peer, SystemTime::now()).is_ok() {
+                tokio::time::sleep(CERTIFICATE_CHECK).await;
+            }
+        }
+    }
+
     /// Waits until there may be bytes to read, without a buffer for them.
     pub(super) async fn readable(&mut self) -> io::Result<()> {
         match self {

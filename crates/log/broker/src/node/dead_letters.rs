@@ -2,9 +2,8 @@
 
 use mainstem_metadata::ConfigResource;
 use mainstem_metadata::config::Contract;
+use mainstem_protocol::messages::CreateTopicsRequest;
 use mainstem_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use mainstem_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use mainstem_protocol::messages::{CreateTopicsRequest, ProduceRequest};
 use mainstem_protocol::{ErrorCode, Str};
 use mainstem_storage::ValidBatch;
 
@@ -12,12 +11,9 @@ use super::Node;
 use crate::clock::now_ms;
 use crate::config::log_config;
 use crate::leaders::Leaders;
-use crate::limits::{CONTRACT_WAIT, LETTER_RETRY};
+use crate::limits::LETTER_RETRY;
 use crate::partition::Leadership;
 use crate::wakeups::RuntimeId;
-
-/// The last version of Produce that names topics.
-const BY_NAME: i16 = 12;
 
 /// Dead letters stay until somebody deletes them, like those of jobs.
 const CONFIGS: [(&str, &str); 2] = [("cleanup.policy", "delete"), ("retention.ms", "-1")];
@@ -107,7 +103,6 @@ async fn append(
     target.committed(next_offset, runtime).await
 }
 
-/// Sends each batch in a request of its own, with acks=all.
 async fn produce(
     leaders: &Leaders,
     leader: i32,
@@ -115,30 +110,9 @@ async fn produce(
     letters: &[ValidBatch],
 ) -> Result<(), ErrorCode> {
     for batch in letters {
-        let request = ProduceRequest {
-            transactional_id: None,
-            acks: -1,
-            timeout_ms: i32::try_from(CONTRACT_WAIT.as_millis()).unwrap_or(i32::MAX),
-            topic_data: vec![TopicProduceData {
-                name: topic.clone(),
-                partition_data: vec![PartitionProduceData {
-                    index: 0,
-                    records: Some(batch.to_bytes().into()),
-                }],
-                ..TopicProduceData::default()
-            }],
-        };
-        let response = leaders
-            .call(leader, &request, BY_NAME, CONTRACT_WAIT)
+        leaders
+            .produce(leader, (topic, 0), batch.to_bytes())
             .await?;
-        let mut results = response
-            .responses
-            .iter()
-            .flat_map(|it| &it.partition_responses);
-        match results.next().map(|it| ErrorCode::from_code(it.error_code)) {
-            Some(ErrorCode::None) => {}
-            code => return Err(code.unwrap_or(ErrorCode::UnknownServerError)),
-        }
     }
     Ok(())
 }

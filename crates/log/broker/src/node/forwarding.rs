@@ -3,27 +3,30 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use bytes::Bytes;
-use mainstem_access::{Caller, Principal};
+use mainstem_access::{Caller, Delegation, Grant, Principal};
+use mainstem_metadata::MetadataImage;
 use mainstem_metadata::control::create_topics;
-use mainstem_metadata::{METADATA_TOPIC, MetadataImage};
 use mainstem_protocol::frame::{decode_response_header, encode_request};
 use mainstem_protocol::messages::{
-    CreateTopicsRequest, CreateTopicsResponse, DefaultPrincipalData, DescribeQuorumRequest,
-    EnvelopeRequest, EnvelopeResponse, describe_quorum_request,
+    CreateTopicsRequest, CreateTopicsResponse, DefaultPrincipalData, EnvelopeRequest,
+    EnvelopeResponse,
 };
 use mainstem_protocol::{Decoder, EncodeError, Encoder, ErrorCode, Message, Request, Str};
 
 use super::Node;
 use crate::clock::random_uuid;
-use crate::peers::limits::CONTROLLER_SEARCH;
-use crate::peers::{Peers, is_not_controller};
+use crate::leaders::Leaders;
+use crate::peers::is_not_controller;
 
 /// The bytes of a frame's length.
 pub(crate) const LENGTH_BYTES: usize = 4;
+/// The type of a principal whose name is a whole [`Delegation`]. No client can have it.
+const DELEGATION: &str = "Delegation";
 
 /// On whose behalf, and in which version, a request is forwarded.
 pub(crate) struct Sender<'a> {
     pub(crate) caller: &'a Caller,
+    pub(crate) grants: Vec<Grant>,
     pub(crate) client_id: Option<Str>,
     pub(crate) version: i16,
 }
@@ -34,57 +37,20 @@ impl Node {
         &self,
         request: CreateTopicsRequest,
     ) -> Result<CreateTopicsResponse, ErrorCode> {
-        if let Some(peers) = &self.peers {
+        if let Some(leaders) = self.leaders() {
             let sender = Sender {
                 caller: &Caller::new(Principal::node(), Ipv4Addr::LOCALHOST.into()),
+                grants: Vec::new(),
                 client_id: None,
                 version: CreateTopicsRequest::MAX_VERSION,
             };
-            return self.forward(peers, sender, &request).await;
+            return forward(&leaders, sender, &request).await;
         }
         let defaults = self.topic_defaults();
         let decide = move |image: &MetadataImage| {
             create_topics(image, &request, defaults, &mut random_uuid, &|_| true)
         };
         self.controller.change(decide).await
-    }
-
-    /// Has the active controller handle a request. Then waits for this node's image, so that the client finds its change here.
-    pub(crate) async fn forward<Q: Request>(
-        &self,
-        peers: &Peers,
-        sender: Sender<'_>,
-        request: &Q,
-    ) -> Result<Q::Response, ErrorCode> {
-        let version = sender.version;
-        let envelope = wrap(sender, request).map_err(|_| ErrorCode::InvalidRequest)?;
-        let unwrap = |response: &EnvelopeResponse| {
-            let decoder = Decoder::new(response.response_data.clone()?);
-            let (_, mut decoder) = decode_response_header(Q::KEY, version, decoder).ok()?;
-            Q::Response::decode(&mut decoder, version).ok()
-        };
-        let is_answer = |response: &EnvelopeResponse| {
-            !is_not_controller(response)
-                && !unwrap(response).is_some_and(|inner| is_not_controller(&inner))
-        };
-        let response = peers.ask_controller_until(&envelope, 0, is_answer).await?;
-        // The change is committed. A late image isn't worth an error.
-        let _ = tokio::time::timeout(CONTROLLER_SEARCH, self.catch_up(peers)).await;
-        unwrap(&response).ok_or(ErrorCode::UnknownServerError)
-    }
-
-    /// Waits until the image has everything that is committed now.
-    async fn catch_up(&self, peers: &Peers) -> Option<()> {
-        let request = DescribeQuorumRequest {
-            topics: vec![describe_quorum_request::TopicData {
-                topic_name: Str::from_static(METADATA_TOPIC),
-                partitions: vec![describe_quorum_request::PartitionData::default()],
-            }],
-        };
-        let quorum = peers.ask_controller(&request, 0).await.ok()?;
-        let end = quorum.topics.first()?.partitions.first()?.high_watermark;
-        self.image_where(|image| image.at.offset + 1 >= end).await;
-        Some(())
     }
 
     /// Waits for an image that fulfils a condition.
@@ -94,10 +60,40 @@ impl Node {
     }
 }
 
+/// Has the active controller handle a request. Then waits for this node's image, so that the client finds its change here.
+pub(crate) async fn forward<Q: Request>(
+    leaders: &Leaders,
+    sender: Sender<'_>,
+    request: &Q,
+) -> Result<Q::Response, ErrorCode> {
+    let version = sender.version;
+    let envelope = wrap(sender, request).map_err(|_| ErrorCode::InvalidRequest)?;
+    let unwrap = |response: &EnvelopeResponse| {
+        let decoder = Decoder::new(response.response_data.clone()?);
+        let (_, mut decoder) = decode_response_header(Q::KEY, version, decoder).ok()?;
+        Q::Response::decode(&mut decoder, version).ok()
+    };
+    let is_answer = |response: &EnvelopeResponse| {
+        !is_not_controller(response)
+            && !unwrap(response).is_some_and(|inner| is_not_controller(&inner))
+    };
+    let response = leaders
+        .peers
+        .ask_controller_until(&envelope, 0, is_answer)
+        .await?;
+    // The change is committed. A late image isn't worth an error.
+    leaders.catch_up().await;
+    unwrap(&response).ok_or(ErrorCode::UnknownServerError)
+}
+
 fn wrap<Q: Request>(sender: Sender<'_>, request: &Q) -> Result<EnvelopeRequest, EncodeError> {
     let frame = encode_request(sender.version, 0, sender.client_id, request)?.to_bytes();
-    let principal = &sender.caller.principal;
-    let (kind, name) = principal.as_str().split_once(':').unwrap_or_default();
+    let (caller, grants) = (sender.caller.clone(), sender.grants);
+    let principal = match grants.is_empty() {
+        true => caller.principal.to_string(),
+        false => format!("{DELEGATION}:{}", Delegation { caller, grants }),
+    };
+    let (kind, name) = principal.split_once(':').unwrap_or_default();
     let data = DefaultPrincipalData {
         type_: Str::from(kind),
         name: Str::from(name),
@@ -117,17 +113,19 @@ fn wrap<Q: Request>(sender: Sender<'_>, request: &Q) -> Result<EnvelopeRequest, 
 }
 
 /// The client on whose behalf an Envelope was sent. `None` if the Envelope is invalid.
-pub(crate) fn caller_of(envelope: &EnvelopeRequest) -> Option<Caller> {
+pub(crate) fn caller_of(envelope: &EnvelopeRequest) -> Option<Delegation> {
     let mut decoder = Decoder::new(envelope.request_principal.clone()?);
     let version = decoder.i16().ok().filter(|version| *version == 0)?;
     let data = DefaultPrincipalData::decode(&mut decoder, version).ok()?;
+    if data.type_ == DELEGATION {
+        return Delegation::parse(&data.name);
+    }
     let octets = &envelope.client_host_address[..];
     let address = <[u8; 4]>::try_from(octets).map(IpAddr::from);
     let address = address
         .or_else(|_| <[u8; 16]>::try_from(octets).map(IpAddr::from))
         .ok()?;
-    Some(Caller::new(
-        Principal::stored(&format!("{}:{}", data.type_, data.name)),
-        address,
-    ))
+    let principal = Principal::stored(&format!("{}:{}", data.type_, data.name));
+    let (caller, grants) = (Caller::new(principal, address), Vec::new());
+    Some(Delegation { caller, grants })
 }

@@ -11,8 +11,10 @@ use bytes::Bytes;
 use mainstem_replication::{EpochEnd, Fetch, Repair};
 use mainstem_storage::{ValidBatch, validate_fetched};
 
+use super::waits::wake_fetches;
 use super::{Durability, Partition, PartitionError, State, ends_of};
 use crate::clock::now_ms;
+use crate::wakeups::Woken;
 
 /// What a follower's Fetch says about its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,7 +83,7 @@ impl Partition {
         let overlaps = |first: &&ValidBatch| first.header().base_offset < sent.offset;
         let first = batches.first().filter(overlaps);
         let _alone = first.map(|_| self.files.write().unwrap_or_else(PoisonError::into_inner));
-        let (now_ms, mut enqueue) = (now_ms(), false);
+        let (now_ms, mut enqueue, mut woken) = (now_ms(), false, Woken::default());
         let _watched = self.queue.watch.begin();
         let appended = self.with(|state| {
             self.check_awaited(state, sent)?;
@@ -92,8 +94,10 @@ impl Partition {
             let ends = ends_of(&state.log, self.durability);
             state.replica.on_fetched(high_watermark, &ends);
             state.log.on_committed(state.replica.high_watermark());
+            wake_fetches(state, &mut woken);
             Ok(())
         });
+        self.queue.wakeups.wake(woken);
         if enqueue {
             self.queue.push(self.clone());
         }

@@ -64,11 +64,19 @@ impl Leadership {
         &self,
         section: impl FnOnce(&mut State) -> Result<R, PartitionError>,
     ) -> Result<R, PartitionError> {
-        self.partition
+        let done = self
+            .partition
             .with(|state| match state.replica.admit(false) {
                 Ok(epoch) if epoch == self.leader_epoch => section(state),
                 _ => Err(PartitionError::NotLeader),
-            })
+            });
+        match done {
+            // The replica has moved away. A coordinator must not conclude that the topic needs no marker.
+            Err(PartitionError::Deleted) if self.leadership().is_none() => {
+                Err(PartitionError::NotLeader)
+            }
+            done => done,
+        }
     }
 
     pub(crate) fn offsets(&self) -> Result<Offsets, PartitionError> {

@@ -121,6 +121,17 @@ impl Leadership {
         }
     }
 
+    /// Whether the high watermark waits for a follower.
+    pub(crate) fn waits_for(&self, follower: i32) -> bool {
+        self.lock().replica.waits_for(follower)
+    }
+
+    /// The in-sync followers from which a consumer can read at this offset.
+    pub(crate) fn holders(&self, offset: i64) -> Vec<i32> {
+        let holders = self.with(|state| Ok(state.replica.holders(offset).collect()));
+        holders.unwrap_or_default()
+    }
+
     /// Each follower's node id, with the number of offsets that it lacks.
     pub(crate) fn follower_lags(&self) -> Vec<(i32, i64)> {
         let lags = self.with(|state| {

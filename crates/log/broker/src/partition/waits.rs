@@ -118,7 +118,7 @@ pub(super) fn wake_parked(state: &State, woken: &mut Woken) {
     }
 }
 
-fn wake_fetches(state: &State, woken: &mut Woken) {
+pub(super) fn wake_fetches(state: &State, woken: &mut Woken) {
     for fetch in &state.fetches {
         woken.fetch(fetch.clone());
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use mainstem_security::tls::TlsConnector;
 use mainstem_stdx::lock;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -17,16 +18,15 @@ pub(crate) struct Dialer {
     card: Mutex<Card>,
     /// The address of the quorum's leader, if this node's voter knows it.
     pub(crate) leader: watch::Sender<Option<String>>,
-    /// The addresses of the voters in the metadata log. They needn't be listed.
-    pub(crate) voters: Mutex<Vec<String>>,
+    tls: Option<TlsConnector>,
 }
 
 impl Dialer {
-    pub(crate) fn new(card: Card) -> Arc<Self> {
+    pub(crate) fn new(card: Card, tls: Option<TlsConnector>) -> Arc<Self> {
         Arc::new(Self {
             card: Mutex::new(card),
             leader: watch::Sender::new(None),
-            voters: Mutex::default(),
+            tls,
         })
     }
 
@@ -40,7 +40,7 @@ impl Dialer {
 
     pub(crate) async fn dial(&self, address: &str, purpose: Purpose) -> Result<Link, LinkError> {
         let card = self.card();
-        Link::open(address, &Hello { purpose, card }).await
+        Link::open(address, self.tls.as_ref(), &Hello { purpose, card }).await
     }
 
     /// Connects to the active controller, however long that takes. Fails only if it refuses this node for good.
@@ -53,10 +53,8 @@ impl Dialer {
         let mut attempts = JoinSet::new();
         let mut addresses = BTreeSet::new();
         loop {
-            let mut known = self.card().listed;
-            known.extend(leader.borrow_and_update().clone());
-            known.extend(lock(&self.voters).iter().cloned());
-            for address in known {
+            let (card, named) = (self.card(), leader.borrow_and_update().clone());
+            for address in card.listed.into_iter().chain(card.voters).chain(named) {
                 if addresses.insert(address.clone()) {
                     attempts.spawn(self.clone().wait_until_active(address, purpose));
                 }
@@ -64,6 +62,8 @@ impl Dialer {
             tokio::select! {
                 Some(Ok(found)) = attempts.join_next() => return found,
                 _ = leader.changed() => {}
+                // The card may have new voters.
+                () = tokio::time::sleep(RETRY_MAX) => {}
             }
         }
     }

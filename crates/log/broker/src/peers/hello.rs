@@ -41,6 +41,18 @@ pub(crate) struct Card {
     pub(crate) address: Option<String>,
     /// The addresses that it was started with.
     pub(crate) listed: Vec<String>,
+    /// The addresses of the voters that it has last heard of. They needn't be listed.
+    #[serde(default)]
+    pub(crate) voters: Vec<String>,
+    /// Of the quorum. A recovery raises it.
+    #[serde(default)]
+    pub(crate) generation: i64,
+    /// True if it has a lone node's data, and so must found the cluster.
+    #[serde(default)]
+    pub(crate) is_lone: bool,
+    /// The controller checks the permissions of forwarded requests, so all nodes must agree on this.
+    #[serde(default)]
+    pub(crate) has_acls: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -50,7 +62,7 @@ pub(crate) struct Hello {
 }
 
 /// The response to [`Hello`].
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Welcome {
     pub(crate) card: Card,
     pub(crate) refusal: Option<Refusal>,
@@ -71,6 +83,10 @@ pub(crate) enum Refusal {
     OtherCluster,
     #[error("its data directory is a copy of this node's")]
     SameDirectory,
+    #[error("it has a cluster key, and this node has none")]
+    NeedsKey,
+    #[error("only one of the two knows that the quorum was recovered; restart the other")]
+    OtherGeneration,
     /// The controller won't ever accept this node.
     #[error("{0}")]
     NotAdmitted(String),

@@ -23,3 +23,5 @@ pub(crate) const HELLO_BYTES_MAX: usize = 64 << 10;
 pub(crate) const FRAME_BYTES_MAX: usize = (1 << 30) + (1 << 20);
 /// Bytes allocated at a time for a frame, whose length may be a false claim.
 pub(super) const READ_STEP_BYTES: usize = 16 << 20;
+/// A consumer counts as a reader of followers for this long after its Fetch.
+pub(super) const READER_MS: i64 = 30_000;

@@ -1,12 +1,16 @@
 //! One connection to another node, with one request in flight.
 
 use std::io;
+use std::net::IpAddr;
+use std::pin::pin;
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use mainstem_protocol::frame::{decode_response_header, encode_request};
 use mainstem_protocol::{DecodeError, Decoder, EncodeError, Message, Request, Str};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use mainstem_security::tls::{HandshakeError, TlsConnector};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::hello::{self, Hello, HelloError, Refusal, Welcome};
@@ -23,6 +27,10 @@ pub(crate) enum LinkError {
     Socket(#[from] io::Error),
     #[error("it didn't answer in time")]
     Timeout(#[from] tokio::time::error::Elapsed),
+    #[error("it has another cluster key, or none: {0}")]
+    Key(#[from] HandshakeError),
+    #[error("its certificate isn't that of a member")]
+    Outsider,
     #[error(transparent)]
     Hello(#[from] HelloError),
     #[error(transparent)]
@@ -37,9 +45,19 @@ pub(crate) enum LinkError {
     Decode(#[from] DecodeError),
 }
 
+/// A socket, with or without TLS. Writers must flush it.
+pub(crate) trait Stream:
+    AsyncRead + AsyncWrite + Unpin + Send + Sync + std::fmt::Debug
+{
+}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send + Sync + std::fmt::Debug> Stream for T {}
+
 #[derive(Debug)]
 pub(crate) struct Link {
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
+    /// The address from which this node reached the other.
+    pub(crate) local_ip: IpAddr,
     correlation_id: i32,
     /// What the other node said when the connection began.
     pub(crate) welcome: Welcome,
@@ -47,12 +65,21 @@ pub(crate) struct Link {
 
 impl Link {
     /// Connects to a cluster listener at `host:port`.
-    pub(crate) async fn open(address: &str, hello: &Hello) -> Result<Self, LinkError> {
+    pub(crate) async fn open(
+        address: &str,
+        tls: Option<&TlsConnector>,
+        hello: &Hello,
+    ) -> Result<Self, LinkError> {
         let greet = async {
             let found = tokio::net::lookup_host(address).await;
             let found: Vec<_> = found.map_err(LinkError::Lookup)?.collect();
-            let mut stream = TcpStream::connect(&found[..]).await?;
+            let stream = TcpStream::connect(&found[..]).await?;
             stream.set_nodelay(true)?;
+            let local_ip = stream.local_addr()?.ip();
+            let mut stream: Box<dyn Stream> = match tls {
+                Some(tls) => Box::new(Box::pin(tls.connect(address, stream)).await?),
+                None => Box::new(stream),
+            };
             write_frame(&mut stream, hello::encode(hello)).await?;
             let mut welcome: Welcome =
                 hello::decode(read_frame(&mut stream, HELLO_BYTES_MAX).await?)?;
@@ -60,6 +87,7 @@ impl Link {
                 Some(refusal) => Err(refusal.into()),
                 None => Ok(Self {
                     stream,
+                    local_ip,
                     correlation_id: 0,
                     welcome,
                 }),
@@ -80,6 +108,7 @@ impl Link {
             encode_request(version, self.correlation_id, Some(CLIENT_ID), request)?.to_bytes();
         let exchange = async {
             self.stream.write_all(&frame).await?;
+            self.stream.flush().await?;
             read_frame(&mut self.stream, FRAME_BYTES_MAX).await
         };
         let frame = tokio::time::timeout(timeout, exchange).await??;
@@ -104,18 +133,13 @@ impl Link {
     }
 
     /// Waits until the other node closes an idle link.
-    pub(crate) async fn closed(&self) {
-        let _ = self.stream.peek(&mut [0]).await;
+    pub(crate) async fn closed(&mut self) {
+        let _ = self.pulse().await;
     }
 
-    /// The address from which this node reached the other.
-    pub(crate) fn local_ip(&self) -> Option<std::net::IpAddr> {
-        Some(self.stream.local_addr().ok()?.ip())
-    }
-
-    pub(super) fn is_open(&self) -> bool {
-        let read = self.stream.try_read(&mut [0]);
-        read.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+    pub(super) fn if_open(mut self) -> Option<Self> {
+        let polled = pin!(self.closed()).poll(&mut Context::from_waker(Waker::noop()));
+        polled.is_pending().then_some(self)
     }
 }
 
@@ -143,11 +167,12 @@ pub(crate) async fn read_frame(
 }
 
 /// Writes a frame after its length.
-pub(crate) async fn write_frame(stream: &mut TcpStream, frame: Bytes) -> io::Result<()> {
+pub(crate) async fn write_frame(stream: &mut impl Stream, frame: Bytes) -> io::Result<()> {
     let length = u32::try_from(frame.len())
         .map_err(io::Error::other)?
         .to_be_bytes();
     stream
         .write_all_buf(&mut Buf::chain(&length[..], frame))
-        .await
+        .await?;
+    stream.flush().await
 }

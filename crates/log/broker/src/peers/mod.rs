@@ -17,11 +17,14 @@ use mainstem_stdx::lock;
 use tokio::runtime::Handle;
 
 pub(crate) use dialer::{Backoff, Dialer};
-pub(crate) use link::{Link, LinkError, read_frame, write_frame};
+pub(crate) use link::{Link, LinkError, Stream, read_frame, write_frame};
 
+use crate::clock::uptime_ms;
 use crate::config::{CLUSTER_LISTENER, address_text};
 use hello::Purpose;
-use limits::{CALL, CONTROLLER_CALL, CONTROLLER_SEARCH, CONTROLLER_SILENCE, IDLE_LINKS_MAX};
+use limits::{
+    CALL, CONTROLLER_CALL, CONTROLLER_SEARCH, CONTROLLER_SILENCE, IDLE_LINKS_MAX, READER_MS,
+};
 
 #[derive(Debug)]
 pub(crate) struct Peers {
@@ -32,6 +35,8 @@ pub(crate) struct Peers {
     pub(crate) runtime: Handle,
     pub(crate) dialer: Arc<Dialer>,
     broker_epoch: AtomicI64,
+    /// Until this uptime, consumers count as reading from this node's followers.
+    readers_until_ms: AtomicI64,
     metadata: Arc<ArcSwap<MetadataImage>>,
     idle: Mutex<HashMap<Target, Vec<Link>>>,
     /// What the controller last said, and when.
@@ -68,6 +73,7 @@ impl Peers {
             runtime,
             dialer,
             broker_epoch: AtomicI64::new(-1),
+            readers_until_ms: AtomicI64::new(0),
             metadata,
             idle: Mutex::default(),
             heard: Mutex::new((QuorumView::default(), Instant::now())),
@@ -81,6 +87,15 @@ impl Peers {
 
     pub(crate) fn set_broker_epoch(&self, epoch: i64) {
         self.broker_epoch.store(epoch, Ordering::Release);
+    }
+
+    pub(crate) fn note_reader(&self) {
+        self.readers_until_ms
+            .store(uptime_ms() + READER_MS, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_readers(&self) -> bool {
+        uptime_ms() < self.readers_until_ms.load(Ordering::Relaxed)
     }
 
     pub(crate) fn view(&self) -> QuorumView {
@@ -186,7 +201,9 @@ impl Peers {
         let is_current = |link: &Link| target != Target::Controller || link.welcome.epoch >= epoch;
         let mut idle = lock(&self.idle);
         let links = idle.get_mut(&target)?;
-        std::iter::from_fn(|| links.pop()).find(|link| link.is_open() && is_current(link))
+        std::iter::from_fn(|| links.pop())
+            .filter(is_current)
+            .find_map(Link::if_open)
     }
 
     fn keep_idle(&self, target: Target, link: Link) {

@@ -10,6 +10,7 @@
 mod bucket;
 mod meters;
 mod rate;
+mod replication;
 mod responses;
 #[cfg(test)]
 mod tests;
@@ -36,6 +37,7 @@ use bucket::TokenBucket;
 use meters::Meters;
 use rate::{Rate, Window};
 
+pub(crate) use replication::{CopyThrottle, CopyThrottles};
 pub(crate) use responses::HasThrottleTime;
 pub(crate) use throttle::Throttle;
 pub(crate) use usage::{Usage, measure};

@@ -5,6 +5,10 @@ use mainstem_protocol::messages;
 pub(crate) trait HasThrottleTime {
     /// Does nothing if the response lacks the field. Its connection is muted all the same.
     fn set_throttle_time(&mut self, _ms: i32) {}
+
+    fn throttle_time(&self) -> i32 {
+        0
+    }
 }
 
 macro_rules! responses {
@@ -12,6 +16,10 @@ macro_rules! responses {
         $(impl HasThrottleTime for messages::$with {
             fn set_throttle_time(&mut self, ms: i32) {
                 self.throttle_time_ms = ms;
+            }
+
+            fn throttle_time(&self) -> i32 {
+                self.throttle_time_ms
             }
         })*
         $(impl HasThrottleTime for messages::$without {})*

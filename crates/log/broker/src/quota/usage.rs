@@ -157,6 +157,11 @@ impl Usage {
         !may_reject || wait_ms == 0
     }
 
+    /// Only the controller counts a client's partitions. The node that forwarded the request enforces the result.
+    pub(crate) fn obey_controller(&self, throttle_ms: i32) {
+        self.throttle(QuotaKey::Mutation, u64::try_from(throttle_ms).unwrap_or(0));
+    }
+
     /// Charges the thread's time without throttling.
     pub(crate) fn charge_time_since(&self, began: Instant) {
         self.record_time(began.elapsed().as_secs_f64() * 100.0);

@@ -18,13 +18,16 @@ use tokio::task::coop::consume_budget;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::{Instant, timeout};
 
-use super::limits::{CALL, FETCH_BYTES, FETCH_VERSION, FETCH_WAIT, RETRY_MAX, RETRY_MIN};
+use super::limits::{
+    CALL, FETCH_BYTES, FETCH_VERSION, FETCH_WAIT, READERS_WAIT, RETRY_MAX, RETRY_MIN,
+};
 use super::loans::Loans;
 use super::responses::{CopyError, Received, add_ranges, carry_out};
 use super::session::{Positions, Session, sessionless};
 use crate::node::Node;
 use crate::partition::{Partition, PartitionError, PartitionId, Position};
 use crate::peers::{Link, LinkError, Peers};
+use crate::quota::CopyThrottle;
 use crate::warnings::Warnings;
 
 /// The partitions of a fetcher, each with the epoch of its leader.
@@ -50,6 +53,10 @@ struct Member {
     partition: Arc<Partition>,
     leader_epoch: i32,
     leaders_log_start: i64,
+    /// `i64::MAX` until the leader has responded.
+    leaders_high_watermark: i64,
+    /// True until it has once reached that. From then on the leader waits for it.
+    is_behind: bool,
     /// The last pause. Zero after a success.
     pause: Duration,
     resumes: Instant,
@@ -88,6 +95,15 @@ impl Member {
             return self.partition.position(self.leader_epoch).await;
         }
         Ok(position)
+    }
+
+    fn throttle<'a>(&mut self, node: &'a Node, position: &Position) -> Option<CopyThrottle<'a>> {
+        self.is_behind &= position.fetch.offset < self.leaders_high_watermark;
+        let name = self
+            .is_behind
+            .then_some((&self.partition.topic, self.partition.index))?;
+        node.copying
+            .of_follower(&node.metadata.load(), node.node_id, name)
     }
 
     fn fail(&mut self, error: &CopyError, warnings: &Warnings) {
@@ -199,6 +215,8 @@ impl Fetcher {
                 partition: partition.clone(),
                 leader_epoch: *leader_epoch,
                 leaders_log_start: 0,
+                leaders_high_watermark: i64::MAX,
+                is_behind: true,
                 pause: Duration::ZERO,
                 resumes: Instant::now(),
             });
@@ -241,6 +259,7 @@ impl Fetcher {
     /// The positions of the partitions that aren't paused, and the time until the next pause ends.
     async fn positions(&mut self) -> Result<(Positions, Duration), RoundError> {
         let (mut wanted, mut wait, now) = (Positions::new(), FETCH_WAIT, Instant::now());
+        let has_readers = self.peers.has_readers();
         for (id, member) in &mut self.members {
             if self.loans.has(id) {
                 continue;
@@ -250,7 +269,14 @@ impl Fetcher {
             if member.resumes <= now {
                 match member.prepare(&mut self.must_checkpoint).await {
                     Ok(position) => {
-                        wanted.insert(*id, position);
+                        let throttle = member.throttle(&self.node, &position);
+                        match throttle.map(|it| it.take(0)).filter(|it| !it.is_zero()) {
+                            Some(pause) => wait = wait.min(pause),
+                            None => _ = wanted.insert(*id, position),
+                        }
+                        if has_readers && position.fetch.offset > member.leaders_high_watermark {
+                            wait = wait.min(READERS_WAIT);
+                        }
                         continue;
                     }
                     Err(error) => member.fail(&error.into(), &self.warnings),
@@ -303,6 +329,14 @@ impl Fetcher {
                 );
                 if let (Some(member), Some(sent)) = (self.members.get_mut(&id), sent.get(&id)) {
                     member.leaders_log_start = member.leaders_log_start.max(data.log_start_offset);
+                    if data.high_watermark >= 0 {
+                        member.leaders_high_watermark = data.high_watermark;
+                    }
+                    if let Some((throttle, records)) =
+                        member.throttle(&self.node, sent).zip(data.records.as_ref())
+                    {
+                        throttle.take(records.len());
+                    }
                     received.push(Received::new(member.partition.clone(), sent.fetch, data));
                 }
             }

@@ -8,6 +8,8 @@ pub(super) const ALTER_PARTITION_VERSION: i16 = 3;
 
 /// How long a leader may park a Fetch.
 pub(super) const FETCH_WAIT: Duration = Duration::from_millis(500);
+/// The same, while consumers read from this follower, and it has records that they can't see yet. Only a response brings the high watermark.
+pub(super) const READERS_WAIT: Duration = Duration::from_millis(5);
 /// How long a leader may take to respond. Then the fetcher connects again.
 pub(super) const CALL: Duration = Duration::from_secs(10);
 /// Bytes in one response.

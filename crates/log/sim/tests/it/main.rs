@@ -62,6 +62,7 @@ fn a_cluster_keeps_its_invariants_and_heals() {
     total("snapshots", |report| report.snapshots);
     total("truncations", |report| report.truncations);
     total("restarts", |report| report.restarts);
+    total("departures", |report| report.departures);
     total("duplicates", |report| report.duplicates);
     total("producer epochs", |report| report.producer_epochs);
     total("power cuts", |report| report.power_cuts);

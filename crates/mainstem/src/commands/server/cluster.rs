@@ -1,8 +1,10 @@
 //! `mainstem server --cluster`: the options of a member, and their defaults.
 
 use std::net::IpAddr;
+use std::path::Path;
 
 use mainstem_broker::{ClusterConfig, ClusterError, Halt, NodeConfig, StartError};
+use mainstem_security::tls::ClusterKey;
 
 use crate::address::{check_host, host_and_port, is_local};
 use crate::cli::ServerOptions;
@@ -36,13 +38,27 @@ pub(super) fn configure(config: &mut NodeConfig, options: &ServerOptions) -> Res
         nodes,
         listen,
         advertise,
+        key: options.cluster_key.as_deref().map(key).transpose()?,
         halt: Halt::default(),
     };
     let refuse = |error| Failure::from(StartError::Cluster(ClusterError::Config(error)));
     cluster.check(config).map_err(refuse)?;
-    check_listen(&cluster.listen, is_one_machine, options.insecure)?;
+    check_listen(
+        &cluster.listen,
+        is_one_machine,
+        options.insecure || cluster.key.is_some(),
+    )?;
     config.cluster = Some(cluster);
     Ok(())
+}
+
+fn key(path: &Path) -> Result<ClusterKey, Failure> {
+    ClusterKey::open(&std::path::absolute(path)?).map_err(|error| {
+        Failure::usage(
+            format!("--cluster-key {}: {error}", path.display()),
+            "copy the file from another node   ·   for a new cluster: mainstem cluster key > cluster.key",
+        )
+    })
 }
 
 /// Decides by the text alone, because the name of a machine that isn't up may have no address yet.
@@ -88,7 +104,7 @@ fn advertised(host: &str) -> Result<String, Failure> {
 fn check_listen(
     (host, port): &(String, u16),
     is_one_machine: bool,
-    is_insecure: bool,
+    may_face_network: bool,
 ) -> Result<(), Failure> {
     check_host(host, *port)?;
     if *port == 0 {
@@ -100,11 +116,11 @@ fn check_listen(
             hint,
         ));
     }
-    match is_insecure || (is_one_machine && is_local(host, *port)) {
+    match may_face_network || (is_one_machine && is_local(host, *port)) {
         true => Ok(()),
         false => Err(Failure::usage(
             "this cluster is open to other machines, and its nodes have no login or encryption",
-            "if your network is safe, add --insecure",
+            "for TLS and logins, add --secure --cluster-key FILE   ·   if your network is safe, add --insecure",
         )),
     }
 }

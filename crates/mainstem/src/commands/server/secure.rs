@@ -140,9 +140,19 @@ impl Secure {
         let mut hosts: Vec<String> = advertised.map(|(host, _)| host.clone()).collect();
         hosts.extend(listeners.iter().map(|listener| listener.host.clone()));
         hosts.extend(config.http.map(|http| http.ip().to_string()));
+        // A member finds out only later which of the listed hosts it is.
+        if let Some(cluster) = &config.cluster {
+            hosts.extend(
+                cluster
+                    .nodes
+                    .iter()
+                    .map(|(host, _)| host.clone())
+                    .chain(cluster.advertise.clone()),
+            );
+        }
         let dir = std::path::absolute(&config.data_dir)?;
         Ok(Self {
-            certificates: Certificates::open(dir, hosts)?,
+            certificates: Certificates::open(dir, hosts, config.cluster_key().cloned())?,
             advertised: first
                 .advertised
                 .clone()
@@ -152,16 +162,27 @@ impl Secure {
 
     /// Makes sure that `admin` exists, and keeps the certificate fresh. Returns how to connect, for the end of the banner.
     pub(super) fn finish(
-        self,
+        mut self,
         node: &RunningNode,
         apis: &Apis,
         options: &ServerOptions,
     ) -> Result<Guide, Failure> {
-        let bootstrap = match self.advertised {
+        let in_cluster = node
+            .advertised_host()
+            .map(|host| (host.to_owned(), node.kafka_address.port()));
+        if let Some((host, _)) = &in_cluster {
+            self.certificates.add_host(host.clone())?;
+        }
+        let own = match self
+            .advertised
+            .or(in_cluster.filter(|_| node.kafka_address.ip().is_unspecified()))
+        {
             Some((host, port)) if host.contains(':') => format!("[{host}]:{port}"),
             Some((host, port)) => format!("{host}:{port}"),
             None => admin::on_this_machine(&node.kafka_address.to_string()),
         };
+        let others = node.other_nodes().into_iter().map(|(_, address)| address);
+        let bootstrap = Vec::from_iter([own].into_iter().chain(others)).join(",");
         let admin = Admin::ensure(
             node,
             apis,

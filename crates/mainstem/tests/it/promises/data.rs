@@ -7,7 +7,9 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::{Shell, releases};
+use crate::cluster::together;
 use crate::connect::until;
+use crate::examples::reserve_port;
 use crate::wire::{Wire, produce_request};
 
 #[derive(Deserialize)]
@@ -39,13 +41,39 @@ enum Action {
     Resend(String),
 }
 
-fn check(archive: &str) {
+/// Starts the directory as the founder of a cluster. Returns the two empty nodes, which work in other directories.
+fn grow(shell: &mut Shell, options: &str) -> [Shell; 2] {
+    let (mut others, ports) = (
+        [Shell::new(), Shell::new()],
+        [(); 3].map(|()| reserve_port()),
+    );
+    let addresses = ports
+        .each_ref()
+        .map(|it| it.local_addr().unwrap().to_string());
+    shell.run("mainstem cluster key > key", "");
+    let (list, key) = (addresses.join(","), shell.dir.path().join("key"));
+    let options = format!(
+        "{options} -o broker.session.timeout.ms=8000 --cluster {list} --cluster-key {}",
+        key.display()
+    );
+    let shells = [&*shell, &others[0], &others[1]];
+    let mut nodes =
+        together(|at| shells[at].spawn(&format!("{options} --cluster-listen {}", addresses[at])));
+    (others[1].node, others[0].node, shell.node) = (nodes.pop(), nodes.pop(), nodes.pop());
+    others
+}
+
+fn check(archive: &str, grows: bool) {
     let mut shell = Shell::new();
     let mut packed = zip::ZipArchive::new(File::open(releases().join(archive)).unwrap()).unwrap();
     packed.extract(shell.dir.path()).unwrap();
     let steps = std::fs::read(shell.dir.path().join("steps.json")).unwrap();
     let Steps { options, steps } = serde_json::from_slice(&steps).unwrap();
-    shell.start(&format!("--data-dir data -o {}", options.join(" -o ")));
+    let options = format!("--data-dir data -o {}", options.join(" -o "));
+    let others = grows.then(|| grow(&mut shell, &options));
+    if others.is_none() {
+        shell.start(&options);
+    }
     for step in &steps {
         let what = format!("{archive}: {:?} {:.200}", step.action, step.input);
         let lines = perform(&shell, step);
@@ -55,6 +83,10 @@ fn check(archive: &str) {
             assert_eq!(&found, expected, "{what}\n{line}");
         }
         assert_eq!(lines.len(), step.rows.len(), "{what}\n{lines:?}");
+    }
+    if grows {
+        let copied = shell.run("mainstem cluster may-stop 1 --wait=90s", "");
+        assert_eq!(copied.code, Some(0), "{archive}: {copied:?}");
     }
 }
 
@@ -97,8 +129,17 @@ fn resend(wire: &mut Wire, topic: &str, offset: i64) {
     assert_eq!((result.error_code, result.base_offset), (0, base_offset));
 }
 
+fn archives() -> impl Iterator<Item = &'static str> {
+    let files = super::FROZEN.iter().map(|(name, _)| *name);
+    files.filter(|name| name.contains(".zip"))
+}
+
 #[test]
 fn the_data_of_every_release_opens_whole() {
-    let files = super::FROZEN.iter().map(|(name, _)| *name);
-    files.filter(|name| name.contains(".zip")).for_each(check);
+    archives().for_each(|archive| check(archive, false));
+}
+
+#[test]
+fn the_data_of_every_release_grows_into_a_cluster() {
+    archives().for_each(|archive| check(archive, true));
 }

@@ -271,6 +271,10 @@ impl Update {
         if let Some(local) = known.find(|local| local.path == path) {
             return Ok(Some(local.clone()));
         }
+        let inherited = configs.get(&self.name).filter(|old| old.local.is_none());
+        if let Some(home) = inherited.and_then(|old| service.home_of(old)) {
+            return Ok(Some(Local { path, home }));
+        }
         // Without a home, its tasks could open the path on one machine after the other.
         if service.site.is_in_cluster()
             && let Err(cause) = service.environment.files.permit_path(real.as_ref())

@@ -9,7 +9,7 @@ use mainstem_access::Caller;
 use mainstem_client::Record;
 use mainstem_client::stored::Unreadable;
 use mainstem_plugin::Properties;
-use mainstem_security::{Home, Site};
+use mainstem_security::Home;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -82,11 +82,6 @@ impl Definition {
             Some((key, cause)) => Err(RequestError::Unreadable { key, cause }),
             None => Ok(()),
         }
-    }
-
-    /// The connector's home, if a worker doesn't have it.
-    pub(crate) fn away(&self, site: &Site) -> Option<&Home> {
-        Some(&self.local.as_ref()?.home).filter(|home| !site.has(home))
     }
 
     pub(crate) fn tasks(&self) -> usize {

@@ -7,7 +7,6 @@ use mainstem_client::OffsetSpec;
 use mainstem_jobs::worker::{Activity, Slot};
 use mainstem_jobs::{ClusterLog, Descriptors, Needs, RunningJob, Status};
 use mainstem_protocol::Str;
-use mainstem_security::Home;
 use mainstem_stdx::lock;
 
 use crate::error::lines;
@@ -57,7 +56,7 @@ pub(super) fn start(
         has_owner: definition.runs_as.is_some(),
         reaches_outside: true,
     };
-    let absence = definition.away(&service.site).map(Home::absence);
+    let absence = service.away(&definition).map(|home| home.absence());
     let mut descriptors = Ok(Descriptors::default());
     let activity = match (definition.target, absence) {
         (Target::Started, Some(absence)) => Activity::Away(absence),
@@ -154,7 +153,7 @@ pub(crate) fn spawn(
             .check_readable()
             .map_err(|error| error.to_string());
         readable.inspect_err(|cause| tracing::error!(task = %id, "{cause}"))?;
-        if let Some(home) = definition.away(&service.site) {
+        if let Some(home) = service.away(&definition) {
             return Err(format!("its files are in {home}; send the request there"));
         }
         let rights = rights_of(&service.options, &definition).map_err(|error| error.to_string())?;

@@ -68,7 +68,7 @@ async fn log_in(
 }
 
 async fn log_out(Extension(visitor): Extension<Visitor>) -> Result<WithCookie<()>, ApiError> {
-    Ok(WithCookie(visitor.log_out(), ()))
+    Ok(WithCookie(visitor.log_out().await?, ()))
 }
 
 async fn issue(
@@ -76,7 +76,9 @@ async fn issue(
     Json(request): Json<TokenRequest>,
 ) -> Result<Json<BearerToken>, ApiError> {
     let seconds = request.seconds.unwrap_or(BEARER_SECONDS);
-    let token = visitor.issue_token(Duration::from_secs(seconds.into()))?;
+    let token = visitor
+        .issue_token(Duration::from_secs(seconds.into()))
+        .await?;
     let token = token.reveal().to_owned();
     Ok(Json(BearerToken { token, seconds }))
 }

@@ -74,7 +74,7 @@ impl Site {
             .unwrap();
         let url = format!("http://{}", node.http_address.unwrap());
         let cluster = match node.own_login() {
-            Some(own) => ClusterOptions::own_login(own.address, &own.user, own.password),
+            Some(own) => ClusterOptions::own_login(own.address, &own.user, own.password, own.tls),
             None => ClusterOptions {
                 bootstrap: node.kafka_address.to_string(),
                 ..ClusterOptions::default()
@@ -253,6 +253,7 @@ async fn start_services(node: &RunningNode, cluster: ClusterOptions) -> ConsoleO
     ConsoleOptions {
         cluster,
         bootstrap: node.kafka_address.to_string(),
+        other_nodes: std::sync::Arc::new(node.follow_other_nodes()),
         registry: Some(endpoint),
         connect: Some(Endpoint::own(&node.gate, address.parse().unwrap())),
         connect_configs: Some("shop-configs".to_owned()),

@@ -36,6 +36,7 @@ impl TopicCollector {
         usage: &LogUsage,
         failures: &mut Failures,
     ) -> Vec<Topic> {
+        cluster.hide_new_replicas(&mut details).await;
         details.sort_by(|a, b| a.name.cmp(&b.name));
         let mut before = std::mem::take(&mut self.histories);
         for topic in &details {

@@ -253,12 +253,14 @@ impl Session {
             }
             _ => None,
         };
+        let is_lone = self.connected().await?.cluster.is_lone();
         let may_repeat = AtomicBool::new(false);
         let new = |draft: Draft<'_>| {
             let (mut definition, sink) = draft.sink(name, &from, options.clone())?;
             may_repeat.store(sink.guarantee() == Guarantee::AtLeastOnce, Relaxed);
             definition.refills_from.clone_from(&refills_from);
-            definition.near = definition.file.as_deref().and_then(Site::id_above);
+            let near = |file| Site::id_above(file).or((!is_lone).then(String::new));
+            definition.near = definition.file.as_deref().and_then(near);
             Ok((definition, None))
         };
         let created = self.create(name, &statement, same, new).await?;

@@ -10,12 +10,13 @@ use crate::error::SqlError;
 
 /// The home that this worker must store before it starts a job.
 pub(super) fn missing(site: &Site, job: &Definition) -> Option<Home> {
+    check(site, job).ok()?;
     site.home_of(job.file.as_deref().filter(|_| job.home.is_none())?)
 }
 
 /// Fails if the files of a job are on another machine.
 pub(super) fn check(site: &Site, job: &Definition) -> Result<(), String> {
-    let elsewhere = job.home.as_ref().filter(|home| !site.has(home));
+    let elsewhere = job.home_in(site).filter(|home| !site.has(home));
     elsewhere.map_or(Ok(()), |home| Err(home.absence()))
 }
 

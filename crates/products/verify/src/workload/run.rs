@@ -118,8 +118,10 @@ impl<'a, L: Log> Run<'a, L> {
 
     /// Waits for the next burst, and returns its size. Producers and writers share the rate.
     pub(super) async fn burst(&self, dice: &mut Dice) -> u32 {
-        tokio::time::sleep(Duration::from_secs(1) / BURSTS_PER_SECOND).await;
-        let mean = self.options.rate / (PRODUCERS + WRITERS) / BURSTS_PER_SECOND;
+        let each = (self.options.rate / (PRODUCERS + WRITERS)).max(1);
+        let bursts = each.min(BURSTS_PER_SECOND);
+        tokio::time::sleep(Duration::from_secs(1) / bursts).await;
+        let mean = each / bursts;
         dice.below(2 * mean + 1).max(1)
     }
 

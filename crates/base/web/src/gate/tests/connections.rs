@@ -101,7 +101,7 @@ async fn a_certificate_logs_in_while_it_is_valid_but_not_for_other_sites() {
         assert!(ask(&mut open, method).await.contains("{User:ANN}"));
     }
     let visitor = last.lock().unwrap().take().unwrap();
-    assert!(visitor.is_current() && visitor.issue_token(PATIENCE).is_err());
+    assert!(visitor.is_current() && visitor.issue_token(PATIENCE).await.is_err());
     assert_eq!(users.events.lock().unwrap().len(), 1);
 
     let cases = [

@@ -4,7 +4,7 @@
 use super::super::Served::{NotYet, Partly, Yes};
 use super::super::TopicConfig;
 use super::super::ValueType::{Bool, Double, Int, List, Long, String};
-use super::docs::reasons::{SHARE_GROUPS, THROTTLES, TIERED};
+use super::docs::reasons::{SHARE_GROUPS, TIERED};
 
 /// Sorted by name.
 pub const TOPIC_CONFIGS: &[TopicConfig] = &[
@@ -116,7 +116,7 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         max: None,
         choices: &[],
         synonyms: &[],
-        served: NotYet(THROTTLES),
+        served: Yes,
     },
     TopicConfig {
         name: "index.interval.bytes",
@@ -136,7 +136,7 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         max: None,
         choices: &[],
         synonyms: &[],
-        served: NotYet(THROTTLES),
+        served: Yes,
     },
     TopicConfig {
         name: "local.retention.bytes",

@@ -2,6 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mainstem_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
 use mainstem_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use mainstem_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use mainstem_protocol::messages::elect_leaders_request::TopicPartitions;
@@ -10,8 +13,9 @@ use mainstem_protocol::messages::incremental_alter_configs_request::{
 };
 use mainstem_protocol::messages::update_features_request::FeatureUpdateKey;
 use mainstem_protocol::messages::{
-    AlterPartitionRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest, ElectLeadersRequest,
-    IncrementalAlterConfigsRequest, UpdateFeaturesRequest,
+    AlterPartitionReassignmentsRequest, AlterPartitionRequest, BrokerHeartbeatRequest,
+    BrokerRegistrationRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest,
+    UpdateFeaturesRequest,
 };
 
 use super::*;
@@ -125,7 +129,7 @@ impl Cluster {
                 let is_fenced = |id: &i32| self.image.broker(*id).unwrap().fenced;
                 assert!(!state.isr.iter().any(is_fenced), "{state:?}");
                 // The leader commits a record whenever it may.
-                if state.isr.len() >= min_isr(&self.image, &topic.name).min(state.replicas.len()) {
+                if state.isr.len() >= min_isr(&self.image, &topic.name).min(state.settled()) {
                     *complete = state.isr.iter().copied().collect();
                 }
             }
@@ -303,6 +307,22 @@ impl Cluster {
         code(result.error_code)
     }
 
+    fn reassign(&mut self, partition_index: i32, replicas: Option<Vec<i32>>) -> String {
+        let request = AlterPartitionReassignmentsRequest {
+            topics: vec![ReassignableTopic {
+                name: Str::from("t"),
+                partitions: vec![ReassignablePartition {
+                    partition_index,
+                    replicas,
+                }],
+            }],
+            ..AlterPartitionReassignmentsRequest::default()
+        };
+        let decision = alter_partition_reassignments(&self.image, &request);
+        self.commit(&decision.records);
+        code(decision.response.responses[0].partitions[0].error_code)
+    }
+
     fn elect(&mut self, kind: &str, partitions: &[&str]) -> String {
         let asked = TopicPartitions {
             topic: Str::from("t"),
@@ -371,6 +391,8 @@ impl Cluster {
             ["restart", id, how] => return self.restart(number(id), how),
             ["beat", id, wish] => return self.heartbeat(number(id), wish),
             ["isr", index, isr] => return self.alter(&self.proposal(number(index), &ids(isr))),
+            ["move", index, to] => return self.reassign(number(index), Some(ids(to))),
+            ["cancel", index] => return self.reassign(number(index), None),
             ["elect", kind, ref partitions @ ..] => return self.elect(kind, partitions),
             ["set", resource, name, value] => return self.set(resource, name, Some(value)),
             ["unset", resource, name] => return self.set(resource, name, None),
@@ -400,6 +422,8 @@ impl Cluster {
                 ("isr", &state.isr),
                 ("elr", &state.eligible_leaders),
                 ("last", &state.last_eligible_leaders),
+                ("add", &state.adding),
+                ("drop", &state.removing),
             ];
             for (name, ids) in lists.iter().filter(|(_, ids)| !ids.is_empty()) {
                 text += &format!(" {name}={}", digits(ids));
@@ -416,12 +440,15 @@ impl Cluster {
 
 /// Updates the replicas that have every committed record.
 fn follow_change(complete: &mut BTreeSet<i32>, old: &PartitionState, new: &PartitionState) {
+    let has_shrunk = old.replicas.iter().any(|id| !new.replicas.contains(id));
     assert_eq!(
         new.leader_epoch,
-        old.leader_epoch + i32::from(new.leader != old.leader)
+        old.leader_epoch + i32::from(new.leader != old.leader || has_shrunk)
     );
+    assert_eq!(new.directories.len(), new.replicas.len());
+    complete.retain(|id| new.replicas.contains(id));
     let was_eligible = old.isr.contains(&new.leader) || old.eligible_leaders.contains(&new.leader);
-    if new.leader == old.leader && new.leader >= 0 {
+    if old.leader >= 0 && (new.leader == old.leader || has_shrunk) {
         // The leader adds only replicas that have caught up.
         complete.extend(new.isr.iter().filter(|id| !old.isr.contains(id)));
     } else if new.leader >= 0 && !was_eligible {

@@ -19,7 +19,7 @@ impl Random {
 fn step(cluster: &mut Cluster, random: &mut Random, may_lose_data: bool) {
     let id = 1 + random.below(4);
     cluster.dies_after = (random.below(5) == 0).then(|| random.below(5));
-    let command = match random.below(16) {
+    let command = match random.below(20) {
         0 => format!("kill {id}"),
         1 => format!("beat {id} fence"),
         2 => format!("beat {id} stop"),
@@ -30,6 +30,11 @@ fn step(cluster: &mut Cluster, random: &mut Random, may_lose_data: bool) {
         7 => format!("set t min.insync.replicas {}", 1 + random.below(3)),
         8 => "elect preferred".to_owned(),
         9..=11 => format!("up {id}"),
+        12 => format!("cancel {}", random.below(5)),
+        13 | 14 => {
+            let target = &"1234123"[id - 1..][..=random.below(4)];
+            format!("move {} {target}", random.below(5))
+        }
         _ => {
             let index = random.below(cluster.partitions().len());
             let state = &cluster.partitions()[index];

@@ -194,3 +194,37 @@ fn assigned_brokers_that_are_not_active_start_outside_the_isr() {
     );
     check("kill 1; tick 6; topic 123          -> 2@0 isr=23");
 }
+
+#[test]
+fn a_move_ends_once_its_new_replicas_are_in_sync() {
+    check(
+        "
+        topic 12; move 0 32 -> 1@0 isr=12 add=3 drop=1
+        isr 0 123           -> [NewLeaderElected] 3@1 isr=23
+        move 0 31; cancel 0 -> 3@2 isr=23
+        cancel 0            -> [NoReassignmentInProgress] 3@2 isr=23
+        isr 0 3; move 0 2   -> 3@2 isr=3 elr=2 drop=3
+        isr 0 23            -> [NewLeaderElected] 2@3 isr=2",
+    );
+}
+
+#[test]
+fn added_replicas_do_not_raise_the_minimum_and_are_kept_if_they_have_the_only_copy() {
+    check(
+        "
+        topic 1; move 0 123; isr 0 12 -> 1@0 isr=12 add=23
+        kill 1; tick 6                -> 2@1 isr=2 add=23
+        cancel 0                      -> [InvalidReplicaAssignment] 2@1 isr=2 add=23
+        isr 0 23                      -> 2@1 isr=23",
+    );
+}
+
+#[test]
+fn a_move_neither_elects_an_empty_replica_nor_ends_below_the_minimum() {
+    check(
+        "
+        topic 1; set t unclean.leader.election.enable true; move 0 123 -> 1@0 isr=1 add=23
+        kill 1; tick 40                                                -> -1@1 elr=1 last=1 add=23",
+    );
+    check("topic 12; isr 0 1; move 0 32; isr 0 13 -> 1@0 isr=13 add=3 drop=1");
+}

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mainstem_metadata::config::{BROKER_CONFIGS, BrokerConfig};
+use mainstem_metadata::config::{BROKER_CONFIGS, BrokerConfig, ValueType, cluster};
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsSynonym,
@@ -99,7 +99,7 @@ fn of_listeners(
     names.into_iter().filter_map(describe).collect()
 }
 
-/// Changed properties that are unknown. Their values may be secrets, so they aren't returned.
+/// Changed properties that Apache Kafka doesn't list. Unknown ones may be secrets, so their values aren't returned.
 fn unknown(
     asked: &Asked<'_>,
     values: [Option<&Values>; 2],
@@ -116,23 +116,24 @@ fn unknown(
         .filter(|name| definition(name).is_none() && asked.wants(name));
     names
         .map(|name| {
+            let kind = cluster::value_type(name);
             let listed: Vec<_> = [(of_broker, DYNAMIC_BROKER), (of_cluster, DYNAMIC_CLUSTER)]
                 .into_iter()
-                .filter(|(values, _)| values.is_some_and(|values| values.contains_key(name)))
-                .map(|(_, source)| DescribeConfigsSynonym {
+                .filter_map(|(values, source)| Some((values?.get(name)?, source)))
+                .map(|(value, source)| DescribeConfigsSynonym {
                     name: name.detached(),
-                    value: None,
+                    value: kind.map(|_| value.clone()),
                     source,
                 })
                 .collect();
             DescribeConfigsResourceResult {
                 name: name.detached(),
-                value: None,
-                read_only: true,
+                value: listed.first().and_then(|synonym| synonym.value.clone()),
+                read_only: kind.is_none(),
                 config_source: listed.first().map_or(DEFAULT, |synonym| synonym.source),
-                is_sensitive: true,
+                is_sensitive: kind.is_none(),
                 synonyms: if synonyms { listed } else { Vec::new() },
-                config_type: UNKNOWN_TYPE,
+                config_type: kind.map_or(UNKNOWN_TYPE, ValueType::code),
                 documentation: None,
             }
         })

@@ -1,14 +1,16 @@
 //! Counts what a response delivers. A fetch may read several times before it responds, so reads aren't counted.
 
+use std::sync::Arc;
+
 use crate::clock::age_of;
 use crate::context::RequestContext;
 use crate::metrics::{Volume, is_observer};
-use crate::partition::{FetchedBatches, Isolation, Leadership};
+use crate::partition::{FetchedBatches, Isolation, Partition};
 
 /// What a response has of one partition.
 #[derive(Debug)]
 pub(super) struct Delivery {
-    partition: Leadership,
+    partition: Arc<Partition>,
     volume: Volume,
     /// The timestamp of the first record, if the consumer follows the end of the log. The age of replayed records is lag, not latency.
     written_ms: Option<i64>,
@@ -16,7 +18,7 @@ pub(super) struct Delivery {
 
 impl Delivery {
     pub(super) fn new(
-        partition: Leadership,
+        partition: Arc<Partition>,
         from: i64,
         isolation: Isolation,
         fetched: &FetchedBatches,

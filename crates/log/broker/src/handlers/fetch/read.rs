@@ -1,14 +1,16 @@
 //! Reads the partitions of a fetch within its byte limits.
 
-use mainstem_access::Operation;
+use std::sync::Arc;
+
 use mainstem_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
 use mainstem_protocol::{ErrorCode, RecordBatches};
 
 use super::delivery::Delivery;
+use super::source::Reader;
 use crate::context::RequestContext;
 use crate::fetch_sessions::Wanted;
 use crate::limits::{FETCH_BYTES_MAX, FETCH_BYTES_SHORT, TURN_ENTRIES};
-use crate::partition::{FetchedBatches, ForDisk, Isolation, Leadership};
+use crate::partition::{FetchedBatches, ForDisk, Isolation, Partition};
 use crate::partitions::TopicKey;
 
 /// What was read from one partition.
@@ -29,7 +31,7 @@ pub(super) struct Read {
     /// Partitions that don't exist. The response reports them, but it still waits for data from the others. A client that keeps fetching a deleted
     /// partition would otherwise send requests without pause.
     pub(super) missing: usize,
-    /// True if an existing partition can't be read. The response must then be sent without waiting.
+    /// True if an existing partition can't be read here. The response must then be sent without waiting.
     pub(super) failed: bool,
     /// True if less was read than requested because memory is short.
     pub(super) short: bool,
@@ -40,7 +42,7 @@ pub(super) struct Read {
 pub(super) async fn read_all(
     cx: &RequestContext,
     wanted: &[Wanted],
-    isolation: Isolation,
+    reader: &Reader,
     max_bytes: i32,
 ) -> Read {
     // Other fetches go on while this one waits for the disk, so they must know what it holds.
@@ -61,7 +63,7 @@ pub(super) async fn read_all(
             (left, read.short) = (left.min(FETCH_BYTES_SHORT), true);
         }
         let budget = left.min(usize::try_from(wanted.max_bytes).unwrap_or(0));
-        let found = match read_one(cx, wanted, isolation, budget, read.bytes == 0).await {
+        let found = match read_one(cx, wanted, reader, budget, read.bytes == 0).await {
             Ok(found) => found,
             Err(code) if is_missing(code) => {
                 missing.push(failed(wanted, code));
@@ -72,6 +74,7 @@ pub(super) async fn read_all(
                 failed(wanted, code)
             }
         };
+        read.failed |= found.data.preferred_read_replica >= 0;
         let bytes = found.data.records.as_ref().map_or(0, RecordBatches::len);
         if let Some(copied) = found
             .data
@@ -89,12 +92,6 @@ pub(super) async fn read_all(
     read.missing = missing.len();
     read.found.append(&mut missing);
     read
-}
-
-/// Every read checks the permission again, because a session or a parked request can outlive it.
-pub(super) fn find(cx: &RequestContext, wanted: &Wanted) -> Result<Leadership, ErrorCode> {
-    cx.access.to(Operation::Read).topic_key(&wanted.topic)?;
-    cx.node.partition(&wanted.topic, wanted.index)
 }
 
 pub(super) fn failed(wanted: &Wanted, code: ErrorCode) -> Found {
@@ -118,21 +115,23 @@ pub(super) struct Available {
 pub(super) async fn available(
     cx: &RequestContext,
     wanted: &[Wanted],
-    isolation: Isolation,
+    reader: &Reader,
     enough: usize,
 ) -> Option<Available> {
     let mut counted = Available::default();
     for (at, wanted) in wanted.iter().enumerate() {
         turn(at).await;
-        let partition = match find(cx, wanted) {
+        let partition = match reader.find(cx, wanted) {
             Err(code) if is_missing(code) => {
                 counted.missing += 1;
                 continue;
             }
             found => found.ok()?,
         };
-        partition.check_epoch(wanted.current_leader_epoch).ok()?;
-        let there = partition.available(isolation, wanted.offset).ok()?;
+        if reader.redirect(cx, &partition, wanted) != Ok(None) {
+            return None;
+        }
+        let there = partition.available(reader.isolation, wanted.offset).ok()?;
         let most = usize::try_from(wanted.max_bytes).unwrap_or(0);
         counted.bytes += usize::try_from(there).unwrap_or(usize::MAX).min(most);
         if counted.bytes >= enough {
@@ -152,22 +151,24 @@ pub(super) async fn turn(at: usize) {
 async fn read_one(
     cx: &RequestContext,
     wanted: &Wanted,
-    isolation: Isolation,
+    reader: &Reader,
     budget: usize,
     min_one_batch: bool,
 ) -> Result<Found, ErrorCode> {
-    let partition = find(cx, wanted)?;
-    partition.check_epoch(wanted.current_leader_epoch)?;
-    let what = (isolation, wanted.offset, budget, min_one_batch);
+    let partition = reader.find(cx, wanted)?;
+    let (isolation, nearer) = (reader.isolation, reader.redirect(cx, &partition, wanted)?);
+    let what = match nearer {
+        Some(_) => (isolation, wanted.offset, 0, false),
+        None => (isolation, wanted.offset, budget, min_one_batch),
+    };
     let cached = partition.batches(what, ForDisk::Never);
     let fetched = match cached {
         Ok(Some(fetched)) => Ok(fetched),
         Ok(None) => read_cold(cx, partition.clone(), what).await,
         Err(error) => Err(error.code()),
     };
-    // A deposed leader may have truncated its log. The client must not take that for an offset out of range.
-    let fetched = fetched.map_err(|code| partition.offsets().err().map_or(code, |it| it.code()))?;
-    let delivery = Delivery::new(partition, wanted.offset, isolation, &fetched);
+    let fetched = fetched.map_err(|code| partition.explain(code))?;
+    let delivery = Delivery::new(partition.clone(), wanted.offset, isolation, &fetched);
     let aborted = fetched.aborted.map(|aborted| {
         let entries = aborted.into_iter().map(|aborted| AbortedTransaction {
             producer_id: aborted.producer_id,
@@ -182,6 +183,7 @@ async fn read_one(
         log_start_offset: fetched.offsets.log_start,
         records: Some(fetched.records),
         aborted_transactions: aborted,
+        preferred_read_replica: nearer.unwrap_or(-1),
         ..PartitionData::default()
     };
     Ok(Found {
@@ -194,7 +196,7 @@ async fn read_one(
 /// Reads data that is no longer in the page cache, on a blocking thread.
 async fn read_cold(
     cx: &RequestContext,
-    partition: Leadership,
+    partition: Arc<Partition>,
     what: (Isolation, i64, usize, bool),
 ) -> Result<FetchedBatches, ErrorCode> {
     let read = move || partition.batches(what, ForDisk::Waits);

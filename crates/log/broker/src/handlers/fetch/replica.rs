@@ -1,10 +1,11 @@
 //! The Fetch of a follower. It records the follower's positions, and reads up to the log end.
 //!
-//! No quota applies, and nothing counts as a client's traffic. A higher high watermark ends no wait: the follower learns it with its next Fetch.
+//! No client's quota applies, and nothing counts as a client's traffic. A higher high watermark ends no wait: the follower learns it with its next Fetch.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use mainstem_metadata::config::cluster::{self, LEADER_RATE};
 use mainstem_protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use mainstem_protocol::messages::{FetchRequest, FetchResponse};
 use mainstem_protocol::{ErrorCode, RecordBatches};
@@ -15,8 +16,9 @@ use super::read::{Found, failed, turn};
 use super::response::{build, failure};
 use crate::context::{RequestContext, Staged};
 use crate::fetch_sessions::{OpenSession, SessionError, Wanted};
-use crate::limits::FETCH_BYTES_MAX;
+use crate::limits::{FETCH_BYTES_MAX, THROTTLED_FETCH_WAIT};
 use crate::partition::{Follower, ForDisk, Leadership, Position};
+use crate::quota::CopyThrottle;
 use crate::wakeups::FetchWait;
 
 struct Plan {
@@ -26,6 +28,8 @@ struct Plan {
     max_bytes: usize,
     /// `Some` once the request is parked.
     wait: Option<Arc<FetchWait>>,
+    /// The follower, if this node has a throttle for leaders.
+    throttled: Option<i32>,
 }
 
 enum Entry {
@@ -55,7 +59,10 @@ pub(super) async fn handle(cx: RequestContext, request: FetchRequest) -> Staged<
         let entry = serve(&cx, follower, &wanted).unwrap_or_else(Entry::Refused);
         entries.push((wanted, entry));
     }
+    let may_throttle =
+        cluster::rate(&cx.node.metadata.load(), cx.node.node_id, LEADER_RATE).is_some();
     let plan = Plan {
+        throttled: may_throttle.then_some(follower.id),
         cx,
         session,
         entries,
@@ -65,6 +72,12 @@ pub(super) async fn handle(cx: RequestContext, request: FetchRequest) -> Staged<
         wait: None,
     };
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
+    // Nothing wakes a request when a throttle has room again.
+    let wait = if may_throttle {
+        wait.min(THROTTLED_FETCH_WAIT)
+    } else {
+        wait
+    };
     Staged::pending(plan.respond(Instant::now() + wait))
 }
 
@@ -146,6 +159,14 @@ impl Plan {
         (found, is_due || bytes > 0)
     }
 
+    fn throttle(&self, partition: &Leadership) -> Option<CopyThrottle<'_>> {
+        self.throttled.filter(|id| !partition.waits_for(*id))?;
+        let node = &self.cx.node;
+        let name = (&partition.topic, partition.index);
+        node.copying
+            .of_leader(&node.metadata.load(), node.node_id, name)
+    }
+
     /// `used` is what the response has so far. Its first batch may exceed every limit (KIP-74).
     async fn read(
         &self,
@@ -155,7 +176,12 @@ impl Plan {
     ) -> Result<PartitionData, ErrorCode> {
         let own_max = usize::try_from(wanted.max_bytes).unwrap_or(0);
         let budget = own_max.min(self.max_bytes.saturating_sub(used));
-        let what = (wanted.offset, budget, used == 0);
+        let throttle = self.throttle(partition);
+        let what = match &throttle {
+            Some(it) if !it.take(0).is_zero() => (wanted.offset, 0, false),
+            Some(it) => (wanted.offset, budget.min(it.step_bytes()), true),
+            None => (wanted.offset, budget, used == 0),
+        };
         let mut read = partition.read_for_follower(what, ForDisk::Never);
         if matches!(read, Ok(None)) {
             let partition = partition.clone();
@@ -164,6 +190,9 @@ impl Plan {
         }
         let read = read.map_err(|error| error.code())?;
         let (records, offsets) = read.ok_or(ErrorCode::KafkaStorageError)?;
+        if let Some(throttle) = throttle {
+            throttle.take(records.len());
+        }
         Ok(PartitionData {
             partition_index: wanted.index,
             high_watermark: offsets.high_watermark,

@@ -35,7 +35,9 @@ pub(super) fn build(
         let index = data.partition_index;
         if let Some((session, incremental)) = &mut session {
             let has_data = data.records.as_ref().is_some_and(|it| !it.is_empty());
-            let has_error = data.error_code != 0 || data.diverging_epoch.end_offset >= 0;
+            let has_error = data.error_code != 0
+                || data.diverging_epoch.end_offset >= 0
+                || data.preferred_read_replica >= 0;
             let offsets = (data.log_start_offset, data.high_watermark);
             let told = session.tell(&topic, index, offsets, has_data, has_error);
             if *incremental && !told {

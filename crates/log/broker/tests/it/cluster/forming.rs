@@ -288,7 +288,7 @@ fn what_would_harm_a_cluster_is_refused() {
             mainstem_broker::STANDARD_AUTHORIZER
         ))
         .unwrap();
-    assert!(refusal(with_acls).starts_with("a cluster can't have TLS, logins or ACLs"));
+    assert!(refusal(with_acls).contains("needs a cluster key"));
     assert_eq!(
         nodes
             .wire(1)

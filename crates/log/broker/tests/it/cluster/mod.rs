@@ -5,6 +5,9 @@ mod disks;
 mod express;
 mod faults;
 mod forming;
+mod growing;
+mod load;
+mod moving;
 mod replication;
 mod routing;
 mod transactions;
@@ -132,6 +135,7 @@ impl Nodes {
                 nodes: Self::IDS.map(cluster_address).into(),
                 listen: cluster_address(id),
                 advertise: None,
+                key: None,
                 halt: Halt::default(),
             }),
             ..wire::config(&self.dir(id), &options)

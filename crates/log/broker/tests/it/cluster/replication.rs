@@ -1,20 +1,18 @@
 //! Tests that partitions replicate: what is acknowledged survives, and the replicas end up with equal batches.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use mainstem_broker::disk::{Disk, MemDisk};
 use mainstem_protocol::batch::{BatchHeader, batches};
-use mainstem_protocol::frame::decode_response_header;
 use mainstem_protocol::messages::create_topics_request::CreatableTopic;
 use mainstem_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use mainstem_protocol::messages::fetch_response::PartitionData;
 use mainstem_protocol::messages::{
-    CreateTopicsRequest, DeleteTopicsRequest, FetchRequest, MetadataRequest, ProduceResponse,
+    CreateTopicsRequest, DeleteTopicsRequest, FetchRequest, MetadataRequest,
 };
-use mainstem_protocol::{ApiKey, Decoder, ErrorCode, Message, Str};
+use mainstem_protocol::{ErrorCode, Str};
 
 use super::faults::{Fault, Faults, restart_on, start_faulty};
 use super::{Nodes, until};
@@ -31,7 +29,7 @@ pub(super) fn faulty() -> (Nodes, [Arc<Faults>; 3]) {
     (nodes, faults)
 }
 
-fn with_topic(replicas: &[i32]) -> Nodes {
+pub(super) fn with_topic(replicas: &[i32]) -> Nodes {
     let nodes = Nodes::start(&[]);
     nodes.create(TOPIC, &[replicas]);
     nodes
@@ -57,7 +55,7 @@ pub(super) fn produce_with(wire: &mut Wire, topic: &str, acks: i16, value: &[u8]
     code(&wire.ask(9, &request).responses[0].partition_responses[0])
 }
 
-fn fetch_request(fetch_offset: i64) -> FetchRequest {
+pub(super) fn fetch_request(fetch_offset: i64) -> FetchRequest {
     let partition = FetchPartition {
         fetch_offset,
         partition_max_bytes: 16 << 20,
@@ -89,12 +87,12 @@ fn headers(bytes: &Bytes) -> Vec<BatchHeader> {
 }
 
 /// The batches that a consumer gets from a node.
-fn visible(nodes: &Nodes, id: i32) -> Vec<BatchHeader> {
+pub(super) fn visible(nodes: &Nodes, id: i32) -> Vec<BatchHeader> {
     headers(&fetch(nodes, id).records.unwrap().into_memory().unwrap())
 }
 
 /// The segments of a replica, one after the other.
-fn stored(nodes: &Nodes, id: i32) -> Bytes {
+pub(super) fn stored(nodes: &Nodes, id: i32) -> Bytes {
     let entries = std::fs::read_dir(nodes.dir(id).join("orders-0"))
         .into_iter()
         .flatten();
@@ -185,79 +183,6 @@ fn an_acknowledged_batch_is_on_every_replica_and_other_nodes_name_the_leader() {
         nodes.wire(2).ask(12, &as_follower).error_code,
         ErrorCode::NotLeaderOrFollower.code()
     );
-}
-
-/// Sends batches of one producer in order, each until it is acknowledged. Nodes may die meanwhile.
-fn produce_until(stop: &AtomicBool, addresses: &[SocketAddr], producer_id: i64, next: &AtomicI32) {
-    let attempt = |address, request: &[u8]| {
-        let mut wire = Wire::try_at(address)?;
-        wire.send(request);
-        let (_, mut body) =
-            decode_response_header(ApiKey::Produce, 9, Decoder::new(wire.frame()?)).unwrap();
-        let response = ProduceResponse::decode(&mut body, 9).unwrap();
-        let code = code(&response.responses[0].partition_responses[0]);
-        assert!(!code.is_error() || code.is_retriable(), "{code}");
-        (!code.is_error()).then_some(())
-    };
-    while !stop.load(Ordering::Acquire) {
-        let records = sequenced(producer_id, 0, next.load(Ordering::Acquire));
-        let request = request_bytes(9, &produce_request(TOPIC, records));
-        until("an acknowledgement", || {
-            addresses.iter().find_map(|it| attempt(*it, &request))
-        });
-        next.fetch_add(1, Ordering::AcqRel);
-    }
-}
-
-#[test]
-fn replicas_are_equal_batch_for_batch_after_leaders_die_under_load() {
-    struct Stop<'a>(&'a AtomicBool);
-    impl Drop for Stop<'_> {
-        fn drop(&mut self) {
-            self.0.store(true, Ordering::Release);
-        }
-    }
-    let mut nodes = with_topic(&[1, 2, 3]);
-    let addresses = Nodes::IDS.map(|id| nodes.address(id));
-    let (stop, acknowledged) = (AtomicBool::new(false), [0; 4].map(AtomicI32::new));
-    let progress = || {
-        for count in &acknowledged {
-            let goal = count.load(Ordering::Acquire) + 5;
-            until("more acknowledgements", || {
-                (count.load(Ordering::Acquire) >= goal).then_some(())
-            });
-        }
-    };
-    std::thread::scope(|scope| {
-        let stop = Stop(&stop);
-        for (producer_id, next) in (0..).zip(&acknowledged) {
-            let (stop, addresses) = (stop.0, &addresses);
-            scope.spawn(move || produce_until(stop, addresses, producer_id, next));
-        }
-        for round in 0..4 {
-            let leader = await_isr(&nodes, 3);
-            progress();
-            match round {
-                3 => nodes.stop(leader),
-                _ => nodes.kill(leader),
-            }
-            progress();
-            nodes.restart(&[leader]);
-        }
-    });
-    let leader = await_isr(&nodes, 3);
-    let log = await_equal_logs(&nodes);
-    for (producer_id, count) in (0..).zip(acknowledged) {
-        let own: Vec<_> = log
-            .iter()
-            .copied()
-            .filter(|it| it.producer_id == producer_id)
-            .collect();
-        assert_eq!(sequences(&own), Vec::from_iter(0..count.into_inner()));
-    }
-    until("all records", || {
-        (visible(&nodes, leader) == log).then_some(())
-    });
 }
 
 #[test]

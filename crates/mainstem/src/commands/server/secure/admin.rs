@@ -19,6 +19,7 @@ use crate::paste::quoted;
 use crate::streams::stderr_is_terminal;
 
 pub(super) const ADMIN: &str = "admin";
+const PASSWORD_ATTEMPTS: u32 = 5;
 const MECHANISM: &str = "sasl.mechanism=SCRAM-SHA-512";
 const MODULE: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 
@@ -27,6 +28,8 @@ pub(super) struct Admin {
     bootstrap: String,
     /// Set if this start chose it.
     password: Option<Secret>,
+    /// In a cluster, the node with the lowest id creates the user. `None` if that is this node.
+    keeper: Option<i32>,
 }
 
 impl Admin {
@@ -41,23 +44,30 @@ impl Admin {
         let own = node
             .own_login()
             .expect("a node with logins has its own listener");
-        let options = ClusterOptions::own_login(own.address, &own.user, own.password);
+        let options = ClusterOptions::own_login(own.address, &own.user, own.password, own.tls);
+        let ids = node.other_nodes().into_iter().map(|(id, _)| id);
+        let keeper = ids.filter(|id| *id < node.report.node_id).min();
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
         runtime.block_on(async {
             let cluster = Cluster::connect(options).await?;
-            let is_due = resets || cluster.find_user(ADMIN).await?.is_none();
+            let is_due = resets || (keeper.is_none() && cluster.find_user(ADMIN).await?.is_none());
             let password = is_due.then(random_password);
             let admin = Self {
                 dir: dir.to_owned(),
                 bootstrap,
                 password,
+                keeper,
             };
             // The files come first. After a crash in between, the next start chooses another password.
             admin.write_files(apis)?;
             if let Some(password) = &admin.password {
-                cluster.set_password(ADMIN, password).await?;
+                // A new cluster may change its controller now. A half-made user would keep the next start from trying again.
+                let mut attempts = 1..PASSWORD_ATTEMPTS;
+                while let Err(error) = cluster.set_password(ADMIN, password).await {
+                    attempts.next().ok_or(error)?;
+                }
             }
             Ok(admin)
         })
@@ -114,9 +124,15 @@ impl Admin {
         let path = |name| self.dir.join(name).display().to_string();
         let (java, bootstrap) = (quoted(&path(JAVA)), &self.bootstrap);
         let Some(password) = &self.password else {
-            return match self.dir.join(JAVA).exists() && !certificates.is_new {
-                true => format!("try:  export {CONFIG_VARIABLE}={java}\n"),
-                false => format!(
+            return match (
+                self.dir.join(JAVA).exists() && !certificates.is_new,
+                self.keeper,
+            ) {
+                (false, Some(id)) => format!(
+                    "try:  log in as {ADMIN}; the password is in {JAVA} in the data directory of node {id}   ·   lost it? --reset-admin\n"
+                ),
+                (true, _) => format!("try:  export {CONFIG_VARIABLE}={java}\n"),
+                (false, None) => format!(
                     "try:  mainstem user list --bootstrap {bootstrap} --user {ADMIN} --ca {}   ·   lost the password? --reset-admin\n",
                     quoted(&path(AUTHORITY))
                 ),

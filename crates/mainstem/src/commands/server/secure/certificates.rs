@@ -6,54 +6,76 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
-use mainstem_security::sasl::random_bytes;
-use mainstem_security::tls::{GenerateError, Generated};
+use mainstem_security::tls::{ClusterKey, GenerateError, Generated};
 use mainstem_stdx::Secret;
 
 use super::files::{self, AUTHORITY, AUTHORITY_KEY, KEYSTORE};
 use crate::failure::Failure;
-use crate::limits::RENEWAL_INTERVAL;
+use crate::limits::{CLUSTER_LOOK, RENEWAL_INTERVAL};
 
 pub(super) struct Certificates {
     pub(super) dir: PathBuf,
     /// True if this start created the authority.
     pub(super) is_new: bool,
-    authority: Generated,
+    signer: Signer,
     /// From the configuration. The machine's own names are added.
     hosts: Vec<String>,
 }
 
+enum Signer {
+    Own(Generated),
+    Cluster(ClusterKey),
+}
+
 impl Certificates {
-    pub(super) fn open(dir: PathBuf, hosts: Vec<String>) -> Result<Self, Failure> {
+    pub(super) fn open(
+        dir: PathBuf,
+        hosts: Vec<String>,
+        key: Option<ClusterKey>,
+    ) -> Result<Self, Failure> {
         files::make_private(&dir)?;
-        let stored = files::read(&dir, AUTHORITY_KEY)?;
-        let authority = match stored.as_deref().and_then(split) {
-            Some(authority) => authority,
-            None if stored.is_none() && !dir.join(AUTHORITY).exists() => new_authority(&dir)?,
-            None => {
-                return Err(Failure::with_hint(
-                    format!(
-                        "{} is missing or damaged",
-                        dir.join(AUTHORITY_KEY).display()
-                    ),
-                    format!(
-                        "restore it   ·   or delete {AUTHORITY_KEY} and {AUTHORITY}; then every client needs the new {AUTHORITY}"
-                    ),
-                ));
-            }
+        let is_new = key.is_none() && !dir.join(AUTHORITY_KEY).exists();
+        let signer = match key {
+            Some(key) => Signer::Cluster(key),
+            None => Signer::Own(own_authority(&dir)?),
         };
-        files::write(&dir, AUTHORITY, &authority.certificate)?;
-        let is_new = stored.is_none();
         let certificates = Self {
             dir,
             is_new,
-            authority,
+            signer,
             hosts,
         };
         certificates.renew(SystemTime::now())?;
         Ok(certificates)
+    }
+
+    pub(super) fn add_host(&mut self, host: String) -> Result<(), Failure> {
+        self.hosts.push(host);
+        self.renew(SystemTime::now()).map(drop)
+    }
+
+    /// The first one signs.
+    fn authorities(&self) -> Vec<Generated> {
+        match &self.signer {
+            Signer::Own(authority) => vec![authority.clone()],
+            Signer::Cluster(key) => key.authorities(),
+        }
+    }
+
+    /// Returns early if the cluster's key has other authorities than `known`.
+    fn await_renewal(&self, known: &str) {
+        let pause = match self.signer {
+            Signer::Own(_) => RENEWAL_INTERVAL,
+            Signer::Cluster(_) => CLUSTER_LOOK,
+        };
+        let began = Instant::now();
+        while began.elapsed() < RENEWAL_INTERVAL
+            && Generated::certificates(&self.authorities()) == known
+        {
+            std::thread::sleep(pause);
+        }
     }
 
     /// The host names and addresses for the certificate.
@@ -69,20 +91,21 @@ impl Certificates {
 
     /// Returns true if the certificate was replaced.
     fn renew(&self, now: SystemTime) -> Result<bool, Failure> {
-        let names = self.names();
+        let (names, authorities) = (self.names(), self.authorities());
+        files::write(&self.dir, AUTHORITY, &Generated::certificates(&authorities))?;
         let stored = files::read(&self.dir, KEYSTORE)?;
         let stored = stored.as_deref().and_then(split);
-        if stored.is_some_and(|stored| self.authority.covers(&stored.certificate, &names, now)) {
+        if stored.is_some_and(|stored| authorities[0].covers(&stored.certificate, &names, now)) {
             return Ok(false);
         }
-        let issued = self.authority.issue(&names, now).map_err(failed)?;
-        files::write(&self.dir, KEYSTORE, &joined(&issued))?;
+        let issued = authorities[0].issue(&names, now).map_err(failed)?;
+        files::write(&self.dir, KEYSTORE, &issued.pem())?;
         Ok(true)
     }
 
     pub(super) fn renew_in_background(self) -> std::io::Result<()> {
         let keep_fresh = move || loop {
-            std::thread::sleep(RENEWAL_INTERVAL);
+            let known = Generated::certificates(&self.authorities());
             match self.renew(SystemTime::now()) {
                 Ok(false) => {}
                 Ok(true) => tracing::info!("renewed the node's certificate"),
@@ -91,22 +114,27 @@ impl Certificates {
                     "can't renew the node's certificate; clients fail once it expires"
                 ),
             }
+            self.await_renewal(&known);
         };
         let thread = std::thread::Builder::new().name("renewal".to_owned());
         thread.spawn(keep_fresh).map(drop)
     }
 }
 
-fn new_authority(dir: &Path) -> Result<Generated, Failure> {
-    // A client may trust several nodes, and finds their authorities by name.
-    let name = format!("Mainstem CA {:08x}", u32::from_be_bytes(random_bytes()));
-    let authority = Generated::authority(&name, SystemTime::now()).map_err(failed)?;
-    files::write(dir, AUTHORITY_KEY, &joined(&authority))?;
-    Ok(authority)
-}
-
-fn joined(generated: &Generated) -> String {
-    format!("{}{}", generated.key.reveal(), generated.certificate)
+/// Reads a lone node's authority, or creates the first one.
+fn own_authority(dir: &Path) -> Result<Generated, Failure> {
+    let stored = files::read(dir, AUTHORITY_KEY)?;
+    if stored.is_none() && !dir.join(AUTHORITY).exists() {
+        let authority = Generated::random_authority(SystemTime::now()).map_err(failed)?;
+        files::write(dir, AUTHORITY_KEY, &authority.pem())?;
+        return Ok(authority);
+    }
+    stored.as_deref().and_then(split).ok_or_else(|| {
+        Failure::with_hint(
+            format!("{} is missing or damaged", dir.join(AUTHORITY_KEY).display()),
+            format!("restore it   ·   or delete {AUTHORITY_KEY} and {AUTHORITY}; then every client needs the new {AUTHORITY}   ·   a cluster's node needs --cluster and --cluster-key"),
+        )
+    })
 }
 
 fn split(text: &str) -> Option<Generated> {

@@ -124,7 +124,10 @@ impl Planner<'_> {
             );
         }
         let details = changes.iter().map(
-            |(ConfigChange::Set(property, _) | ConfigChange::Delete(property))| {
+            |(ConfigChange::Set(property, _)
+             | ConfigChange::Delete(property)
+             | ConfigChange::Append(property, _)
+             | ConfigChange::Subtract(property, _))| {
                 let [old, new] = [before, &after].map(|topic| {
                     topic
                         .configs

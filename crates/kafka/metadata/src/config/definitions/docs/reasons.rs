@@ -2,7 +2,7 @@
 
 pub(in super::super) const OWN_CLUSTER: &str =
     "the nodes of a cluster reach each other and keep time in their own way";
-pub(in super::super) const THROTTLES: &str = "replication has no throttles";
+pub(in super::super) const THROTTLES: &str = "throttles are token buckets, without samples";
 pub(in super::super) const ONE_DIRECTORY: &str = "a node has only one data directory";
 pub(in super::super) const OAUTH: &str = "OAUTHBEARER is not supported";
 pub(in super::super) const KERBEROS: &str = "Kerberos (GSSAPI) is not supported";

@@ -4,7 +4,7 @@
 
 use super::super::super::BrokerDoc;
 use super::reasons::{CHECKPOINTS, JAVA, ONE_DIRECTORY, OWN_CLUSTER, TIERED};
-use super::{honoured, not_yet};
+use super::{honoured, not_yet, partly};
 
 #[rustfmt::skip]
 pub(super) const DOCS: &[BrokerDoc] = &[
@@ -21,7 +21,7 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     not_yet("replica.fetch.wait.max.ms", OWN_CLUSTER, "Maximum time that the leader holds a follower's fetch, in milliseconds. Keep it below `replica.lag.time.max.ms`."),
     not_yet("replica.high.watermark.checkpoint.interval.ms", CHECKPOINTS, "How often high watermarks are written to disk, in milliseconds."),
     honoured("replica.lag.time.max.ms", "Remove a follower from the ISR when it hasn't caught up for this long, in milliseconds."),
-    not_yet("replica.selector.class", JAVA, "Class that selects the replica that a consumer reads from."),
+    partly("replica.selector.class", JAVA, "Selects the replica that a consumer reads from. If this is not set, or names Apache Kafka's `RackAwareReplicaSelector`, that is an in-sync replica in the consumer's `client.rack`. With any other value it is the leader."),
     not_yet("replica.socket.receive.buffer.bytes", OWN_CLUSTER, "Size of the socket receive buffer for replication, in bytes."),
     not_yet("replica.socket.timeout.ms", OWN_CLUSTER, "Socket timeout for replication, in milliseconds. At least `replica.fetch.wait.max.ms`."),
     honoured("unclean.leader.election.enable", "Whether a replica outside the ISR can become leader when no other replica is left. This can lose records. Topics can override it."),

@@ -15,7 +15,7 @@ use crate::commands::server::{configure, secure};
 #[test]
 fn the_certificate_changes_but_the_authority_stays() {
     let dir = tempfile::tempdir().unwrap();
-    let open = |host: &str| Certificates::open(dir.path().to_owned(), vec![host.to_owned()]);
+    let open = |host: &str| Certificates::open(dir.path().to_owned(), vec![host.to_owned()], None);
     let file = |name| files::read(dir.path(), name).unwrap().unwrap();
     assert!(open("One.example").unwrap().is_new);
     let (authority, first) = (file(AUTHORITY), file(KEYSTORE));
@@ -54,8 +54,8 @@ fn a_running_node_serves_the_renewed_certificate_and_keeps_its_connections() {
     // The node has run for 70 days, and the machine has lost an address.
     let names = [certificates.names(), vec!["192.0.2.77".to_owned()]].concat();
     let then = SystemTime::now() - Duration::from_hours(70 * 24);
-    let old = certificates.authority.issue(&names, then).unwrap();
-    files::write(dir.path(), KEYSTORE, &joined(&old)).unwrap();
+    let old = certificates.authorities()[0].issue(&names, then).unwrap();
+    files::write(dir.path(), KEYSTORE, &old.pem()).unwrap();
     let node = mainstem_broker::start(config).unwrap();
 
     let authority = dir.path().join(AUTHORITY);

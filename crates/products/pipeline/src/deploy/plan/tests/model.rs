@@ -150,6 +150,9 @@ impl Observed {
                         ConfigChange::Set(property, value) => {
                             self.topic(&name).configs.insert(property, value)
                         }
+                        ConfigChange::Append(..) | ConfigChange::Subtract(..) => {
+                            panic!("a plan sets whole values")
+                        }
                         ConfigChange::Delete(property) => {
                             self.topic(&name).configs.remove(&property)
                         }

@@ -1,0 +1,44 @@
+//! The options of `mainstem cluster`.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+
+#[derive(Debug, Args)]
+#[command(before_help = "Examples:
+  mainstem cluster
+  mainstem cluster --bootstrap 127.0.0.1:9092 --json")]
+pub(crate) struct ClusterOptions {
+    #[command(subcommand)]
+    pub(crate) command: Option<ClusterCommand>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ClusterCommand {
+    /// Print a new key, with which nodes prove themselves to each other. Needs no node.
+    #[command(before_help = "Examples:
+  mainstem cluster key > cluster.key")]
+    Key,
+    /// Say whether a node can stop now without stopping a partition or the quorum. The exit code is 0 for yes, and 1 for no.
+    #[command(before_help = "Examples:
+  mainstem cluster may-stop 2
+  mainstem cluster may-stop 2 --wait")]
+    MayStop {
+        /// The node.
+        id: i32,
+        /// Wait for a yes: for ten minutes, or as long as --wait=TIME says.
+        #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "10m", value_parser = mainstem_client::when::duration)]
+        wait: Option<Duration>,
+    },
+    /// Move all replicas off a node, and remove it for good. It may be running or dead.
+    #[command(before_help = "Examples:
+  mainstem cluster remove 4
+  mainstem cluster remove 4 --cancel")]
+    Remove {
+        /// The node.
+        id: i32,
+        /// Keep the node after all. Ctrl-C only stops watching.
+        #[arg(long)]
+        cancel: bool,
+    },
+}

@@ -1,0 +1,94 @@
+//! The options of `mainstem server`.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+
+#[cfg(feature = "products")]
+use super::{connector::ServiceOptions, console::AlertSources, sql};
+use crate::address::Listen;
+
+#[derive(Debug, Args)]
+#[command(before_help = "Examples:
+  mainstem server
+  mainstem server --data-dir /var/lib/mainstem --secure
+  mainstem server --config server.properties -o num.partitions=6")]
+pub(crate) struct ServerOptions {
+    /// Where the node stores its data [default: ./mainstem-data]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data_dir: Option<PathBuf>,
+    /// The address for Kafka clients [default: 127.0.0.1:9092]
+    #[arg(long, value_name = "HOST:PORT", env = "MAINSTEM_LISTEN")]
+    pub(crate) listen: Option<String>,
+    /// The address for /healthz, /readyz and /metrics. On loopback or with logins, it also serves the console and /sql [default: 127.0.0.1:8080]
+    #[arg(long, value_name = "HOST:PORT|off", env = "MAINSTEM_HTTP", value_parser = crate::address::listen)]
+    pub(crate) http: Option<Listen>,
+    /// Be a node of a cluster. Give every node the same list of the first three or five. The default port is 9093.
+    #[arg(long, value_name = "HOST[:PORT],…", env = "MAINSTEM_CLUSTER")]
+    pub(crate) cluster: Option<String>,
+    /// The file from `mainstem cluster key`, the same on every node. Nodes then use mutual TLS. They follow changes of the file.
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "MAINSTEM_CLUSTER_KEY",
+        requires = "cluster"
+    )]
+    pub(crate) cluster_key: Option<PathBuf>,
+    /// The address for the other nodes [default: port 9093, on all addresses unless the list has only loopback]
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        env = "MAINSTEM_CLUSTER_LISTEN",
+        requires = "cluster"
+    )]
+    pub(crate) cluster_listen: Option<String>,
+    /// The host that other nodes and clients are told [default: the listed one at which the node finds itself]
+    #[arg(
+        long,
+        value_name = "HOST",
+        env = "MAINSTEM_ADVERTISE",
+        requires = "cluster"
+    )]
+    pub(crate) advertise: Option<String>,
+    #[cfg(feature = "products")]
+    #[command(flatten)]
+    pub(crate) services: ServiceOptions,
+    #[cfg(feature = "products")]
+    #[command(flatten)]
+    pub(crate) alerts: AlertSources,
+    /// Where sinks and connectors may use files. Can be repeated. By default anywhere, but nowhere if the node serves other machines.
+    #[cfg(feature = "products")]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) files: Vec<PathBuf>,
+    /// Memory for the state of all views, such as 4GiB. If they need more, the largest fails [default: half of the machine's]
+    #[cfg(feature = "products")]
+    #[arg(long, value_name = "SIZE", value_parser = sql::memory)]
+    pub(crate) state_memory: Option<u64>,
+    /// Serve all addresses with TLS, logins and ACLs. The first start creates the certificates and the user admin.
+    #[arg(long, conflicts_with = "insecure")]
+    pub(crate) secure: bool,
+    /// Give the user admin a new password.
+    #[arg(long, requires = "secure")]
+    pub(crate) reset_admin: bool,
+    /// Serve other machines without login or encryption.
+    #[arg(long)]
+    pub(crate) insecure: bool,
+    /// A properties file, as for Apache Kafka.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    /// Set a property. Overrides the file.
+    #[arg(short = 'o', long = "set", value_name = "KEY=VALUE")]
+    pub(crate) options: Vec<String>,
+    /// The format of the log. With json, the node prints nothing but JSON.
+    #[arg(long, value_name = "FORMAT", default_value = "text")]
+    pub(crate) log_format: LogFormat,
+    /// Stop when the process that started the node ends.
+    #[arg(long, hide = true)]
+    pub(crate) with_parent: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum LogFormat {
+    Text,
+    Json,
+}

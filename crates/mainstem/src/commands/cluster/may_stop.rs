@@ -1,0 +1,67 @@
+//! `mainstem cluster may-stop`.
+
+use std::time::{Duration, Instant};
+
+use mainstem_client::{ClientError, Cluster};
+use serde_json::json;
+
+use super::survey::{Survey, check_node};
+use crate::cli::Global;
+use crate::commands::connect;
+use crate::failure::Failure;
+use crate::limits::{CLUSTER_LOOK, OBSTACLES_SHOWN};
+use crate::output::{print, say};
+
+pub(super) async fn run(global: &Global, id: i32, wait: Duration) -> Result<(), Failure> {
+    let (client, began) = (connect(global).await?, Instant::now());
+    check_node(&client.describe().await?, id)?;
+    let look = async || match obstacles(&client, id).await {
+        Err(error) if error.is_retriable() && began.elapsed() < wait => Ok(vec![error.to_string()]),
+        found => found,
+    };
+    let mut found = look().await?;
+    if !found.is_empty() && !wait.is_zero() {
+        say(global, &format!("waiting, because {}", summary(&found)));
+    }
+    while !found.is_empty() && began.elapsed() < wait {
+        tokio::time::sleep(CLUSTER_LOOK).await;
+        found = look().await?;
+    }
+    if global.json {
+        print(&format!(
+            "{}\n",
+            json!({"node": id, "may_stop": found.is_empty(), "reasons": found})
+        ))?;
+    }
+    if found.is_empty() {
+        say(global, &format!("node {id} may stop now"));
+        return Ok(());
+    }
+    Err(Failure::with_hint(
+        format!("node {id} must keep running: {}", summary(&found)),
+        "start the nodes that are down, and add --wait   ·   a topic needs more replicas than its min.insync.replicas",
+    ))
+}
+
+async fn obstacles(client: &Cluster, id: i32) -> Result<Vec<String>, ClientError> {
+    let survey = Survey::take(client).await?;
+    let mut found = survey.obstacles(id);
+    // The list of topics silently leaves out those that the user may not see. The list of logs doesn't.
+    if found.is_empty() {
+        let logs = client.partition_sizes().await?;
+        let hidden = logs
+            .keys()
+            .find(|(topic, _)| !survey.min_isr.contains_key(topic.as_str()));
+        found.extend(hidden.map(|(topic, _)| {
+            format!("topic {topic} is new, or you may not see it; ask as an administrator")
+        }));
+    }
+    Ok(found)
+}
+
+fn summary(obstacles: &[String]) -> String {
+    match obstacles.split_at_checked(OBSTACLES_SHOWN) {
+        Some((first, rest @ [_, ..])) => format!("{}; and {} more", first.join("; "), rest.len()),
+        _ => obstacles.join("; "),
+    }
+}
