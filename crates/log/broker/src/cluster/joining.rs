@@ -64,18 +64,9 @@ impl Joined {
             .as_ref()
             .map(|host| address_text(host, port));
         let stored = file.content.address.clone();
-        let (place, found_at) = base.wait(base.meet(stored.clone(), port))?;
+        let (place, found_at) = base.wait(base.meet(stored.clone(), &cluster.listen))?;
         if advertised.is_none() && stored.as_ref() == Some(&found_at) {
             base.wait(base.find_itself(&found_at))?;
-        }
-        // A pod's name points to its old address for a while. Behind a NAT, a node may never reach itself.
-        if let Some(address) = advertised.as_ref().filter(|_| advertised == stored) {
-            let search = async {
-                tokio::time::timeout(super::limits::NAME_SPREAD, base.find_itself(address))
-                    .await
-                    .unwrap_or(Ok(()))
-            };
-            base.wait(search)?;
         }
         let address = advertised.unwrap_or(found_at);
         let (cluster_id, generation) = match place {
@@ -180,6 +171,7 @@ fn found(
 ) -> Result<String, ClusterError> {
     let (dir, founder) = (&config.data_dir, file.content.directory);
     let min_isr = usize::try_from(config.properties.number("min.insync.replicas")).unwrap_or(1);
+    let was_alone = lone.is_some();
     let (cluster_id, records) = match lone {
         Some(Lone { meta, image }) => (
             meta.cluster_id,
@@ -195,6 +187,8 @@ fn found(
         now_ms: now_ms(),
     };
     Store::found(disk, dir, &founding)?;
-    mark_as_replicated(&**disk, dir).map_err(|cause| file::error(dir, cause))?;
+    if was_alone {
+        mark_as_replicated(&**disk, dir).map_err(|cause| file::error(dir, cause))?;
+    }
     Ok(founding.cluster_id)
 }

@@ -26,8 +26,6 @@ pub(super) const HAND_OVER_QUORUM: Duration = Duration::from_secs(1);
 pub(super) const FIRST_UNFENCING: Duration = Duration::from_secs(5);
 /// How often a node that waits to found or join asks the listed nodes.
 pub(super) const PROBE: Duration = Duration::from_millis(100);
-/// How long a restarted node waits for its advertised name to lead to it. Kubernetes caches names for 30 s.
-pub(super) const NAME_SPREAD: Duration = Duration::from_secs(40);
 /// A start logs what it waits for after this time, and again whenever that changes.
 pub(super) const WAITING_LOOK: Duration = Duration::from_secs(1);
 /// Raft messages that wait for one peer. Further ones are dropped, and Raft repeats them.

@@ -189,9 +189,27 @@ impl Front {
                 ))
             }
             Purpose::Broker if self.broker.get().is_none() => Err(Refusal::Starting),
-            Purpose::Join => join(voter, card, connection).await.map(Some),
+            Purpose::Join => {
+                if card.incarnation != own.incarnation {
+                    self.call_back(card).await?;
+                }
+                join(voter, card, connection).await.map(Some)
+            }
             Purpose::Probe | Purpose::Raft | Purpose::Control | Purpose::Broker => Ok(None),
         }
+    }
+
+    /// A node that nobody reaches would still copy its replicas, and then lead them without followers.
+    async fn call_back(&self, card: &Card) -> Result<(), Refusal> {
+        let address = card.address.as_deref().unwrap_or_default();
+        // The caller must still be there to hear the refusal.
+        let dial = async { timeout(CONNECT / 2, self.dialer.dial(address, Purpose::Probe)).await? };
+        let cause = match dial.await {
+            Ok(link) if link.welcome.card.incarnation == card.incarnation => return Ok(()),
+            Ok(_) => "another node is there".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        Err(Refusal::Unreached(format!("{address} ({cause})")))
     }
 
     /// Serves the controller's APIs, one request at a time. Ends as soon as the peer closes, because that shortens its session.

@@ -201,9 +201,10 @@ impl Base {
     pub(super) async fn meet(
         &self,
         stored: Option<String>,
-        port: u16,
+        (host, port): &(String, u16),
     ) -> Result<(Place, String), ClusterError> {
         let own = self.front.dialer.card();
+        let is_any = host.is_empty() || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
         loop {
             let round = self.probe().await;
             let is_own = |(_, card): &&Answer| {
@@ -218,7 +219,8 @@ impl Base {
             let unlisted = round
                 .local
                 .filter(|_| !round.has_unknown_host)
-                .map(|ip| address_text(&ip.to_string(), port));
+                .map(|ip| if is_any { ip.to_string() } else { host.clone() })
+                .map(|host| address_text(&host, *port));
             match (
                 decide(&own, &round.answers)?,
                 listed.or(stored.clone()).or(unlisted),
@@ -293,6 +295,12 @@ impl Base {
                 {
                     let advice = "its quorum was recovered meanwhile; start this node again";
                     return Err(Refusal::NotAdmitted(advice.to_owned()));
+                }
+                if let Some(cause) = self.front.dialer.unreached.borrow().as_ref() {
+                    self.say(format!(
+                        "the controller to reach it at {cause}; check the firewall and --advertise"
+                    ));
+                    continue;
                 }
                 let (mut answers, own) = (round.answers, card.cluster_id);
                 for (_, card) in &mut answers {

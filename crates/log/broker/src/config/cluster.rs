@@ -96,7 +96,7 @@ pub struct Halt(Arc<SetOnce<Halted>>);
 pub enum Halted {
     #[error("the node was stopped before it had joined its cluster")]
     Requested,
-    #[error("this node was removed from its cluster; its data directory can be deleted")]
+    #[error("this node was removed from its cluster; its records are on the others")]
     Removed,
     /// The node can't go on. The text has advice.
     #[error("{0}")]

@@ -18,6 +18,8 @@ pub(crate) struct Dialer {
     card: Mutex<Card>,
     /// The address of the quorum's leader, if this node's voter knows it.
     pub(crate) leader: watch::Sender<Option<String>>,
+    /// The latest [`Refusal::Unreached`].
+    pub(crate) unreached: watch::Sender<Option<String>>,
     tls: Option<TlsConnector>,
 }
 
@@ -26,6 +28,7 @@ impl Dialer {
         Arc::new(Self {
             card: Mutex::new(card),
             leader: watch::Sender::new(None),
+            unreached: watch::Sender::new(None),
             tls,
         })
     }
@@ -79,6 +82,9 @@ impl Dialer {
             match self.dial(&address, purpose).await {
                 Ok(link) => return Ok(link),
                 Err(LinkError::Refused(refusal @ Refusal::NotAdmitted(_))) => return Err(refusal),
+                Err(LinkError::Refused(Refusal::Unreached(cause))) => {
+                    drop(self.unreached.send_replace(Some(cause)))
+                }
                 Err(error) => tracing::trace!(address, %error, "no controller"),
             }
             tokio::select! {

@@ -87,6 +87,9 @@ pub(crate) enum Refusal {
     NeedsKey,
     #[error("only one of the two knows that the quorum was recovered; restart the other")]
     OtherGeneration,
+    /// The caller's address, and why a connection to it failed.
+    #[error("it can't reach this node at {0}")]
+    Unreached(String),
     /// The controller won't ever accept this node.
     #[error("{0}")]
     NotAdmitted(String),

@@ -234,12 +234,16 @@ fn a_node_names_the_voters_whose_disks_are_gone() {
 }
 
 #[test]
-fn a_fourth_node_joins_with_the_same_list() {
+fn a_fourth_node_joins_with_the_same_list_if_it_can_be_reached() {
     let mut nodes = Nodes::start(&[]);
-    let mut config = nodes.config(4);
-    // All of these nodes reach each other from 127.0.0.1.
-    config.cluster.as_mut().unwrap().advertise = Some(nodes.address(4).ip().to_string());
-    nodes.restart_with(vec![config]);
+    let mut config = nodes.config(5);
+    config.cluster.as_mut().unwrap().advertise = Some(nodes.address(6).ip().to_string());
+    let wrong = Starting::new(config);
+    await_readiness(&nodes, 5, "the controller to reach it");
+    wrong.halt.request();
+    wrong.finish().unwrap_err();
+    // It reaches the others from 127.0.0.1, but listens on another address.
+    nodes.restart(&[4]);
     nodes.create("t", &[&[4, 1, 2]]);
     assert_eq!(nodes.quorum().current_voters.len(), 3);
     nodes.kill(nodes.quorum().leader_id);
