@@ -134,7 +134,7 @@ impl Controller {
                 || (seat.address != address && self.sessions.is_connected(seat.node_id))
         };
         // Jobs name the machine with their files by that node's id, so no other machine gets it.
-        let origin = cluster::value(&self.draft.image, cluster::GROWN_FROM);
+        let origin = self.draft.image.cluster_value(cluster::GROWN_FROM);
         let is_registered = |id| self.draft.image.broker(id).is_some() || origin == Some(id);
         let mut roster = self.draft.roster.clone();
         let result = roster.join(applicant, is_running, is_registered);
@@ -242,7 +242,7 @@ impl Controller {
             roster,
             image,
             leader: own,
-            leaving: cluster::leaving(image),
+            leaving: image.leaving(),
             dead: self.balancer.dead_voters(image),
             is_caught_up: &|member| voter.is_caught_up(member),
         };

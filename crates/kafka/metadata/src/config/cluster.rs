@@ -1,10 +1,8 @@
 //! The properties that steer a cluster while it runs. They exist only in the metadata, so all nodes agree on them.
 
 use std::collections::BTreeSet;
-use std::str::FromStr;
 
 use super::{ConfigError, PropertyDoc, Served, ValueType, check_type};
-use crate::{ConfigResource, MetadataImage};
 
 pub const BALANCE: &str = "cluster.balance";
 pub const GROWN_FROM: &str = "cluster.grown.from";
@@ -81,24 +79,8 @@ pub(crate) fn check(name: &str, value: &str) -> Result<(), ConfigError> {
     }
 }
 
-/// The value for all nodes, else the default.
-pub fn value<T: FromStr>(image: &MetadataImage, name: &str) -> Option<T> {
-    let default = || ROWS.iter().find(|row| row.0 == name)?.2?.parse().ok();
-    stored(image, &ConfigResource::ALL_BROKERS, name).or_else(default)
-}
-
-/// The value of one node, else [`value`].
-pub fn rate(image: &MetadataImage, node_id: i32, name: &str) -> Option<u64> {
-    stored(image, &ConfigResource::broker(node_id), name).or_else(|| value(image, name))
-}
-
-fn stored<T: FromStr>(image: &MetadataImage, resource: &ConfigResource, name: &str) -> Option<T> {
-    let text = image.config(resource)?.get(name)?;
-    text.trim().to_ascii_lowercase().parse().ok()
-}
-
-pub fn leaving(image: &MetadataImage) -> BTreeSet<i32> {
-    ids(&value::<String>(image, LEAVING).unwrap_or_default())
+pub(crate) fn default(name: &str) -> Option<&'static str> {
+    ROWS.iter().find(|row| row.0 == name)?.2
 }
 
 pub(crate) fn ids(list: &str) -> BTreeSet<i32> {

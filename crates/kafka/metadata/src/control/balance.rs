@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use mainstem_protocol::messages::MetadataRecord;
 
 use crate::MetadataImage;
-use crate::config::cluster::{self, REPLACE_AFTER};
+use crate::config::cluster::REPLACE_AFTER;
 use crate::limits::BALANCE_PAUSE_MS;
 
 pub(super) use plan::ask_to_even_out;
@@ -63,7 +63,7 @@ impl Balancer {
     }
 
     fn down_for(&self, image: &MetadataImage, divisor: u64) -> BTreeSet<i32> {
-        let limit_ms = || cluster::value(image, REPLACE_AFTER).unwrap_or(u64::MAX) / divisor;
+        let limit_ms = || image.cluster_value(REPLACE_AFTER).unwrap_or(u64::MAX) / divisor;
         let fenced = self.fenced_since_ms.iter();
         let down = fenced.filter(|(_, since)| self.now_ms - **since > limit_ms());
         down.map(|(id, _)| *id).collect()

@@ -202,7 +202,7 @@ fn check_leaving(
     after: &BTreeMap<Str, Str>,
 ) -> Result<(), BrokerConfigError> {
     let leaving = cluster::ids(after.get(cluster::LEAVING).map_or("", Str::as_str));
-    if leaving.is_subset(&cluster::leaving(image)) {
+    if leaving.is_subset(&image.leaving()) {
         return Ok(());
     }
     if let Some(&id) = leaving.iter().find(|id| image.broker(**id).is_none()) {

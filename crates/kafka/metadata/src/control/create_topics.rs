@@ -17,7 +17,6 @@ use super::errors::{CreateTopicError, ReplicaError, TopicNameError, fields};
 use super::min_isr::{MIN_ISR, min_isr, parse_min_isr};
 use super::placement::Placer;
 use super::{Decision, MutationQuota};
-use crate::config::cluster;
 use crate::config::{check_topic_value, listed_topic_configs};
 use crate::image::partition_record;
 use crate::limits::{PARTITIONS_PER_REQUEST_MAX, RECORDS_PER_REQUEST_MAX, TOPIC_NAME_BYTES_MAX};
@@ -302,7 +301,7 @@ pub(super) fn check_replicas(image: &MetadataImage, replicas: &[i32]) -> Result<
     }
     let mut sorted = replicas.to_vec();
     sorted.sort_unstable();
-    let (mut before, leaving) = (None, cluster::leaving(image));
+    let (mut before, leaving) = (None, image.leaving());
     for broker in sorted {
         if leaving.contains(&broker) {
             return Err(ReplicaError::LeavingBroker { broker });

@@ -16,7 +16,6 @@ use mainstem_protocol::messages::{MetadataRecord, PartitionChangeRecord};
 
 use super::features::ELR_FEATURE;
 use super::min_isr::{min_isr, topic_value};
-use crate::config::cluster;
 use crate::{Broker, MetadataImage, PartitionState, Topic};
 
 /// The leader field of a partition without a leader.
@@ -40,7 +39,7 @@ impl Candidates {
         Self {
             active: active.map(|broker| broker.id).collect(),
             connected: BTreeSet::new(),
-            leaving: cluster::leaving(image),
+            leaving: image.leaving(),
         }
     }
 

@@ -10,7 +10,6 @@ use mainstem_protocol::Uuid;
 
 use super::errors::ReplicaError;
 use super::features::{ELR_FEATURE, is_cluster};
-use crate::config::cluster;
 use crate::{Broker, MetadataImage, PartitionState};
 
 /// Places the new partitions of one topic.
@@ -37,7 +36,7 @@ impl<'a> Placer<'a> {
         partitions: Range<usize>,
         factor: usize,
     ) -> Result<Vec<PartitionState>, ReplicaError> {
-        let leaving = cluster::leaving(self.image);
+        let leaving = self.image.leaving();
         let all = self.image.brokers().map(|broker| &**broker);
         let all = all.filter(|broker| !leaving.contains(&broker.id));
         let usable = all.filter(|broker| self.is_cluster || !broker.fenced);

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use mainstem_protocol::messages::{MetadataRecord, UnregisterBrokerRecord};
 
 use super::configs::{cluster_record, current, difference};
-use crate::config::cluster::{self, LEAVING};
+use crate::config::cluster::LEAVING;
 use crate::{ConfigResource, MetadataImage};
 
 /// The leaving nodes that have no replica.
 pub fn emptied_nodes(image: &MetadataImage) -> BTreeSet<i32> {
-    let mut empty = cluster::leaving(image);
+    let mut empty = image.leaving();
     for state in image.topics().flat_map(|topic| &topic.partitions) {
         if empty.is_empty() {
             break;
@@ -22,9 +22,7 @@ pub fn emptied_nodes(image: &MetadataImage) -> BTreeSet<i32> {
 
 /// Forgets a node and its properties, so that a new node can get its id. The records must share a batch.
 pub fn unregister(image: &MetadataImage, broker_id: i32) -> Vec<MetadataRecord> {
-    let others = cluster::leaving(image)
-        .into_iter()
-        .filter(|id| *id != broker_id);
+    let others = image.leaving().into_iter().filter(|id| *id != broker_id);
     let others = Vec::from_iter(others.map(|id| id.to_string())).join(",");
     let own = ConfigResource::broker(broker_id);
     let mut records = difference(&own, &current(image, &own), &BTreeMap::new());

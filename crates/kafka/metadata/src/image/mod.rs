@@ -12,6 +12,7 @@ mod apply;
 mod quotas;
 mod records;
 mod redact;
+mod steering;
 #[cfg(test)]
 mod tests;
 mod unused_records;

@@ -310,7 +310,7 @@ impl Base {
                     {
                         *card = Err(Refusal::OtherCluster.to_string());
                     } else if card.as_ref().is_ok_and(|card| card.node_id.is_none()) {
-                        *card = Err("its directory is new, so it has no vote".to_owned());
+                        *card = Err("its directory is new, so it has no vote; if most disks are lost, see `mainstem storage recover-quorum`".to_owned());
                     }
                 }
                 let missing = missing(&answers).map(|missing| format!("; missing: {missing}"));

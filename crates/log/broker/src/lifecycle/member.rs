@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
-use mainstem_metadata::config::cluster::{self, GROWN_FROM};
+use mainstem_metadata::config::cluster::GROWN_FROM;
 use mainstem_metadata::control::{Decision, bootstrap, prepare_audit_topic};
 use mainstem_metadata::{AUDIT_TOPIC, Changed, MetadataImage};
 use mainstem_storage::Repair;
@@ -239,7 +239,7 @@ impl RunningNode {
 
     /// The lone node from which its cluster has grown.
     pub fn grown_from(&self) -> Option<i32> {
-        cluster::value(&self.node.metadata.load(), GROWN_FROM)
+        self.node.metadata.load().cluster_value(GROWN_FROM)
     }
 
     fn enter_cluster(

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use mainstem_metadata::config::cluster::{self, FOLLOWER_RATE, LEADER_RATE, MOVE_RATE};
+use mainstem_metadata::config::cluster::{FOLLOWER_RATE, LEADER_RATE, MOVE_RATE};
 use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::Str;
 use mainstem_stdx::lock;
@@ -56,8 +56,9 @@ impl CopyThrottles {
         if let Some(rate) = listed_rate(image, node_id, partition, names) {
             return Some(CopyThrottle(&self.received, rate));
         }
-        let rate =
-            cluster::rate(image, node_id, MOVE_RATE).filter(|_| state.adding.contains(&node_id));
+        let rate = image
+            .copy_rate(node_id, MOVE_RATE)
+            .filter(|_| state.adding.contains(&node_id));
         Some(CopyThrottle(&self.moved, rate?))
     }
 }
@@ -74,7 +75,7 @@ fn listed_rate(
     list.split(',')
         .map(str::trim)
         .find(|it| *it == "*" || *it == own)?;
-    cluster::rate(image, node_id, rate)
+    image.copy_rate(node_id, rate)
 }
 
 impl CopyThrottle<'_> {

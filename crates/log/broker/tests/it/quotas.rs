@@ -315,6 +315,29 @@ fn new_clients_get_an_error_for_too_many_partitions_and_old_ones_only_wait() {
 }
 
 #[test]
+fn every_node_tells_the_throttle_time_of_the_controller() {
+    let nodes = crate::cluster::Nodes::start(&[]);
+    for id in nodes.live() {
+        set_quota(
+            &mut nodes.wire(id),
+            "client-id=slow",
+            "controller_mutation_rate",
+            Some(0.001),
+        );
+        let request = CreateTopicsRequest {
+            topics: vec![CreatableTopic {
+                name: Str::from(format!("t{id}")),
+                num_partitions: 2,
+                replication_factor: 1,
+                ..CreatableTopic::default()
+            }],
+            ..CreateTopicsRequest::default()
+        };
+        assert!(ask_as(nodes.node(id), "slow", 5, &request).throttle_time_ms > 1_000_000);
+    }
+}
+
+#[test]
 fn a_connection_over_the_quota_of_its_address_is_closed() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(dir.path());

@@ -6,7 +6,7 @@ use mainstem_protocol::Uuid;
 use mainstem_protocol::messages::MetadataRecord;
 
 use super::shares::Shares;
-use crate::config::cluster::{self, BALANCE, EVEN, GROW, TASK};
+use crate::config::cluster::{BALANCE, EVEN, GROW, TASK};
 use crate::control::configs::cluster_record;
 use crate::control::partition_change::{Candidates, NO_LEADER, PartitionChange, TopicRules};
 use crate::limits::{MOVES_PER_NODE_MAX, MOVES_PER_PLAN_MAX, NODES_MIN};
@@ -14,16 +14,13 @@ use crate::{MetadataImage, PartitionState};
 
 /// The record that sets the task, unless there is one, or nothing to move.
 pub(in crate::control) fn ask_to_even_out(image: &MetadataImage) -> Option<MetadataRecord> {
-    let is_idle = cluster::value::<String>(image, TASK).is_none();
+    let is_idle = image.cluster_value::<String>(TASK).is_none();
     (is_idle && image.topics().next().is_some()).then(|| cluster_record(TASK, Some(EVEN)))
 }
 
 pub(super) fn plan(image: &MetadataImage, dead: &BTreeSet<i32>) -> Vec<MetadataRecord> {
-    let (task, leaving) = (
-        cluster::value::<String>(image, TASK),
-        cluster::leaving(image),
-    );
-    let is_on = cluster::value(image, BALANCE) == Some(true);
+    let (task, leaving) = (image.cluster_value::<String>(TASK), image.leaving());
+    let is_on = image.cluster_value(BALANCE) == Some(true);
     let grows = task.as_deref() == Some(GROW);
     if leaving.is_empty() && !grows && !(is_on && (task.is_some() || !dead.is_empty())) {
         return Vec::new();

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use mainstem_metadata::config::cluster::{self, LEADER_RATE};
+use mainstem_metadata::config::cluster::LEADER_RATE;
 use mainstem_protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use mainstem_protocol::messages::{FetchRequest, FetchResponse};
 use mainstem_protocol::{ErrorCode, RecordBatches};
@@ -59,8 +59,12 @@ pub(super) async fn handle(cx: RequestContext, request: FetchRequest) -> Staged<
         let entry = serve(&cx, follower, &wanted).unwrap_or_else(Entry::Refused);
         entries.push((wanted, entry));
     }
-    let may_throttle =
-        cluster::rate(&cx.node.metadata.load(), cx.node.node_id, LEADER_RATE).is_some();
+    let may_throttle = cx
+        .node
+        .metadata
+        .load()
+        .copy_rate(cx.node.node_id, LEADER_RATE)
+        .is_some();
     let plan = Plan {
         throttled: may_throttle.then_some(follower.id),
         cx,
