@@ -7,7 +7,9 @@ use clap::{Arg, Command};
 use super::{parsed_from, proposed};
 
 /// These options take another kind of value than their namesakes.
-const EXCEPTIONS: [(&str, &str); 4] = [
+const EXCEPTIONS: [(&str, &str); 5] = [
+    // A switch like the others, but `=TIME` may follow.
+    ("cluster may-stop", "wait"),
     ("config docs", "topic"),
     ("config docs", "broker"),
     ("connector offsets", "set"),

@@ -34,10 +34,15 @@ struct Report {
 
 pub(crate) async fn run(global: &Global, options: &StatusOptions) -> Result<(), Failure> {
     let cluster = connect(global).await?;
-    let id = cluster.describe().await?.id;
+    let detail = cluster.describe_with_quorum(None).await?;
+    // Without a quorum, a read may wait for a leader that can't be elected.
+    let (id, can_read) = (
+        detail.id,
+        detail.quorum.is_none_or(|it| it.leader.is_some()),
+    );
     let mut report = Report {
         findings: Vec::new(),
-        is_restricted: is_restricted(global).await?,
+        is_restricted: can_read && is_restricted(global).await?,
     };
     let mut services = Services::find(global, options, &id, &mut report).await;
     let sources = MonitorOptions {

@@ -29,7 +29,7 @@ pub(crate) fn start(dir: &std::path::Path, level: &str) -> Secured {
 }
 
 /// Sends `USER SERVICE METHOD PATH [BODY]` over HTTPS. The user `-` doesn't log in. Returns the body and the status.
-pub(crate) fn request(secured: &Secured, line: &str, header: &str) -> String {
+pub(crate) fn request(secured: &Secured, line: &str, headers: &str) -> String {
     let words: Vec<&str> = line.splitn(5, ' ').collect();
     let url = secured
         .node
@@ -38,17 +38,8 @@ pub(crate) fn request(secured: &Secured, line: &str, header: &str) -> String {
         .trim_end_matches("/metrics");
     assert!(url.starts_with("https://"), "{url}");
     let mut curl = Command::new("curl");
-    curl.args([
-        "-s",
-        "--noproxy",
-        "*",
-        "-w",
-        " %{http_code}",
-        "-H",
-        JSON,
-        "-H",
-        header,
-    ]);
+    curl.args(["-s", "--noproxy", "*", "-w", " %{http_code}", "-H", JSON]);
+    curl.args(headers.lines().flat_map(|header| ["-H", header]));
     curl.arg("--cacert").arg(secured.dir.join("ca.pem"));
     if words[0] != "-" {
         curl.args(["-u", &format!("{}:{PASSWORD}", words[0])]);

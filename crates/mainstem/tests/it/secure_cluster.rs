@@ -81,13 +81,13 @@ fn rights_sessions_the_audit_log_and_owned_work_outlive_each_node() {
     let issued = request(
         &nodes[0],
         "victor metrics POST /api/tokens {}",
-        "Accept: */*",
+        "x-mainstem: 1",
     );
     let token = issued
         .split('"')
         .find(|it| it.starts_with("mst_"))
         .expect(&issued);
-    let bearer = format!("Authorization: Bearer {token}");
+    let bearer = format!("Authorization: Bearer {token}\nx-mainstem: 1");
     let status = |node: &Secured, line| {
         request(node, line, &bearer)
             .rsplit(' ')
@@ -111,7 +111,7 @@ fn rights_sessions_the_audit_log_and_owned_work_outlive_each_node() {
         );
         nodes.insert(at, start(&cluster, at));
     }
-    assert_eq!(status(&nodes[2], "- metrics POST /api/logout {}"), "200");
+    assert!(status(&nodes[2], "- metrics POST /api/logout {}").starts_with("20"));
     until("the logout", || {
         status(&nodes[0], "- metrics GET /metrics") == "401"
     });

@@ -39,7 +39,7 @@ pub(super) async fn run(global: &Global, id: i32, wait: Duration) -> Result<(), 
     }
     Err(Failure::with_hint(
         format!("node {id} must keep running: {}", summary(&found)),
-        "start the nodes that are down, and add --wait   ·   a topic needs more replicas than its min.insync.replicas",
+        "add --wait, and start any node that is down   ·   a topic needs more replicas than its min.insync.replicas",
     ))
 }
 

@@ -41,11 +41,13 @@ pub(super) async fn run(global: &Global, id: i32, cancels: bool) -> Result<(), F
     };
     if !cancels {
         alter(true).await?;
-        confirm(
+        say(
             global,
-            &format!("move all replicas off node {id}, and remove it for good"),
-        )
-        .await?;
+            &format!(
+                "replicas move to other nodes, but files don't: a sink or connector with files on node {id} stops until you create it again"
+            ),
+        );
+        confirm(global, &format!("remove node {id} for good")).await?;
     }
     alter(false).await?;
     if !cancels {
