@@ -64,6 +64,7 @@ fn help_lists_only_the_options_that_a_command_uses() {
         "--listen",
         "--http",
         "--cluster",
+        "--cluster-key",
         "--cluster-listen",
         "--advertise",
         "--registry",

@@ -7,7 +7,8 @@ use crate::connect::{JSON, request, until};
 use crate::node::Node;
 
 /// Only members of a cluster have these. The broker's tests check them.
-const OF_MEMBERS: [&str; 9] = [
+const OF_MEMBERS: [&str; 10] = [
+    "mainstem_cluster_moves",
     "mainstem_cluster_nodes",
     "mainstem_cluster_partitions",
     "mainstem_follower_lag_records",

@@ -83,7 +83,7 @@ impl Dialer {
                 Ok(link) => return Ok(link),
                 Err(LinkError::Refused(refusal @ Refusal::NotAdmitted(_))) => return Err(refusal),
                 Err(LinkError::Refused(Refusal::Unreached(cause))) => {
-                    drop(self.unreached.send_replace(Some(cause)))
+                    self.unreached.send_replace(Some(cause));
                 }
                 Err(error) => tracing::trace!(address, %error, "no controller"),
             }

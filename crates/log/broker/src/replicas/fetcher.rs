@@ -97,8 +97,12 @@ impl Member {
         Ok(position)
     }
 
-    fn throttle<'a>(&mut self, node: &'a Node, position: &Position) -> Option<CopyThrottle<'a>> {
+    /// Notes a position that the leader hears. A throttle is paid off before that, or a log that fits into one response would escape it.
+    fn report(&mut self, position: &Position) {
         self.is_behind &= position.fetch.offset < self.leaders_high_watermark;
+    }
+
+    fn throttle<'a>(&self, node: &'a Node) -> Option<CopyThrottle<'a>> {
         let name = self
             .is_behind
             .then_some((&self.partition.topic, self.partition.index))?;
@@ -269,10 +273,13 @@ impl Fetcher {
             if member.resumes <= now {
                 match member.prepare(&mut self.must_checkpoint).await {
                     Ok(position) => {
-                        let throttle = member.throttle(&self.node, &position);
+                        let throttle = member.throttle(&self.node);
                         match throttle.map(|it| it.take(0)).filter(|it| !it.is_zero()) {
                             Some(pause) => wait = wait.min(pause),
-                            None => _ = wanted.insert(*id, position),
+                            None => {
+                                member.report(&position);
+                                wanted.insert(*id, position);
+                            }
                         }
                         if has_readers && position.fetch.offset > member.leaders_high_watermark {
                             wait = wait.min(READERS_WAIT);
@@ -332,8 +339,9 @@ impl Fetcher {
                     if data.high_watermark >= 0 {
                         member.leaders_high_watermark = data.high_watermark;
                     }
+                    member.report(sent);
                     if let Some((throttle, records)) =
-                        member.throttle(&self.node, sent).zip(data.records.as_ref())
+                        member.throttle(&self.node).zip(data.records.as_ref())
                     {
                         throttle.take(records.len());
                     }

@@ -258,6 +258,7 @@ fn each_node_reports_its_share_and_the_state_of_the_cluster() {
         (2, r#"kafka_topic_partition_in_sync_replica{topic="near",partition="0"}"#, Some(2.0)),
         (2, r#"mainstem_follower_lag_records{follower="1"}"#, Some(0.0)),
         (3, r#"mainstem_cluster_nodes{state="active"}"#, Some(3.0)),
+        (3, "mainstem_cluster_moves", Some(0.0)),
         (3, "mainstem_quorum_voters", Some(3.0)),
         (3, "mainstem_node_fenced", Some(0.0)),
     ]);
