@@ -53,3 +53,28 @@ export const run = (main) =>
       process.exit(1);
     },
   );
+
+// Prints an event of a load. cluster/history.py describes them.
+export const note = (...words) => console.log([Date.now(), ...words].join(' '));
+
+// Runs a plain load until the input ends. `send` writes a number to a partition, and returns its offset.
+export async function load(send, read) {
+  let [draining, number] = [false, 0];
+  const fail = (error) => {
+    console.error(error);
+    note('failed', JSON.stringify(error.message));
+  };
+  createInterface({ input: process.stdin })
+    .on('line', () => (draining = true))
+    .on('close', () => process.exit(0));
+  read().catch(fail);
+  try {
+    for (; !draining; number++) {
+      note('acked', number % 3, await send(number % 3, String(number)), number);
+      await pause(20);
+    }
+    note('sent', number);
+  } catch (error) {
+    fail(error);
+  }
+}

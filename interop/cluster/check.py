@@ -3,6 +3,7 @@
 It prints KILL, STOP or START with node ids, and reads a line when that is done. Node N has its data in DIR/node-N/data.
 """
 import argparse
+import json
 import subprocess
 import sys
 import threading
@@ -61,10 +62,13 @@ class Load:
 
     def __init__(self, client, command, folder):
         self.client, self.events, self.counts, self.read = client, [], Counter(), set()
+        self.kinds = list(PROGRESS) if client in history.FULL_LOADS else ["acked", "read"]
         with open(folder / f"{client}.log", "w") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, stderr=log)
         self.listener = threading.Thread(target=self.listen, args=[folder / f"{client}.history"], daemon=True)
         self.listener.start()
+        # One starts after the other. On a small machine, the running loads would starve Java's compiler.
+        wait(f"the start of {client}", lambda: self.must_work() or not self.events)
 
     def listen(self, path):
         with open(path, "w", buffering=1) as file:
@@ -83,7 +87,7 @@ class Load:
     def drain(self):
         print(file=self.process.stdin, flush=True)
         wait(f"the last acknowledgements of {self.client}", lambda: self.must_work() or not self.counts["sent"])
-        wait(f"the last records of {self.client}", lambda: self.must_work() or max(0, 2 * self.counts["acked"] - len(self.read)))
+        wait(f"the last records of {self.client}", lambda: self.must_work() or max(0, len(history.topics(self.client)) * self.counts["acked"] - len(self.read)))
 
     def end(self):
         self.process.stdin.close()
@@ -98,7 +102,9 @@ class Check:
         self.tools = Tools(options.class_path, options.addresses)
         wait("three nodes", self.out_of_sync)
         commands = {"java": [*JAVA, "-cp", options.class_path, HERE / "Load.java"], "librdkafka": [sys.executable, HERE / "librdkafka.py"]}
-        self.topics = [f"{client}-{kind}" for client in commands for kind in ("plain", "copy")]
+        commands |= {client: [sys.executable, HERE / "plain.py", client] for client in ("kafka-python", "aiokafka", "kcat")}
+        commands |= options.built_loads
+        self.topics = [topic for client in commands for topic in history.topics(client)]
         for topic in self.topics:
             self.tools.once(1, f"TopicCommand --create --topic {topic} --partitions {PARTITIONS}")
         wait("the new topics", self.out_of_sync)
@@ -128,7 +134,7 @@ class Check:
 
         def missing():
             pairs = [(load, counts) for load, counts in zip(self.loads, before) if not load.must_work()]
-            return [f"{load.client} {kind}" for load, counts in pairs for kind, count in PROGRESS.items() if load.counts[kind] < counts[kind] + count]
+            return [f"{load.client} {kind}" for load, counts in pairs for kind in load.kinds if load.counts[kind] < counts[kind] + PROGRESS[kind]]
 
         wait(f"progress {when}", missing)
 
@@ -253,7 +259,7 @@ class Check:
             for rule, text in history.judge(load.client, load.events, logs):
                 by_rule.setdefault(rule, []).append(text)
             self.problems += [f"{load.client}, {rule} ({len(texts)} times): {texts[0]}" for rule, texts in by_rule.items()]
-            say(f"{load.client}:", ", ".join(f"{load.counts[kind]} {kind}" for kind in [*PROGRESS, "error"]))
+            say(f"{load.client}:", ", ".join(f"{load.counts[kind]} {kind}" for kind in [*load.kinds, "error"]))
         self.compare_replicas()
         if not self.problems:
             self.judge_the_judge(logs)
@@ -269,8 +275,8 @@ class Check:
         say(f"the checker found {sum(caught for _, caught in found)} of {len(found)} planted faults")
 
     def print_gaps(self):
-        columns = [(load, kind) for load in self.loads for kind in GAPS]
-        say(f"{'longest gap in acknowledgements, ms':42}" + "".join(f"{load.client:>{13 * len(GAPS)}}" for load in self.loads))
+        columns = [(load, kind) for load in self.loads for kind in GAPS if kind in load.kinds]
+        say(f"{'longest gap in acknowledgements, ms':42}" + "".join(f"{load.client:>13}" for load, _ in columns))
         say(" " * 42 + "".join(f"{GAPS[kind]:>13}" for _, kind in columns))
         for name, began, ended in self.periods:
             say(f"{name:42}" + "".join(f"{history.longest_gap(load.events, kind, began, ended):13}" for load, kind in columns))
@@ -286,6 +292,7 @@ class Check:
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--class-path", required=True)
+    parser.add_argument("--built-loads", type=json.loads, required=True, help="the command of each load that needs a build")
     parser.add_argument("--dir", type=Path, required=True)
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--cut-logs", action="store_true")

@@ -11,6 +11,8 @@ A load prints one line per event: the time in milliseconds, and one of these.
     marked OFFSET, fetched OFFSET The group CLIENT-marks committed an offset, or read it back.
     error WHO TEXT                An error that an application must expect while nodes die.
     failed TEXT                   Any other error.
+
+A plain load has only the producer and one reader.
 """
 import copy
 import itertools
@@ -18,9 +20,14 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 
 PARTITIONS = 3
+FULL_LOADS = ("java", "librdkafka")
 Events = list[tuple]
 Logs = dict[tuple[str, int], list[tuple[int, str]]]
 Problem = tuple[str, str]
+
+
+def topics(client: str) -> list[str]:
+    return [f"{client}-plain", f"{client}-copy"] if client in FULL_LOADS else [f"{client}-plain"]
 
 
 def of_kind(events: Events, kind: str) -> list[list[str]]:
@@ -30,7 +37,7 @@ def of_kind(events: Events, kind: str) -> list[list[str]]:
 def judge(client: str, events: Events, logs: Logs) -> list[Problem]:
     """Returns the problems as (rule, text). `logs` has the committed (offset, value) pairs of each (topic, partition)."""
     problems = [("failed", " ".join(words)) for words in of_kind(events, "failed")]
-    for rule in (numbers, transactions, readers, marks):
+    for rule in (numbers, transactions, readers, marks) if client in FULL_LOADS else (numbers, readers):
         problems += rule(client, events, logs)
     return problems
 
@@ -52,7 +59,7 @@ def numbers(client: str, events: Events, logs: Logs) -> Iterator[Problem]:
         yield "stuck", f"the producer has {len(acked)} acknowledgements, and sent {of_kind(events, 'sent') or 'more'}"
     for partition in range(PARTITIONS):
         own = [(offset, number) for found, offset, number in acked if found == partition]
-        for topic in (f"{client}-plain", f"{client}-copy"):
+        for topic in topics(client):
             found = [int(value.partition("@")[0]) for _, value in logs[topic, partition]]
             yield from once_in_order(f"{topic}-{partition}", found, [number for _, number in own])
         stored = dict(logs[f"{client}-plain", partition])
@@ -111,7 +118,7 @@ def marks(client: str, events: Events, logs: Logs) -> Iterator[Problem]:
 def planted(client: str, events: Events, logs: Logs) -> Iterator[tuple[str, Events, Logs]]:
     """Yields copies of a sound history with one fault each, and the rule that must find it."""
     plain, copied = (f"{client}-plain", 0), (f"{client}-copy", 0)
-    aborted, = of_kind(events, "aborted")[0]
+    aborted, = of_kind(events, "aborted")[0] if client in FULL_LOADS else [""]
     in_logs = [
         ("lost", plain, lambda log: log.pop()),
         ("lost", copied, lambda log: log.pop(5)),
@@ -123,15 +130,18 @@ def planted(client: str, events: Events, logs: Logs) -> Iterator[tuple[str, Even
         ("atomic", copied, lambda log: log.pop()),
     ]
     for rule, key, change in in_logs:
+        if key not in logs:
+            continue
         changed = copy.copy(logs)
         changed[key] = list(logs[key])
         change(changed[key])
         yield rule, events, changed
     reads = [(0, "read", "c", plain[0], "0", str(offset), value) for offset, value in logs[plain][:3]]
     yield "jump", [*events, reads[0], reads[2]], logs
-    yield "phantom", [*events, (0, "read", "c", copied[0], "0", "0", f"0@{aborted}")], logs
+    yield "phantom", [*events, (0, "read", "c", topics(client)[-1], "0", "0", f"0@{aborted}")], logs
     yield "unread", [event for event in events if event[1] != "read" or event[3:] != reads[1][3:]], logs
-    yield "offset", [*events, (0, "fetched", "0")], logs
+    if client in FULL_LOADS:
+        yield "offset", [*events, (0, "fetched", "0")], logs
     yield "stuck", [event for event in events if event[1] != "sent"], logs
 
 

@@ -1,7 +1,5 @@
 """The load from librdkafka (confluent-kafka). history.py describes what it prints. Usage: librdkafka.py BOOTSTRAP"""
-import os
 import sys
-import threading
 import time
 import traceback
 from collections.abc import Callable
@@ -17,16 +15,11 @@ from confluent_kafka import (
     Producer,
     TopicPartition,
 )
+from load import draining, note, run
 
 PLAIN, COPY, PARTITIONS = "librdkafka-plain", "librdkafka-copy", 3
 # Short backoffs, so that a gap shows the cluster more than the client.
 CLIENT = {"bootstrap.servers": sys.argv[1], "reconnect.backoff.max.ms": 500, "retry.backoff.max.ms": 200, "log_level": 2}
-printing, draining = threading.Lock(), threading.Event()
-
-
-def note(*words: object) -> None:
-    with printing:
-        print(int(time.time() * 1000), *words, flush=True)
 
 
 def consumer(group: str) -> Consumer:
@@ -157,16 +150,4 @@ def mark() -> None:
         time.sleep(0.05)
 
 
-def note_failure(failure: threading.ExceptHookArgs) -> None:
-    traceback.print_exception(failure.exc_value)
-    note("failed", repr(failure.exc_value))
-
-
-threading.excepthook = note_failure
-for task in (produce, copy, partial(read, "a"), partial(read, "b"), mark):
-    threading.Thread(target=task, daemon=True).start()
-sys.stdin.readline()
-draining.set()
-sys.stdin.read()
-with printing:
-    os._exit(0)
+run(produce, copy, partial(read, "a"), partial(read, "b"), mark)

@@ -1,4 +1,4 @@
-//! `cargo xtask cluster`: three nodes are killed and stopped under Java's and librdkafka's clients.
+//! `cargo xtask cluster`: three nodes are killed and stopped under eight families of clients.
 //!
 //! `interop/cluster/check.py` decides what happens and judges the result. This file owns the processes. The script prints the orders of
 //! [`launcher`], and continues when it reads a line.
@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use super::deadline::Deadline;
-use super::programs::{class_path, python};
+use super::programs::{Program, class_path, go, node, python};
 use super::running::Process;
 use super::systems::{Profile, Settings, System, TempDir, Which};
 use super::{Against, dump, launcher, lost_markers};
@@ -60,6 +60,7 @@ fn check(which: Which, dir: &Path, options: &Options) -> Result<()> {
     let mut script = Command::new(python()?);
     script.arg(crate::root().join("interop/cluster/check.py"));
     script.arg("--class-path").arg(class_path()?);
+    script.arg("--built-loads").arg(built_loads()?);
     script.arg("--dir").arg(dir);
     script.args(["--rounds", &options.rounds.to_string()]);
     script.args(options.cut_logs.then_some("--cut-logs"));
@@ -83,6 +84,20 @@ fn check(which: Which, dir: &Path, options: &Options) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Builds the loads in Go and JavaScript. Returns their commands as JSON.
+fn built_loads() -> Result<String> {
+    let words = |command: Command| {
+        let all = std::iter::once(command.get_program()).chain(command.get_args());
+        Vec::from_iter(all.map(|word| word.display().to_string()))
+    };
+    let loads = serde_json::json!({
+        "franz-go": words(go(Program::FranzGo, "cluster")?),
+        "kafkajs": words(node(Program::Kafkajs, "cluster.mjs")?),
+        "platformatic": words(node(Program::Platformatic, "cluster.mjs")?),
+    });
+    Ok(loads.to_string())
 }
 
 /// Runs the script, and does to the nodes what it asks for.
