@@ -13,6 +13,7 @@ mod codegen;
 mod connect;
 mod console;
 mod demo;
+mod fire;
 mod flights;
 mod interop;
 mod judges;
@@ -35,8 +36,10 @@ enum Task {
     Tidy,
     /// Run Kafka clients and tools against Mainstem and Apache Kafka, and compare the results.
     Interop(interop::Options),
-    /// Kill the nodes of a cluster under Java's and librdkafka's clients, and check that nothing is lost.
+    /// Kill the nodes of a cluster under eight families of clients, and check that nothing is lost.
     Cluster(interop::cluster::Options),
+    /// Break the network, processes and disks of a cluster under load, and write a report (docs/fire.md).
+    Fire(fire::Options),
     /// Start nodes of Mainstem or Apache Kafka, and kill and restart them as the standard input says.
     Nodes(interop::launcher::Options),
     /// Check the schema registry and the connectors with real databases and other people's clients.
@@ -61,6 +64,7 @@ fn main() -> Result<()> {
         Task::Tidy => tidy::run(),
         Task::Interop(options) => interop::run(&options),
         Task::Cluster(options) => interop::cluster::run(&options),
+        Task::Fire(options) => fire::run(&options),
         Task::Nodes(options) => interop::launcher::run(options),
         Task::Connect(options) => connect::run(&options),
         Task::Console(options) => console::run(&options),

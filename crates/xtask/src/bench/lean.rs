@@ -87,6 +87,12 @@ impl<S: Read + Write + Send> Stream for S {}
 
 pub struct Connection(Box<dyn Stream>);
 
+impl From<TcpStream> for Connection {
+    fn from(socket: TcpStream) -> Self {
+        Self(Box::new(socket))
+    }
+}
+
 impl Connection {
     pub(super) fn open<'a>(target: impl Into<Target<'a>>) -> Result<Self> {
         let target = target.into();
@@ -107,7 +113,7 @@ impl Connection {
     }
 
     /// Sends a request and returns its response.
-    pub(super) fn ask(&mut self, frame: &[u8]) -> Result<Vec<u8>> {
+    pub fn ask(&mut self, frame: &[u8]) -> Result<Vec<u8>> {
         let mut response = Vec::new();
         self.send(frame)?;
         self.receive(&mut response)?;

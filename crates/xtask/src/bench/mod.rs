@@ -15,7 +15,7 @@ mod connect;
 mod console;
 mod idle;
 mod instructions;
-mod lean;
+pub mod lean;
 mod load;
 mod loads;
 mod node;
@@ -27,7 +27,7 @@ mod sql;
 mod stalls;
 mod transactional_wire;
 mod transactions;
-mod wire;
+pub mod wire;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

@@ -38,7 +38,7 @@ pub struct Options {
     server: Vec<String>,
 }
 
-fn property(text: &str) -> Result<(String, String)> {
+pub fn property(text: &str) -> Result<(String, String)> {
     let (key, value) = text.split_once('=').context("expected KEY=VALUE")?;
     Ok((key.to_owned(), value.to_owned()))
 }
