@@ -73,6 +73,8 @@ public final class Run {
             }
             boolean isOneOfSeveral = test.getUniqueId().contains("-invocation:");
             if (!isOneOfSeveral) {
+                // A tool may have left its last line unfinished.
+                System.out.println();
                 System.out.println((ran.contains(name) && !failed.contains(name) ? "PASSED " : "FAILED ") + name);
             }
         }
