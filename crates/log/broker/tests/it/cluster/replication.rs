@@ -99,10 +99,19 @@ pub(super) fn stored(nodes: &Nodes, id: i32) -> Bytes {
     let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
     paths.retain(|path| path.extension().is_some_and(|it| it == "log"));
     paths.sort();
-    paths
+    let files = paths
         .iter()
-        .flat_map(|path| std::fs::read(path).unwrap_or_default())
-        .collect()
+        .map(|path| std::fs::read(path).unwrap_or_default());
+    let mut bytes = Bytes::from(Vec::from_iter(files).concat());
+    // A busy log fills its last page with zeros.
+    let end = batches(&bytes)
+        .map_while(Result::ok)
+        .map(|(_, batch)| batch.len())
+        .sum();
+    if bytes.iter().skip(end).all(|byte| *byte == 0) {
+        bytes.truncate(end);
+    }
+    bytes
 }
 
 /// Waits until the live nodes have the same bytes, and returns their batches.
