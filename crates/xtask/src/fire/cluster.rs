@@ -38,7 +38,6 @@ pub struct Cluster<'a> {
     /// `mainstem cluster remove`, while it runs.
     removal: Option<Client>,
     dice: Dice,
-    pub exits_when_full: u64,
 }
 
 impl<'a> Cluster<'a> {
@@ -51,7 +50,6 @@ impl<'a> Cluster<'a> {
             disks: disks.collect::<Result<_>>()?,
             nodes: BTreeMap::new(),
             removal: None,
-            exits_when_full: 0,
             dice: Dice(options.seed),
         };
         FOUNDERS.into_iter().try_for_each(|it| cluster.boot(it))?;
@@ -130,16 +128,8 @@ impl<'a> Cluster<'a> {
 
     pub fn must_run(&mut self) -> Result<()> {
         for host in Vec::from_iter(self.nodes.keys().copied()) {
-            match self.take(host) {
-                Ok(node) => drop(self.nodes.insert(host, node)),
-                Err(end)
-                    if self.options.restart_when_full && blames_full_disk(&end.to_string()) =>
-                {
-                    self.exits_when_full += 1;
-                    self.boot(host)?;
-                }
-                Err(end) => return Err(end),
-            }
+            let node = self.take(host)?;
+            self.nodes.insert(host, node);
         }
         Ok(())
     }
@@ -240,11 +230,6 @@ impl<'a> Cluster<'a> {
         let id = node.and_then(|it| it["id"].as_i64());
         id.with_context(|| format!("host {host} isn't in {view}"))
     }
-}
-
-fn blames_full_disk(log: &str) -> bool {
-    let error = log.lines().rfind(|it| it.starts_with("error: "));
-    error.is_some_and(|it| it.contains("No space left"))
 }
 
 fn is_whole(view: &Value, members: usize) -> bool {

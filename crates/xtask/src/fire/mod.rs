@@ -49,9 +49,6 @@ pub struct Options {
     /// Events a second of the demo. With 0, it doesn't run.
     #[arg(long, value_name = "N", default_value_t = 100)]
     demo_rate: u32,
-    /// Restart and count a node that exits because its disk is full, instead of failing.
-    #[arg(long)]
-    restart_when_full: bool,
     /// A property of each node.
     #[arg(short = 'o', value_name = "KEY=VALUE", value_parser = launcher::property)]
     properties: Vec<(String, String)>,

@@ -20,7 +20,6 @@ pub struct Outcome {
     pub probed: u64,
     pub committed: u64,
     pub demos: u64,
-    pub exits_when_full: u64,
     pub problems: Vec<String>,
 }
 
@@ -39,7 +38,7 @@ impl Outcome {
         }
     }
 
-    pub fn figures(&self) -> [(u64, &'static str); 8] {
+    pub fn figures(&self) -> [(u64, &'static str); 7] {
         [
             (self.under_fire.as_secs(), "seconds under fire"),
             (self.faults.len() as u64, "faults"),
@@ -47,7 +46,6 @@ impl Outcome {
             (self.probed, "of the probe"),
             (self.committed, "transactions"),
             (self.demos, "demos reconciled"),
-            (self.exits_when_full, "full-disk restarts"),
             (self.problems.len() as u64, "problems"),
         ]
     }

@@ -74,7 +74,6 @@ pub fn run(program: PathBuf, options: &Options) -> Result<Outcome> {
     }
     let read = trial.read_probe();
     trial.outcome.note(read);
-    trial.outcome.exits_when_full = trial.cluster.exits_when_full;
     trial.outcome.problems.extend(trial.cluster.finish());
     Ok(Outcome {
         elapsed: clock.elapsed(),

@@ -86,8 +86,7 @@ impl Joined {
             content.generation = generation;
         })?;
         dialer.change_card(|card| card.generation = generation);
-        let store = Store::open(disk.clone(), dir)?;
-        let voter = base.start_voter(store, &cluster_id, &address, &config.properties)?;
+        let voter = base.start_voter((disk, dir), &cluster_id, &address, &config.properties)?;
         let (node_id, epoch) = base.wait(base.take_seat())?;
         dialer.change_card(|card| card.node_id = Some(node_id));
         if meta.is_none() {

@@ -35,5 +35,7 @@ pub(super) const RAFT_PULSE: Duration = Duration::from_millis(500);
 pub(super) const RAFT_SILENCE: Duration = Duration::from_secs(3);
 /// How long it may take to send one message, which can hold a snapshot.
 pub(super) const RAFT_SEND: Duration = Duration::from_secs(60);
+/// How often the quorum's writer tries a full disk again.
+pub(super) const FULL_DISK_RETRY: Duration = Duration::from_millis(100);
 /// Inputs that the voter takes before it acts on them.
 pub(super) const VOTER_BURST: usize = 256;

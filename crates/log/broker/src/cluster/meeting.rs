@@ -1,12 +1,14 @@
 //! The steps of a member's start that wait for other nodes.
 
 use std::net::{IpAddr, TcpListener};
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use mainstem_metadata::control::SessionTicks;
-use mainstem_quorum::{Options, Quorum, Seat, Store, Stored, TICK};
+use mainstem_quorum::{Options, Quorum, Seat, Store, TICK};
 use mainstem_security::tls::Insider;
+use mainstem_storage::disk::Disk;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -15,6 +17,7 @@ use super::founding::{Answer, Verdict, decide, missing};
 use super::limits::{BEFORE_PREFERRED, PROBE, SESSION, SESSION_AFTER_CLOSE, WAITING_LOOK};
 use super::listener::{Front, accept};
 use super::observer::Observer;
+use super::patient_disk::Patience;
 use super::voter::VoterThreads;
 use super::{key, waiting};
 use crate::clock::random_bytes;
@@ -133,11 +136,13 @@ impl Base {
 
     pub(super) fn start_voter(
         &self,
-        (store, stored): (Store, Stored),
+        (disk, dir): (&Arc<dyn Disk>, &Path),
         cluster_id: &str,
         address: &str,
         properties: &Properties,
     ) -> Result<VoterThreads, ClusterError> {
+        let patience = Patience::default();
+        let (store, stored) = Store::open(patience.disk(disk.clone()), dir)?;
         let dialer = &self.front.dialer;
         let options = Options {
             directory: dialer.card().directory,
@@ -153,7 +158,7 @@ impl Base {
             Quorum::new(options, stored).map_err(|fault| Halted::Fault(fault.to_string()))?;
         let threads = VoterThreads::start(
             quorum,
-            store,
+            (store, patience),
             dialer.clone(),
             self.network.handle.clone(),
             &self.halt,

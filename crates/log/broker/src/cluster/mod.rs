@@ -23,6 +23,7 @@ mod listener;
 mod meeting;
 mod member;
 mod observer;
+mod patient_disk;
 mod recovery;
 mod transport;
 mod voter;

@@ -12,6 +12,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 
 use super::limits::VOTER_BURST;
+use super::patient_disk::Patience;
 use super::transport::Outboxes;
 use crate::clock::{now_ms, uptime_ms};
 use crate::config::Halt;
@@ -76,13 +77,14 @@ impl Voter {
 #[derive(Debug)]
 pub(super) struct VoterThreads {
     pub(super) voter: Voter,
+    patience: Patience,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl VoterThreads {
     pub(super) fn start(
         quorum: Quorum,
-        store: Store,
+        (store, patience): (Store, Patience),
         dialer: Arc<Dialer>,
         runtime: Handle,
         halt: &Halt,
@@ -106,18 +108,24 @@ impl VoterThreads {
             dialer,
         };
         let (writer, writer_halt, halt) = (voter.clone(), halt.clone(), halt.clone());
+        patience.set(true);
         let threads = vec![
             spawn("quorum-writer", move || {
                 until_fault(&writer_halt, || write(store, &to_write, &writer));
             })?,
             spawn("quorum", move || until_fault(&halt, || driver.run(&inbox)))?,
         ];
-        Ok(Self { voter, threads })
+        Ok(Self {
+            voter,
+            patience,
+            threads,
+        })
     }
 }
 
 impl Drop for VoterThreads {
     fn drop(&mut self) {
+        self.patience.set(false);
         let _ = self.voter.events.send(Event::Stop);
         for thread in self.threads.drain(..) {
             let _ = thread.join();

@@ -60,6 +60,28 @@ fn an_idle_controller_whose_disk_hangs_hands_over() {
 }
 
 #[test]
+fn a_voter_whose_disk_is_full_hands_over_and_returns_when_there_is_room() {
+    let (mut nodes, faults) = start_faulty();
+    let full = nodes.quorum().leader_id;
+    let fill =
+        || faults[usize::try_from(full - 1).unwrap()].inject("__mainstem_quorum-0", Fault::Full);
+    let filled = fill();
+    nodes.create(TOPIC, &[&[1, 2, 3]]);
+    assert_ne!(await_isr(&nodes, 2), full);
+    drop(filled);
+    await_isr(&nodes, 3);
+    // The majority now needs its vote.
+    let other = full % 3 + 1;
+    nodes.kill(other);
+    assert_ne!(await_isr(&nodes, 2), other);
+    nodes.restart(&[other]);
+    // A write that waits must not keep the node from ending.
+    let _filled = fill();
+    nodes.create("second", &[&[1, 2, 3]]);
+    nodes.kill(full);
+}
+
+#[test]
 fn the_quorum_elects_leaders_on_disks_that_clients_have_filled() {
     let (mut nodes, disks) = (Nodes::new(&[]), [(); 3].map(|()| MemDisk::new()));
     let small = disks.iter().map(|disk| {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 
 use mainstem_broker::NodeConfig;
-use mainstem_broker::disk::Disk;
+use mainstem_broker::disk::{Disk, disk_full};
 
 use super::Nodes;
 use crate::hooked_disk::{Access, HookedDisk, Hooks};
@@ -52,7 +52,7 @@ impl Hooks for Faults {
                 .iter()
                 .find(|it| path.iter().any(|part| part == it.0));
             match (found.map(|it| it.1), access) {
-                (Some(Fault::Full), Access::Write) => return Err(io::ErrorKind::StorageFull.into()),
+                (Some(Fault::Full), Access::Write) => return Err(disk_full()),
                 (Some(Fault::SyncsFail), Access::Sync) => {
                     return Err(io::Error::other("a bad sector"));
                 }
