@@ -53,7 +53,7 @@ pub use log::{ClusterLog, Log, LogError, Place, Topic, grow_topic};
 pub use memory::{Faults, MemoryClient, MemoryLog};
 pub use output::{Output, OutputRecord, Rejected};
 pub use progress::Position;
-pub use query::run;
+pub use query::{run, run_dry};
 pub use retry::Retry;
 pub use running::RunningJob;
 pub use service_thread::{Priority, ServiceThread};

@@ -171,7 +171,7 @@ impl<'a> From<&'a OutputRecord> for NewRecord<'a> {
 }
 
 impl Rejected {
-    pub(crate) fn cause(&self) -> &str {
+    pub fn cause(&self) -> &str {
         match self {
             Self::Record { cause, .. } | Self::Row { cause, .. } => cause,
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_client::Record;
+use mainstem_client::{ClusterOptions, Record};
 use mainstem_protocol::Str;
 
 use crate::body::Body;
@@ -11,7 +11,7 @@ use crate::intake::Intake;
 use crate::job::{Job, JobError};
 use crate::ledger::Ledger;
 use crate::limits::{OUTPUT_BYTES, RECORD_OUTPUT_BYTES};
-use crate::log::{Log, Topic};
+use crate::log::{ClusterLog, DryLog, Log, Topic};
 use crate::output::Output;
 use crate::progress::Stored;
 use crate::session::Session;
@@ -26,17 +26,24 @@ pub async fn run<L: Log, B: Body>(
     mut body: impl FnMut() -> B,
     status: &Status,
 ) -> Result<(), JobError> {
-    task::run(
-        log,
+    task::run(log, job, || Query::new(body()), status).await
+}
+
+/// Runs a job that writes nothing, and calls `on_commit` after each step. Its state is only in memory, so any failure ends it.
+pub async fn run_dry(
+    cluster: ClusterOptions,
+    job: &Job,
+    body: impl Body,
+    status: &Status,
+    on_commit: impl AsyncFnMut(),
+) -> Result<(), JobError> {
+    let cluster = ClusterLog::new(cluster);
+    let mut log = DryLog {
+        cluster,
         job,
-        || Query {
-            body: body(),
-            is_new: true,
-            partitions: 1,
-        },
-        status,
-    )
-    .await
+        on_commit,
+    };
+    task::attempt(&mut log, job, Query::new(body), status, &mut None).await
 }
 
 /// The result of a step, and the memory that it keeps until it is committed.
@@ -51,6 +58,14 @@ struct Query<B> {
 }
 
 impl<B: Body> Query<B> {
+    fn new(body: B) -> Self {
+        Self {
+            body,
+            is_new: true,
+            partitions: 1,
+        }
+    }
+
     /// See [`Body::same_partitions`].
     async fn grow_output(
         &mut self,

@@ -124,7 +124,7 @@ impl State {
     }
 
     /// Applies a committed change.
-    pub(crate) fn load(&mut self, key: &[u8], value: Option<&[u8]>) {
+    pub fn load(&mut self, key: &[u8], value: Option<&[u8]>) {
         self.committed.set(&SmallBytes::new(key), value);
     }
 
@@ -137,7 +137,7 @@ impl State {
     }
 
     /// The bytes of memory that the committed entries use.
-    pub(crate) fn memory(&self) -> usize {
+    pub fn memory(&self) -> usize {
         self.committed.memory()
     }
 }

@@ -82,7 +82,7 @@ pub(crate) async fn run<L: Log, W: Work>(
 /// Runs a job until something fails. `fenced` is the number of this worker, after another one has claimed the job.
 ///
 /// Only a start can be stopped anywhere. Later, an open transaction would hold back all readers of the output until it times out.
-async fn attempt<W: Work>(
+pub(crate) async fn attempt<W: Work>(
     log: &mut impl Log,
     job: &Job,
     mut work: W,

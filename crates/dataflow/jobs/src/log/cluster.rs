@@ -27,7 +27,8 @@ const CLAIMED: &str = "a job claims its id before it does anything else";
 struct Claimed {
     cluster: Cluster,
     consumer: Consumer,
-    writer: TransactionalWriter,
+    /// `None` in a dry run.
+    writer: Option<TransactionalWriter>,
     /// The ids of the topics that were written.
     written: BTreeMap<Str, Str>,
     /// `None` if the next commit of offsets must have all of them.
@@ -61,11 +62,19 @@ impl Claimed {
             }
             chunk.push(record);
             if chunk.len() == WRITE_CHUNK {
-                self.writer.append_all(&chunk).await?;
+                self.writer().append_all(&chunk).await?;
                 chunk.clear();
             }
         }
-        self.writer.append_all(&chunk).await?;
+        self.writer().append_all(&chunk).await?;
+        self.check_ids(read).await
+    }
+
+    fn writer(&mut self) -> &mut TransactionalWriter {
+        self.writer.as_mut().expect(CLAIMED)
+    }
+
+    async fn check_ids(&self, read: &BTreeMap<Str, Str>) -> Result<(), LogError> {
         // Fetch names topics by their names. An id is never used twice, so if it is the same now, it was the same when the records were read.
         for (topic, known) in read {
             check_id(topic, known, &self.id_of(topic).await?)?;
@@ -142,6 +151,47 @@ impl ClusterLog {
         }
     }
 
+    /// Without a transactional id, it can only read.
+    pub(super) async fn connect(&mut self, id: Option<&Str>) -> Result<(), LogError> {
+        self.claimed = None;
+        self.ids.clear();
+        let cluster = self.connections.connect().await?;
+        let options = WriterOptions {
+            timeout: TRANSACTION_TIME,
+            producer: ProducerOptions {
+                // The commit sends what is left.
+                linger: TRANSACTION_TIME,
+                ..ProducerOptions::default()
+            },
+        };
+        let writer = match id {
+            Some(id) => Some(TransactionalWriter::claim(&cluster, id, options).await?),
+            None => None,
+        };
+        let options = ConsumerOptions {
+            isolation: Isolation::ReadCommitted,
+            idle_wait: Some(IDLE_FETCH),
+            ..ConsumerOptions::default()
+        };
+        self.claimed = Some(Claimed {
+            consumer: Consumer::new(&cluster, options),
+            cluster,
+            writer,
+            written: BTreeMap::new(),
+            published: None,
+        });
+        Ok(())
+    }
+
+    /// Fails if a topic that is read was replaced.
+    pub(super) async fn check_inputs(&self) -> Result<(), LogError> {
+        self.claimed
+            .as_ref()
+            .expect(CLAIMED)
+            .check_ids(&self.ids)
+            .await
+    }
+
     fn claimed(&mut self) -> &mut Claimed {
         self.claimed.as_mut().expect(CLAIMED)
     }
@@ -157,31 +207,7 @@ impl Log for ClusterLog {
     }
 
     async fn claim(&mut self, id: &Str) -> Result<(), LogError> {
-        self.claimed = None;
-        self.ids.clear();
-        let cluster = self.connections.connect().await?;
-        let options = WriterOptions {
-            timeout: TRANSACTION_TIME,
-            producer: ProducerOptions {
-                // The commit sends what is left.
-                linger: TRANSACTION_TIME,
-                ..ProducerOptions::default()
-            },
-        };
-        let writer = TransactionalWriter::claim(&cluster, id, options).await?;
-        let options = ConsumerOptions {
-            isolation: Isolation::ReadCommitted,
-            idle_wait: Some(IDLE_FETCH),
-            ..ConsumerOptions::default()
-        };
-        self.claimed = Some(Claimed {
-            consumer: Consumer::new(&cluster, options),
-            cluster,
-            writer,
-            written: BTreeMap::new(),
-            published: None,
-        });
-        Ok(())
+        self.connect(Some(id)).await
     }
 
     async fn topics(&mut self) -> Result<Vec<Str>, LogError> {
@@ -310,11 +336,11 @@ impl Log for ClusterLog {
         if let Err(error) = claimed.write(records, &self.ids).await {
             // A job that has lost a right doesn't claim again, and its open transaction would hold back all readers.
             if error.is_denied() {
-                let _ = claimed.writer.abort().await; // otherwise it times out
+                let _ = claimed.writer().abort().await; // otherwise it times out
             }
             return Err(error);
         }
-        match claimed.writer.commit().await {
+        match claimed.writer().commit().await {
             Outcome::Committed => Ok(()),
             Outcome::Aborted(error) => Err(error.into()),
             Outcome::Unknown(error) => Err(LogError::Write(error.into())),

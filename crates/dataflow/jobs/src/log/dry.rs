@@ -1,0 +1,87 @@
+//! A log that reads a cluster, and writes nothing to it. Its job starts without a state, and can't start again.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use mainstem_client::{NewRecord, NewTopic, Record};
+use mainstem_protocol::Str;
+
+use super::{ClusterLog, Log, LogError, Place, Topic};
+use crate::job::Job;
+
+pub(crate) struct DryLog<'a, F> {
+    pub(crate) cluster: ClusterLog,
+    pub(crate) job: &'a Job,
+    /// Runs in place of each commit.
+    pub(crate) on_commit: F,
+}
+
+impl<F: AsyncFnMut()> Log for DryLog<'_, F> {
+    fn now(&self) -> i64 {
+        self.cluster.now()
+    }
+
+    async fn sleep(&mut self, time: Duration) {
+        self.cluster.sleep(time).await;
+    }
+
+    async fn claim(&mut self, _: &Str) -> Result<(), LogError> {
+        self.cluster.connect(None).await
+    }
+
+    async fn topics(&mut self) -> Result<Vec<Str>, LogError> {
+        self.cluster.topics().await
+    }
+
+    async fn find(&mut self, topic: &Str) -> Result<Option<Topic>, LogError> {
+        match *topic == self.job.state_topic() {
+            true => Ok(None),
+            false => self.cluster.find(topic).await,
+        }
+    }
+
+    async fn create(&mut self, _: &NewTopic) -> Result<bool, LogError> {
+        Ok(true)
+    }
+
+    async fn grow(&mut self, _: &Str, _: usize) -> Result<(), LogError> {
+        Ok(())
+    }
+
+    fn assign(&mut self, topics: &BTreeMap<Str, Topic>, positions: &BTreeMap<Place, i64>) {
+        self.cluster.assign(topics, positions);
+    }
+
+    fn set_paused(&mut self, place: &Place, is_paused: bool) {
+        self.cluster.set_paused(place, is_paused);
+    }
+
+    async fn poll(&mut self, wait: Duration) -> Result<Vec<Record>, LogError> {
+        self.cluster.poll(wait).await
+    }
+
+    fn positions(&self) -> &BTreeMap<Place, i64> {
+        self.cluster.positions()
+    }
+
+    async fn wait_for_quota(&mut self) {
+        self.cluster.wait_for_quota().await;
+    }
+
+    async fn commit<'a>(&mut self, _: impl Iterator<Item = NewRecord<'a>>) -> Result<(), LogError> {
+        self.cluster.check_inputs().await?;
+        (self.on_commit)().await;
+        Ok(())
+    }
+
+    async fn committed(&mut self, group: &Str) -> Result<BTreeMap<Place, i64>, LogError> {
+        match *group == self.job.id() {
+            true => Ok(BTreeMap::new()),
+            false => self.cluster.committed(group).await,
+        }
+    }
+
+    async fn publish(&mut self, _: &Str, _: &BTreeMap<Place, i64>) -> Result<(), LogError> {
+        Ok(())
+    }
+}
