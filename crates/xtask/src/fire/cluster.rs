@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::io::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -21,6 +22,8 @@ use crate::interop::running::{Process, wait};
 
 /// The time for anything that must happen once no fault is left. It isn't a measure of speed.
 pub const PATIENCE: Duration = Duration::from_secs(120);
+/// The line before each start in a host's log.
+const START: &str = "--- start";
 /// With these, followers leave the ISR during a fault, segments roll during a round, and a node is cheap.
 const PROPERTIES: [&str; 4] = [
     "replica.lag.time.max.ms=5000",
@@ -128,8 +131,14 @@ impl<'a> Cluster<'a> {
 
     pub fn must_run(&mut self) -> Result<()> {
         for host in Vec::from_iter(self.nodes.keys().copied()) {
-            let node = self.take(host)?;
-            self.nodes.insert(host, node);
+            match self.take(host) {
+                Ok(node) => drop(self.nodes.insert(host, node)),
+                // A node can't start on a full disk. Its supervisor would try again.
+                Err(_) if found_disk_full(&std::fs::read_to_string(log_file(host))?) => {
+                    self.boot(host)?
+                }
+                Err(end) => return Err(end),
+            }
         }
         Ok(())
     }
@@ -181,10 +190,11 @@ impl<'a> Cluster<'a> {
         for (key, value) in &self.options.properties {
             server.args(["-o", &format!("{key}={value}")]);
         }
-        let log = File::options()
+        let mut log = File::options()
             .create(true)
             .append(true)
             .open(log_file(host))?;
+        writeln!(log, "{START}")?;
         server
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
@@ -230,6 +240,13 @@ impl<'a> Cluster<'a> {
         let id = node.and_then(|it| it["id"].as_i64());
         id.with_context(|| format!("host {host} isn't in {view}"))
     }
+}
+
+/// True if the last start in a log ended for lack of space, before the node was ready.
+fn found_disk_full(log: &str) -> bool {
+    let last = log.rsplit(START).next().unwrap_or_default();
+    let error = last.lines().rfind(|it| it.starts_with("error: "));
+    !last.contains("\nready in ") && error.is_some_and(|it| it.contains("No space left"))
 }
 
 fn is_whole(view: &Value, members: usize) -> bool {
