@@ -1,6 +1,7 @@
 //! The computation of a view: records in, records out.
 
 mod read;
+mod tap;
 mod write;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,10 +23,11 @@ use crate::error::SqlError;
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
 use crate::meaning::{Edition, digits, guarded};
 use crate::now::run_now;
-use crate::plan::{ColumnLineage, Explained, Pipeline, Plan};
+use crate::plan::{ColumnLineage, Explained, Pipeline, Plan, plan};
 use crate::registry::{AvroIds, job_error};
 use crate::schema::{Column, Format, TimestampUnit, TopicSchema};
 use crate::stage::{Failed, Place, StepError};
+pub(crate) use tap::{Tap, Tapped};
 
 /// The key of the state's entry that has the layout of all others.
 const LAYOUT: [u8; 3] = [codec::VERSION, 0xFF, 0xFF];
@@ -60,6 +62,8 @@ pub struct ViewBody {
     pipeline: Pipeline,
     decoders: Vec<(Str, Decoder)>,
     topic: Str,
+    /// If set, it gets the result, and no topic does.
+    tap: Option<Tap>,
     /// The columns of the result.
     columns: SchemaRef,
     key: Vec<usize>,
@@ -106,6 +110,15 @@ impl ViewBody {
         topic: &str,
         edition: Edition,
     ) -> Result<(Self, TopicSchema), SqlError> {
+        Self::planned(query, topics, (topic, None), edition)
+    }
+
+    fn planned(
+        query: &ast::Query,
+        topics: &BTreeMap<String, TopicSchema>,
+        (topic, tap): (&str, Option<Tap>),
+        edition: Edition,
+    ) -> Result<(Self, TopicSchema), SqlError> {
         // What the thread computed before isn't part of this view.
         digits::take_warning();
         let Plan {
@@ -119,7 +132,7 @@ impl ViewBody {
             follows,
             lineage,
             is_corrected,
-        } = run_now(guarded(crate::plan::plan(query, topics, edition)))??;
+        } = run_now(guarded(plan(query, topics, edition, tap.is_none())))??;
         let schema = TopicSchema {
             topic: topic.to_owned(),
             format: Format::Json,
@@ -146,6 +159,7 @@ impl ViewBody {
             origins: vec![Vec::new(); pipeline.sources.len()],
             pipeline,
             topic: Str::from(topic),
+            tap,
             columns: arrow(&schema.columns),
             key: primary_key,
             follows,
@@ -221,6 +235,20 @@ impl ViewBody {
             }
         }
         inputs
+    }
+
+    pub(crate) fn job(&self, name: &str, dead_letters: &str) -> Job {
+        let inputs = self.inputs();
+        let (tables, streams): (Vec<_>, Vec<_>) =
+            inputs.into_iter().partition(|input| input.is_table);
+        let names =
+            |inputs: Vec<Input>| inputs.iter().map(|input| Str::from(&input.topic)).collect();
+        Job {
+            name: Str::from(name),
+            tables: names(tables),
+            streams: names(streams),
+            dead_letters: Str::from(dead_letters),
+        }
     }
 
     /// The topics and stages of the view, in the order in which rows pass them.
@@ -351,7 +379,7 @@ impl Body for ViewBody {
         let stepped = self.pipeline.step(inputs, (clocks, output.room()), state)?;
         self.lost_digits = digits::take_warning().or(self.lost_digits);
         output.doubt = self.doubt();
-        if let Some(changes) = &stepped.changes {
+        if let (Some(changes), None) = (&stepped.changes, &self.tap) {
             self.write(changes, records, time, output)?;
         }
         if stepped.is_unfinished {
@@ -373,6 +401,9 @@ impl Body for ViewBody {
             if rejected.insert(self.origin(&failed.place)) {
                 self.reject(failed, records, output);
             }
+        }
+        if let Some(tap) = &self.tap {
+            tap.set(stepped.changes, output);
         }
         Ok(())
     }

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
+use mainstem_client::Record;
 use mainstem_stdx::lock;
 
 use crate::decode::Cause;
@@ -13,6 +14,15 @@ use crate::limits::{CAUSES_MAX, PLACES_MAX};
 pub struct RecordPlace {
     pub partition: i32,
     pub offset: i64,
+}
+
+impl RecordPlace {
+    pub(crate) fn of(record: &Record) -> Self {
+        Self {
+            partition: record.partition,
+            offset: record.offset,
+        }
+    }
 }
 
 /// The broken records of one topic with the same cause.
@@ -29,6 +39,13 @@ pub struct BrokenRecords {
 }
 
 impl BrokenRecords {
+    /// One line for the reader of a result.
+    pub fn warning(&self) -> String {
+        let (count, topic) = (self.count, &self.topic);
+        let noun = if count == 1 { "record" } else { "records" };
+        format!("{count} {noun} of {topic} left out: {}", self.reason())
+    }
+
     /// Why they were left out, with the field of the first one.
     pub fn reason(&self) -> String {
         match (&self.cause, &self.example) {
@@ -98,6 +115,14 @@ impl Broken {
         if records >= old.0 {
             *old = (records, doubts);
         }
+    }
+
+    /// Takes over what an index has found in its topic, as if the statement had read all of it.
+    pub(crate) fn adopt(&self, index: &Self) {
+        let (other, mut found) = (lock(&index.found), lock(&self.found));
+        found.causes.extend(other.causes.clone());
+        found.next.extend(other.next.clone());
+        found.doubts.extend(other.doubts.clone());
     }
 
     pub(crate) fn note_used(&self, name: &str, columns: impl Iterator<Item = usize>) {

@@ -1,5 +1,6 @@
 //! Reads a topic as a finite table: the records that it had when the query began.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
@@ -10,23 +11,28 @@ use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
 use datafusion::physical_plan::streaming::PartitionStream;
+use mainstem_access::Rights;
 use mainstem_client::{Cluster, ClusterOptions, Record};
 use mainstem_registry::Registry;
-use tokio::sync::mpsc::Sender;
 
 use crate::broken::{Broken, RecordPlace};
 use crate::decode::{Cause, Decoder};
+use crate::index::{Index, Key, Unindexed};
 use crate::latest::{Latest, record_bytes};
 use crate::limits::{BATCH_ROWS, BATCHES_AHEAD, SLICE_BYTES};
+use crate::query::Batches;
 use crate::reader::Reader;
 use crate::scanned::Scanned;
 use crate::schema::TopicSchema;
 
 /// Reads a topic for one statement.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct History {
-    /// Acts as the caller, so the cluster checks every fetch.
+    /// The process's own login.
     pub(crate) cluster: ClusterOptions,
+    pub(crate) rights: Rights,
+    /// If set, the query needs only these rows, and may take them from an index.
+    pub(crate) keys: Option<BTreeSet<Key>>,
     /// Has the rights of the caller, because whoever writes a record chooses its schema id.
     pub(crate) registry: Registry,
     /// The name of the source, table or view.
@@ -37,8 +43,6 @@ pub(crate) struct History {
     pub(crate) broken: Arc<Broken>,
     pub(crate) scanned: Arc<Scanned>,
 }
-
-type Batches = Sender<Result<RecordBatch>>;
 
 impl PartitionStream for History {
     fn schema(&self) -> &SchemaRef {
@@ -57,8 +61,8 @@ impl PartitionStream for History {
             reserved: MemoryConsumer::new("table").register(task.memory_pool()),
             batches: stream.tx(),
         };
-        let cluster = self.cluster.clone();
-        stream.spawn(async move { rows.read(cluster).await });
+        let history = self.clone();
+        stream.spawn(async move { rows.read(history).await });
         stream.build()
     }
 }
@@ -76,13 +80,25 @@ struct Rows {
     batches: Batches,
 }
 
-fn failed(error: impl std::error::Error + Send + Sync + 'static) -> DataFusionError {
+pub(crate) fn failed(error: impl std::error::Error + Send + Sync + 'static) -> DataFusionError {
     DataFusionError::External(Box::new(error))
 }
 
 impl Rows {
-    async fn read(self, cluster: ClusterOptions) -> Result<()> {
-        let cluster = Cluster::connect(cluster).await.map_err(failed)?;
+    async fn read(self, history: History) -> Result<()> {
+        // It acts as the caller, so the cluster checks every fetch.
+        let cluster = Cluster::connect(history.cluster.with_rights(&history.rights));
+        let cluster = cluster.await.map_err(failed)?;
+        if let Some(keys) = &history.keys {
+            let index = Index::current(&cluster, &self.schema, (&history.cluster, &history.rights));
+            match index.await.map_err(failed)? {
+                Ok(index) => return self.read_keys(&index, keys).await,
+                Err(cause) => {
+                    let slow = format!("the look-up reads all of {}, because {cause}", self.name);
+                    self.broken.set_doubts(&slow, 0, vec![slow.clone()]);
+                }
+            }
+        }
         let reader = Reader::begin(cluster, &[&self.schema.topic])
             .await
             .map_err(failed)?;
@@ -90,6 +106,20 @@ impl Rows {
             true => self.read_table(reader).await,
             false => self.read_source(reader).await,
         }
+    }
+
+    async fn read_keys(&self, index: &Index, keys: &BTreeSet<Key>) -> Result<()> {
+        self.broken.adopt(&index.broken);
+        for key in keys {
+            let row = index.get(key)?.ok_or_else(|| failed(Unindexed::Dropped))?;
+            if !self
+                .send(&RecordBatch::try_new(self.visible.clone(), row)?)
+                .await?
+            {
+                break;
+            }
+        }
+        Ok(())
     }
 
     async fn read_source(self, mut reader: Reader) -> Result<()> {
@@ -153,10 +183,7 @@ impl Rows {
     }
 
     fn note(&self, record: &Record, cause: Cause) {
-        let place = RecordPlace {
-            partition: record.partition,
-            offset: record.offset,
-        };
+        let place = RecordPlace::of(record);
         self.broken.note(&self.schema.topic, cause, place);
     }
 

@@ -5,12 +5,13 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
-use datafusion::arrow::datatypes::Schema;
+use datafusion::arrow::datatypes::{Schema, SchemaRef};
+use datafusion::catalog::TableProvider;
 use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, exec_err};
+use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::runtime_env::RuntimeEnv;
-use datafusion::execution::{SendableRecordBatchStream, SessionStateBuilder};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::coop::CooperativeExec;
 use datafusion::physical_plan::execute_stream;
@@ -27,10 +28,12 @@ use mainstem_sinks::LakeTable;
 use tokio::sync::mpsc::Sender;
 
 use crate::broken::Broken;
+use crate::changes;
 use crate::error::SqlError;
 use crate::exact;
 use crate::hash;
 use crate::history::History;
+use crate::index::IndexedTable;
 use crate::json;
 use crate::lake_rows::LakeRows;
 use crate::limits::{BATCH_ROWS, BATCHES_AHEAD};
@@ -50,9 +53,35 @@ pub struct Rows {
     pub scanned: Arc<Scanned>,
     /// Why the rows may be old.
     pub warnings: Vec<String>,
+    /// True for `EMIT CHANGES`. The reader should pass on each batch at once, and then [`Self::new_warnings`].
+    pub is_endless: bool,
+    pub(crate) told: usize,
 }
 
+pub(crate) type Batches = Sender<Result<RecordBatch>>;
+
 impl Rows {
+    pub(crate) fn new(batches: SendableRecordBatchStream, broken: Arc<Broken>) -> Self {
+        Self {
+            batches,
+            broken,
+            scanned: Arc::default(),
+            warnings: Vec::new(),
+            is_endless: false,
+            told: 0,
+        }
+    }
+
+    /// The warnings of an endless query since the last call. Other queries have none before their end.
+    pub fn new_warnings(&mut self) -> Vec<String> {
+        if !self.is_endless {
+            return Vec::new();
+        }
+        let doubts = self.broken.doubts().split_off(self.told);
+        self.told += doubts.len();
+        [std::mem::take(&mut self.warnings), doubts].concat()
+    }
+
     /// Why the rows may be wrong or old. Complete after the last batch.
     pub fn all_warnings(&self) -> Vec<String> {
         [self.broken.doubts(), self.warnings.clone()].concat()
@@ -68,16 +97,10 @@ pub(crate) async fn start(
     topics: &BTreeMap<String, TopicSchema>,
     lakes: Vec<(String, LakeTable)>,
     (cluster, rights): (&ClusterOptions, &Rights),
-    lease: Lease,
+    (lease, has_indexes): (Lease, bool),
 ) -> Result<Rows> {
-    if let Some(emit) = Emit::of(&query) {
-        let error = SqlError::new(format!(
-            "{} needs a view, because a SELECT ends with the last record",
-            emit.clause()
-        ));
-        return Err(refusal(
-            error.hint("CREATE MATERIALIZED VIEW name AS SELECT ..."),
-        ));
+    if Emit::of(&query).is_some() {
+        return changes::start(&query, topics, (cluster, rights), lease);
     }
     let broken = Arc::new(Broken::default());
     let scanned = Arc::new(Scanned::default());
@@ -91,7 +114,9 @@ pub(crate) async fn start(
             false => Arc::new(Schema::new(declared.collect::<Vec<_>>())),
         };
         let history = History {
-            cluster: cluster.with_rights(rights),
+            cluster: cluster.clone(),
+            rights: rights.clone(),
+            keys: None,
             registry: Registry::new(cluster.clone()).with_rights(rights),
             name: name.clone(),
             schema: schema.clone(),
@@ -99,8 +124,12 @@ pub(crate) async fn start(
             broken: broken.clone(),
             scanned: scanned.clone(),
         };
-        let table = StreamingTable::try_new(visible, vec![Arc::new(history)])?;
-        context.register_table(quoted(name), Arc::new(table))?;
+        let is_indexed = has_indexes && schema.is_table() && !with_system_columns;
+        let table: Arc<dyn TableProvider> = match is_indexed {
+            true => Arc::new(IndexedTable(history)),
+            false => Arc::new(StreamingTable::try_new(visible, vec![Arc::new(history)])?),
+        };
+        context.register_table(quoted(name), table)?;
     }
     for (name, table) in lakes {
         let rows = LakeRows::new(table, with_system_columns)?;
@@ -112,21 +141,12 @@ pub(crate) async fn start(
     }
     let frame = frame(&context, &query).await?;
     let schema = Arc::new(frame.schema().as_arrow().clone());
-    let batches = RecordBatchReceiverStreamBuilder::new(schema, BATCHES_AHEAD);
-    let (sender, noted) = (batches.tx(), broken.clone());
-    background::spawn_low("query", move || {
-        let run = AssertUnwindSafe(|| run(frame, &sender, &noted));
-        // Without this error, a partial result would look complete.
-        if std::panic::catch_unwind(run).is_err() {
-            let _ = sender.blocking_send(exec_err!("the query panicked"));
-        }
-        drop(lease);
-    })?;
+    let noted = broken.clone();
+    let work = async move |batches: &Batches| send_all(frame, batches, &noted).await;
+    let batches = on_own_thread(schema, lease, work)?;
     Ok(Rows {
-        batches: batches.build(),
-        broken,
         scanned,
-        warnings: Vec::new(),
+        ..Rows::new(batches, broken)
     })
 }
 
@@ -148,40 +168,50 @@ fn frame_of(context: &SessionContext, plan: LogicalPlan) -> Result<DataFrame> {
 }
 
 /// Runs a query on its own thread, so that the caller can stop waiting at any time. The query ends when its result is dropped.
-fn run(frame: DataFrame, sender: &Sender<Result<RecordBatch>>, broken: &Broken) {
-    // A strong sender would keep the result open.
-    let result = sender.downgrade();
-    memory::cancel_when(move || result.upgrade().is_none_or(|sender| sender.is_closed()));
-    let send_all = async {
-        let mut batches = match execute_noting(frame, &Budget::of_queries(), broken).await {
-            Ok(batches) => batches,
-            Err(error) => return sender.send(Err(error)).await.is_ok(),
-        };
-        loop {
-            let batch = batches.next().await;
-            if let Some(warning) = digits::take_warning() {
-                broken.note_lost_digits(warning);
-            }
-            let Some(batch) = batch else {
-                return true;
-            };
-            if sender.send(batch).await.is_err() {
-                return false;
-            }
+pub(crate) fn on_own_thread(
+    schema: SchemaRef,
+    lease: Lease,
+    work: impl AsyncFnOnce(&Batches) -> Result<()> + Send + 'static,
+) -> Result<SendableRecordBatchStream> {
+    let batches = RecordBatchReceiverStreamBuilder::new(schema, BATCHES_AHEAD);
+    let sender = batches.tx();
+    background::spawn_low("query", move || {
+        // A strong sender would keep the result open.
+        let result = sender.downgrade();
+        memory::cancel_when(move || result.upgrade().is_none_or(|sender| sender.is_closed()));
+        let run = AssertUnwindSafe(|| {
+            let mut runtime = tokio::runtime::Builder::new_current_thread();
+            runtime.enable_all().build()?.block_on(async {
+                tokio::select! {
+                    ended = work(&sender) => ended,
+                    () = sender.closed() => Ok(()),
+                }
+            })
+        });
+        // Without this error, a partial result would look complete.
+        let ended =
+            std::panic::catch_unwind(run).unwrap_or_else(|_| exec_err!("the query panicked"));
+        if let Err(error) = ended {
+            let _ = sender.blocking_send(Err(error));
         }
-    };
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
-    match runtime {
-        Ok(runtime) => runtime.block_on(async {
-            tokio::select! {
-                _ = send_all => {}
-                () = sender.closed() => {}
-            }
-        }),
-        // This is the only message, so there is room.
-        Err(error) => drop(sender.try_send(Err(error.into()))),
+        drop(lease);
+    })?;
+    Ok(batches.build())
+}
+
+pub(crate) async fn send_all(frame: DataFrame, sender: &Batches, broken: &Broken) -> Result<()> {
+    let mut batches = execute_noting(frame, &Budget::of_queries(), broken).await?;
+    loop {
+        let batch = batches.next().await;
+        if let Some(warning) = digits::take_warning() {
+            broken.note_lost_digits(warning);
+        }
+        let Some(batch) = batch else {
+            return Ok(());
+        };
+        if sender.send(batch).await.is_err() {
+            return Ok(());
+        }
     }
 }
 
@@ -242,10 +272,9 @@ pub(crate) fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
     parser.parse_float_as_decimal = true;
     parser.collect_spans = true;
     parser.map_string_types_to_utf8view = false;
-    let state = SessionStateBuilder::new()
+    let state = crate::functions::offered()
         .with_config(config)
         .with_runtime_env(memory)
-        .with_default_features()
         .with_physical_optimizer_rules(meaning::physical_rules());
     let mut context = SessionContext::new_with_state(state.build());
     meaning::install(&context);
@@ -276,7 +305,7 @@ pub(crate) fn quoted(name: &str) -> String {
 }
 
 /// Quotes a name only if it needs that.
-pub(crate) fn identifier(name: &str) -> String {
+pub fn identifier(name: &str) -> String {
     let is_plain = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_');
     let starts_well = !name.starts_with(|first: char| first.is_ascii_digit());
     match name.bytes().all(is_plain) && starts_well && !matches!(name, "primary" | "if") {
@@ -348,7 +377,7 @@ mod tests {
         let (lease, mut ended) = tokio::sync::mpsc::channel::<()>(1);
         let (topics, cluster) = (BTreeMap::new(), ClusterOptions::default());
         let user = (&cluster, &Rights::UNRESTRICTED);
-        let rows = start(query, &topics, Vec::new(), user, Arc::new(lease));
+        let rows = start(query, &topics, Vec::new(), user, (Arc::new(lease), false));
         let mut rows = rows.await.unwrap();
         rows.batches.next().await.unwrap().unwrap();
         assert!(!ended.is_closed());
