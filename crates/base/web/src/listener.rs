@@ -7,6 +7,7 @@
 //! - A TLS handshake runs in the connection's task. It counts against both limits, and doesn't extend the deadline.
 //! - The deadline doesn't apply after [`Connection::work`], while the peer waits for its response.
 
+mod guest;
 mod shares;
 mod transport;
 
@@ -29,8 +30,10 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 use crate::Gate;
 use crate::gate::Peer;
 use crate::gate::certificate::ClientCertificate;
+pub use guest::Guest;
 use shares::{Share, Shares};
-use transport::{Encryption, Stream, Transport};
+pub use transport::Stream;
+use transport::{Encryption, Transport};
 
 /// How long to wait after a failed accept, and between two attempts to make room.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -156,7 +159,7 @@ impl LimitedListener {
     }
 
     /// `None` if the peer has used up its share of the connections.
-    fn wrap(&mut self, stream: TcpStream, permit: OwnedSemaphorePermit) -> Option<TimedConnection> {
+    fn seat(&mut self, stream: &TcpStream, permit: OwnedSemaphorePermit) -> Option<Guest> {
         let (client, server) = (stream.peer_addr().ok()?, stream.local_addr().ok()?);
         let mut connection = Connection::new(self.gate.clone(), client, server);
         let peer = connection.peer();
@@ -166,13 +169,33 @@ impl LimitedListener {
         }
         // The parts of a stream must not wait for each other. Without this, they are only later.
         let _ = stream.set_nodelay(true);
-        Some(TimedConnection {
-            transport: Transport::new(stream, &connection, self.surface),
-            timeout: self.timeout,
-            deadline: Box::pin(sleep(self.timeout)),
+        Some(Guest {
             connection,
-            _permit: permit,
+            surface: self.surface,
+            permit,
         })
+    }
+
+    /// Accepts the next connection for which there is room.
+    pub async fn accept_guest(&mut self) -> (TcpStream, Guest) {
+        loop {
+            let accepted = match self.listener.accept().await {
+                Ok((stream, _)) => self.room().await.map(|permit| (stream, permit)),
+                Err(error) => Err(error),
+            };
+            match accepted {
+                Ok((stream, permit)) => {
+                    if let Some(guest) = self.seat(&stream, permit) {
+                        return (stream, guest);
+                    }
+                }
+                // The peer may be gone already, or no file descriptor was free. The next attempt may succeed.
+                Err(error) => {
+                    tracing::debug!(%error, "a connection could not be accepted");
+                    sleep(PAUSE).await;
+                }
+            }
+        }
     }
 }
 
@@ -181,24 +204,16 @@ impl axum::serve::Listener for LimitedListener {
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (TimedConnection, SocketAddr) {
-        loop {
-            let accepted = match self.listener.accept().await {
-                Ok(came) => self.room().await.map(|permit| (came, permit)),
-                Err(error) => Err(error),
-            };
-            match accepted {
-                Ok(((stream, peer), permit)) => {
-                    if let Some(connection) = self.wrap(stream, permit) {
-                        return (connection, peer);
-                    }
-                }
-                // The peer may be gone already, or no file descriptor was free. The next attempt may succeed.
-                Err(error) => {
-                    tracing::debug!(%error, "an HTTP connection could not be accepted");
-                    sleep(PAUSE).await;
-                }
-            }
-        }
+        let (stream, guest) = self.accept_guest().await;
+        let client = guest.connection.client;
+        let connection = TimedConnection {
+            transport: Transport::new(stream, &guest.connection, self.surface),
+            timeout: self.timeout,
+            deadline: Box::pin(sleep(self.timeout)),
+            connection: guest.connection,
+            _permit: guest.permit,
+        };
+        (connection, client)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

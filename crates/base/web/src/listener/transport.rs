@@ -23,7 +23,8 @@ const HANDSHAKE: u8 = 0x16;
 /// Set after a handshake. It has the client's certificate, if that is a login.
 pub(crate) type Encryption = Arc<OnceLock<Option<Arc<ClientCertificate>>>>;
 
-pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+/// A socket, with or without TLS.
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
@@ -58,7 +59,7 @@ impl Transport {
     }
 }
 
-async fn open(
+pub(super) async fn open(
     stream: TcpStream,
     tls: TlsAcceptor,
     connection: Connection,

@@ -1,0 +1,201 @@
+//! A connection after its login: it takes messages in turn, and ends a statement that is cancelled or that nobody waits for.
+
+mod commands;
+mod extended;
+mod portal;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use mainstem_access::Rights;
+use mainstem_sql::Session;
+use mainstem_web::Visitor;
+use pgwire::messages::response::{EmptyQueryResponse, ReadyForQuery, TransactionStatus};
+use pgwire::messages::startup::{BackendKeyData, ParameterStatus, SecretKey};
+
+use crate::error::{PsqlError, Result};
+use crate::limits::MESSAGE_BYTES_MAX;
+use crate::output::Output;
+use crate::recent::Recent;
+use crate::request::{Fields, Formats, Input};
+use crate::seats::Seat;
+use crate::server::PsqlOptions;
+use crate::settings::{FIXED, Settings};
+use crate::statement::{Source, split};
+use commands::Transaction;
+use extended::Prepared;
+use portal::Portal;
+
+const QUERY: u8 = b'Q';
+const PARSE: u8 = b'P';
+const BIND: u8 = b'B';
+const DESCRIBE: u8 = b'D';
+const EXECUTE: u8 = b'E';
+const CLOSE: u8 = b'C';
+const FLUSH: u8 = b'H';
+const SYNC: u8 = b'S';
+const TERMINATE: u8 = b'X';
+
+pub(crate) struct Connection<'a> {
+    options: &'a PsqlOptions,
+    rights: Rights,
+    seat: Arc<Seat>,
+    session: Session,
+    settings: Settings,
+    output: &'a mut Output,
+    transaction: Option<Transaction>,
+    prepared: BTreeMap<String, Prepared>,
+    portals: BTreeMap<String, Portal>,
+    /// The statement that an error's place refers to.
+    source: Source,
+    recent: Recent,
+}
+
+impl<'a> Connection<'a> {
+    pub(crate) fn new(
+        options: &'a PsqlOptions,
+        rights: Rights,
+        seat: Arc<Seat>,
+        settings: Settings,
+        output: &'a mut Output,
+    ) -> Self {
+        let mut session = options.session(rights.clone());
+        // An `Arc` of its own, whose count tells how many queries run.
+        session.lease = Arc::new(seat.clone());
+        Self {
+            options,
+            rights,
+            seat,
+            session,
+            settings,
+            output,
+            transaction: None,
+            prepared: BTreeMap::new(),
+            portals: BTreeMap::new(),
+            source: Source::default(),
+            recent: Recent::default(),
+        }
+    }
+
+    pub(crate) async fn serve(mut self, input: &mut Input, visitor: &Visitor) -> Result<()> {
+        for (name, value) in FIXED {
+            self.output
+                .send(&ParameterStatus::new(name.to_owned(), value.to_owned()))?;
+        }
+        let (id, secret) = self.seat.key;
+        self.output
+            .send(&BackendKeyData::new(id, SecretKey::I32(secret)))?;
+        self.ready().await?;
+        // After an error, the protocol skips everything up to the next Sync.
+        let mut has_failed = false;
+        loop {
+            let (kind, body) = input.next(MESSAGE_BYTES_MAX).await?;
+            match kind {
+                TERMINATE => return Ok(()),
+                SYNC => has_failed = false,
+                FLUSH => self.output.flush().await?,
+                _ if has_failed => continue,
+                QUERY | EXECUTE if !visitor.is_current() => return Err(PsqlError::LoginEnded),
+                _ => {
+                    if let Err(error) = self.until_cancelled(kind, Fields(&body), input).await {
+                        has_failed = kind != QUERY;
+                        self.fail(error).await?;
+                    }
+                }
+            }
+            match kind {
+                QUERY | SYNC => self.ready().await?,
+                _ => self.output.flush_if_full().await?,
+            }
+        }
+    }
+
+    async fn ready(&mut self) -> Result<()> {
+        let status = match self.transaction {
+            Some(_) => TransactionStatus::Transaction,
+            None => {
+                self.portals.clear();
+                TransactionStatus::Idle
+            }
+        };
+        self.output.send(&ReadyForQuery::new(status))?;
+        self.output.flush().await
+    }
+
+    async fn fail(&mut self, error: PsqlError) -> Result<()> {
+        if error.is_fatal() {
+            return Err(error);
+        }
+        if matches!(error, PsqlError::Cancelled | PsqlError::Timeout) {
+            // The old session may have stopped in the middle of a change.
+            let lease = self.session.lease.clone();
+            self.session = self.options.session(self.rights.clone());
+            self.session.lease = lease;
+        }
+        self.output.error(&error, &self.source)?;
+        self.output.flush().await
+    }
+
+    async fn until_cancelled(
+        &mut self,
+        kind: u8,
+        fields: Fields<'_>,
+        input: &mut Input,
+    ) -> Result<()> {
+        let (seat, limit) = (self.seat.clone(), self.settings.timeout());
+        let mut cancelled = std::pin::pin!(seat.cancel.notified());
+        let timeout = async { tokio::time::sleep(limit.unwrap_or_default()).await };
+        tokio::select! {
+            biased;
+            handled = self.handle(kind, fields) => handled?,
+            () = &mut cancelled => return Err(PsqlError::Cancelled),
+            () = timeout, if limit.is_some() => return Err(PsqlError::Timeout),
+            error = input.closed() => return Err(error.into()),
+        }
+        // Planning doesn't yield. A cancel in that time must stop the Execute that follows.
+        match matches!(kind, PARSE | BIND | DESCRIBE) && cancelled.enable() {
+            true => Err(PsqlError::Cancelled),
+            false => Ok(()),
+        }
+    }
+
+    async fn handle(&mut self, kind: u8, mut fields: Fields<'_>) -> Result<()> {
+        match kind {
+            QUERY => self.query(fields.text()?).await,
+            PARSE => self.parse(fields),
+            BIND => self.bind(fields).await,
+            DESCRIBE => self.describe(fields).await,
+            EXECUTE => self.execute(fields).await,
+            CLOSE => self.close(fields),
+            _ => Err(PsqlError::Protocol("its type is unknown")),
+        }
+    }
+
+    /// As in PostgreSQL, nothing runs if any statement has a syntax error.
+    async fn query(&mut self, text: &str) -> Result<()> {
+        self.source = Source {
+            text: text.into(),
+            start: 0,
+        };
+        let mut portals = Vec::new();
+        for range in split(text) {
+            self.source.start = range.start;
+            portals.push(Portal::new(
+                self.recent.parse(&text[range])?,
+                self.source.clone(),
+                Formats::default(),
+            ));
+        }
+        if portals.is_empty() {
+            return self.output.send(&EmptyQueryResponse::new());
+        }
+        for mut portal in portals {
+            if let Some(schema) = self.open(&mut portal).await? {
+                self.output.columns(&schema, &portal.formats)?;
+            }
+            self.advance(&mut portal, usize::MAX).await?;
+            self.output.flush_if_full().await?;
+        }
+        Ok(())
+    }
+}

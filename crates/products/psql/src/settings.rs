@@ -1,0 +1,135 @@
+//! What `SET` and `SHOW` work on. Drivers set many things that mean nothing here; those are only stored.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::error::{PsqlError, Result, check_limit};
+use crate::limits::{SETTING_BYTES_MAX, SETTINGS_MAX};
+
+/// Tools choose their catalog queries by this version.
+pub(crate) const SERVER_VERSION: &str = concat!("15.0 (Mainstem ", env!("CARGO_PKG_VERSION"), ")");
+pub(crate) const READ_ONLY: &str = "default_transaction_read_only";
+const TIMEOUT: &str = "statement_timeout";
+
+/// These never change. A client gets them after its login.
+pub(crate) const FIXED: [(&str, &str); 12] = [
+    ("server_version", SERVER_VERSION),
+    ("server_version_num", "150000"),
+    ("server_encoding", "UTF8"),
+    ("client_encoding", "UTF8"),
+    ("DateStyle", "ISO, MDY"),
+    ("IntervalStyle", "postgres"),
+    ("TimeZone", "UTC"),
+    ("integer_datetimes", "on"),
+    ("standard_conforming_strings", "on"),
+    ("in_hot_standby", "off"),
+    ("search_path", "public"),
+    ("transaction_isolation", "read committed"),
+];
+
+const DEFAULTS: [(&str, &str); 9] = [
+    (TIMEOUT, "0"),
+    (READ_ONLY, "off"),
+    ("transaction_read_only", "off"),
+    ("application_name", ""),
+    ("default_table_access_method", "heap"),
+    ("default_transaction_isolation", "read committed"),
+    ("jit", "off"),
+    ("max_identifier_length", "249"),
+    ("max_index_keys", "32"),
+];
+
+#[derive(Clone)]
+pub(crate) struct Settings {
+    pub(crate) user: String,
+    pub(crate) database: String,
+    /// By name in lower case.
+    pub(crate) values: BTreeMap<String, String>,
+    initial: BTreeMap<String, String>,
+}
+
+impl Settings {
+    pub(crate) fn new((user, database): (&str, &str), given: &[(&str, &str)]) -> Result<Self> {
+        let all = FIXED.iter().chain(&DEFAULTS);
+        let mut settings = Self {
+            user: user.to_owned(),
+            database: database.to_owned(),
+            values: all
+                .map(|(name, value)| (name.to_lowercase(), (*value).to_owned()))
+                .collect(),
+            initial: BTreeMap::new(),
+        };
+        for (name, value) in given {
+            settings.set(&name.to_lowercase(), value)?;
+        }
+        settings.initial = settings.values.clone();
+        Ok(settings)
+    }
+
+    /// Returns a warning if the setting keeps another value.
+    pub(crate) fn set(&mut self, name: &str, value: &str) -> Result<Option<String>> {
+        check_limit(
+            "bytes in a setting",
+            name.len() + value.len(),
+            SETTING_BYTES_MAX,
+        )?;
+        if let Some((name, fixed)) = FIXED.iter().find(|(it, _)| it.eq_ignore_ascii_case(name)) {
+            let is_same = fixed
+                .to_lowercase()
+                .starts_with(&value.to_lowercase().replace('-', ""));
+            return Ok((!is_same).then(|| format!("{name} is always {fixed}")));
+        }
+        let checked = match name {
+            TIMEOUT => duration(value).map(|_| value),
+            READ_ONLY => boolean(value).map(|is_on| if is_on { "on" } else { "off" }),
+            "role" | "session_authorization" => None,
+            _ => Some(value),
+        };
+        let refused = || PsqlError::Setting {
+            name: name.to_owned(),
+            value: value.to_owned(),
+        };
+        let count = self.values.len() + usize::from(!self.values.contains_key(name));
+        check_limit("settings", count, SETTINGS_MAX)?;
+        self.values
+            .insert(name.to_owned(), checked.ok_or_else(refused)?.to_owned());
+        Ok(None)
+    }
+
+    /// The name may be `all`.
+    pub(crate) fn reset(&mut self, name: &str) {
+        match self.initial.get(name) {
+            _ if name == "all" => self.values = self.initial.clone(),
+            Some(value) => drop(self.values.insert(name.to_owned(), value.clone())),
+            None => drop(self.values.remove(name)),
+        }
+    }
+
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        duration(self.values.get(TIMEOUT)?).filter(|it| !it.is_zero())
+    }
+
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.values.get(READ_ONLY).is_some_and(|it| it == "on")
+    }
+}
+
+pub(crate) fn boolean(text: &str) -> Option<bool> {
+    let is_among = |words: [&str; 6]| words.iter().any(|it| it.eq_ignore_ascii_case(text));
+    match is_among(["t", "true", "y", "yes", "on", "1"]) {
+        true => Some(true),
+        false => is_among(["f", "false", "n", "no", "off", "0"]).then_some(false),
+    }
+}
+
+fn duration(text: &str) -> Option<Duration> {
+    let number = text.trim_end_matches(char::is_alphabetic);
+    let unit = match &text[number.len()..] {
+        "" | "ms" => 1,
+        "s" => 1000,
+        "min" => 60_000,
+        "h" => 3_600_000,
+        _ => return None,
+    };
+    Some(Duration::from_millis(unit) * number.trim().parse::<u32>().ok()?)
+}

@@ -1,0 +1,158 @@
+//! Splits a request into statements, and decides what runs each: the connection, the catalog or the session.
+
+use std::borrow::Cow;
+use std::ops::Range;
+use std::rc::Rc;
+
+use datafusion::sql::sqlparser::ast::Query;
+use datafusion::sql::sqlparser::dialect::GenericDialect;
+use datafusion::sql::sqlparser::parser::Parser;
+use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
+use mainstem_sql::{Parsed, Statement, parse_postgres};
+
+use crate::command::{self, Command};
+use crate::error::{PsqlError, Result};
+use crate::{catalog, names, parameters, values};
+
+/// The text of a request, and the byte at which one of its statements starts.
+#[derive(Clone, Default)]
+pub(crate) struct Source {
+    pub(crate) text: Rc<str>,
+    pub(crate) start: usize,
+}
+
+#[derive(Clone)]
+pub(crate) enum Action {
+    Empty,
+    Command(Command),
+    Catalog(Box<Query>),
+    Session(Box<Parsed>),
+}
+
+impl Action {
+    /// Parses one statement.
+    pub(crate) fn parse(text: &str) -> Result<Self> {
+        let first_word = text.split(|it: char| !it.is_ascii_alphabetic()).next();
+        if let Some(command) = command::parse(first_word.unwrap_or_default(), text)? {
+            return Ok(Self::Command(command));
+        }
+        let for_catalog = || {
+            parse_postgres(text)
+                .filter(|it| catalog::is_asked(it))
+                .map(Self::Catalog)
+        };
+        let mut parsed = match mainstem_sql::parse(text).map(<[Parsed; 1]>::try_from) {
+            Ok(Ok([parsed])) => parsed,
+            Ok(Err(_)) => return Err(PsqlError::Unsupported("this way to separate statements")),
+            Err(error) => return for_catalog().ok_or(PsqlError::Syntax(Box::new(error))),
+        };
+        if let Statement::Query(query) = &mut parsed.statement {
+            if let Some(action) = catalog::is_asked(query).then(for_catalog).flatten() {
+                return Ok(action);
+            }
+            names::drop_schemas(query);
+            names::name_result(query);
+        }
+        Ok(Self::Session(Box::new(parsed)))
+    }
+
+    /// The part that may have parameters. A definition has none, because it is stored as text.
+    pub(crate) fn query(&mut self) -> Option<&mut Query> {
+        match self {
+            Self::Catalog(query) => Some(&mut **query),
+            Self::Session(parsed) => match &mut parsed.statement {
+                Statement::Query(rows)
+                | Statement::Explain(rows)
+                | Statement::InsertValues { rows, .. }
+                | Statement::Delete { rows, .. } => Some(&mut **rows),
+                _ => None,
+            },
+            Self::Empty | Self::Command(_) => None,
+        }
+    }
+
+    /// Such a statement changes nothing, so it may run to tell its columns.
+    pub(crate) fn has_rows(&self) -> bool {
+        match self {
+            Self::Catalog(_) | Self::Command(Command::Show(_)) => true,
+            Self::Session(parsed) => parsed.statement.is_read(),
+            Self::Empty | Self::Command(_) => false,
+        }
+    }
+}
+
+/// The bytes of each statement, from its first word on. The usual request has one, and needs no tokens.
+pub(crate) fn split(text: &str) -> Vec<Range<usize>> {
+    let inner = text.trim().trim_end_matches(';');
+    let whole = text.len() - text.trim_start().len()..text.len();
+    if inner.starts_with(char::is_alphabetic) && !inner.contains(';') {
+        return vec![whole];
+    }
+    let Some(tokens) = tokens(text) else {
+        return vec![whole];
+    };
+    let (mut ranges, mut start) = (Vec::new(), None);
+    for (byte, token) in tokens {
+        match token {
+            Token::SemiColon => ranges.extend(start.take().map(|start| start..byte)),
+            _ => start = start.or(Some(byte)),
+        }
+    }
+    ranges.extend(start.map(|start| start..text.len()));
+    ranges
+}
+
+/// Our dialect has no `int[]`. So `$1::int[]` becomes `$1` and spaces, and its type joins those that the client has declared.
+pub(crate) fn lift_array_casts<'a>(text: &'a str, declared: &mut Vec<i32>) -> Cow<'a, str> {
+    let mut lifted = Cow::Borrowed(text);
+    let tokens = text.contains("[]").then(|| tokens(text)).flatten();
+    for five in tokens.unwrap_or_default().windows(5) {
+        if let [
+            (_, Token::Placeholder(name)),
+            (start, Token::DoubleColon),
+            (_, word),
+            (_, Token::LBracket),
+            (end, Token::RBracket),
+        ] = five
+            && let Some(at) = parameters::index_of(name)
+            && let Ok(element) = Parser::new(&GenericDialect {})
+                .with_tokens(vec![word.clone()])
+                .parse_data_type()
+        {
+            declared.resize(declared.len().max(at + 1), 0);
+            if declared[at] == 0 {
+                declared[at] = values::array_of(&parameters::type_of(&element))
+                    .oid()
+                    .cast_signed();
+            }
+            lifted
+                .to_mut()
+                .replace_range(*start..=*end, &" ".repeat(end + 1 - start));
+        }
+    }
+    lifted
+}
+
+/// Each token with its first byte, without white space and comments.
+fn tokens(text: &str) -> Option<Vec<(usize, Token)>> {
+    let mut tokens = Tokenizer::new(&GenericDialect {}, text)
+        .tokenize_with_location()
+        .ok()?;
+    tokens.retain(|it| !matches!(it.token, Token::Whitespace(_)));
+    let mut places = text
+        .char_indices()
+        .scan((1_u64, 1_u64), |next, (byte, character)| {
+            let place = *next;
+            *next = if character == '\n' {
+                (place.0 + 1, 1)
+            } else {
+                (place.0, place.1 + 1)
+            };
+            Some((place, byte))
+        });
+    let placed = tokens.into_iter().map(|it| {
+        let wanted = (it.span.start.line, it.span.start.column);
+        Some((places.find(|(place, _)| *place >= wanted)?.1, it.token))
+    });
+    placed.collect()
+}

@@ -1,0 +1,106 @@
+//! PostgreSQL's type for each of ours.
+
+pub(crate) mod numeric;
+pub(crate) mod read;
+pub(crate) mod time;
+pub(crate) mod write;
+
+use arrow_pg::datatypes::into_pg_type;
+use datafusion::arrow::datatypes::DataType;
+use pgwire::api::Type;
+
+/// A type, its array, its name in SQL, and its size or -1.
+static TYPES: [(Type, Type, &str, i16); 18] = [
+    (Type::BOOL, Type::BOOL_ARRAY, "boolean", 1),
+    (Type::INT2, Type::INT2_ARRAY, "smallint", 2),
+    (Type::INT4, Type::INT4_ARRAY, "integer", 4),
+    (Type::INT8, Type::INT8_ARRAY, "bigint", 8),
+    (Type::OID, Type::OID_ARRAY, "oid", 4),
+    (Type::FLOAT4, Type::FLOAT4_ARRAY, "real", 4),
+    (Type::FLOAT8, Type::FLOAT8_ARRAY, "double precision", 8),
+    (Type::NUMERIC, Type::NUMERIC_ARRAY, "numeric", -1),
+    (Type::TEXT, Type::TEXT_ARRAY, "text", -1),
+    (Type::VARCHAR, Type::VARCHAR_ARRAY, "character varying", -1),
+    (Type::NAME, Type::NAME_ARRAY, "name", 64),
+    (Type::UUID, Type::UUID_ARRAY, "uuid", 16),
+    (Type::BYTEA, Type::BYTEA_ARRAY, "bytea", -1),
+    (Type::DATE, Type::DATE_ARRAY, "date", 4),
+    (Type::TIME, Type::TIME_ARRAY, "time without time zone", 8),
+    (
+        Type::TIMESTAMP,
+        Type::TIMESTAMP_ARRAY,
+        "timestamp without time zone",
+        8,
+    ),
+    (
+        Type::TIMESTAMPTZ,
+        Type::TIMESTAMPTZ_ARRAY,
+        "timestamp with time zone",
+        8,
+    ),
+    (Type::INTERVAL, Type::INTERVAL_ARRAY, "interval", 16),
+];
+
+pub(crate) fn type_of(data_type: &DataType) -> Type {
+    match data_type {
+        DataType::Null => Type::TEXT,
+        // The type of `row_number()`.
+        DataType::UInt64 => Type::INT8,
+        // Ours are instants. Drivers would read a plain `timestamp` in their own time zone.
+        DataType::Timestamp(..) => Type::TIMESTAMPTZ,
+        DataType::Decimal32(..) | DataType::Decimal64(..) | DataType::Decimal256(..) => {
+            Type::NUMERIC
+        }
+        DataType::Dictionary(_, values) => type_of(values),
+        DataType::List(element) => array_of(&type_of(element.data_type())),
+        nested if nested.is_nested() => Type::JSON,
+        plain => into_pg_type(plain).unwrap_or(Type::TEXT),
+    }
+}
+
+/// An array of rows or of arrays is JSON. PostgreSQL's arrays must be rectangular, and its rows carry no names.
+pub(crate) fn array_of(element: &Type) -> Type {
+    TYPES
+        .iter()
+        .find(|it| it.0 == *element)
+        .map_or(Type::JSON, |it| it.1.clone())
+}
+
+pub(crate) fn element_of(array: &Type) -> Option<Type> {
+    TYPES
+        .iter()
+        .find(|it| it.1 == *array)
+        .map(|it| it.0.clone())
+}
+
+pub(crate) fn size(sent: &Type) -> i16 {
+    TYPES.iter().find(|it| it.0 == *sent).map_or(-1, |it| it.3)
+}
+
+/// PostgreSQL's code for the digits of a `numeric`.
+pub(crate) fn modifier(data_type: &DataType) -> i32 {
+    match data_type {
+        DataType::Decimal128(precision, scale @ 0..) => {
+            (i32::from(*precision) << 16) + i32::from(*scale) + 4
+        }
+        DataType::List(element) if !element.data_type().is_nested() => {
+            modifier(element.data_type())
+        }
+        _ => -1,
+    }
+}
+
+/// As PostgreSQL's `format_type`.
+pub(crate) fn name(sent: &Type, modifier: i32) -> String {
+    match element_of(sent) {
+        Some(element) => format!("{}[]", name(&element, modifier)),
+        None if *sent == Type::NUMERIC && modifier >= 4 => {
+            format!("numeric({},{})", modifier >> 16, (modifier - 4) & 0xffff)
+        }
+        None => TYPES
+            .iter()
+            .find(|it| it.0 == *sent)
+            .map_or(sent.name(), |it| it.2)
+            .to_owned(),
+    }
+}

@@ -1,0 +1,219 @@
+//! Writes cells as PostgreSQL does, as text or binary. The encoder of `arrow-pg` stops at 28 digits, and a DECIMAL has 38.
+
+use std::fmt::{Display, LowerExp};
+
+use bytes::{BufMut, BytesMut};
+use datafusion::arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
+use datafusion::arrow::compute::{CastOptions, cast_with_options};
+use datafusion::arrow::datatypes::{
+    ArrowPrimitiveType, DataType, Date32Type, Float32Type, Float64Type, Int16Type, Int32Type,
+    Int64Type, IntervalMonthDayNanoType, IntervalUnit, Time64MicrosecondType, TimeUnit,
+    TimestampMicrosecondType,
+};
+use datafusion::arrow::util::display::array_value_to_string;
+use mainstem_sql::Cells;
+use pgwire::api::Type;
+
+use super::{numeric, time, type_of};
+use crate::error::{PsqlError, Result, check_limit};
+use crate::limits::ROW_BYTES_MAX;
+
+/// A column of a batch, in the one Arrow type that we write for its PostgreSQL type.
+pub(crate) struct Column {
+    values: ArrayRef,
+    pub(crate) sent: Type,
+}
+
+impl Column {
+    pub(crate) fn new(values: &ArrayRef) -> Result<Self> {
+        let sent = type_of(values.data_type());
+        let wanted = match (&sent, values.data_type()) {
+            (_, DataType::Dictionary(_, inner)) => return Self::new(&cast(values, inner)?),
+            (_, DataType::Timestamp(_, zone)) => {
+                DataType::Timestamp(TimeUnit::Microsecond, zone.clone())
+            }
+            (&Type::INT2, _) => DataType::Int16,
+            (&Type::INT4, _) => DataType::Int32,
+            (&Type::INT8, _) => DataType::Int64,
+            (&Type::FLOAT4, _) => DataType::Float32,
+            (&Type::TEXT, _) => DataType::Utf8,
+            (&Type::BYTEA, _) => DataType::Binary,
+            (&Type::DATE, _) => DataType::Date32,
+            (&Type::TIME, _) => DataType::Time64(TimeUnit::Microsecond),
+            (&Type::INTERVAL, _) => DataType::Interval(IntervalUnit::MonthDayNano),
+            (_, same) => same.clone(),
+        };
+        Ok(Self {
+            values: cast(values, &wanted)?,
+            sent,
+        })
+    }
+
+    /// Appends a cell with its length.
+    pub(crate) fn write(&self, row: usize, is_binary: bool, out: &mut BytesMut) -> Result<()> {
+        let start = out.len();
+        out.put_i32(-1);
+        if self.values.is_null(row) {
+            return Ok(());
+        }
+        match is_binary {
+            true => self.binary(row, out)?,
+            false => out.put_slice(self.text(row)?.as_bytes()),
+        }
+        check_size(out.len())?;
+        let length = (out.len() - start - 4) as u32;
+        out[start..start + 4].copy_from_slice(&length.to_be_bytes());
+        Ok(())
+    }
+
+    fn get<T: ArrowPrimitiveType>(&self, row: usize) -> T::Native {
+        self.values.as_primitive::<T>().value(row)
+    }
+
+    fn elements(&self, row: usize) -> Result<Self> {
+        Self::new(&self.values.as_list::<i32>().value(row))
+    }
+
+    fn text(&self, row: usize) -> Result<String> {
+        Ok(match self.sent {
+            Type::BOOL => if self.values.as_boolean().value(row) {
+                "t"
+            } else {
+                "f"
+            }
+            .to_owned(),
+            Type::INT2 => self.get::<Int16Type>(row).to_string(),
+            Type::INT4 => self.get::<Int32Type>(row).to_string(),
+            Type::INT8 => self.get::<Int64Type>(row).to_string(),
+            Type::FLOAT4 => float(self.get::<Float32Type>(row), 6),
+            Type::FLOAT8 => float(self.get::<Float64Type>(row), 15),
+            Type::NUMERIC => array_value_to_string(&self.values, row)?,
+            Type::TEXT => match self.values.as_string::<i32>().value(row) {
+                text if text.contains('\0') => return Err(PsqlError::Nul),
+                text => check_size(text.len()).map(|()| text.to_owned())?,
+            },
+            Type::BYTEA => {
+                let bytes = self.values.as_binary::<i32>().value(row);
+                check_size(bytes.len()).map(|()| format!("\\x{}", hex(bytes)))?
+            }
+            Type::DATE => {
+                time::date(self.get::<Date32Type>(row), "").ok_or(PsqlError::TimeRange)?
+            }
+            Type::TIME => time::clock(self.get::<Time64MicrosecondType>(row)),
+            Type::TIMESTAMPTZ => time::timestamp(self.get::<TimestampMicrosecondType>(row))
+                .ok_or(PsqlError::TimeRange)?,
+            Type::INTERVAL => {
+                let span = self.get::<IntervalMonthDayNanoType>(row);
+                time::interval(span.months, span.days, span.nanoseconds / 1000)
+            }
+            Type::JSON => {
+                let cell = RecordBatch::try_from_iter([("", self.values.slice(row, 1))])?;
+                check_size(mainstem_sql::batch_bytes(&cell))?;
+                Cells::new(&cell)?.row(0)?.concat()
+            }
+            _ => self.elements(row)?.array_text()?,
+        })
+    }
+
+    fn binary(&self, row: usize, out: &mut BytesMut) -> Result<()> {
+        match self.sent {
+            Type::BOOL => out.put_u8(self.values.as_boolean().value(row).into()),
+            Type::INT2 => out.put_i16(self.get::<Int16Type>(row)),
+            Type::INT4 => out.put_i32(self.get::<Int32Type>(row)),
+            Type::INT8 => out.put_i64(self.get::<Int64Type>(row)),
+            Type::FLOAT4 => out.put_f32(self.get::<Float32Type>(row)),
+            Type::FLOAT8 => out.put_f64(self.get::<Float64Type>(row)),
+            Type::NUMERIC => numeric::write(&self.text(row)?, out),
+            Type::TEXT | Type::JSON => out.put_slice(self.text(row)?.as_bytes()),
+            Type::BYTEA => out.put_slice(self.values.as_binary::<i32>().value(row)),
+            Type::DATE => {
+                let days = self.get::<Date32Type>(row).checked_sub(time::EPOCH_DAYS);
+                out.put_i32(days.ok_or(PsqlError::TimeRange)?);
+            }
+            Type::TIME => out.put_i64(self.get::<Time64MicrosecondType>(row)),
+            Type::TIMESTAMPTZ => {
+                let micros = self
+                    .get::<TimestampMicrosecondType>(row)
+                    .checked_sub(time::EPOCH_MICROS);
+                out.put_i64(micros.ok_or(PsqlError::TimeRange)?);
+            }
+            Type::INTERVAL => {
+                let span = self.get::<IntervalMonthDayNanoType>(row);
+                out.put_i64(span.nanoseconds / 1000);
+                out.put_i32(span.days);
+                out.put_i32(span.months);
+            }
+            _ => self.elements(row)?.array_binary(out)?,
+        }
+        Ok(())
+    }
+
+    fn array_text(&self) -> Result<String> {
+        let mut out = String::from("{");
+        for at in 0..self.values.len() {
+            if at > 0 {
+                out.push(',');
+            }
+            match self.values.is_null(at) {
+                true => out.push_str("NULL"),
+                false => out.push_str(&element(self.text(at)?)),
+            }
+            check_size(out.len())?;
+        }
+        Ok(out + "}")
+    }
+
+    fn array_binary(&self, out: &mut BytesMut) -> Result<()> {
+        let count = self.values.len();
+        out.put_i32((count > 0).into());
+        out.put_i32((self.values.null_count() > 0).into());
+        out.put_u32(self.sent.oid());
+        if count > 0 {
+            out.put_u32(count as u32);
+            out.put_i32(1);
+        }
+        (0..count).try_for_each(|at| self.write(at, true, out))
+    }
+}
+
+fn cast(values: &ArrayRef, wanted: &DataType) -> Result<ArrayRef> {
+    if values.data_type() == wanted {
+        return Ok(values.clone());
+    }
+    let exact = CastOptions {
+        safe: false,
+        ..CastOptions::default()
+    };
+    Ok(cast_with_options(values, wanted, &exact)?)
+}
+
+fn check_size(bytes: usize) -> Result<()> {
+    check_limit("bytes in a row", bytes, ROW_BYTES_MAX)
+}
+
+fn element(text: String) -> String {
+    let is_special = |it: char| "{},\"\\ \t\n\r\x0b\x0c".contains(it);
+    match text.is_empty() || text.eq_ignore_ascii_case("null") || text.contains(is_special) {
+        true => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),
+        false => text,
+    }
+}
+
+/// The shortest text that gives the same number. It has an exponent if it would have more than `digits` before the point.
+fn float(number: impl Display + LowerExp, digits: i32) -> String {
+    let text = format!("{number:e}");
+    let Some((mantissa, exponent)) = text.split_once('e') else {
+        return text.replace("inf", "Infinity");
+    };
+    match exponent.parse::<i32>() {
+        Ok(exponent) if !(-4..digits).contains(&exponent) => format!("{mantissa}e{exponent:+03}"),
+        _ => number.to_string(),
+    }
+}
+
+pub(super) fn hex(bytes: &[u8]) -> String {
+    let halves = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    halves
+        .filter_map(|half| char::from_digit(half.into(), 16))
+        .collect()
+}

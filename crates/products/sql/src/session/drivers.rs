@@ -1,0 +1,172 @@
+//! What database drivers need besides statements: the types of parameters, a list of tables, and queries over a catalog.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{DataType, Field, Fields};
+use datafusion::common::DataFusionError;
+use datafusion::datasource::empty::EmptyTable;
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::prelude::{DataFrame, SQLOptions, SessionContext};
+use datafusion::sql::parser;
+use datafusion::sql::sqlparser::ast;
+
+use super::Session;
+use super::undeclared::Resolved;
+use crate::broken::Broken;
+use crate::error::SqlError;
+use crate::planner_error::explain;
+use crate::query::{self, Batches, Rows, quoted};
+use crate::schema::Column;
+use crate::statement::{Kind, Name, Statement, parse, relations};
+use crate::{meaning, memory};
+
+/// Something that the user can query.
+pub struct Relation {
+    pub name: String,
+    /// `None` for an undeclared topic.
+    pub kind: Option<Kind>,
+    /// Empty if no definition stores them. Then [`Session::columns`] finds them.
+    pub columns: Fields,
+    /// The primary key, as indexes into the columns.
+    pub key: Vec<usize>,
+    statement: String,
+}
+
+impl Relation {
+    /// The query of a view.
+    pub fn query(&self) -> Option<String> {
+        match parse(&self.statement).ok()?.pop()?.statement {
+            Statement::CreateView { query, .. } | Statement::CreatePlainView { query, .. } => {
+                Some(query.to_string())
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Session {
+    /// [`Self::relations`] with what their definitions store.
+    pub async fn browse(&mut self) -> Result<Vec<Relation>, SqlError> {
+        let (names, catalog) = (self.relations().await?, self.catalog().await?);
+        let field = |it: &Column| Field::new(&it.name, it.column_type.arrow(), it.nullable);
+        let relation = |(name, kind): (String, Option<Kind>)| {
+            let found = catalog.get(&name);
+            let rows = found.and_then(|it| it.schema.as_ref());
+            Relation {
+                columns: rows.iter().flat_map(|it| &it.columns).map(field).collect(),
+                key: rows.map(|it| it.primary_key.clone()).unwrap_or_default(),
+                statement: found.map(|it| it.statement.clone()).unwrap_or_default(),
+                name,
+                kind,
+            }
+        };
+        Ok(names.into_iter().map(relation).collect())
+    }
+
+    /// The types that follow from a statement, by names such as `$1`. A query with a mistake has none, and fails when it runs.
+    pub async fn parameter_types(
+        &mut self,
+        statement: Statement,
+    ) -> Result<BTreeMap<String, DataType>, SqlError> {
+        let query = match statement {
+            Statement::InsertValues {
+                into,
+                columns,
+                rows,
+            } => return self.inserted_types(&into, &columns, &rows).await,
+            Statement::Query(rows) | Statement::Explain(rows) | Statement::Delete { rows, .. } => {
+                rows
+            }
+            _ => return Ok(BTreeMap::new()),
+        };
+        let catalog = self.catalog().await?;
+        let Resolved {
+            mut query, catalog, ..
+        } = self.resolve(query, catalog).await?;
+        let (topics, planner) = (catalog.topics(), Self::planner()?);
+        let with_system_columns = query::names_system_column(&query);
+        for name in relations(&query) {
+            if let Some(rows) = topics.get(&name.text) {
+                let table = EmptyTable::new(crate::plan::visible(rows, with_system_columns));
+                planner
+                    .register_table(quoted(&name.text), Arc::new(table))
+                    .map_err(failed)?;
+            }
+        }
+        if with_system_columns {
+            query::hide_system_columns(&mut query);
+        }
+        query.settings = None;
+        crate::nested::prepare(&mut query)?;
+        let found = plan(&planner, query)
+            .await
+            .ok()
+            .and_then(|it| it.get_parameter_types().ok());
+        Ok(found
+            .into_iter()
+            .flatten()
+            .filter_map(|(name, found)| Some((name, found?)))
+            .collect())
+    }
+
+    async fn inserted_types(
+        &mut self,
+        into: &Name,
+        named: &[Name],
+        rows: &ast::Query,
+    ) -> Result<BTreeMap<String, DataType>, SqlError> {
+        let ast::SetExpr::Values(values) = &*rows.body else {
+            return Ok(BTreeMap::new());
+        };
+        let columns = self.columns(&into.text).await?;
+        let cells = values
+            .rows
+            .iter()
+            .flat_map(|row| row.content.iter().enumerate());
+        let types = cells.filter_map(|(at, cell)| {
+            let at = named
+                .get(at)
+                .map_or(Some(at), |it| columns.index_of(&it.text).ok())?;
+            let name = Some(cell.to_string()).filter(|it| it.starts_with('$'))?;
+            Some((name, columns.fields().get(at)?.data_type().clone()))
+        });
+        Ok(types.collect())
+    }
+
+    /// A planner without tables. It has the functions and the memory limits of all queries.
+    pub fn planner() -> Result<SessionContext, SqlError> {
+        Ok(query::planner_with(memory::for_query().map_err(failed)?))
+    }
+
+    /// Runs a query over the tables that the caller has put into a [`Self::planner`].
+    pub async fn query_in(
+        &self,
+        planner: &SessionContext,
+        query: Box<ast::Query>,
+    ) -> Result<Rows, SqlError> {
+        let frame = DataFrame::new(planner.state(), plan(planner, query).await?);
+        let schema = frame.schema().inner().clone();
+        let work = async move |batches: &Batches| {
+            query::send_all(frame, batches, &Broken::default()).await
+        };
+        let batches = query::on_own_thread(schema, self.lease.clone(), work);
+        Ok(Rows::new(batches.map_err(failed)?, Arc::default()))
+    }
+}
+
+async fn plan(planner: &SessionContext, query: Box<ast::Query>) -> Result<LogicalPlan, SqlError> {
+    let statement = parser::Statement::Statement(Box::new(ast::Statement::Query(query)));
+    let plan = meaning::guarded(planner.state().statement_to_plan(statement))
+        .await?
+        .map_err(failed)?;
+    let only_reads = SQLOptions::new()
+        .with_allow_ddl(false)
+        .with_allow_dml(false);
+    only_reads.verify_plan(&plan).map_err(failed)?;
+    Ok(plan)
+}
+
+fn failed(error: DataFusionError) -> SqlError {
+    explain(&error, &[])
+}
