@@ -29,6 +29,8 @@ pub(crate) fn of_node(options: &FileOptions, config: &NodeConfig) -> Result<File
             false => Files::Below(directories),
         });
     }
+    let mut secrets = config.properties.secret_files();
+    secrets.extend(config.properties.identity_files());
     let listeners = config.listeners().unwrap_or_default();
     let stores = listeners.iter().flat_map(|listener| {
         let options = ["ssl.keystore.location", "ssl.truststore.location", CRL_FILE];
@@ -39,7 +41,6 @@ pub(crate) fn of_node(options: &FileOptions, config: &NodeConfig) -> Result<File
         options.properties.as_deref(),
         config.cluster_key().map(ClusterKey::path),
     ];
-    let secrets = config.properties.secret_files();
     for private in stores
         .flatten()
         .map(Path::new)

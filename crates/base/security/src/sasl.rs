@@ -1,7 +1,8 @@
-//! SASL mechanisms as state machines without I/O: SCRAM (RFC 5802), PLAIN (RFC 4616), and the JAAS strings that configure them.
+//! SASL mechanisms as state machines without I/O: SCRAM (RFC 5802), PLAIN (RFC 4616), OAUTHBEARER (RFC 7628), and the JAAS strings that configure them.
 //!
 //! Invariant: no error and no `Debug` output contains a password, a key, or a message of the peer.
 
+mod bearer;
 mod client;
 mod jaas;
 pub mod limits;
@@ -10,6 +11,7 @@ mod plain;
 mod random;
 mod scram;
 
+pub use bearer::BearerMessage;
 pub use client::{ClientError, ClientLogin, Credentials};
 pub use jaas::{JaasError, JaasModule};
 pub use mechanism::{Mechanism, ScramHash};

@@ -4,6 +4,7 @@
 
 mod attempts;
 pub(crate) mod certificate;
+mod external;
 pub(crate) mod logins;
 pub(crate) mod sessions;
 mod shared;
@@ -15,6 +16,8 @@ use std::sync::Arc;
 use mainstem_access::{Authority, Caller, Rights, Surface};
 use mainstem_security::tls::{MappingRules, TlsAcceptor};
 
+use crate::oidc::{SignOn, Verifier};
+use external::External;
 use logins::Logins;
 
 /// Decides who may call the HTTP servers. Clones share their sessions.
@@ -43,7 +46,8 @@ impl Gate {
     /// With an authority, every request needs a login. With a certificate, the servers also speak HTTPS.
     pub fn new(authority: Option<Arc<dyn Authority>>, tls: Option<TlsAcceptor>) -> Self {
         Self {
-            logins: authority.map(|authority| Arc::new(Logins::new(authority))),
+            logins: authority
+                .map(|authority| Arc::new(Logins::new(authority, External::default()))),
             tls,
             mapping: None,
         }
@@ -57,6 +61,19 @@ impl Gate {
             mapping: Some(Arc::new(rules)),
             logins: self.logins,
         }
+    }
+
+    /// Also accepts single sign-on, and the bearer tokens that pass a verifier. Call this before the gate has sessions.
+    #[must_use]
+    pub fn with_providers(
+        mut self,
+        sign_on: Option<Arc<SignOn>>,
+        verifier: Option<Arc<Verifier>>,
+    ) -> Self {
+        let external = External::new(sign_on, verifier);
+        let authority = self.logins.take().map(|old| old.authority.clone());
+        self.logins = authority.map(|it| Arc::new(Logins::new(it, external)));
+        self
     }
 
     /// False if the gate is open.

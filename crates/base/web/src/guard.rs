@@ -8,16 +8,14 @@
 //!
 //! Other clients send neither header, so they need no change.
 
-use std::net::IpAddr;
-
 use axum::http::header::{CONTENT_TYPE, HOST, ORIGIN};
-use axum::http::uri::Authority;
 use axum::http::{HeaderMap, Method, StatusCode};
 
 use crate::gate::Peer;
+use crate::host::{host_name, is_local};
 use crate::{ApiError, Gate};
 
-/// A write with the session cookie needs this header. Other sites can't make a browser send it, because no server here supports CORS.
+/// A write with the session cookie needs this header. Other sites can't make a browser send it, because no path that takes the cookie supports CORS.
 pub const WRITE_HEADER: &str = "x-mainstem";
 
 /// Checks how the peer has reached this server.
@@ -92,21 +90,6 @@ pub(crate) fn only<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 
 fn forbidden(message: impl Into<String>) -> ApiError {
     ApiError::with_status(StatusCode::FORBIDDEN, message)
-}
-
-/// The name or address in a `Host` header, in lower case.
-fn host_name(host: &str) -> Option<String> {
-    let authority: Authority = host.parse().ok().filter(|_| !host.contains('@'))?;
-    Some(
-        authority
-            .host()
-            .trim_matches(['[', ']'])
-            .to_ascii_lowercase(),
-    )
-}
-
-fn is_local(name: &str) -> bool {
-    name == "localhost" || name.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 /// Registry clients may also declare their JSON as `application/octet-stream`, which needs a preflight too.

@@ -15,8 +15,8 @@ pub(crate) const SESSIONS_MAX: usize = 16_384;
 /// How often a long response checks that its login is still valid.
 pub(crate) const SESSION_CHECK: Duration = Duration::from_secs(1);
 
-/// Bytes of an `Authorization` header.
-pub(crate) const AUTHORIZATION_BYTES_MAX: usize = 4096;
+/// Bytes of an `Authorization` header. An identity provider's token may list many groups.
+pub(crate) const AUTHORIZATION_BYTES_MAX: usize = 16 * 1024;
 /// Bytes of a user name.
 pub(crate) const USER_BYTES_MAX: usize = 512;
 /// Bytes of a body that the server reads from a peer without a login.
@@ -29,6 +29,27 @@ pub(crate) const CACHED_PASSWORDS_MAX: usize = 4096;
 pub(crate) const CACHED_PASSWORD_TIME: Duration = Duration::from_mins(5);
 /// The response to a failed login waits this long.
 pub(crate) const FAILURE_DELAY: Duration = Duration::from_millis(100);
+
+/// How long a request to an identity provider may take.
+pub(crate) const PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Bytes of a provider's response.
+pub(crate) const PROVIDER_BYTES_MAX: usize = 1 << 20;
+/// Bytes of a provider's text that an error quotes.
+pub(crate) const QUOTED_BYTES_MAX: usize = 200;
+/// Tokens with unknown keys cause at most one load of the keys in this time.
+pub(crate) const KEY_LOAD_INTERVAL: Duration = Duration::from_secs(5);
+/// The most that a provider's clock may be off, whatever the properties allow.
+pub(crate) const CLOCK_SKEW_MAX: Duration = Duration::from_hours(1);
+/// How far a provider's clock may be off for single sign-on.
+pub(crate) const SIGN_ON_CLOCK_SKEW: Duration = Duration::from_mins(1);
+/// How long a user may take at the provider's login page.
+pub(crate) const SIGN_ON_TIME_MAX: Duration = Duration::from_mins(15);
+/// How long single sign-on keeps a provider's endpoints and keys.
+pub(crate) const DISCOVERY_LIFETIME: Duration = Duration::from_hours(1);
+/// How long single sign-on waits before it asks for them again after a failure.
+pub(crate) const DISCOVERY_RETRY: Duration = Duration::from_secs(1);
+/// A provider's tokens whose first use is kept. Beyond that, their logins are audited again.
+pub(crate) const AUDITED_TOKENS_MAX: usize = 16_384;
 
 /// With logins, one other machine gets at most this many quarters of a server's connections.
 pub(crate) const QUARTERS_PER_ADDRESS: usize = 1;

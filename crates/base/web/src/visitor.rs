@@ -1,5 +1,7 @@
 //! The sender of one request: how it has logged in, and what it can do with its login.
 
+mod external;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +10,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use mainstem_access::{AuditAction, Caller, Login, Principal, Rights, Surface};
 use mainstem_stdx::Secret;
+use tokio::time::Instant;
 
 use crate::gate::Peer;
 use crate::gate::certificate::{CERTIFICATE, ClientCertificate};
@@ -37,6 +40,8 @@ enum Proof {
     Password(Login),
     Session(Kind, Digest, Login),
     Certificate(Principal, Arc<ClientCertificate>),
+    /// An identity provider's token, and when it ends.
+    External(Principal, Instant),
     /// One of the node's own products acts for this caller.
     Pass(Caller),
 }
@@ -70,7 +75,7 @@ impl Visitor {
         let caller = match &self.proof {
             None => return (!self.has_logins()).then_some(Rights::UNRESTRICTED),
             Some(Proof::Pass(caller)) => caller.clone(),
-            Some(Proof::Certificate(principal, _)) => {
+            Some(Proof::Certificate(principal, _) | Proof::External(principal, _)) => {
                 Caller::new(principal.clone(), self.peer.address)
             }
             Some(Proof::Password(login) | Proof::Session(_, _, login)) => {
@@ -92,7 +97,10 @@ impl Visitor {
             .await?;
         let rights = self.note_login(&login.principal, PASSWORD);
         let secret = logins.open(Kind::Cookie, login, SESSION_LIFETIME).await?;
-        Ok((rights, cookie(secret.reveal(), SESSION_LIFETIME)))
+        Ok((
+            rights,
+            cookie(COOKIE_NAME, secret.reveal(), SESSION_LIFETIME),
+        ))
     }
 
     /// Ends the session or the token of this request. Returns the value for `Set-Cookie` that removes the cookie.
@@ -101,7 +109,7 @@ impl Visitor {
         {
             logins.close(digest).await?;
         }
-        Ok(cookie("", Duration::ZERO))
+        Ok(cookie(COOKIE_NAME, "", Duration::ZERO))
     }
 
     /// Issues a token with the visitor's rights. It ends after `lifetime`, with the user's password, or with a lone node's process.
@@ -113,6 +121,10 @@ impl Visitor {
             let message = "A token or a certificate can't issue tokens. Log in with a password.";
             return Err(ApiError::with_status(StatusCode::FORBIDDEN, message));
         };
+        if logins.external.has_signed_on(login) {
+            let message = "Single sign-on can't issue tokens, because they would outlive the account. Use a token of the identity provider.";
+            return Err(ApiError::with_status(StatusCode::FORBIDDEN, message));
+        }
         if lifetime.is_zero() || lifetime > TOKEN_LIFETIME_MAX {
             let message = format!(
                 "A token lives for 1 to {} seconds.",
@@ -139,10 +151,11 @@ impl Visitor {
         match &self.proof {
             None => false,
             Some(Proof::Pass(_)) => true,
+            Some(Proof::External(_, end)) => Instant::now() < *end,
             Some(Proof::Certificate(_, certificate)) => certificate.is_valid(),
             Some(Proof::Password(login)) => logins.authority.is_current(login),
             Some(Proof::Session(_, digest, login)) => {
-                logins.is_open(digest) && logins.authority.is_current(login)
+                logins.is_open(digest) && logins.is_current(login)
             }
         }
     }
@@ -169,7 +182,7 @@ impl Visitor {
         };
         guard::check_site(headers)?;
         // Browsers send the cookie to every port of the host.
-        let cookie = session_cookie(headers).filter(|_| self.surface == Surface::Console);
+        let cookie = cookie_in(headers, COOKIE_NAME).filter(|_| self.surface == Surface::Console);
         let proof = match (guard::only(headers, AUTHORIZATION.as_str()), cookie) {
             (Some(header), _) => self.check_header(logins, header).await?,
             (None, None) => {
@@ -210,17 +223,23 @@ impl Visitor {
         }
     }
 
-    async fn check_header(&self, logins: &Logins, header: &str) -> Result<Proof, LoginError> {
+    async fn check_header(&self, logins: &Logins, header: &str) -> Result<Proof, ApiError> {
         let parts = header
             .split_once(' ')
             .filter(|_| header.len() <= AUTHORIZATION_BYTES_MAX);
         let (scheme, value) = parts.ok_or(LoginError::Malformed)?;
         if scheme.eq_ignore_ascii_case("bearer") {
+            // The node's own tokens have no dot.
+            if let Some(verifier) = &logins.external.verifier
+                && value.contains('.')
+            {
+                return self.check_external(logins, verifier, value.trim()).await;
+            }
             let Some((digest, login)) = logins.visit(Kind::Token, value.trim()).await else {
                 logins
                     .fail(Principal::anonymous(), "token", self.peer, self.surface)
                     .await;
-                return Err(LoginError::Ended);
+                return Err(LoginError::Ended.into());
             };
             return Ok(Proof::Session(Kind::Token, digest, login));
         }
@@ -263,20 +282,19 @@ fn basic(encoded: &str) -> Option<(String, Secret)> {
     Some((user.to_owned(), Secret::new(password)))
 }
 
-fn session_cookie(headers: &HeaderMap) -> Option<&str> {
+fn cookie_in<'a>(headers: &'a HeaderMap, wanted: &str) -> Option<&'a str> {
     // Other programs on this host may have set cookies that aren't ASCII.
     let lines = headers.get_all(COOKIE).iter();
     let pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
     let mut pairs =
         pairs.filter_map(|pair| str::from_utf8(pair).ok()?.trim_ascii().split_once('='));
-    Some(pairs.find(|(name, _)| *name == COOKIE_NAME)?.1)
+    Some(pairs.find(|(name, _)| *name == wanted)?.1)
 }
 
-fn cookie(secret: &str, lifetime: Duration) -> HeaderValue {
+fn cookie(name: &str, secret: &str, lifetime: Duration) -> HeaderValue {
     let seconds = lifetime.as_secs();
-    let text = format!(
-        "{COOKIE_NAME}={secret}; Path=/; Max-Age={seconds}; Secure; HttpOnly; SameSite=Strict"
-    );
+    let text =
+        format!("{name}={secret}; Path=/; Max-Age={seconds}; Secure; HttpOnly; SameSite=Strict");
     let mut value = HeaderValue::try_from(text).expect("Base64 is valid in a header");
     value.set_sensitive(true);
     value

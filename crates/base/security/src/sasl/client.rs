@@ -6,13 +6,14 @@ use mainstem_stdx::Secret;
 
 use super::limits::{CLIENT_ITERATIONS_MAX, ITERATIONS_MIN};
 use super::scram::{ScramClient, ServerSignature};
-use super::{Mechanism, PlainMessage};
+use super::{BearerMessage, Mechanism, PlainMessage};
 
 /// What a client logs in with.
 #[derive(Clone, Debug)]
 pub struct Credentials {
     pub mechanism: Mechanism,
     pub user: String,
+    /// For OAUTHBEARER, the token.
     pub password: Secret,
     /// Whom to act as (SASL's authzid). Only a node's own listener accepts somebody other than the user.
     pub act_as: Option<String>,
@@ -44,6 +45,7 @@ pub struct ClientLogin(Awaits);
 #[derive(Debug)]
 enum Awaits {
     Acceptance,
+    Verdict,
     Challenge(ScramClient),
     Signature(ServerSignature),
     Nothing,
@@ -61,6 +63,10 @@ impl ClientLogin {
                 };
                 (Self(Awaits::Acceptance), message.to_bytes())
             }
+            Mechanism::OAuthBearer => (
+                Self(Awaits::Verdict),
+                BearerMessage::write(&credentials.password),
+            ),
             Mechanism::Scram(hash) => {
                 let (client, first) = ScramClient::start(hash, credentials);
                 (Self(Awaits::Challenge(client)), first.into_bytes())
@@ -72,6 +78,8 @@ impl ClientLogin {
     pub fn step(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, ClientError> {
         match std::mem::replace(&mut self.0, Awaits::Nothing) {
             Awaits::Acceptance => Ok(None),
+            Awaits::Verdict if token.is_empty() => Ok(None),
+            Awaits::Verdict => Ok(Some(BearerMessage::ACKNOWLEDGEMENT.to_vec())),
             Awaits::Challenge(client) => {
                 let (signature, last) = client.prove(token)?;
                 self.0 = Awaits::Signature(signature);

@@ -6,6 +6,7 @@ use std::fmt;
 pub enum Mechanism {
     Plain,
     Scram(ScramHash),
+    OAuthBearer,
 }
 
 /// The hash function of a SCRAM mechanism.
@@ -16,7 +17,7 @@ pub enum ScramHash {
 }
 
 impl Mechanism {
-    pub const ALL: [Self; 3] = [
+    pub const WITH_PASSWORD: [Self; 3] = [
         Self::Plain,
         Self::Scram(ScramHash::Sha256),
         Self::Scram(ScramHash::Sha512),
@@ -24,13 +25,15 @@ impl Mechanism {
 
     /// Names are in upper case, as on the wire.
     pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|known| known.name() == name)
+        let mut all = Self::WITH_PASSWORD.into_iter().chain([Self::OAuthBearer]);
+        all.find(|known| known.name() == name)
     }
 
     pub fn name(self) -> &'static str {
         match self {
             Self::Plain => "PLAIN",
             Self::Scram(hash) => hash.name(),
+            Self::OAuthBearer => "OAUTHBEARER",
         }
     }
 }

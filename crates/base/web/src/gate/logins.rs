@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::Peer;
 use super::attempts::{Attempt, Attempts, Verdict};
+use super::external::External;
 use super::sessions::{Digest, Kind, Session, Sessions};
 use super::shared::Shared;
 use crate::ApiError;
@@ -73,6 +74,7 @@ impl From<LoginError> for ApiError {
 
 pub(crate) struct Logins {
     pub(crate) authority: Arc<dyn Authority>,
+    pub(crate) external: External,
     /// Random, and never leaves the process.
     key: hmac::Key,
     attempts: Mutex<Attempts>,
@@ -84,11 +86,12 @@ pub(crate) struct Logins {
 }
 
 impl Logins {
-    pub(super) fn new(authority: Arc<dyn Authority>) -> Self {
+    pub(super) fn new(authority: Arc<dyn Authority>, external: External) -> Self {
         Self {
             shared: authority.sessions().map(Shared::new),
             started: Instant::now(),
             authority,
+            external,
             key: hmac::Key::new(hmac::HMAC_SHA256, &random_bytes::<32>()),
             attempts: Mutex::default(),
             sessions: Mutex::default(),
@@ -216,7 +219,12 @@ impl Logins {
             Some(login) => login,
             None => self.shared.as_ref()?.visit(&digest, kind).await?,
         };
-        self.authority.is_current(&login).then_some((digest, login))
+        self.is_current(&login).then_some((digest, login))
+    }
+
+    /// False once the password of a session has changed, or the settings of its single sign-on.
+    pub(crate) fn is_current(&self, login: &Login) -> bool {
+        self.external.has_signed_on(login) || self.authority.is_current(login)
     }
 
     pub(crate) fn is_open(&self, digest: &Digest) -> bool {

@@ -1,6 +1,7 @@
 //! Hostile requests, and credentials that end while they are in use. Time is paused, except in the tests with sockets.
 
 mod connections;
+mod providers;
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -63,6 +63,7 @@ fn login(get: Lookup<'_, '_>) -> Result<Login, SettingsError> {
         Some(name) => {
             let known = Mechanism::from_name(&name.to_uppercase());
             known
+                .filter(|it| Mechanism::WITH_PASSWORD.contains(it))
                 .ok_or_else(|| SettingsError::Mechanism(name.to_owned()))?
                 .into()
         }

@@ -142,7 +142,8 @@ const OWN: &[PropertyDoc] = &[
 
 /// Properties that Apache Kafka's broker doesn't define.
 pub fn own_properties() -> impl Iterator<Item = PropertyDoc> {
-    OWN.iter().copied().chain(super::cluster::docs())
+    let own = OWN.iter().copied().chain(super::oidc::docs());
+    own.chain(super::cluster::docs())
 }
 
 /// All properties: those of topics, those of brokers, and our own.

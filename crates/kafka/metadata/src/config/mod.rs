@@ -8,6 +8,7 @@ mod contract;
 mod definitions;
 mod docs;
 mod markdown;
+mod oidc;
 mod rules;
 
 pub use check::{check_broker_value, check_topic_value, check_type};

@@ -20,12 +20,14 @@ use mainstem_storage::limits::{
 };
 
 use super::{
-    Durability, ListenerError, SaslError, SaslSettings, authorizer, listeners, unsupported,
+    Durability, ListenerError, OidcError, SaslError, SaslSettings, authorizer, listeners, oidc,
+    unsupported,
 };
 use crate::limits::JOURNAL_FILES_MAX;
 
 /// Mainstem's own properties, with their possible values.
-const OWN: [(&str, &[&str]); 3] = [
+const OWN: [(&str, &[&str]); 4] = [
+    (oidc::ALLOW_HTTP, &["true", "false"]),
     (AUDIT, &["true", "false"]),
     (DURABILITY, &["disk", "page-cache"]),
     (RECORD_VALIDATION, &["full", "uncompressed", "header"]),
@@ -84,6 +86,8 @@ pub enum PropertyError {
     },
     #[error("{name}: {cause}")]
     Sasl { name: String, cause: SaslError },
+    #[error("{name}: {cause}")]
+    Oidc { name: String, cause: OidcError },
     #[error("{place}: {cause}")]
     Unresolved { place: String, cause: Unresolved },
     /// Like [`Self::Value`], but the value is a secret.
@@ -202,6 +206,12 @@ impl Properties {
             check_size(name, value, bounds).map_err(refuse)?;
         } else if let Some(row) = definition(name) {
             check_broker_value(row, value).map_err(refuse)?;
+        } else if name.starts_with(oidc::PREFIX) {
+            // A mistyped `oidc.required.claim` would let everyone in.
+            if own_properties().all(|own| own.name != name) {
+                let (name, cause) = (name.to_owned(), OidcError::Unknown);
+                return Err(PropertyError::Oidc { name, cause });
+            }
         } else if cluster::value_type(name).is_some() {
             self.warnings.push(format!(
                 "{place}: {name} has no effect here; set it while the cluster runs: mainstem config set --brokers {name}=VALUE"
@@ -228,6 +238,7 @@ impl Properties {
         for listener in listeners::listeners(self, None)? {
             SaslSettings::of(&listener, self)?;
         }
+        self.sign_on()?;
         unsupported::refuse(self)
     }
 

@@ -1,10 +1,12 @@
 //! The SASL settings of a listener, from Apache Kafka's properties.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_security::sasl::{JaasError, JaasModule, Mechanism};
 use mainstem_stdx::Secret;
+use mainstem_web::oidc::Verifier;
 
 use super::listeners::words;
 use super::{Listener, Properties, PropertyError};
@@ -21,6 +23,8 @@ pub(crate) struct SaslSettings {
     pub(crate) offers: Vec<Offer>,
     /// The users in PLAIN's JAAS string, with their passwords.
     pub(crate) listed_users: BTreeMap<String, Secret>,
+    /// Set if OAUTHBEARER is offered.
+    pub(crate) verifier: Option<Arc<Verifier>>,
     /// The size of a frame before the login.
     pub(crate) frame_bytes_max: usize,
     pub(crate) failure_delay: Duration,
@@ -37,7 +41,7 @@ pub(crate) struct Offer {
 /// No variant quotes a JAAS string, because it contains passwords.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SaslError {
-    #[error("{0} isn't supported; choose from SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN")]
+    #[error("{0} isn't supported; choose from SCRAM-SHA-256, SCRAM-SHA-512, PLAIN and OAUTHBEARER")]
     Mechanism(String),
     #[error("a SASL listener needs a mechanism, such as SCRAM-SHA-512")]
     NoMechanism,
@@ -67,10 +71,12 @@ impl SaslSettings {
     fn read(source: &Source<'_>) -> Result<Self, PropertyError> {
         let mut settings = Self::offering(Vec::new());
         for mechanism in source.mechanisms()? {
-            if let Some(module) = source
-                .jaas(mechanism)?
-                .filter(|_| mechanism == Mechanism::Plain)
-            {
+            let jaas = source.jaas(mechanism)?;
+            if mechanism == Mechanism::OAuthBearer {
+                let verifier = source.properties.verifier(source.listener, jaas.as_ref())?;
+                settings.verifier = Some(Arc::new(verifier));
+            }
+            if let Some(module) = jaas.filter(|_| mechanism == Mechanism::Plain) {
                 let owned = |(user, password): (&str, &Secret)| (user.to_owned(), password.clone());
                 settings.listed_users = module.users().map(owned).collect();
             }
@@ -101,6 +107,7 @@ impl SaslSettings {
         Self {
             offers,
             listed_users: BTreeMap::new(),
+            verifier: None,
             frame_bytes_max: LOGIN_FRAME_BYTES_MAX,
             failure_delay: Duration::ZERO,
         }

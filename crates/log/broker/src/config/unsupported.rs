@@ -4,6 +4,7 @@
 use mainstem_metadata::config::{Served, broker_doc};
 
 use super::listeners::words;
+use super::oidc::is_login_plugin;
 use super::{Properties, PropertyError, STANDARD_AUTHORIZER, definition};
 
 /// In a file for a single Apache Kafka node, the usual values of these properties describe what Mainstem does anyway.
@@ -25,7 +26,6 @@ const PER_LISTENER: [&str; 4] = [
     "connections.max.reauth.ms",
     "connection.failed.authentication.delay.ms",
 ];
-const LOGIN_HANDLER: &str = "sasl.server.callback.handler.class";
 const PRINCIPAL_BUILDER: &str = "principal.builder.class";
 
 /// Rejects properties that must not be ignored.
@@ -49,7 +49,7 @@ pub(super) fn refuse(properties: &Properties) -> Result<(), PropertyError> {
             let why = "Java plug-ins aren't supported, so principals would differ; use ssl.principal.mapping.rules";
             return refuse(name, why.to_owned());
         }
-        if definition(name).is_some_and(|row| row.name == LOGIN_HANDLER) && !value.is_empty() {
+        if definition(name).is_some_and(|row| is_login_plugin(row.name, value)) {
             let why = "Java plug-ins aren't supported, so other users could log in; use mainstem user create";
             return refuse(name, why.to_owned());
         }

@@ -8,13 +8,34 @@ use mainstem_metadata::control::Decision;
 use mainstem_metadata::{MetadataImage, credential_record};
 use mainstem_protocol::ErrorCode;
 use mainstem_security::sasl::ScramUser;
+use mainstem_web::Gate;
 
 use super::RunningNode;
 use super::authority::NodeAuthority;
+use crate::config::PropertyError;
 use crate::logins::OwnLogin;
 use crate::node::Node;
+use crate::threads::Core;
 
-pub(super) fn authority(node: &Node) -> Option<Arc<dyn Authority>> {
+/// The gate of the HTTP servers. It accepts the tokens of the first listener with OAUTHBEARER.
+///
+/// Identity providers are called in the background, so the node starts while they are down.
+pub(super) fn gate(node: &Node, control: &Core) -> Result<Gate, PropertyError> {
+    let sign_on = node.config.properties.sign_on()?.map(Arc::new);
+    if let Some(sign_on) = &sign_on {
+        control.handle.spawn(sign_on.clone().prepare());
+    }
+    let with_sasl = node.listeners.iter().filter_map(|it| it.sasl.as_ref());
+    let verifiers = Vec::from_iter(with_sasl.filter_map(|it| it.settings.verifier.clone()));
+    let _runtime = control.handle.enter();
+    for verifier in &verifiers {
+        verifier.prepare();
+    }
+    let gate = node.listeners.gate(authority(node));
+    Ok(gate.with_providers(sign_on, verifiers.first().cloned()))
+}
+
+fn authority(node: &Node) -> Option<Arc<dyn Authority>> {
     let has_logins = node.config.has_logins();
     has_logins.then(|| Arc::new(NodeAuthority::of(node)) as _)
 }

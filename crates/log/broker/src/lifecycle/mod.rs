@@ -289,12 +289,13 @@ impl RunningNode {
             control,
             wakes,
         } = assembly;
+        let gate = logins::gate(&node, &control)?;
         let disk_threads = DiskThreads::start(&node, chores).map_err(thread_error)?;
         start_coordinators(&node, &control);
         Ok(Self {
             kafka_address: bound.first_address,
             http_address: None,
-            gate: node.listeners.gate(logins::authority(&node)),
+            gate,
             report: report(&node, repairs),
             own_login: bound.own_login(),
             node,

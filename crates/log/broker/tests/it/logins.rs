@@ -35,7 +35,7 @@ fn one_password_works_with_every_mechanism_and_no_other_does() {
     };
     for user in ["alice", "jörg,a=b;c"] {
         set_password(&node, user, "pässword");
-        for mechanism in Mechanism::ALL {
+        for mechanism in Mechanism::WITH_PASSWORD {
             assert!(is_in(mechanism, user, "pässword"));
             assert!(!is_in(mechanism, user, "password"));
             assert!(!is_in(mechanism, "bob", "pässword"));
@@ -334,7 +334,7 @@ fn properties_that_cannot_work_are_refused_without_their_secrets() {
             "GSSAPI isn't supported",
         ),
         (
-            "listener.name.sasl_ssl.sasl.enabled.mechanisms=OAUTHBEARER".to_owned(),
+            "listener.name.sasl_ssl.sasl.enabled.mechanisms=GSSAPI".to_owned(),
             "sasl_ssl.sasl.enabled",
         ),
         (

@@ -149,7 +149,8 @@ fn a_connection_ends_with_its_credential_unless_it_made_the_change() {
     let open = |mechanism, user, password| {
         connect(node.kafka_address, &credentials(mechanism, user, password))
     };
-    let thieves = Mechanism::ALL.map(|mechanism| open(mechanism, "alice", "old").unwrap());
+    let thieves =
+        Mechanism::WITH_PASSWORD.map(|mechanism| open(mechanism, "alice", "old").unwrap());
     let mut alice = open(SCRAM_256, "alice", "old").unwrap();
     let mut bob = open(PLAIN, "bob", "pw").unwrap();
     for hash in ScramHash::ALL {

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use axum::Extension;
+use axum::http::HeaderMap;
 use mainstem_stdx::Secret;
 use mainstem_web::Visitor;
+use mainstem_web::oidc::Callback;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +14,11 @@ use super::me::Identity;
 use crate::http::{ApiError, Json, Need, Routes, WithCookie};
 use crate::limits::BEARER_SECONDS;
 
-pub(crate) const LOGIN: &str = "/api/login";
+const LOGIN: &str = "/api/login";
+const SIGN_ON: &str = "/api/login/sso";
+const CALLBACK: &str = "/api/login/callback";
+/// The calls that need no login.
+pub(crate) const LOGIN_PATHS: [&str; 3] = [LOGIN, SIGN_ON, CALLBACK];
 
 pub(super) fn routes(routes: Routes) -> Routes {
     routes
@@ -21,6 +27,19 @@ pub(super) fn routes(routes: Routes) -> Routes {
             Need::Nothing,
             "Start a session, and set its cookie.",
             log_in,
+        )
+        .get(LOGIN, Need::Nothing, "Show the ways to log in.", ways)
+        .post(
+            SIGN_ON,
+            Need::Nothing,
+            "Begin single sign-on, and tie it to the browser with a cookie.",
+            begin_sign_on,
+        )
+        .post(
+            CALLBACK,
+            Need::Nothing,
+            "Finish single sign-on: start a session, and set its cookie.",
+            finish_sign_on,
         )
         .post(
             "/api/logout",
@@ -54,6 +73,49 @@ struct BearerToken {
     /// For `Authorization: Bearer`, on the console, the registry, Connect and `/metrics`.
     token: String,
     seconds: u32,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct LoginWays {
+    /// Whether the node has single sign-on.
+    sso: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct SignOnPage {
+    /// The identity provider's login page. It sends the browser back to `/login/callback`.
+    url: String,
+}
+
+/// The parameters that the identity provider has added to `/login/callback`.
+#[derive(Deserialize, JsonSchema)]
+struct SignOnCallback {
+    code: String,
+    state: String,
+}
+
+async fn ways(Extension(visitor): Extension<Visitor>) -> Result<Json<LoginWays>, ApiError> {
+    let sso = visitor.has_sign_on();
+    Ok(Json(LoginWays { sso }))
+}
+
+async fn begin_sign_on(
+    Extension(visitor): Extension<Visitor>,
+    headers: HeaderMap,
+) -> Result<WithCookie<SignOnPage>, ApiError> {
+    let (url, cookie) = visitor.begin_sign_on(&headers).await?;
+    Ok(WithCookie(cookie, SignOnPage { url }))
+}
+
+async fn finish_sign_on(
+    Extension(visitor): Extension<Visitor>,
+    headers: HeaderMap,
+    Json(SignOnCallback { code, state }): Json<SignOnCallback>,
+) -> Result<WithCookie<Identity>, ApiError> {
+    let code = Secret::new(code);
+    let callback = Callback { code, state };
+    let (rights, cookie) = visitor.finish_sign_on(&headers, &callback).await?;
+    Ok(WithCookie(cookie, Identity::of(&rights)))
 }
 
 async fn log_in(

@@ -2,12 +2,14 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use mainstem_access::{Caller, Delegation, Grant, Principal};
 use mainstem_security::sasl::{
-    ClientFirst, Mechanism, PlainMessage, Refusal, ScramCredential, ScramHash, ScramServer,
-    equal_secrets,
+    BearerMessage, ClientFirst, Mechanism, PlainMessage, Refusal, ScramCredential, ScramHash,
+    ScramServer, equal_secrets,
 };
+use mainstem_web::oidc::TokenError;
 
 use super::Failure;
 use crate::config::Offer;
@@ -21,6 +23,8 @@ pub(super) struct Exchange {
     peer: IpAddr,
     /// Set after SCRAM's first message.
     scram: Option<ScramServer>,
+    /// Set once OAUTHBEARER's token is refused. The login fails at the client's next message.
+    pub(super) refused: Option<TokenError>,
 }
 
 /// Who the client has proved to be.
@@ -30,6 +34,8 @@ pub(super) struct Identity {
     pub(super) grants: Vec<Grant>,
     /// `None` if the password can't change while the node runs.
     pub(super) credential: Option<Arc<UsedCredential>>,
+    /// How much longer a bearer token is valid.
+    pub(super) lifetime: Option<Duration>,
 }
 
 /// The token to send, and the identity if that token is the last.
@@ -42,6 +48,7 @@ impl Exchange {
             user: String::new(),
             peer,
             scram: None,
+            refused: None,
         }
     }
 
@@ -49,7 +56,33 @@ impl Exchange {
         match self.offer.mechanism {
             Mechanism::Plain => Ok((Vec::new(), Some(self.plain(node, sasl, token).await?))),
             Mechanism::Scram(hash) => self.scram(node, hash, token).await,
+            Mechanism::OAuthBearer => self.bearer(sasl, token).await,
         }
+    }
+
+    async fn bearer(&mut self, sasl: &Sasl, token: &[u8]) -> Stepped {
+        if let Some(error) = &self.refused {
+            return Err(Failure::Token(error.clone()));
+        }
+        let verifier = sasl.settings.verifier.as_ref().ok_or(Failure::Mechanism)?;
+        let message = BearerMessage::parse(token)?;
+        let bearer = match verifier.verify(message.token.reveal()).await {
+            Ok(bearer) => bearer,
+            Err(error @ TokenError::Unavailable(_)) => return Err(Failure::Token(error)),
+            Err(error) => {
+                self.refused = Some(error);
+                return Ok((BearerMessage::REFUSAL.to_vec(), None));
+            }
+        };
+        self.user = bearer.user;
+        if message.is_for_another(&self.user) {
+            return Err(Refusal::OtherIdentity.into());
+        }
+        let identity = Identity {
+            lifetime: Some(bearer.lifetime),
+            ..self.identity(None)
+        };
+        Ok((Vec::new(), Some(identity)))
     }
 
     async fn scram(&mut self, node: &Node, hash: ScramHash, token: &[u8]) -> Stepped {
@@ -81,6 +114,7 @@ impl Exchange {
                 caller,
                 grants,
                 credential: None,
+                lifetime: None,
             });
         }
         if message.is_for_another() {
@@ -117,6 +151,7 @@ impl Exchange {
             caller: Caller::new(Principal::user(&self.user), self.peer),
             grants: Vec::new(),
             credential: credential.map(|used| Arc::new(UsedCredential::new(&self.user, used))),
+            lifetime: None,
         }
     }
 }

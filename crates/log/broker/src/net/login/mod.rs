@@ -17,6 +17,7 @@ use bytes::Bytes;
 use mainstem_access::{AuditAction, AuditEvent, Caller, Grant, Principal, Surface};
 use mainstem_protocol::{ApiKey, Chunks, DecodeError, EncodeError, ErrorCode};
 use mainstem_security::sasl::{Mechanism, Refusal};
+use mainstem_web::oidc::TokenError;
 
 use crate::limits::{
     API_VERSIONS_TRIES, CLAIMED_NAME_CHARS_MAX, LOGIN_DEADLINE, REAUTHENTICATION_INTERVAL_MIN,
@@ -72,13 +73,15 @@ pub(super) enum Failure {
     Mechanism,
     #[error("the login failed: {0}")]
     Refused(#[from] Refusal),
+    #[error(transparent)]
+    Token(TokenError),
     #[error("the client logged in again as another user, or with another mechanism")]
     Changed,
     #[error(transparent)]
     Busy(#[from] Busy),
     #[error("the client didn't log in in time")]
     Late,
-    #[error("the session has expired; see connections.max.reauth.ms")]
+    #[error("the session has expired, with its token or after connections.max.reauth.ms")]
     Expired,
     #[error("the user was deleted, or has a new password")]
     Revoked,
@@ -183,10 +186,16 @@ impl Login {
         let stepped = exchange.step(node, &self.sasl, &token.bytes).await;
         let (reply, identity) = stepped.map_err(|why| self.reject(node, &exchange, &token, why))?;
         let Some(identity) = identity else {
+            // Many clients disconnect instead of waiting for the error.
+            if exchange.refused.is_some() {
+                self.audit_failure(node, &exchange);
+            }
             self.exchange = Some((exchange, framing));
             return Ok(token.accept(reply, 0)?);
         };
-        let (mechanism, lifetime) = (exchange.offer.mechanism, exchange.offer.session_max);
+        let mechanism = exchange.offer.mechanism;
+        let limits = [exchange.offer.session_max, identity.lifetime];
+        let lifetime = limits.into_iter().flatten().min();
         match &self.session {
             Some(old) if old.identity.caller != identity.caller || old.mechanism != mechanism => {
                 return Err(self.reject(node, &exchange, &token, Failure::Changed));
@@ -212,6 +221,13 @@ impl Login {
         Ok(token.accept(reply, lifetime_ms.unwrap_or(i64::MAX))?)
     }
 
+    fn audit_failure(&self, node: &Node, exchange: &Exchange) {
+        let mechanism = exchange.offer.mechanism.name();
+        let claimed: String = exchange.user.chars().take(CLAIMED_NAME_CHARS_MAX).collect();
+        let caller = Caller::new(Principal::user(&claimed), self.peer);
+        audit(node, caller, AuditAction::LoginFailed { mechanism });
+    }
+
     fn reject(
         &self,
         node: &Node,
@@ -220,9 +236,9 @@ impl Login {
         failure: Failure,
     ) -> Rejection {
         let mechanism = exchange.offer.mechanism.name();
-        let claimed: String = exchange.user.chars().take(CLAIMED_NAME_CHARS_MAX).collect();
-        let caller = Caller::new(Principal::user(&claimed), self.peer);
-        audit(node, caller, AuditAction::LoginFailed { mechanism });
+        if exchange.refused.is_none() {
+            self.audit_failure(node, exchange);
+        }
         let during = match self.session {
             None => "authentication",
             Some(_) => "re-authentication",
@@ -239,7 +255,7 @@ impl Login {
             ),
             Failure::Refused(refusal) => format!("Authentication failed: {refusal}"),
             // Clients give up after an error, but connect again after a disconnect.
-            Failure::Busy(_) => return failure.into(),
+            Failure::Busy(_) | Failure::Token(TokenError::Unavailable(_)) => return failure.into(),
             other => format!("Authentication failed: {other}"),
         };
         let response = token.refuse(message);

@@ -1,11 +1,13 @@
 // The login. It takes the place of the frame and keeps the address, so the same page returns afterwards.
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { useAction } from "../api/hooks";
+import { useAction, useGet } from "../api/hooks";
 import { send } from "../api/http";
 import { me } from "../api/live";
+import type { Api } from "../api/types";
 import { Icon } from "../kit/icon";
 import { Note } from "../kit/parts";
 import { ErrorNote } from "../kit/states";
+import { SignOn } from "./sign-on";
 
 /** A reload drops everything that the previous user has seen. */
 export const logOut = () => send("POST", "/api/logout").then(() => location.reload());
@@ -14,6 +16,7 @@ export function Login() {
   const user = useRef<HTMLInputElement>(null);
   const password = useRef<HTMLInputElement>(null);
   const previous = me.value?.user;
+  const hasSignOn = useGet<Api["LoginWays"]>("/api/login").data?.sso ?? false;
   const { run, busy, error } = useAction(async () => {
     try {
       await send("POST", "/api/login", { user: user.current?.value, password: password.current?.value });
@@ -40,6 +43,7 @@ export function Login() {
         </p>
         <h1>Log in</h1>
         {previous && !error && <Note>Your session has ended. Log in to continue where you were.</Note>}
+        <SignOn isOffered={hasSignOn} />
         <label>
           User
           <input
@@ -57,7 +61,7 @@ export function Login() {
           <input ref={password} name="password" type="password" autocomplete="current-password" required />
         </label>
         <ErrorNote error={error} />
-        <button class="btn go" aria-disabled={busy || undefined}>
+        <button class={hasSignOn ? "btn" : "btn go"} aria-disabled={busy || undefined}>
           Log in
         </button>
         <p class="dim">

@@ -4,7 +4,8 @@ pub(in super::super) const OWN_CLUSTER: &str =
     "the nodes of a cluster reach each other and keep time in their own way";
 pub(in super::super) const THROTTLES: &str = "throttles are token buckets, without samples";
 pub(in super::super) const ONE_DIRECTORY: &str = "a node has only one data directory";
-pub(in super::super) const OAUTH: &str = "OAUTHBEARER is not supported";
+pub(in super::super) const OAUTH: &str = "a node checks OAuth tokens, but never logs in with one";
+pub(in super::super) const KEY_LOADS: &str = "after a failure, the next login loads the keys again";
 pub(in super::super) const KERBEROS: &str = "Kerberos (GSSAPI) is not supported";
 pub(in super::super) const TOKENS: &str = "delegation tokens are not supported";
 pub(in super::super) const JAVA: &str = "Java plug-ins are not supported";

@@ -3,7 +3,7 @@
 //! Each row: the property, why it has no effect, and its description.
 
 use super::super::super::BrokerDoc;
-use super::reasons::{JAVA, KERBEROS, OAUTH, OWN_CLUSTER, TOKENS};
+use super::reasons::{JAVA, KERBEROS, KEY_LOADS, OAUTH, OWN_CLUSTER, TOKENS};
 use super::{honoured, not_yet, partly};
 
 #[rustfmt::skip]
@@ -16,8 +16,8 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     not_yet("delegation.token.secret.key", TOKENS, "Secret key for creating and verifying delegation tokens. All nodes must use the same key."),
     not_yet("principal.builder.class", JAVA, "Class that derives the principal of a connection."),
     not_yet("sasl.client.callback.handler.class", JAVA, "SASL callback handler class for connections to other nodes."),
-    partly("sasl.enabled.mechanisms", "GSSAPI and OAUTHBEARER are refused; without a value, both SCRAM mechanisms are on; a change needs a restart", "SASL mechanisms that clients can use."),
-    partly("sasl.jaas.config", "only PLAIN's users are read from it; a change needs a restart", "JAAS login configuration for SASL, in the format of a JAAS file."),
+    partly("sasl.enabled.mechanisms", "GSSAPI is refused; without a value, both SCRAM mechanisms are on; a change needs a restart", "SASL mechanisms that clients can use."),
+    partly("sasl.jaas.config", "only PLAIN's users and OAUTHBEARER's `ssl.*` options are read from it; a change needs a restart", "JAAS login configuration for SASL, in the format of a JAAS file."),
     not_yet("sasl.kerberos.kinit.cmd", KERBEROS, "Path of the `kinit` command."),
     not_yet("sasl.kerberos.min.time.before.relogin", KERBEROS, "Minimum time between Kerberos logins, in milliseconds."),
     not_yet("sasl.kerberos.principal.to.local.rules", KERBEROS, "Rules that map Kerberos principals to short names. The first matching rule applies."),
@@ -36,8 +36,8 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     not_yet("sasl.login.retry.backoff.ms", OAUTH, "Initial wait between login attempts, in milliseconds. Doubles with each failure."),
     not_yet("sasl.mechanism.controller.protocol", OWN_CLUSTER, "SASL mechanism for connections to controllers."),
     not_yet("sasl.mechanism.inter.broker.protocol", OWN_CLUSTER, "SASL mechanism for connections between brokers."),
-    not_yet("sasl.oauthbearer.allow.unverified.audience", OAUTH, "Whether to accept tokens without checking their audience."),
-    not_yet("sasl.oauthbearer.allow.unverified.issuer", OAUTH, "Whether to accept tokens without checking their issuer."),
+    honoured("sasl.oauthbearer.allow.unverified.audience", "Whether to accept tokens without checking their audience."),
+    honoured("sasl.oauthbearer.allow.unverified.issuer", "Whether to accept tokens without checking their issuer."),
     not_yet("sasl.oauthbearer.assertion.algorithm", OAUTH, "Signature algorithm for assertions: `RS256` or `ES256`."),
     not_yet("sasl.oauthbearer.assertion.claim.aud", OAUTH, "Audience claim (`aud`) of assertions."),
     not_yet("sasl.oauthbearer.assertion.claim.exp.seconds", OAUTH, "How long an assertion is valid, in seconds."),
@@ -51,20 +51,20 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     not_yet("sasl.oauthbearer.assertion.template.file", OAUTH, "File with extra headers and claims for assertions."),
     not_yet("sasl.oauthbearer.client.credentials.client.id", OAUTH, "Client id for the OAuth client credentials grant."),
     not_yet("sasl.oauthbearer.client.credentials.client.secret", OAUTH, "Client secret for the OAuth client credentials grant."),
-    not_yet("sasl.oauthbearer.clock.skew.seconds", OAUTH, "Allowed clock difference between broker and identity provider, in seconds."),
-    not_yet("sasl.oauthbearer.expected.audience", OAUTH, "Accepted audiences. A token must contain one of them."),
-    not_yet("sasl.oauthbearer.expected.issuer", OAUTH, "Issuer that tokens must have."),
-    not_yet("sasl.oauthbearer.jwks.endpoint.refresh.ms", OAUTH, "How often to reload the keys that verify tokens, in milliseconds."),
-    not_yet("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", OAUTH, "Maximum wait between attempts to load the keys that verify tokens, in milliseconds."),
-    not_yet("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", OAUTH, "Initial wait between attempts to load the keys that verify tokens, in milliseconds. Doubles with each failure."),
-    not_yet("sasl.oauthbearer.jwks.endpoint.url", OAUTH, "URL or file with the keys that verify tokens (JWKS)."),
+    partly("sasl.oauthbearer.clock.skew.seconds", "at most an hour counts", "Allowed clock difference between broker and identity provider, in seconds."),
+    honoured("sasl.oauthbearer.expected.audience", "Accepted audiences. A token must contain one of them."),
+    honoured("sasl.oauthbearer.expected.issuer", "Issuer that tokens must have."),
+    honoured("sasl.oauthbearer.jwks.endpoint.refresh.ms", "How often to reload the keys that verify tokens, in milliseconds."),
+    not_yet("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", KEY_LOADS, "Maximum wait between attempts to load the keys that verify tokens, in milliseconds."),
+    not_yet("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", KEY_LOADS, "Initial wait between attempts to load the keys that verify tokens, in milliseconds. Doubles with each failure."),
+    honoured("sasl.oauthbearer.jwks.endpoint.url", "URL or file with the keys that verify tokens (JWKS)."),
     not_yet("sasl.oauthbearer.jwt.retriever.class", JAVA, "Class that obtains tokens."),
-    not_yet("sasl.oauthbearer.jwt.validator.class", JAVA, "Class that validates tokens."),
+    partly("sasl.oauthbearer.jwt.validator.class", "only the default and `BrokerJwtValidator` are accepted", "Class that validates tokens."),
     not_yet("sasl.oauthbearer.scope", OAUTH, "Scope to request from the identity provider."),
-    not_yet("sasl.oauthbearer.scope.claim.name", OAUTH, "Name of the claim that holds the scope."),
-    not_yet("sasl.oauthbearer.sub.claim.name", OAUTH, "Name of the claim that holds the subject."),
+    not_yet("sasl.oauthbearer.scope.claim.name", "rights come from ACLs, not from scopes", "Name of the claim that holds the scope."),
+    honoured("sasl.oauthbearer.sub.claim.name", "Name of the claim that holds the subject."),
     not_yet("sasl.oauthbearer.token.endpoint.url", OAUTH, "Token endpoint URL of the identity provider, or a file that contains a token."),
-    not_yet("sasl.server.callback.handler.class", JAVA, "SASL callback handler class for client connections."),
+    partly("sasl.server.callback.handler.class", "only Apache Kafka's `OAuthBearerValidatorCallbackHandler` is accepted, and it is optional", "SASL callback handler class for client connections."),
     partly("sasl.server.max.receive.size", "the limit is never above 8 KiB, which is enough for SCRAM and PLAIN", "Maximum size of a message from a client that hasn't authenticated yet, in bytes."),
     not_yet("security.inter.broker.protocol", OWN_CLUSTER, "Security protocol between brokers. Can't be combined with `inter.broker.listener.name`."),
     not_yet("security.providers", JAVA, "Classes that create Java security providers."),
