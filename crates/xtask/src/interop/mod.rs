@@ -25,6 +25,7 @@ mod programs;
 mod quotas;
 pub mod running;
 mod secure;
+mod sso;
 mod streams;
 mod swap;
 mod systems;
@@ -103,6 +104,7 @@ fn scenario(program: Program) -> Option<Scenario> {
         Program::Postgres => Some(postgres::run),
         Program::Quotas => Some(quotas::run),
         Program::Secure => Some(secure::run),
+        Program::Sso => Some(sso::run),
         Program::Streams => Some(streams::run),
         Program::Tls => Some(tls::run),
         Program::Verify => Some(verify::run),

@@ -60,6 +60,8 @@ pub enum Program {
     Permissions,
     /// What `server --secure` prints, and the commands for users, ACLs and quotas.
     Secure,
+    /// Single sign-on and OAUTHBEARER with a real identity provider.
+    Sso,
     /// Stores from keytool and OpenSSL, with Java, kcat and OpenSSL as clients.
     Tls,
 }
@@ -170,6 +172,7 @@ impl Program {
             Self::Attacks => "attacks",
             Self::Permissions => "permissions",
             Self::Secure => "secure",
+            Self::Sso => "sso",
             Self::Tls => "tls",
         }
     }
@@ -203,6 +206,7 @@ impl Program {
             | Self::Attacks
             | Self::Permissions
             | Self::Secure
+            | Self::Sso
             | Self::Tls => {
                 bail!("{} isn't a Kafka client", self.name())
             }
