@@ -6,6 +6,7 @@ use crate::error::Problem;
 use crate::options::{Config, OptionDef};
 use crate::sink::Sink;
 use crate::source::{Source, SourceOffset};
+use crate::trial::Trial;
 
 /// A class of connector.
 pub struct Connector {
@@ -23,6 +24,8 @@ pub struct Connector {
     /// The file or directory that it reads or writes on its worker's machine. In a cluster, its tasks stay on that machine.
     pub local_path: fn(&Config) -> Option<String>,
     pub guarantee: fn(&Config) -> Guarantee,
+    /// Without it, a trial covers only the converters and transforms of a sink.
+    pub trial: Option<Trial>,
     pub direction: Direction,
 }
 

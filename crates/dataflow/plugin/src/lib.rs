@@ -10,6 +10,7 @@ mod record;
 mod sink;
 mod source;
 mod stages;
+mod trial;
 
 pub use connector::{Connector, Context, Direction, Guarantee};
 pub use data::{Datum, Field, Kind, Schema, Value, logical};
@@ -20,6 +21,7 @@ pub use record::{Header, Record};
 pub use sink::{Commit, Origin, Partition, Position, Sink};
 pub use source::{Batch, Source, SourceOffset};
 pub use stages::{ConvertError, Converter, Part, Plugin, Predicate, Transform};
+pub use trial::{Finding, Sample, Trial, Tried};
 
 /// The result of an operation that waits. Each task has its own thread, so the future needn't be `Send`.
 pub type Pending<'a, T> = futures::future::LocalBoxFuture<'a, Result<T, Error>>;

@@ -19,6 +19,7 @@ pub(crate) mod postgres;
 pub(crate) mod server;
 pub(crate) mod sqlite;
 mod stored;
+pub(crate) mod survey;
 pub(crate) mod table;
 pub(crate) mod tables;
 

@@ -18,6 +18,7 @@ pub use database::dialect::Dialect;
 pub use database::plan::{Action, Change};
 pub use database::postgres::query_postgres;
 pub use database::server::{PostgresServer, ssl_mode, without_ssl_mode};
+pub use database::survey::Survey;
 pub use database::table::{RowColumn, Table};
 pub use database::tables::{Database, Permits};
 pub use error::{POSITIONS_VERSION, RefusedRow, SinkError, check_version};

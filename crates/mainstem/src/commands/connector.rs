@@ -31,7 +31,9 @@ pub(crate) async fn run(global: &Global, options: ConnectorOptions) -> Result<()
         ConnectorCommand::List => list(global, api).await,
         ConnectorCommand::Create { config, replace } => create(global, api, &config, replace).await,
         ConnectorCommand::Check(given) => {
-            config::validate(api, &config::read(&given)?).await?;
+            let config = config::read(&given)?;
+            config::validate(api, &config).await?;
+            config::try_out(api, &config).await;
             say(global, "the configuration is valid");
             Ok(())
         }
@@ -181,6 +183,7 @@ async fn create(
             .await?
         }
         (None, false) => {
+            config::try_out(api, &config).await;
             api.call(
                 Method::POST,
                 &["connectors"],

@@ -6,7 +6,7 @@ use mainstem_client::stored::Unreadable;
 use mainstem_client::{ClientError, ReadError, SendError, TransactionError};
 use mainstem_plugin::Problem;
 
-use crate::limits::REDRIVES_PER_USER;
+use crate::limits::{REDRIVES_PER_USER, TRIALS_MAX};
 
 /// Why a request fails.
 #[derive(Debug, thiserror::Error)]
@@ -58,6 +58,10 @@ pub(crate) enum RequestError {
         "You already have {REDRIVES_PER_USER} redrives that run or wait for your quota. Try again when one has ended"
     )]
     TooManyRedrives,
+    #[error("{TRIALS_MAX} trials are running. Try again when one has ended")]
+    TooManyTrials,
+    #[error("The trial ended without a result: {0}")]
+    Trial(std::io::Error),
     #[error(
         "Apache Kafka Connect wrote topic {topic} last, and its group {group} is still running. Stop it to move its connectors here, or start Mainstem with --connect-topics PREFIX"
     )]
@@ -96,7 +100,7 @@ impl RequestError {
             | Self::NoLogger(_)
             | Self::NoLevel(_) => StatusCode::NOT_FOUND,
             Self::Exists(_) | Self::Foreign { .. } | Self::Conflict => StatusCode::CONFLICT,
-            Self::TooManyRedrives => StatusCode::TOO_MANY_REQUESTS,
+            Self::TooManyRedrives | Self::TooManyTrials => StatusCode::TOO_MANY_REQUESTS,
             Self::Invalid(_)
             | Self::OtherName { .. }
             | Self::OtherClass { .. }
@@ -107,6 +111,7 @@ impl RequestError {
             | Self::Unsuitable { .. }
             | Self::Unreadable { .. }
             | Self::TimedOut(_)
+            | Self::Trial(_)
             | Self::Interrupted(_)
             | Self::Request(_)
             | Self::Read(_)

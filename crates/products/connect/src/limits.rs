@@ -39,3 +39,12 @@ pub(crate) const LAG_COUNT_TIME: Duration = Duration::from_millis(500);
 pub(crate) const WRITE_ATTEMPTS: usize = 20;
 /// Redrives of one user at a time. One that waits for its quota keeps its connections, even after its client has gone.
 pub(crate) const REDRIVES_PER_USER: usize = 8;
+/// Trials at a time. Each has a thread.
+pub(crate) const TRIALS_MAX: usize = 4;
+/// A trial reads this many topics, and this many records of each.
+pub(crate) const TRIAL_TOPICS: usize = 5;
+pub(crate) const TRIAL_RECORDS: usize = 20;
+/// One batch of such records after decompression.
+pub(crate) const TRIAL_UNPACK_BYTES: usize = 32 << 20;
+/// A whole trial. It ends before the console stops waiting for it.
+pub(crate) const TRIAL_TIME: Duration = Duration::from_secs(8);

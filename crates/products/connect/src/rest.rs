@@ -8,6 +8,7 @@ mod offsets;
 mod plugins;
 mod redrive;
 mod status;
+mod trial;
 
 use std::sync::Arc;
 
@@ -63,6 +64,7 @@ pub(crate) fn router(service: Arc<Service>) -> Router {
         .add(Manage, "/connectors/{name}/offsets", patch(offsets::patch))
         .add(Manage, "/connectors/{name}/offsets", delete(offsets::reset))
         // Kafka Connect doesn't have these.
+        .add(Manage, "/connector-trials", post(trial::run))
         .add(View, "/connectors/{name}/summary", get(status::summary))
         .add(View, "/connectors/{name}/redrive", get(redrive::progress))
         .add(Operate, "/connectors/{name}/redrive", post(redrive::run))

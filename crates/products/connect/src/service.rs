@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use mainstem_access::Rights;
 use mainstem_client::{Cluster, OffsetSpec};
 use mainstem_jobs::Host;
 use mainstem_jobs::team::Member;
@@ -73,6 +74,15 @@ impl Service {
             cluster: OnceCell::new(),
             topics: tokio::sync::Mutex::default(),
             options,
+        }
+    }
+
+    /// Its converters reach the registry with these rights.
+    pub(crate) fn environment_for(&self, rights: &Rights) -> Environment {
+        let registry = self.options.registry.as_ref();
+        Environment {
+            registry_url: registry.map(|registry| registry.url_for(rights)),
+            ..self.environment.clone()
         }
     }
 

@@ -10,6 +10,7 @@ mod outbox;
 mod sink;
 mod source;
 mod stages;
+pub(crate) mod trial;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

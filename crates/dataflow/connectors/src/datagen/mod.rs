@@ -8,7 +8,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use mainstem_plugin::{
-    Batch, Connector, Context, Direction, Error, Guarantee, Pending, Source, SourceOffset,
+    Batch, Connector, Context, Direction, Error, Guarantee, Pending, Source, SourceOffset, Trial,
+    Tried,
 };
 use serde_json::{Map, Value as Json};
 use tokio::time::Instant;
@@ -27,6 +28,17 @@ pub static CONNECTOR: Connector = Connector {
     tasks_max: |_| TASKS_MAX,
     local_path: |_| None,
     guarantee: |_| Guarantee::ExactlyOnce,
+    trial: Some(Trial {
+        scope: "The trial generates and transforms the first events.",
+        run: |context, _| {
+            Box::pin(async move {
+                Ok(Tried {
+                    records: start(&context, &[])?.poll().await?.records,
+                    ..Tried::default()
+                })
+            })
+        },
+    }),
     direction: Direction::Source(|context, offsets| {
         Box::pin(async move { start(&context, &offsets) })
     }),

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use mainstem_plugin::{
     BadRecord, Commit, Config, Connector, Direction, Error, Guarantee, Origin, Pending, Position,
-    Record, Sink,
+    Record, Sink, Trial, Tried,
 };
 use mainstem_stdx::Backoff;
 use reqwest::Method;
@@ -37,6 +37,17 @@ pub static CONNECTOR: Connector = Connector {
     tasks_max: |_| usize::MAX,
     local_path: |_| None,
     guarantee: |_| Guarantee::EffectivelyOnce,
+    trial: Some(Trial {
+        scope: "The trial builds the documents. It doesn't contact the server.",
+        run: |context, sample| {
+            Box::pin(async move {
+                let mut sink = start(context.config)?;
+                Ok(Tried::putting(sample, |origin, record| {
+                    sink.put(origin, record)
+                }))
+            })
+        },
+    }),
     direction: Direction::Sink(|context| Box::pin(async { start(context.config) })),
 };
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use mainstem_convert::java;
 use mainstem_plugin::{
     BadRecord, Commit, Connector, Context, Direction, Error, Guarantee, OptionDef, OptionType,
-    Origin, Pending, Position, Record, Sink, Value,
+    Origin, Pending, Position, Record, Sink, Trial, Tried, Value,
 };
 
 use super::{FileError, io_error, refuse_special};
@@ -28,6 +28,10 @@ pub static SINK: Connector = Connector {
     tasks_max: |_| usize::MAX,
     local_path: |config| Some(config.text("file").to_owned()),
     guarantee: |_| Guarantee::AtLeastOnce,
+    trial: Some(Trial {
+        scope: "The trial checks that the path is allowed. It doesn't open the file.",
+        run: |context, _| Box::pin(async move { permitted(&context).map(|_| Tried::default()) }),
+    }),
     direction: Direction::Sink(|context| Box::pin(async move { start(context) })),
 };
 

@@ -9,8 +9,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    Batch, Connector, Context, Datum, Direction, Error, Files, Guarantee, Kind, OptionDef,
-    OptionType, Pending, Problem, Record, Schema, Source, SourceOffset, Value,
+    Batch, Connector, Context, Datum, Direction, Error, Files, Finding, Guarantee, Kind, OptionDef,
+    OptionType, Pending, Problem, Record, Schema, Source, SourceOffset, Trial, Tried, Value,
 };
 use mainstem_stdx::text::{self, Encoding};
 use serde_json::{Map, Value as Json};
@@ -36,6 +36,19 @@ pub static SOURCE: Connector = Connector {
     tasks_max: |_| 1,
     local_path: |config| Some(config.text("file").to_owned()),
     guarantee: |_| Guarantee::ExactlyOnce,
+    trial: Some(Trial {
+        scope: "The trial reads and transforms the first lines.",
+        run: |context, _| {
+            Box::pin(async move {
+                let mut source = start(&context, &[])?;
+                Ok(Tried {
+                    records: source.poll().await?.records,
+                    findings: source.warning().into_iter().map(Finding::new).collect(),
+                    refused: Vec::new(),
+                })
+            })
+        },
+    }),
     direction: Direction::Source(|context, offsets| {
         Box::pin(async move { start(&context, &offsets) })
     }),

@@ -15,7 +15,7 @@ use std::time::Duration;
 use arrow_schema::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use mainstem_plugin::{
     BadRecord, Commit, Connector, Context, Datum, Direction, Error, Files, Guarantee, Origin,
-    Partition, Pending, Position, Problem, Record, Sink,
+    Partition, Pending, Position, Problem, Record, Sink, Trial, Tried,
 };
 use mainstem_sinks::{Lake, NewTable, PartitionField, SinkError, Target};
 
@@ -35,6 +35,19 @@ pub(crate) static CONNECTOR: Connector = Connector {
     tasks_max: |_| usize::MAX,
     local_path: |config| Catalog::read(config).ok()?.warehouse(),
     guarantee: |_| Guarantee::ExactlyOnce,
+    trial: Some(Trial {
+        scope: "The trial checks that the records are rows. It doesn't open the catalog.",
+        run: |_, sample| {
+            Box::pin(async move {
+                Ok(Tried::putting(sample, |_, record| {
+                    match record.value.value.is_null() {
+                        true => Ok(()),
+                        false => columns::check_row(&record.value),
+                    }
+                }))
+            })
+        },
+    }),
     direction: Direction::Sink(|context| Box::pin(start(context))),
 };
 

@@ -6,13 +6,14 @@ mod config;
 mod limits;
 mod mapper;
 mod shape;
+mod trial;
 mod url;
 
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    BadRecord, Commit, Connector, Context, Direction, Error, Guarantee, Origin, Partition, Pending,
-    Position, Record, Sink,
+    BadRecord, Commit, Config, Connector, Context, Direction, Error, Guarantee, Origin, Partition,
+    Pending, Position, Record, Sink,
 };
 use mainstem_sinks::{Database, Permits, SinkError};
 
@@ -40,6 +41,7 @@ pub(crate) static CONNECTOR: Connector = Connector {
         _ => None,
     },
     guarantee: |_| Guarantee::ExactlyOnce,
+    trial: Some(trial::TRIAL),
     direction: Direction::Sink(|context| Box::pin(start(context))),
 };
 
@@ -64,13 +66,17 @@ async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
     };
     Ok(Box::new(JdbcSink {
         database: database.map_err(failure)?,
-        permits: Permits {
-            may_create: config.boolean("auto.create"),
-            may_add_columns: config.boolean("auto.evolve"),
-        },
+        permits: permits(&config),
         mapper,
         buffer: Buffer::default(),
     }))
+}
+
+fn permits(config: &Config) -> Permits {
+    Permits {
+        may_create: config.boolean("auto.create"),
+        may_add_columns: config.boolean("auto.evolve"),
+    }
 }
 
 impl JdbcSink {

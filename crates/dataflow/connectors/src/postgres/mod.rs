@@ -29,7 +29,7 @@ mod table;
 mod tests;
 mod values;
 
-use mainstem_plugin::{Connector, Direction, Guarantee, Source};
+use mainstem_plugin::{Connector, Direction, Finding, Guarantee, Source, Trial, Tried};
 
 pub static CONNECTOR: Connector = Connector {
     class: "io.debezium.connector.postgresql.PostgresConnector",
@@ -43,6 +43,23 @@ pub static CONNECTOR: Connector = Connector {
         "always" | "when_needed" => Guarantee::AtLeastOnce,
         _ => Guarantee::ExactlyOnce,
     },
+    trial: Some(Trial {
+        scope: "The trial covers the login, the right to replicate, and wal_level.",
+        run: |context, _| {
+            Box::pin(async move {
+                let login = settings::Settings::new(&context.config)?.login(&context.files)?;
+                let mut queries = session::Session::for_queries(&login).await?;
+                let errors = [
+                    startup::check_server(&mut queries).await.err(),
+                    session::Session::for_replication(&login).await.err(),
+                ];
+                Ok(Tried {
+                    findings: errors.into_iter().flatten().map(Finding::new).collect(),
+                    ..Tried::default()
+                })
+            })
+        },
+    }),
     direction: Direction::Source(|context, offsets| {
         Box::pin(async move {
             let capture = source::Capture::start(&context, &offsets).await?;

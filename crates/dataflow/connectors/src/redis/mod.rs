@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use mainstem_plugin::{
     BadRecord, Commit, Config, Connector, Direction, Error, Guarantee, Origin, Pending, Position,
-    Record, Sink,
+    Record, Sink, Trial, Tried,
 };
 use redis::aio::{ConnectionLike, MultiplexedConnection};
 use redis::{AsyncConnectionConfig, Cmd, ErrorKind, RedisError, Value as Reply};
@@ -27,6 +27,17 @@ pub static CONNECTOR: Connector = Connector {
     tasks_max: |_| usize::MAX,
     local_path: |_| None,
     guarantee: |_| Guarantee::EffectivelyOnce,
+    trial: Some(Trial {
+        scope: "The trial covers the login, and the commands for the records.",
+        run: |context, sample| {
+            Box::pin(async move {
+                let mut sink = start(context.config).await?;
+                Ok(Tried::putting(sample, |origin, record| {
+                    sink.put(origin, record)
+                }))
+            })
+        },
+    }),
     direction: Direction::Sink(|context| Box::pin(start(context.config))),
 };
 

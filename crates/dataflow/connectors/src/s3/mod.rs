@@ -12,7 +12,8 @@ mod store;
 
 use futures::{StreamExt, TryStreamExt};
 use mainstem_plugin::{
-    BadRecord, Commit, Config, Connector, Direction, Error, Origin, Pending, Position, Record, Sink,
+    BadRecord, Commit, Config, Connector, Direction, Error, Origin, Pending, Position, Record,
+    Sink, Trial, Tried,
 };
 
 pub use client::{Client, aws_endpoint};
@@ -30,6 +31,17 @@ pub static CONNECTOR: Connector = Connector {
     tasks_max: |_| usize::MAX,
     local_path: |_| None,
     guarantee: config::guarantee,
+    trial: Some(Trial {
+        scope: "The trial assigns the records to files. It doesn't contact the bucket.",
+        run: |context, sample| {
+            Box::pin(async move {
+                let mut spans = Spans::new(&context.config)?;
+                Ok(Tried::putting(sample, |origin, record| {
+                    spans.put(&origin, record, now())
+                }))
+            })
+        },
+    }),
     direction: Direction::Sink(|context| Box::pin(start(context.config))),
 };
 

@@ -37,7 +37,7 @@ pub struct Table {
     pub(crate) name: String,
     /// The name in a statement.
     pub(super) quoted: String,
-    columns: Vec<RowColumn>,
+    pub(super) columns: Vec<RowColumn>,
     /// Indexes of the key's columns.
     pub(super) key: Vec<usize>,
     /// The columns that the database has. Empty if the table doesn't exist.

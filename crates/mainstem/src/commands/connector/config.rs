@@ -125,6 +125,25 @@ pub(super) async fn validate(api: &ConnectClient, config: &Value) -> Result<(), 
     }
 }
 
+/// Prints what a trial finds. These are only warnings, because a script may create the table or start the database later.
+pub(super) async fn try_out(api: &ConnectClient, config: &Value) {
+    let problems = match api.try_out(config).await {
+        Ok(trial) => trial.problems,
+        Err(error) => return warn(&format!("the connector wasn't tried: {error}")),
+    };
+    for problem in problems {
+        let fix: Vec<_> = problem
+            .fix
+            .iter()
+            .map(|(option, value)| format!("{option}={value}"))
+            .collect();
+        match fix.is_empty() {
+            true => warn(&problem.message),
+            false => warn(&format!("{}   ·   add: {}", problem.message, fix.join(" "))),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -25,7 +25,7 @@ impl Rejection {
         }
     }
 
-    fn explain(&self) -> String {
+    pub(super) fn explain(&self) -> String {
         let class = self.class.rsplit('.').next().unwrap_or_default();
         format!("{} ({}, {class})", self.cause, self.stage)
     }

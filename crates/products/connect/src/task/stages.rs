@@ -4,7 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    BadRecord, ConvertError, Converter, Datum, Error, Header, Predicate, Problem, Record, Transform,
+    BadRecord, ConvertError, Converter, Datum, Error, Header, Part, Predicate, Problem, Record,
+    Transform,
 };
 
 use super::letters::Rejection;
@@ -140,7 +141,22 @@ impl Stages {
         })
     }
 
-    fn transform(&mut self, mut record: Record) -> Result<Option<Record>, Rejection> {
+    /// Decodes only the key or the value, to see whether its converter fits.
+    pub(super) async fn decode(
+        &mut self,
+        part: Part,
+        stored: &mainstem_client::Record,
+    ) -> Result<Datum, Failure> {
+        let (stage, bytes) = match part {
+            Part::Key => (&mut self.key, &stored.key),
+            Part::Value => (&mut self.value, &stored.value),
+        };
+        stage
+            .decode_part(&stored.topic, bytes.as_deref(), stored)
+            .await
+    }
+
+    pub(super) fn transform(&mut self, mut record: Record) -> Result<Option<Record>, Rejection> {
         for Conditional {
             transform,
             predicate,

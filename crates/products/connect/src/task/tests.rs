@@ -112,6 +112,7 @@ const fn connector(class: &'static str, direction: Direction) -> Connector {
         tasks_max: |_| 1,
         local_path: |_| None,
         guarantee: |_| Guarantee::ExactlyOnce,
+        trial: None,
         direction,
     }
 }

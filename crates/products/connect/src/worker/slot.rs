@@ -12,7 +12,7 @@ use mainstem_stdx::lock;
 use crate::error::lines;
 use crate::metrics::TaskMetrics;
 use crate::ownership::{Audience, grants, rights_of};
-use crate::plan::{Environment, check};
+use crate::plan::check;
 use crate::service::Service;
 use crate::task::{Notes, Task, TaskError};
 use crate::topics::configs::{Definition, Target};
@@ -157,11 +157,7 @@ pub(crate) fn spawn(
             return Err(format!("its files are in {home}; send the request there"));
         }
         let rights = rights_of(&service.options, &definition).map_err(|error| error.to_string())?;
-        let registry = service.options.registry.as_ref();
-        let environment = Environment {
-            registry_url: registry.map(|registry| registry.url_for(&rights)),
-            ..service.environment.clone()
-        };
+        let environment = service.environment_for(&rights);
         let checked = check(&environment, &definition.properties);
         let plan = checked.plan.map_err(|problems| lines(&problems))?;
         for warning in checked.warnings {

@@ -9,7 +9,7 @@ use mainstem_stdx::HIDDEN;
 use serde_json::Value;
 
 /// Options with these beginnings can't send a secret elsewhere, or weaken its transport.
-const HARMLESS: &str = "tasks.max topic errors. transforms predicates batch. flush. linger. poll. rotate. retry. max. table. column. insert. pk. auto. delete. snapshot. behavior.";
+const HARMLESS: &str = "tasks.max topic errors. transforms predicates batch. flush. linger. poll. rotate. retry. max. table. column. insert. pk. auto. delete. snapshot. behavior. key.converter value.converter header.converter";
 
 pub type Properties = BTreeMap<String, String>;
 
@@ -146,6 +146,7 @@ mod tests {
         );
         for (option, value, is_kept) in [
             ("tasks.max", "2", true),
+            ("key.converter", "StringConverter", true),
             ("url", "x://evil", false),
             ("url", "x://[hidden]@evil", false),
             ("proxy", "evil", false),

@@ -77,6 +77,7 @@ static CACHE: Connector = Connector {
     tasks_max: |_| 1,
     local_path: |_| None,
     guarantee: |_| Guarantee::EffectivelyOnce,
+    trial: None,
     direction: Direction::Sink(|_| Box::pin(async { Ok(Box::<Cache>::default() as _) })),
 };
 
