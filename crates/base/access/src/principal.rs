@@ -36,6 +36,15 @@ impl Principal {
         Self(text.into())
     }
 
+    /// Some names stand for others in ACLs. The rights of a user with such a name would be theirs, too.
+    pub fn stands_for(&self) -> Option<&'static str> {
+        match self.name() {
+            "*" => Some("every user"),
+            "ANONYMOUS" => Some("every client without a login"),
+            _ => None,
+        }
+    }
+
     pub fn is_node(&self) -> bool {
         &*self.0 == NODE
     }

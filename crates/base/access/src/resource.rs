@@ -103,6 +103,13 @@ impl ResourceType {
         }
     }
 
+    /// Brokers store an ACL such as WRITE on a group, although no request ever checks it.
+    pub fn is_checked_for(self, operation: Operation) -> bool {
+        // DeleteTopics checks this one, but Kafka doesn't list it.
+        let deletes_topics = (operation, self) == (Operation::Delete, Self::Cluster);
+        operation == Operation::All || deletes_topics || self.operations().contains(&operation)
+    }
+
     /// The name in a sentence, such as `transactional id`.
     pub fn noun(self) -> &'static str {
         match self {

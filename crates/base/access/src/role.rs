@@ -66,6 +66,16 @@ impl Role {
         }
     }
 
+    /// The ACLs among `held` that must go when a principal gets this role: those of its other roles.
+    pub fn replaces(self, principal: &Principal, held: &[Acl]) -> Vec<Acl> {
+        let wanted = self.acls(principal);
+        let is_held = |acls: &Vec<Acl>| acls.iter().all(|acl| held.contains(acl));
+        let roles = Self::VARIANTS.iter().map(|role| role.acls(principal));
+        let earlier: Vec<Acl> = roles.filter(is_held).flatten().collect();
+        let is_replaced = |acl: &&Acl| earlier.contains(acl) && !wanted.contains(acl);
+        held.iter().filter(is_replaced).cloned().collect()
+    }
+
     /// The highest role whose ACLs are all among `acls`.
     pub fn recognize(principal: &Principal, acls: &[Acl]) -> Option<Self> {
         let is_held = |role: &Self| role.acls(principal).iter().all(|acl| acls.contains(acl));

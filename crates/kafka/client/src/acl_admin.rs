@@ -41,6 +41,14 @@ impl Cluster {
         Ok(acls)
     }
 
+    /// Like [`Self::acls`], but `None` if the cluster has no authorizer.
+    pub async fn acls_if_any(&self, filter: &AclFilter) -> Result<Option<Vec<Acl>>, ClientError> {
+        match self.acls(filter).await {
+            Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(None),
+            other => other.map(Some),
+        }
+    }
+
     /// Creates ACLs in one request. Those that exist stay as they are.
     pub async fn create_acls(&self, acls: &[Acl]) -> Result<(), ClientError> {
         let creations = acls.iter().map(|acl| AclCreation {

@@ -22,6 +22,8 @@ use crate::{ClientError, Cluster};
 
 /// The protocol's code for a value that comes from the built-in default.
 const SOURCE_DEFAULT: i8 = 5;
+/// The same for a topic's own value.
+const SOURCE_TOPIC: i8 = 1;
 /// The first version of DescribeCluster that lists fenced brokers (KIP-1073).
 const WITH_FENCED: i16 = 2;
 /// How long a node may take to accept a connection while no quorum can fence it.
@@ -47,6 +49,8 @@ pub struct ConfigEntry {
     pub value: Option<String>,
     /// The default that is built in, when the broker names it.
     pub default: Option<String>,
+    /// The value that applies if a topic's own is removed, when the broker names it.
+    pub inherited: Option<String>,
     /// Where the value comes from, in a word or two.
     pub source: &'static str,
     /// True when nobody has set it.
@@ -159,7 +163,7 @@ impl ConfigTarget {
 
 fn source(code: i8) -> &'static str {
     match code {
-        1 => "topic",
+        SOURCE_TOPIC => "topic",
         2 => "broker",
         3 => "all brokers",
         4 => "start of the node",
@@ -174,7 +178,9 @@ fn entry(config: DescribeConfigsResourceResult) -> ConfigEntry {
         .iter()
         .find(|synonym| synonym.source == SOURCE_DEFAULT);
     let default = built_in.and_then(|synonym| synonym.value.clone());
+    let inherited = config.synonyms.iter().find(|it| it.source != SOURCE_TOPIC);
     ConfigEntry {
+        inherited: inherited.and_then(|it| it.value.clone()).map(String::from),
         name: config.name.to_string(),
         default: default.map(String::from),
         value: config.value.map(String::from),

@@ -12,6 +12,7 @@
 #![warn(missing_docs)]
 
 mod acl_admin;
+mod acl_settings;
 mod admin;
 mod assign;
 mod cluster;
@@ -45,6 +46,7 @@ mod user_admin;
 mod versions;
 pub mod when;
 
+pub use acl_settings::{AclSettings, OPEN_BY_DEFAULT, SUPER_USERS};
 pub use admin::{ConfigChange, NewTopic, PartitionDetail, TopicDetail};
 pub use assign::RangeAssignor;
 pub use cluster::Cluster;

@@ -4,8 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_protocol::messages::ListOffsetsRequest;
+use mainstem_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsTopic,
+};
 use mainstem_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use mainstem_protocol::messages::{DeleteRecordsRequest, ListOffsetsRequest};
 use mainstem_protocol::{ErrorCode, Str};
 
 use crate::admin::check;
@@ -107,6 +110,33 @@ impl Cluster {
         failure
             .filter(|_| offsets.is_empty())
             .map_or(Ok(offsets), Err)
+    }
+
+    /// Moves the log start offset of a partition, which deletes the records before it.
+    pub async fn delete_records(
+        &self,
+        topic: &str,
+        partition_index: i32,
+        offset: i64,
+    ) -> Result<(), ClientError> {
+        let attempt = || async {
+            let request = |_| DeleteRecordsRequest {
+                topics: vec![DeleteRecordsTopic {
+                    name: Str::from(topic),
+                    partitions: vec![DeleteRecordsPartition {
+                        partition_index,
+                        offset,
+                    }],
+                }],
+                timeout_ms: 30_000,
+            };
+            let response = self.ask_leader(topic, partition_index, request).await?;
+            let result = response.topics.first().and_then(|it| it.partitions.first());
+            let code = result.map_or(ErrorCode::UnknownServerError.code(), |it| it.error_code);
+            check(&format!("{topic}-{partition_index}"), code, None)
+                .inspect_err(|_| self.forget(topic))
+        };
+        retry(self.deadline(), attempt).await
     }
 
     /// One ListOffsets request; `places` stand in the order of their topics. Offset -1 where there is none.

@@ -55,6 +55,24 @@ impl Cluster {
         entity: &QuotaEntity,
         changes: &[(String, Option<f64>)],
     ) -> Result<(), ClientError> {
+        self.send_quotas(entity, changes, false).await
+    }
+
+    /// Fails if [`Self::alter_quotas`] would. It changes nothing.
+    pub async fn check_quotas(
+        &self,
+        entity: &QuotaEntity,
+        changes: &[(String, Option<f64>)],
+    ) -> Result<(), ClientError> {
+        self.send_quotas(entity, changes, true).await
+    }
+
+    async fn send_quotas(
+        &self,
+        entity: &QuotaEntity,
+        changes: &[(String, Option<f64>)],
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
         let entity = entity.iter().map(|(kind, name)| EntityData {
             entity_type: Str::from(kind),
             entity_name: name.as_ref().map(Str::from),
@@ -70,7 +88,7 @@ impl Cluster {
         };
         let request = AlterClientQuotasRequest {
             entries: vec![entry],
-            validate_only: false,
+            validate_only,
         };
         let asked = self.ask_controller(request, |response| {
             response.entries.first().map_or(0, |one| one.error_code)

@@ -1,13 +1,12 @@
 //! `mainstem acl …`: ACLs, on Mainstem and on Apache Kafka.
 
 mod check;
-mod settings;
 
 use mainstem_access::{
     Acl, AclFilter, Host, Operation, Pattern, PatternFilter, PatternType, Permission, Principal,
     ResourceType, Role,
 };
-use mainstem_client::Cluster;
+use mainstem_client::{AclSettings, Cluster};
 use serde_json::json;
 
 use super::connect;
@@ -15,7 +14,6 @@ use crate::cli::{AclCommand, Global, RuleOptions, spelled};
 use crate::confirm::confirm;
 use crate::failure::Failure;
 use crate::output::{self, Column, rows, say};
-pub(super) use settings::Settings;
 
 pub(crate) async fn run(global: &Global, command: AclCommand) -> Result<(), Failure> {
     let cluster = connect(global).await?;
@@ -76,11 +74,8 @@ impl RuleOptions {
     }
 }
 
-/// Brokers store an ACL such as WRITE on a group, although no request ever checks it.
 fn check_operation(operation: Operation, kind: ResourceType) -> Result<(), Failure> {
-    // DeleteTopics checks this one, but Kafka doesn't list it.
-    let deletes_topics = (operation, kind) == (Operation::Delete, ResourceType::Cluster);
-    if operation == Operation::All || deletes_topics || kind.operations().contains(&operation) {
+    if kind.is_checked_for(operation) {
         return Ok(());
     }
     let known = kind.operations().iter().map(|known| spelled(known.name()));
@@ -124,7 +119,10 @@ async fn add(global: &Global, cluster: &Cluster, acls: &[Acl]) -> Result<(), Fai
 }
 
 async fn create(cluster: &Cluster, acls: &[Acl]) -> Result<(), Failure> {
-    let warnings = Settings::of(cluster).await?.closing(cluster, acls).await?;
+    let warnings = AclSettings::of(cluster)
+        .await?
+        .closing(cluster, acls)
+        .await?;
     cluster.create_acls(acls).await?;
     warnings.iter().for_each(|warning| output::warn(warning));
     Ok(())
@@ -137,13 +135,8 @@ pub(super) async fn give_role(
     who: &Principal,
     role: Role,
 ) -> Result<(), Failure> {
-    let mut held = cluster.acls(&of_principal(who)).await?;
-    let wanted = role.acls(who);
-    let is_held = |acls: &Vec<Acl>| acls.iter().all(|acl| held.contains(acl));
-    let roles = Role::VARIANTS.iter().map(|role| role.acls(who));
-    let earlier: Vec<Acl> = roles.filter(is_held).flatten().collect();
-    held.retain(|acl| earlier.contains(acl) && !wanted.contains(acl));
-    create(cluster, &wanted).await?;
+    let held = role.replaces(who, &cluster.acls(&of_principal(who)).await?);
+    create(cluster, &role.acls(who)).await?;
     if !held.is_empty() {
         cluster.delete_acls(&held).await?;
     }
@@ -186,7 +179,10 @@ pub(super) async fn delete(
     acls: &[Acl],
 ) -> Result<(), Failure> {
     // Ask first: the user may be about to lose the right to.
-    let warnings = Settings::of(cluster).await?.opening(cluster, acls).await?;
+    let warnings = AclSettings::of(cluster)
+        .await?
+        .opening(cluster, acls)
+        .await?;
     cluster.delete_acls(acls).await?;
     say(global, &format!("deleted {}", counted(acls)));
     warnings.iter().for_each(|warning| output::warn(warning));

@@ -1,8 +1,7 @@
 //! `mainstem user …`: SCRAM users, on Mainstem and on Apache Kafka.
 
 use mainstem_access::{Acl, AclFilter, Principal, Role};
-use mainstem_client::{Cluster, UserDetail};
-use mainstem_protocol::ErrorCode;
+use mainstem_client::{AclSettings, Cluster, UserDetail};
 use mainstem_security::sasl::random_password;
 use mainstem_stdx::nearest;
 use serde_json::json;
@@ -56,7 +55,7 @@ async fn create(
     // A role needs an authorizer. Fail before anything is created.
     let earlier = match role {
         Some(_) => Some(cluster.acls(&acl::of_principal(&principal)).await?),
-        None => acls_if_any(cluster, &acl::of_principal(&principal)).await?,
+        None => cluster.acls_if_any(&acl::of_principal(&principal)).await?,
     };
     set_password(global, cluster, name, password).await?;
     say(global, &format!("user {name} created"));
@@ -77,12 +76,9 @@ async fn create(
     Ok(())
 }
 
-/// Some names stand for others in ACLs. The rights of such a user would be theirs, too.
 fn check_name(name: &str) -> Result<(), Failure> {
-    let others = match name {
-        "*" => "every user",
-        "ANONYMOUS" => "every client without a login",
-        _ => return Ok(()),
+    let Some(others) = Principal::user(name).stands_for() else {
+        return Ok(());
     };
     Err(Failure::with_hint(
         format!("in ACLs, \"{name}\" stands for {others}"),
@@ -115,14 +111,6 @@ async fn set_password(
     }
 }
 
-/// `None` if the cluster has no authorizer.
-async fn acls_if_any(cluster: &Cluster, filter: &AclFilter) -> Result<Option<Vec<Acl>>, Failure> {
-    match cluster.acls(filter).await {
-        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(None),
-        other => Ok(Some(other?)),
-    }
-}
-
 async fn list(global: &Global, cluster: &Cluster) -> Result<(), Failure> {
     let users = cluster.users().await?;
     if users.is_empty() {
@@ -131,9 +119,9 @@ async fn list(global: &Global, cluster: &Cluster) -> Result<(), Failure> {
             "there are no users yet   ·   create one: mainstem user create NAME",
         );
     }
-    let acls = acls_if_any(cluster, &AclFilter::default()).await?;
+    let acls = cluster.acls_if_any(&AclFilter::default()).await?;
     let acls = acls.unwrap_or_default();
-    let super_users = acl::Settings::of(cluster).await?.policy.super_users;
+    let super_users = AclSettings::of(cluster).await?.policy.super_users;
     let columns = [
         Column("USER", "user", false),
         Column("ROLE", "role", false),
@@ -167,7 +155,7 @@ async fn delete(
 ) -> Result<(), Failure> {
     let user = existing(cluster, name).await?;
     let filter = acl::of_principal(&Principal::user(name));
-    let acls = acls_if_any(cluster, &filter).await?.unwrap_or_default();
+    let acls = cluster.acls_if_any(&filter).await?.unwrap_or_default();
     confirm(global, &format!("delete user {name}")).await?;
     let question = format!("also remove its {}", acl::counted(&acls));
     let removes = !acls.is_empty() && !keep_acls && agrees(global, &question).await?;

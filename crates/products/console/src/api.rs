@@ -1,7 +1,10 @@
 //! The API, one module per resource.
 
+mod access;
+mod actions;
 mod alerts;
 mod cluster;
+mod config;
 mod connectors;
 mod counts;
 mod dead_letters;
@@ -26,11 +29,14 @@ use serde_json::Value;
 
 use crate::assets;
 use crate::http::{ApiError, Json, Routes};
-pub(crate) use login::LOGIN;
+pub(crate) use login::LOGIN_PATHS;
 
 const RESOURCES: &[fn(Routes) -> Routes] = &[
+    access::routes,
+    actions::routes,
     alerts::routes,
     cluster::routes,
+    config::routes,
     connectors::routes,
     counts::routes,
     dead_letters::routes,

@@ -71,6 +71,13 @@ pub const STATEMENTS_MAX: usize = 16;
 pub const ROWS_PART_BYTES: usize = 64 << 10;
 /// One row of a result. As text it can be six times as large, and several wait for a slow client.
 pub const RESULT_ROW_BYTES_MAX: usize = 8 << 20;
+/// Results that are made or sent as files at once, and the size of each.
+pub const RESULT_FILES_MAX: usize = 4;
+pub const RESULT_FILE_BYTES_MAX: usize = 1 << 30;
+/// A larger file waits on disk.
+pub const RESULT_FILE_MEMORY_BYTES: usize = 8 << 20;
+/// The warnings in a file's header. By default, nginx allows 4 KiB for all headers.
+pub const RESULT_WARNINGS_BYTES: usize = 3_000;
 /// Parts that may wait for a slow client.
 pub const PARTS_AHEAD: usize = 4;
 /// How often a query reports its progress.
@@ -93,12 +100,17 @@ pub const SCAN_PROGRESS: Duration = Duration::from_millis(200);
 pub const PAGE_RECORDS: usize = 100;
 pub const PAGE_RECORDS_MAX: usize = 500;
 pub const FILTER_BYTES_MAX: usize = 1024;
+/// Parentheses and `NOT` within each other.
+pub const FILTER_DEPTH_MAX: usize = 16;
 /// A search reads a partition in windows. They grow until they hold about this much.
 pub const WINDOW_BYTES: usize = 2 << 20;
 pub const WINDOW_OFFSETS_FIRST: i64 = 16;
 pub const WINDOW_OFFSETS_MAX: i64 = 1 << 15;
 /// Unjudged records after its cursor that a search remembers. The next page counts any others again.
 pub const UNJUDGED_AHEAD_MAX: usize = 1 << 16;
+
+/// A part of a download ends after reading or writing this much.
+pub const EXPORT_PART_BYTES: usize = 1 << 20;
 
 pub const TAILS_MAX: usize = 128;
 /// Records that a tail sends per tick.

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use crate::limits::ViewLimits;
 pub(crate) use decoder::Decoder;
-pub(crate) use payload::{Decoded, Payload};
+pub(crate) use payload::{Decoded, Payload, PayloadFormat};
 
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub(crate) struct RecordView {

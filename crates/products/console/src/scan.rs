@@ -11,10 +11,9 @@ mod spans;
 use crate::error::ApiError;
 use crate::limits::{LIST_VIEW, UNJUDGED_AHEAD_MAX};
 use crate::record::{Decoder, RecordView};
-use filter::Verdict;
 use merge::{Merge, Window};
 
-pub(crate) use filter::Filter;
+pub(crate) use filter::{Filter, Verdict};
 pub(crate) use merge::RecordOrder;
 pub(crate) use readers::{Readers, Source};
 pub(crate) use spans::Spans;

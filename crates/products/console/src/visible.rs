@@ -51,6 +51,8 @@ impl Visible<'_> {
                 .collect(),
             jobs: all.jobs.iter().filter(|it| self.job(it)).cloned().collect(),
             connectors: connectors.cloned().collect(),
+            // A name shows only together with a visible member.
+            applied: all.applied.clone(),
             health: health.map(|it| self.of_health(it)),
             failures: failures.collect(),
         }

@@ -12,11 +12,12 @@ use std::collections::HashMap;
 use std::fmt::Display;
 
 use mainstem_client::when::now_ms;
-use mainstem_client::{ClientError, Cluster, ClusterDetail, ClusterOptions, LogUsage};
+use mainstem_client::{ClientError, Cluster, ClusterDetail, ClusterOptions, LogTable, LogUsage};
 use mainstem_sql::SqlError;
 
 use crate::MonitorOptions;
 use crate::connect::{ConnectClient, ConnectError, ConnectorCollector};
+use crate::flow::{AppliedPipeline, PIPELINES};
 use crate::jobs::JobCollector;
 use crate::lag::time_to_cover;
 use crate::limits::{DISK_WINDOW_MS, PART_TIMEOUT, REQUEST_TIMEOUT};
@@ -37,6 +38,8 @@ pub struct Collector {
     groups: GroupCollector,
     /// With the id of the topic of definitions that it follows.
     jobs: Option<(String, JobCollector)>,
+    /// The table of applied pipelines, with the id of its topic.
+    applied: Option<(String, LogTable)>,
     connectors: Option<Result<ConnectorCollector, ConnectError>>,
     connect_configs: Option<String>,
     scraper: Option<Scraper>,
@@ -79,6 +82,7 @@ impl Collector {
             topics: TopicCollector::default(),
             groups: GroupCollector::default(),
             jobs: None,
+            applied: None,
             connectors: options.connect_url.as_deref().map(connectors),
             connect_configs: options.connect_configs.clone(),
             scraper: options.metrics_url.clone().map(scraper),
@@ -146,6 +150,9 @@ impl Collector {
                 .await
                 .unwrap_or_default();
         }
+        if let Some(topic) = snapshot.topic(PIPELINES) {
+            snapshot.applied = self.applied(&topic.id).await.unwrap_or_default();
+        }
         let configs = self.connect_configs.as_ref();
         if let Some(connectors) = &mut self.connectors
             && configs.is_none_or(|topic| snapshot.topic(topic).is_some())
@@ -173,6 +180,19 @@ impl Collector {
         let jobs = collector.collect(at_ms).await?;
         self.jobs = Some((topic_id.to_owned(), collector));
         Ok(jobs)
+    }
+
+    /// `None` if the table can't be read. No figure is missing then: pipelines are only named after their stages.
+    async fn applied(&mut self, topic_id: &str) -> Option<Vec<AppliedPipeline>> {
+        let table = match self.applied.take() {
+            Some((id, table)) if id == topic_id && table.position().is_ok() => table,
+            _ => tokio::time::timeout(PART_TIMEOUT, LogTable::open(&self.cluster, PIPELINES))
+                .await
+                .ok()?
+                .ok()?,
+        };
+        let (_, table) = self.applied.insert((topic_id.to_owned(), table));
+        Some(AppliedPipeline::all(table))
     }
 
     fn nodes(&mut self, at_ms: i64, cluster: &ClusterDetail, usage: &LogUsage) -> Vec<Node> {

@@ -1,5 +1,6 @@
 //! The flow of records as a graph, and its connected parts: the pipelines.
 
+mod applied;
 mod edges;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,9 +9,10 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::model::{Connector, ConnectorKind, Job, JobKind, JobOutput};
+pub use applied::{AppliedPipeline, PIPELINE_KEY, PIPELINES};
 pub use edges::edges;
 
-/// The kinds of nodes. Earlier ones make better names for a pipeline.
+/// The kinds of nodes. Earlier ones make better names for a pipeline, and decide whose an edge is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FlowKind {
@@ -129,8 +131,31 @@ impl FlowEdge {
     }
 }
 
-/// Splits a flow into pipelines. Producers and external systems don't connect them: unrelated programs share client ids and databases.
-pub fn pipelines(edges: &[FlowEdge]) -> Vec<Pipeline> {
+/// Splits a flow into the applied pipelines, and the connected parts of the rest.
+pub fn pipelines(mut edges: Vec<FlowEdge>, applied: &[AppliedPipeline]) -> Vec<Pipeline> {
+    let mut found: Vec<_> = applied
+        .iter()
+        .filter_map(|it| it.take(&mut edges))
+        .collect();
+    let taken = found.iter().map(|it| it.name.clone()).collect();
+    for part in connected_parts(&edges, taken) {
+        // The producers of a topic that only an applied pipeline reads are no pipeline of their own.
+        let is_fed = |pipeline: &&mut Pipeline| {
+            part.edges.iter().all(|edge| {
+                edge.from.kind == FlowKind::Producer
+                    && pipeline.nodes().any(|node| *node == edge.to)
+            })
+        };
+        match found.iter_mut().find(is_fed) {
+            Some(pipeline) => pipeline.edges.extend(part.edges),
+            None => found.push(part),
+        }
+    }
+    found
+}
+
+/// Producers and external systems don't connect parts: unrelated programs share client ids and databases.
+fn connected_parts(edges: &[FlowEdge], mut taken: BTreeSet<String>) -> Vec<Pipeline> {
     let mut unvisited: BTreeMap<&FlowNode, Vec<usize>> = BTreeMap::new();
     for (at, edge) in edges.iter().enumerate() {
         for node in [&edge.from, &edge.to] {
@@ -139,7 +164,7 @@ pub fn pipelines(edges: &[FlowEdge]) -> Vec<Pipeline> {
             }
         }
     }
-    let (mut found, mut taken) = (Vec::new(), BTreeSet::new());
+    let mut found = Vec::new();
     while let Some((first, mut queue)) = unvisited.pop_first() {
         let mut part = BTreeSet::new();
         while let Some(at) = queue.pop() {
@@ -184,12 +209,30 @@ mod tests {
             (View, "retry", Topic, "loop"),
             (Producer, "rdkafka", Topic, "retry"),
         ];
-        let found =
-            pipelines(&edges.map(|(a, from, b, to)| FlowEdge::new(a.node(from), b.node(to), None)));
-        let found: Vec<_> = found
-            .iter()
-            .map(|part| (part.name.as_str(), part.edges.len()))
-            .collect();
-        assert_eq!(found, [(status, 5), ("retry", 2), ("retry-2", 1)]);
+        let edges = edges.map(|(a, from, b, to)| FlowEdge::new(a.node(from), b.node(to), None));
+        let split = |members: &[FlowNode]| {
+            let applied = AppliedPipeline {
+                name: "shop".to_owned(),
+                members: members.iter().cloned().collect(),
+            };
+            let found = pipelines(edges.to_vec(), &[applied]).into_iter();
+            found
+                .map(|part| format!("{} {}", part.name, part.edges.len()))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(
+            split(&[]),
+            ["order_payment_status 5", "retry 2", "retry-2 1"]
+        );
+        // The sink reads the pipeline's topic, but isn't a member.
+        let members = [
+            View.node(status),
+            Topic.node(status),
+            View.node("payment_counts"),
+        ];
+        assert_eq!(
+            split(&members),
+            ["shop 4", "retry 2", "lake 1", "retry-2 1"]
+        );
     }
 }

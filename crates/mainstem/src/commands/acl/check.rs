@@ -5,12 +5,11 @@ use std::net::Ipv4Addr;
 use mainstem_access::{
     Acl, AclSet, Caller, Operation, Pattern, Policy, Resource, ResourceType, Verdict,
 };
-use mainstem_client::Cluster;
+use mainstem_client::{AclSettings, Cluster, OPEN_BY_DEFAULT, SUPER_USERS};
 use mainstem_protocol::ErrorCode;
 use serde_json::json;
 
-use super::settings::{OPEN_BY_DEFAULT, SUPER_USERS};
-use super::{Settings, applying_to, check_operation, is_for};
+use super::{applying_to, check_operation, is_for};
 use crate::cli::{CheckOptions, Global};
 use crate::failure::Failure;
 use crate::output::{print, say};
@@ -45,7 +44,7 @@ pub(super) async fn run(
     if is_granted_by_cluster(options) {
         acls.extend(cluster.acls(&applying_to(&Pattern::cluster())).await?);
     }
-    let (acls, settings) = (AclSet::from_iter(acls), Settings::of(cluster).await?);
+    let (acls, settings) = (AclSet::from_iter(acls), AclSettings::of(cluster).await?);
     let verdict = decide(&settings.policy, &acls, options);
     for name in &settings.hidden {
         let matters = match *name {

@@ -83,6 +83,12 @@ pub(super) fn routes(routes: Routes) -> Routes {
             "List the options of a configuration with their problems. Stores nothing.",
             form::validate,
         )
+        .post(
+            "/api/connector-plugins/try",
+            Need::Delegated,
+            "Try a configuration on a few records. Stores nothing.",
+            form::try_out,
+        )
 }
 
 #[derive(Serialize, JsonSchema)]

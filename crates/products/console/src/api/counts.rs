@@ -22,6 +22,8 @@ struct Counts {
     /// Without the internal topics.
     topics: usize,
     groups: Option<usize>,
+    /// Without Mainstem's own.
+    user_groups: Option<usize>,
     jobs: Option<usize>,
     connectors: Option<usize>,
     nodes: usize,
@@ -34,6 +36,14 @@ async fn counts(console: UserConsole) -> Result<Json<Counts>, ApiError> {
     Ok(Json(Counts {
         topics: snapshot.topics.iter().filter(|it| !it.is_internal).count(),
         groups: known(Part::Groups, snapshot.groups.len()),
+        user_groups: known(
+            Part::Groups,
+            snapshot
+                .groups
+                .iter()
+                .filter(|it| !it.is_internal())
+                .count(),
+        ),
         jobs: known(Part::Jobs, snapshot.jobs.len()),
         connectors: known(Part::Connectors, snapshot.connectors.len()).filter(|_| has_connect),
         nodes: snapshot.nodes.len(),

@@ -52,6 +52,8 @@ pub(super) fn routes(routes: Routes) -> Routes {
 struct GroupListQuery {
     /// Parts of names and comparisons, such as `billing behind>1m members=0`.
     q: String,
+    /// With `false`, Mainstem's own groups are left out, unless they have a problem.
+    internal: Option<bool>,
     /// `name` or a field of the filter, with `-` for descending order. By default, the most urgent group comes first.
     sort: Option<String>,
     /// The rows to leave out at the start.
@@ -65,6 +67,8 @@ struct GroupList {
     /// Forecasts count from this time.
     at_ms: i64,
     total: usize,
+    /// Mainstem's own groups that the query leaves out.
+    hidden: usize,
     matching: usize,
     /// The matching group that loses data first, or else the one that is furthest behind.
     worst: Option<GroupRow>,
@@ -91,9 +95,9 @@ struct GroupView {
 
 /// The job or connector that reports its progress in a group.
 #[derive(Serialize, JsonSchema)]
-struct GroupOwner {
-    kind: SubjectKind,
-    name: String,
+pub(super) struct GroupOwner {
+    pub(super) kind: SubjectKind,
+    pub(super) name: String,
 }
 
 async fn list(
@@ -110,11 +114,15 @@ async fn list(
         .groups
         .iter()
         .map(|group| GroupRow::new(group, troubled.get(group.name.as_str()).copied()));
-    let rows = select(rows.collect(), &query.q, query.sort.as_deref())?;
+    let mut rows: Vec<_> = rows.collect();
+    rows.retain(|row| query.internal != Some(false) || !row.is_internal || row.problem.is_some());
+    let total = rows.len();
+    let rows = select(rows, &query.q, query.sort.as_deref())?;
     let known = rows.iter().filter(|row| row.lag.behind_seconds.is_some());
     Ok(Json(GroupList {
         at_ms: snapshot.at_ms,
-        total: snapshot.groups.len(),
+        total,
+        hidden: snapshot.groups.len() - total,
         matching: rows.len(),
         worst: known.min_by_key(|row| urgency(&row.lag, 0.001)).cloned(),
         skip: query.skip.min(rows.len()),
@@ -153,7 +161,7 @@ pub(super) fn worst_topic(group: &Group) -> Option<&GroupTopic> {
         .min_by_key(|read| urgency(&read.lag, 1.0))
 }
 
-fn owner(snapshot: &Snapshot, group: &str) -> Option<GroupOwner> {
+pub(super) fn owner(snapshot: &Snapshot, group: &str) -> Option<GroupOwner> {
     let owner = |kind, name: &str| GroupOwner {
         kind,
         name: name.to_owned(),
@@ -168,7 +176,7 @@ fn owner(snapshot: &Snapshot, group: &str) -> Option<GroupOwner> {
     Some(owner(SubjectKind::Connector, &sink.name))
 }
 
-fn find<'a>(snapshot: &'a Snapshot, name: &str) -> Result<&'a Group, ApiError> {
+pub(super) fn find<'a>(snapshot: &'a Snapshot, name: &str) -> Result<&'a Group, ApiError> {
     if let Some(group) = snapshot.group(name) {
         return Ok(group);
     }

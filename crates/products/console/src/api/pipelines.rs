@@ -69,7 +69,7 @@ async fn list(
     Query(filter): Query<PipelineFilter>,
 ) -> Result<Json<PipelineList>, ApiError> {
     let (snapshot, alerts) = (console.snapshot().await?, console.active_alerts());
-    let all = flow::pipelines(&console.edges(&snapshot));
+    let all = flow::pipelines(console.edges(&snapshot), &snapshot.applied);
     let summarize =
         |pipeline| PipelineSummary::new(pipeline, &stages(pipeline, &snapshot, &alerts));
     let mut pipelines: Vec<_> = all
@@ -103,7 +103,10 @@ async fn describe(
     Path(PipelinePath { pipeline: name }): Path<PipelinePath>,
 ) -> Result<Json<PipelineFlow>, ApiError> {
     let snapshot = console.snapshot().await?;
-    let (all, gaps) = (flow::pipelines(&console.edges(&snapshot)), gaps(&snapshot));
+    let (all, gaps) = (
+        flow::pipelines(console.edges(&snapshot), &snapshot.applied),
+        gaps(&snapshot),
+    );
     // A new job can rename a pipeline. Its old name still belongs to one of its stages.
     let renamed = || {
         all.iter()

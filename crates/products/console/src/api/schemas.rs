@@ -186,16 +186,14 @@ async fn show(
         shown: describe(&console, &found).await?,
         versions,
         text: found.source.indented(),
-        referenced_by: referrers(&registry, &found).await.ok(),
+        referenced_by: referrers(&registry, &subject, found.version).await.ok(),
         references: found.source.references.into_iter().map(reference).collect(),
     }))
 }
 
 async fn describe(console: &UserConsole, found: &Registered) -> Result<SubjectVersion, ApiError> {
     let snapshot = console.snapshot().await?;
-    let topic = ["-value", "-key"]
-        .iter()
-        .find_map(|part| found.subject.strip_suffix(part));
+    let topic = topic_of(&found.subject);
     Ok(SubjectVersion {
         subject: found.subject.clone(),
         version: found.version,
@@ -208,8 +206,19 @@ async fn describe(console: &UserConsole, found: &Registered) -> Result<SubjectVe
     })
 }
 
-async fn referrers(registry: &Client, found: &Registered) -> Result<BTreeSet<String>, ClientError> {
-    let ids = registry.referrers(&found.subject, found.version).await?;
+/// The topic that a subject is named after.
+pub(super) fn topic_of(subject: &str) -> Option<&str> {
+    ["-value", "-key"]
+        .iter()
+        .find_map(|part| subject.strip_suffix(part))
+}
+
+pub(super) async fn referrers(
+    registry: &Client,
+    subject: &str,
+    version: i32,
+) -> Result<BTreeSet<String>, ClientError> {
+    let ids = registry.referrers(subject, version).await?;
     let mut subjects = BTreeSet::new();
     for id in ids.into_iter().take(REFERRERS_MAX) {
         subjects.extend(registry.subjects_of(id).await?);

@@ -1,5 +1,6 @@
 //! SQL for the editor: cells are text, so that a browser keeps every digit. [`objects`] has the form for programs.
 
+mod files;
 pub(super) mod objects;
 mod run;
 
@@ -32,6 +33,9 @@ enum SqlLine {
         /// True for the result of `SHOW`, `DESCRIBE` and `EXPLAIN`.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_listing: bool,
+        /// True for `EMIT CHANGES`: rows follow until the client disconnects.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_endless: bool,
     },
     Rows {
         rows: Vec<Vec<Option<String>>>,
@@ -53,6 +57,9 @@ enum SqlLine {
     Error {
         error: ApiError,
         place: Option<SqlPlace>,
+        /// Set if the statement only needs the user's consent: the SQL that confirms it, and runs the remaining statements.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        confirmed: Option<Box<str>>,
     },
 }
 
@@ -80,13 +87,14 @@ async fn run(
 fn lines(step: Step) -> Result<Vec<SqlLine>, ArrowError> {
     Ok(vec![match step {
         Step::Listing(names, rows) => return Ok(listing(names, rows)),
-        Step::Columns(schema) => {
+        Step::Columns { schema, is_endless } => {
             let columns = schema.fields().iter().map(|field| SqlColumn {
                 name: field.name().clone(),
                 numeric: field.data_type().is_numeric(),
             });
             SqlLine::Columns {
                 is_listing: false,
+                is_endless,
                 columns: columns.collect(),
             }
         }
@@ -108,6 +116,7 @@ fn lines(step: Step) -> Result<Vec<SqlLine>, ArrowError> {
                     width,
                 },
             ),
+            confirmed: error.confirmed.clone(),
             error: error.into(),
         },
     }])
@@ -153,6 +162,7 @@ fn listing(names: &[&str], rows: Vec<Vec<Value>>) -> Vec<SqlLine> {
     vec![
         SqlLine::Columns {
             is_listing: true,
+            is_endless: false,
             columns,
         },
         SqlLine::Rows {

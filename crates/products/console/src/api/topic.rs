@@ -1,6 +1,6 @@
-//! One topic: its state, its config and its records.
+//! One topic: its state and its records.
 
-mod config;
+mod export;
 mod produce;
 mod record;
 mod search;
@@ -11,7 +11,7 @@ mod volume;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use mainstem_access::Operation::{Describe, DescribeConfigs, Read, Write};
+use mainstem_access::Operation::{Describe, Read, Write};
 use mainstem_client::{Isolation, when};
 
 use crate::console::UserConsole;
@@ -30,10 +30,10 @@ pub(super) fn routes(routes: Routes) -> Routes {
             state::get,
         )
         .get(
-            "/api/topics/{topic}/config",
-            Need::Topic(DescribeConfigs),
-            "The config of a topic, changed values first.",
-            config::get,
+            "/api/topics/{topic}/export/{format}",
+            Need::Topic(Read),
+            "All matches of a search, as the parts of a file. Disconnect to cancel.",
+            export::get,
         )
         .get(
             "/api/topics/{topic}/schemas",

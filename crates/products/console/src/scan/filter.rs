@@ -2,6 +2,7 @@
 //!
 //! Numbers are compared exactly. A missing field counts as null. A field of a payload that isn't JSON is unknown.
 
+mod like;
 mod number;
 mod parse;
 #[cfg(test)]
@@ -39,6 +40,9 @@ enum Term {
     /// Occurs in the key, the value or a header.
     Text(String),
     Condition(Subject, Operator, Literal),
+    /// Alternatives in parentheses, or the values of `IN`.
+    Any(Vec<Vec<Term>>),
+    Not(Box<Term>),
 }
 
 enum Subject {
@@ -50,6 +54,7 @@ enum Subject {
 #[derive(Clone, Copy)]
 enum Operator {
     Contains,
+    Like { ignores_case: bool },
     Equals,
     Differs,
     Orders(fn(Ordering) -> bool),
@@ -78,12 +83,16 @@ impl Filter {
         if !self.key.as_ref().is_none_or(has_key) {
             return Verdict::No;
         }
-        let all = |terms: &Vec<Term>| {
-            let verdicts = terms.iter().map(|term| term.judge(record));
-            combine(verdicts, Verdict::Yes, Verdict::No)
-        };
-        combine(self.alternatives.iter().map(all), Verdict::No, Verdict::Yes)
+        any(&self.alternatives, record)
     }
+}
+
+fn any(alternatives: &[Vec<Term>], record: &DecodedRecord) -> Verdict {
+    let all = |terms: &Vec<Term>| {
+        let verdicts = terms.iter().map(|term| term.judge(record));
+        combine(verdicts, Verdict::Yes, Verdict::No)
+    };
+    combine(alternatives.iter().map(all), Verdict::No, Verdict::Yes)
 }
 
 /// `and` and `or` as in SQL: one `decisive` verdict settles the result, even beside an unknown one.
@@ -113,6 +122,11 @@ impl Term {
 
     fn holds(&self, record: &DecodedRecord) -> Result<bool, Unreadable> {
         match self {
+            Self::Not(term) => Ok(!term.holds(record)?),
+            Self::Any(alternatives) => match any(alternatives, record) {
+                Verdict::Unknown => Err(Unreadable),
+                verdict => Ok(verdict == Verdict::Yes),
+            },
             Self::Text(text) => {
                 let headers = record.record.headers.iter();
                 let headers =
@@ -131,6 +145,12 @@ impl Term {
                 match operator {
                     Operator::Contains => {
                         Ok(found.is_some_and(|bytes| contains(&bytes, &literal.text)))
+                    }
+                    Operator::Like { ignores_case } => {
+                        found.as_deref().map_or(Ok(false), |bytes| {
+                            let text = str::from_utf8(bytes).map_err(|_| Unreadable)?;
+                            Ok(like::matches(text, &literal.text, *ignores_case))
+                        })
                     }
                     Operator::Equals => Ok(order() == Some(Ordering::Equal)),
                     Operator::Differs => Ok(order() != Some(Ordering::Equal)),

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod access;
+mod actions;
 mod alerts;
 mod cluster;
 mod connectors;
@@ -16,4 +17,5 @@ mod sql;
 mod topic;
 mod topic_load;
 mod topics;
+mod trial;
 mod user;

@@ -75,6 +75,8 @@ fn urls(path: &str, name: &str) -> Vec<String> {
     let fill = |kind: &str| {
         let parts = path.split('/').map(|part| match part {
             "{partition}" | "{offset}" => "0".to_owned(),
+            "{format}" => "csv".to_owned(),
+            "{node}" => "1".to_owned(),
             "{part}" => "value".to_owned(),
             "{kind}" => kind.to_owned(),
             "{subject}" => format!("{name}-value"),
@@ -127,6 +129,12 @@ async fn walk(site: &Site, user: &User<'_>, names: &[&str]) -> Vec<(String, u16,
 fn body_for(path: &str) -> Value {
     match path.rsplit('/').next().unwrap() {
         "sql" => json!({ "sql": "SHOW TABLES; SHOW JOBS; DESCRIBE zebr" }),
+        "preview" if path.contains("actions") => {
+            json!({ "action": "delete_topic", "topic": "orders" })
+        }
+        "try" => {
+            json!({ "config": { "name": "t", "connector.class": "jdbc-sink", "topics": SECRET, "connection.url": "jdbc:sqlite:never-created.db" } })
+        }
         "preview" => json!({ "to": "earliest" }),
         "redrive" => json!({ "dry_run": true }),
         "check" => json!({ "format": "JSON", "text": r#"{"type":"string"}"# }),
@@ -184,7 +192,12 @@ async fn only_the_pages_and_the_login_are_public() {
     let site = Site::with_logins().await;
     let stranger = site.stranger();
     for (call, status, text) in walk(&site, &stranger, &["orders"]).await {
-        let expected = if call == "POST /api/login" { 400 } else { 401 };
+        let expected = match call.as_str() {
+            "GET /api/login" => 200,
+            "POST /api/login" | "POST /api/login/callback" => 400,
+            "POST /api/login/sso" => 404,
+            _ => 401,
+        };
         assert_eq!(status, expected, "{call}: {text}");
     }
     let query = stranger

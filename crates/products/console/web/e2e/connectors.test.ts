@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer, type AddressInfo } from "node:net";
 import { describe, test } from "node:test";
 import { HOSTILE, audit, tabTo, useNode, visit } from "./harness";
 
@@ -6,6 +8,11 @@ describe("connectors", () => {
   const site = useNode();
 
   test("the form creates and edits a connector, and no secret comes back", async () => {
+    const broken = createServer((socket) => socket.destroy())
+      .listen(0, "127.0.0.1")
+      .unref();
+    await once(broken, "listening");
+    const { port } = broken.address() as AddressInfo;
     await visit(site, "/connectors", async (page) => {
       const field = (name: string) => page.getByLabel(name, { exact: true });
       const click = (name: string) => page.getByRole("button", { name, exact: true }).click();
@@ -16,12 +23,14 @@ describe("connectors", () => {
       await page.locator("[aria-invalid=true]:focus").waitFor();
       await audit(page, "connector-form");
       await field("topics").fill("orders");
-      await field("connection.url").fill("jdbc:postgresql://127.0.0.1:1/app?user=app&password=s3cr3t");
+      await field("connection.url").fill(`jdbc:postgresql://127.0.0.1:${port}/app?user=app&password=s3cr3t`);
       await page.getByText("Extra properties").click();
       await field("Property").fill("owner");
       await field("Property").press("Enter");
       await field("owner").fill("billing");
       await click("Create");
+      await page.getByRole("region", { name: "Trial" }).getByText("1 problem").waitFor();
+      await click("Create anyway");
       await page.locator("dd", { hasText: "billing" }).waitFor();
 
       await page.getByRole("link", { name: "Edit" }).click();
@@ -36,6 +45,28 @@ describe("connectors", () => {
       await page.getByText("warehouse is paused").waitFor();
       await click("Resume");
       await page.getByRole("button", { name: "Pause", exact: true }).waitFor();
+    });
+  });
+
+  test("a trial names all problems, and one click fixes them", async () => {
+    await site.run(
+      ["produce", "payments", "--format", "json", "--key", "id"],
+      '{"id":"p-1","amount":5}\n{"id":"p-2","amount":7}\n',
+    );
+    await visit(site, "/connectors?new=1", async (page) => {
+      const click = (name: string) => page.getByRole("button", { name, exact: true }).click();
+      await page.getByRole("link", { name: "PostgreSQL or SQLite" }).click();
+      await page.getByLabel("name", { exact: true }).fill("ledger");
+      await page.getByLabel("Add a topic").selectOption("payments");
+      await page.getByLabel("connection.url").fill(`jdbc:sqlite:${site.dir}/ledger.db`);
+      await click("Create");
+      await page.getByText("Tried on 2 records: 3 problems.").waitFor();
+      await audit(page, "connector-trial");
+      await click("Apply all fixes");
+      await page.getByText("no problem found").waitFor();
+      await click("Create");
+      await page.waitForURL("**/connectors/ledger");
+      await site.run(["connector", "status", "ledger", "--wait"]);
     });
   });
 

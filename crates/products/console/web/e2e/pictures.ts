@@ -24,12 +24,23 @@ async function runQuery(page: Page) {
   await firstRow(page).waitFor();
 }
 
+async function tryConnector(page: Page) {
+  await page.getByRole("link", { name: "PostgreSQL or SQLite" }).click();
+  await page.getByLabel("name", { exact: true }).fill("ledger");
+  await page.getByLabel("Add a topic").selectOption("payments");
+  await page.getByLabel("connection.url").fill("jdbc:sqlite:ledger.db");
+  await page.getByRole("button", { name: "Try" }).click();
+  await page.getByRole("button", { name: "Apply all fixes" }).waitFor();
+}
+
 const PICTURES: [name: string, path: string, prepare?: (page: Page) => Promise<void>][] = [
   ["overview", "/"],
   ["pipeline", `${PIPELINE}&view=dead`, (page) => page.getByRole("link", { name: "DECIMAL" }).click()],
   ["topic", "/topics/order_payment_status", (page) => firstRow(page).click()],
   ["group", `/groups/${GROUP}`],
   ["sql", `/sql?q=${encodeURIComponent(QUERY)}`, runQuery],
+  ["change", "/topics/orders?do=empty", (page) => page.getByText("What is lost").waitFor()],
+  ["trial", "/connectors?new=1", tryConnector],
 ];
 
 describe("pictures", () => {

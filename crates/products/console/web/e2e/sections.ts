@@ -12,6 +12,7 @@ export const SECTIONS = [
   { title: "SQL", path: "/sql", key: "q", hasItems: false },
   { title: "Alerts", path: "/alerts", key: "a", hasItems: false },
   { title: "Cluster", path: "/cluster", key: "n", hasItems: false },
+  { title: "Access", path: "/access", key: "u", hasItems: false },
   { title: "Overview", path: "/", key: "o", hasItems: false },
 ];
 

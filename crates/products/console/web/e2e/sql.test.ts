@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { Page } from "playwright-core";
-import { HOSTILE, audit, useNode, visit } from "./harness";
+import { HOSTILE, audit, download, useNode, visit } from "./harness";
 
 const link = (q: string) => `/sql?${new URLSearchParams({ q })}`;
 const cell = (page: Page, name: string) => page.getByRole("cell", { name, exact: true });
@@ -50,6 +50,20 @@ describe("the SQL page", () => {
     });
   });
 
+  test("asks before it rebuilds a view", async () => {
+    await site.run(["produce", "sums"], '{"n":21}');
+    await site.run(["sql", "-e", "CREATE MATERIALIZED VIEW twice AS SELECT n FROM sums"]);
+    await visit(site, "/sql", async (page) => {
+      await runByKeys(page, "CREATE OR REPLACE MATERIALIZED VIEW twice AS SELECT n * 2 AS n FROM sums;");
+      await page.getByRole("dialog").getByText("rebuild the view twice").waitFor();
+      await audit(page, "sql-replace");
+      assert.match(await site.run(["sql", "--wait", "-e", "SELECT * FROM twice"]), /21/);
+      await page.getByRole("button", { name: "Replace" }).click();
+      await page.getByText("replaced twice").waitFor();
+      assert.match(await site.run(["sql", "--wait", "-e", "SELECT * FROM twice"]), /42/);
+    });
+  });
+
   test("marks the place of an error", () =>
     visit(site, link("SELECT '🦀'\nFROM nowhere"), async (page) => {
       assert.equal(await page.locator("mark").innerText(), "nowhere");
@@ -70,8 +84,47 @@ describe("the SQL page", () => {
       assert.ok((await page.getByRole("row").count()) < 60);
     }));
 
+  test("downloads more rows than the page shows", () =>
+    visit(site, link(many("d0.n, '=1+1' AS text", 5)), async (page) => {
+      const save = async (format: string) => {
+        await page.getByRole("button", { name: "Download" }).click();
+        return download(page, format);
+      };
+      assert.match(await save("Parquet"), /^PAR1/);
+      assert.equal((await save("JSON Lines")).trim().split("\n").length, 100_000);
+      assert.match(await save("CSV"), /^n,text\r?\n\d,'=1\+1/);
+      await page.locator("dialog .note").waitFor();
+    }));
+
+  test("watches changes until Stop, and asks before it replaces a view", async () => {
+    const view = (sum: string) => `MATERIALIZED VIEW totals AS SELECT who, ${sum} AS total FROM tips GROUP BY who`;
+    await site.run(["produce", "tips"], '{"who":"ann","n":5}');
+    await site.run(["sql", "-e", `CREATE SOURCE tips (who TEXT, n INT); CREATE ${view("sum(n)")}`]);
+    await visit(site, link("SELECT * FROM totals EMIT CHANGES"), async (page) => {
+      await cell(page, "5").waitFor();
+      await site.run(["produce", "tips"], '{"who":"ann","n":2}');
+      await page.getByText("3 changes").waitFor();
+      assert.equal((await page.getByRole("cell").allInnerTexts()).join(" "), "+ ann 7 - ann 5 + ann 5");
+      await audit(page, "sql-changes");
+      await page.getByRole("button", { name: "Stop" }).click();
+      await page.getByText("Stopped").waitFor();
+
+      const stored = () => site.run(["sql", "-e", "SHOW CREATE totals"]);
+      await runByKeys(page, `CREATE OR REPLACE ${view("max(n)")}`);
+      const replace = page.getByRole("button", { name: "Replace" });
+      await replace.waitFor();
+      await audit(page, "sql-replace");
+      assert.match(await stored(), /sum/);
+      await replace.click();
+      await page.getByText("Done", { exact: true }).waitFor();
+      assert.match(await stored(), /max/);
+    });
+  });
+
   test("cancels a query", () =>
     visit(site, link(many("sum(random())", 11)), async (page) => {
+      await page.getByText("Waiting for the first row.").waitFor();
+      assert.doesNotMatch(await page.locator(".say").innerText(), /rows/);
       await page.getByRole("button", { name: "Cancel" }).click();
       await page.getByText("Cancelled").waitFor();
     }));

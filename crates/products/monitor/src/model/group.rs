@@ -101,6 +101,14 @@ impl Lag {
 }
 
 impl Group {
+    /// True if it belongs to SQL or to the workers of Connect.
+    pub fn is_internal(&self) -> bool {
+        let name = self.name.as_str();
+        matches!(name, "mainstem-jobs" | "mainstem-connect")
+            || name.starts_with("mainstem.")
+            || name.starts_with("mainstem-mainstem.")
+    }
+
     pub fn topic(&self, name: &str) -> Option<&GroupTopic> {
         self.topics.iter().find(|topic| topic.topic == name)
     }

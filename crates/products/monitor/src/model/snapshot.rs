@@ -3,6 +3,7 @@
 use mainstem_metadata::config::{DIVERT_TOPIC, default_divert_topic};
 
 use super::{Connector, Group, Job, Node, NodeHealth, NodeState, Quorum, Sample, Topic, known};
+use crate::flow::AppliedPipeline;
 use crate::{Metric, SubjectKind};
 
 /// Topics and groups are sorted by name.
@@ -20,6 +21,7 @@ pub struct Snapshot {
     pub groups: Vec<Group>,
     pub jobs: Vec<Job>,
     pub connectors: Vec<Connector>,
+    pub applied: Vec<AppliedPipeline>,
     /// `None` without a node's metrics, as on Apache Kafka.
     pub health: Option<NodeHealth>,
     /// The parts that couldn't be read, and why. They are empty or unknown above.

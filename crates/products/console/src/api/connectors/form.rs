@@ -2,7 +2,7 @@
 
 use axum::http::Method;
 use mainstem_monitor::connect::secrets::{KeepError, Properties, SecretConfig};
-use mainstem_monitor::connect::{items, text};
+use mainstem_monitor::connect::{ConnectorTrial, items, text};
 use mainstem_monitor::model::ConnectorKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -73,11 +73,7 @@ pub(super) async fn validate(
     console: UserConsole,
     Json(draft): Json<ConnectorDraft>,
 ) -> Result<Json<ConnectorForm>, ApiError> {
-    let old = match &draft.existing {
-        Some(name) => stored(&console, name).await?,
-        None => SecretConfig::default(),
-    };
-    let kept = old.keep(&draft.config);
+    let kept = draft.stored(&console).await?.keep(&draft.config);
     let config = json!(kept.as_ref().unwrap_or(&draft.config));
     let secrets = secrets_of(&console, &config).await?;
     let checked = console.connect()?.validate(&config).await;
@@ -89,6 +85,31 @@ pub(super) async fn validate(
         form.ask_again(&error);
     }
     Ok(Json(form))
+}
+
+pub(super) async fn try_out(
+    console: UserConsole,
+    Json(draft): Json<ConnectorDraft>,
+) -> Result<Json<ConnectorTrial>, ApiError> {
+    let kept = draft.stored(&console).await?.keep(&draft.config);
+    let config = json!(kept.map_err(ApiError::bad_request)?);
+    let secrets = secrets_of(&console, &config).await?;
+    let tried = console.connect()?.try_out(&config).await;
+    let mut trial = tried.map_err(|error| without_secrets(error, &secrets))?;
+    let messages = trial.problems.iter_mut().map(|it| &mut it.message);
+    for message in messages.chain(&mut trial.notes) {
+        *message = secrets.hide(message);
+    }
+    Ok(Json(trial))
+}
+
+impl ConnectorDraft {
+    async fn stored(&self, console: &UserConsole) -> Result<SecretConfig, ApiError> {
+        match &self.existing {
+            Some(name) => stored(console, name).await,
+            None => Ok(SecretConfig::default()),
+        }
+    }
 }
 
 impl ConnectorForm {

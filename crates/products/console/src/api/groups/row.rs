@@ -16,6 +16,8 @@ pub(super) struct GroupRow {
     state: String,
     /// Its worst alert.
     pub(super) problem: Option<Severity>,
+    /// True if it belongs to SQL or to the workers of Connect.
+    pub(super) is_internal: bool,
     members: usize,
     topics: usize,
     pub(super) lag: Lag,
@@ -27,6 +29,7 @@ impl GroupRow {
             name: group.name.clone(),
             state: group.state.clone(),
             problem,
+            is_internal: group.is_internal(),
             members: group.members.len(),
             topics: group.topics.len(),
             lag: group.lag,

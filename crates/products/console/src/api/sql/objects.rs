@@ -1,5 +1,6 @@
 //! SQL for programs: `POST /sql` sends each row as a JSON object on a line of its own.
 
+use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, stream};
@@ -7,6 +8,7 @@ use mainstem_sql::Cells;
 use mainstem_sql::arrow::error::ArrowError;
 use serde_json::{Value, json};
 
+use super::files;
 use super::run::{self, SqlRequest, Step};
 use crate::console::UserConsole;
 use crate::error::ErrorResponse;
@@ -18,9 +20,18 @@ type Part = Result<String, ApiError>;
 
 pub(crate) async fn run(
     console: UserConsole,
+    headers: HeaderMap,
     request: Result<Json<SqlRequest>, ApiError>,
 ) -> Response {
-    let mut parts = match request.and_then(|Json(request)| run::start(&console, request, parts)) {
+    let request = match request {
+        Ok(Json(request)) => request,
+        Err(error) => return refuse(error),
+    };
+    if let Some(format) = files::accepted(&headers) {
+        let file = files::respond(&console, request, format).await;
+        return file.unwrap_or_else(refuse);
+    }
+    let mut parts = match run::start(&console, request, parts) {
         Ok(parts) => parts,
         Err(error) => return refuse(error),
     };
@@ -52,7 +63,7 @@ fn error_line(error: ApiError) -> String {
 
 fn parts(step: Step) -> Result<Vec<Part>, ArrowError> {
     Ok(vec![match step {
-        Step::Columns(_) | Step::Progress { .. } | Step::Done(None) => return Ok(Vec::new()),
+        Step::Columns { .. } | Step::Progress { .. } | Step::Done(None) => return Ok(Vec::new()),
         Step::Listing(names, rows) => Ok(rows
             .into_iter()
             .map(|row| line(&names.iter().copied().zip(row).collect()))

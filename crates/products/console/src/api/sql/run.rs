@@ -7,7 +7,7 @@ use futures::{FutureExt, Stream, StreamExt, stream};
 use mainstem_sql::arrow::array::RecordBatch;
 use mainstem_sql::arrow::datatypes::SchemaRef;
 use mainstem_sql::arrow::error::ArrowError;
-use mainstem_sql::{Outcome, Rows, Session, SqlError, Statement, background, batch_bytes};
+use mainstem_sql::{Outcome, Rows, Session, SqlError, background, batch_bytes};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
@@ -39,12 +39,14 @@ pub(crate) struct SqlRequest {
     /// Refuse the request if a statement would change something.
     #[serde(default)]
     read_only: bool,
+    #[serde(skip)]
+    pub(super) is_for_file: bool,
 }
 
 /// What happens while statements run.
 pub(super) enum Step {
     Listing(&'static [&'static str], Vec<Vec<Value>>),
-    Columns(SchemaRef),
+    Columns { schema: SchemaRef, is_endless: bool },
     Rows(RecordBatch),
     Progress { records: u64, bytes: u64 },
     Warning(String),
@@ -130,18 +132,24 @@ impl<Part> Run<Part> {
         let statements = mainstem_sql::parse(&request.sql)?;
         if let Some(write) = statements
             .iter()
-            .find(|parsed| request.read_only && !is_read(&parsed.statement))
+            .find(|parsed| request.read_only && !parsed.statement.is_read())
         {
             return Err(SqlError::new(
                 "this statement makes a change, but the request is read-only",
             )
             .at(write.place));
         }
-        for statement in statements {
+        let mut statements = statements.into_iter();
+        while let Some(statement) = statements.next() {
             let mut confirmation = None;
-            match self.session.run(statement).await? {
+            let outcome = self.session.run(statement).await;
+            let rest = statements.by_ref().map(|parsed| parsed.text);
+            match outcome.map_err(|error| error.followed_by(rest))? {
                 Outcome::Done(message) => confirmation = Some(message),
                 Outcome::Listing(names, rows) => self.send(Step::Listing(names, rows)).await?,
+                Outcome::Rows(rows) if rows.is_endless && request.is_for_file => {
+                    return Err(mainstem_sql::export::endless());
+                }
                 Outcome::Rows(rows) => self.rows(rows).await?,
             }
             for warning in self.session.take_warnings() {
@@ -153,11 +161,15 @@ impl<Part> Run<Part> {
     }
 
     async fn rows(&self, mut rows: Rows) -> Result<(), SqlError> {
-        self.send(Step::Columns(rows.batches.schema())).await?;
+        let (schema, is_endless) = (rows.batches.schema(), rows.is_endless);
+        self.send(Step::Columns { schema, is_endless }).await?;
         loop {
             let next = tokio::time::timeout(QUERY_PROGRESS, rows.batches.next()).await;
             let (records, bytes) = rows.scanned.records_and_bytes();
             self.send(Step::Progress { records, bytes }).await?;
+            for warning in rows.new_warnings() {
+                self.send(Step::Warning(warning)).await?;
+            }
             let Ok(next) = next else { continue };
             let Some(batch) = next else { break };
             for part in split(batch.map_err(|error| self.session.explain(&error))?)? {
@@ -165,31 +177,13 @@ impl<Part> Run<Part> {
             }
         }
         for broken in rows.broken.report() {
-            let noun = if broken.count == 1 {
-                "record"
-            } else {
-                "records"
-            };
-            let cause = broken.reason();
-            self.send(Step::Warning(format!(
-                "{} {noun} of {} left out: {cause}",
-                broken.count, broken.topic
-            )))
-            .await?;
+            self.send(Step::Warning(broken.warning())).await?;
         }
         for warning in rows.all_warnings() {
             self.send(Step::Warning(warning)).await?;
         }
         Ok(())
     }
-}
-
-fn is_read(statement: &Statement) -> bool {
-    use Statement::{Describe, Explain, Query, ShowCreate, ShowJobs, ShowTables, ShowTopics};
-    matches!(
-        statement,
-        Query(_) | Explain(_) | ShowTables | ShowTopics | ShowJobs | ShowCreate(_) | Describe(_)
-    )
 }
 
 /// Halves a batch until its parts are small. Each row of a response can repeat the names of the columns.

@@ -76,18 +76,13 @@ pub(super) async fn get(
     Query(query): Query<RecordQuery>,
 ) -> Result<Lines<ScanUpdate>, ApiError> {
     let slot = budget.scans.take(console.rights())?;
-    let source = budget
-        .source(&console, &topic, query.part, query.uncommitted)
-        .await?;
-    let mut spans = source.spans().await?;
-    let tail_cursor = spans.to_string();
-    narrow(&mut spans, &source, &query).await?;
     let limit = query
         .limit
         .unwrap_or(PAGE_RECORDS)
         .clamp(1, PAGE_RECORDS_MAX);
+    let (search, spans, tail_cursor) = query.begin(&console, &budget, &topic).await?;
     let running = Running {
-        search: new_search(&console, source, query.key, &query.filter)?,
+        search,
         offsets: spans.offsets(),
         scan: Scan::new(spans, query.order, limit),
         tail_cursor,
@@ -99,6 +94,25 @@ pub(super) async fn get(
         let next = (!update.is_done).then_some(running);
         Some((update, next))
     })))
+}
+
+impl RecordQuery {
+    /// Returns the search, its offsets, and the cursor for a tail.
+    pub(super) async fn begin(
+        &self,
+        console: &UserConsole,
+        budget: &Budget,
+        topic: &str,
+    ) -> Result<(Search, Spans, String), ApiError> {
+        let source = budget
+            .source(console, topic, self.part, self.uncommitted)
+            .await?;
+        let mut spans = source.spans().await?;
+        let tail_cursor = spans.to_string();
+        narrow(&mut spans, &source, self).await?;
+        let search = new_search(console, source, self.key.clone(), &self.filter)?;
+        Ok((search, spans, tail_cursor))
+    }
 }
 
 async fn narrow(spans: &mut Spans, source: &Source, query: &RecordQuery) -> Result<(), ApiError> {

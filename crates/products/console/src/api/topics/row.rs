@@ -22,6 +22,8 @@ pub(super) struct TopicRow {
     pub(super) in_rate: Option<f64>,
     /// Records per second, over all readers.
     pub(super) out_rate: Option<f64>,
+    /// The offsets in use. With compaction or transactions, there are fewer records.
+    pub(super) records: Option<u64>,
     pub(super) bytes: Option<u64>,
     /// The groups that read the topic.
     pub(super) readers: usize,
@@ -36,6 +38,7 @@ impl Row for TopicRow {
     const FIELDS: &[Field<Self>] = &[
         ("in", COUNT, |row| row.in_rate),
         ("out", COUNT, |row| row.out_rate),
+        ("records", COUNT, |row| Some(row.records? as f64)),
         ("size", SIZE, |row| Some(row.bytes? as f64)),
         ("parts", COUNT, |row| Some(row.partitions as f64)),
         ("readers", COUNT, |row| Some(row.readers as f64)),
@@ -92,6 +95,7 @@ pub(super) fn rows(snapshot: &Snapshot, alerts: &[Alert]) -> Vec<TopicRow> {
             partitions: topic.partitions.len(),
             in_rate: topic.in_rate,
             out_rate: topic.out_rate,
+            records: topic.records,
             bytes: topic.bytes,
             readers: topic.readers.len(),
             behind_seconds: lags().filter_map(|lag| lag.behind_seconds).reduce(f64::max),

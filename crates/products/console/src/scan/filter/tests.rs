@@ -45,7 +45,30 @@ async fn filters_match_or_name_their_mistake() {
         ("id >=", "The filter ends too early."),
         ("a or", "The filter ends too early."),
         ("a = 'b", "The filter has no closing '."),
-        ("(a)", "The filter needs a word or quoted text at: (a)"),
+        ("f(a)", "The filter needs a word or quoted text at: (a)"),
+        ("a)", "The filter needs a word or quoted text at: )"),
+        ("()", "The filter needs a word or quoted text at: )"),
+        ("id in (1, 2", "The filter has no closing )."),
+        (
+            "(((((((((((((((((a",
+            "The filter has more than 16 levels of parentheses.",
+        ),
+        ("status LIKE 'P%i_e' value.key like '_'", "Yes"),
+        (
+            "status LIKE 'p%' or status like 'Paid' or gift like %",
+            "No",
+        ),
+        ("status ILIKE 'p%' and value.key ilike 'É'", "Yes"),
+        (r"status NOT LIKE 'Paid\_%'", "Yes"),
+        ("key IN (o-2,'o-1') and id not in (1, 2)", "Yes"),
+        ("id = 1 and (key = o-1 or status ~ paid)", "No"),
+        ("not id = 1 and NOT (id = 2 or id = 3)", "Yes"),
+        ("not (status > 1)", "Unknown"),
+        ("gift IS NULL and id is not null", "Yes"),
+        ("items.0.price between 2.5 and 3", "Yes"),
+        ("items.0.price between 1 and 2", "No"),
+        ("not found", "No"),
+        ("logged in", "No"),
     ] {
         assert_eq!(outcome(text, value).await, expected, "{text}");
     }

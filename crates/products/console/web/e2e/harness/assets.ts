@@ -21,7 +21,7 @@ export async function serveAssets(folder: string, consoleUrl: string): Promise<s
   const { headers } = await until("the console", () => fetch(consoleUrl).catch(() => null));
   const server = createServer((incoming, response) => {
     const path = incoming.url ?? "/";
-    if (/^\/(api\/|metrics)/.test(path)) return forward(consoleUrl, incoming, response);
+    if (incoming.method === "POST" || /^\/(api\/|metrics)/.test(path)) return forward(consoleUrl, incoming, response);
     response.setHeader(POLICY, headers.get(POLICY) ?? "");
     sendFile(join(folder, path.startsWith("/assets/") ? basename(path) : "index.html"), response);
   });

@@ -1,6 +1,7 @@
 // Opens pages in Chromium, and watches for what must never happen in them.
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after } from "node:test";
@@ -110,4 +111,14 @@ export async function tabTo(target: Locator): Promise<void> {
 
 export function clipboard(page: Page): Promise<string> {
   return page.evaluate(() => navigator.clipboard.readText());
+}
+
+/** Saves a file through the open download dialog, and returns its text. */
+export async function download(page: Page, format: string): Promise<string> {
+  await page.getByRole("button", { name: format }).click();
+  const [file] = await Promise.all([
+    page.waitForEvent("download"),
+    page.getByRole("button", { name: "Save the file" }).click(),
+  ]);
+  return readFileSync(await file.path(), "utf8");
 }

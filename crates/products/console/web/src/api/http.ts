@@ -30,8 +30,8 @@ export const asFailure = (error: unknown) =>
 export const refusal = (status: number, body: unknown) =>
   new Failure(status, (body as Api["ErrorResponse"] | null)?.error);
 
-export async function request(method: string, url: string, body?: unknown, signal?: AbortSignal) {
-  const headers = method === "GET" ? undefined : { "x-mainstem": "1", "content-type": "application/json" };
+export async function request(method: string, url: string, body?: unknown, signal?: AbortSignal, accept = "*/*") {
+  const headers = method === "GET" ? undefined : { accept, "x-mainstem": "1", "content-type": "application/json" };
   const response = await fetch(url, { method, headers, body: JSON.stringify(body), signal }).catch(() => {
     signal?.throwIfAborted();
     throw new Failure(0, { what: "The console's server doesn't respond.", remedy: "Check that it is running." });

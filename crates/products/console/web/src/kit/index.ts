@@ -1,7 +1,7 @@
 // Everything that a page imports. README.md describes it.
 export { useCheck } from "../api/check";
 export * from "../api/hooks";
-export { Failure, asFailure, get, send } from "../api/http";
+export { Failure, asFailure, get, request, send } from "../api/http";
 export { me, now, type Resource } from "../api/live";
 export * from "../api/streams";
 export type * from "../api/types";
@@ -13,8 +13,10 @@ export { safe, safeBlock } from "../core/text";
 export { path, subjectHref, withQuery, type Params } from "../core/url";
 export { hrefWith, navigate, param, setParams } from "./address";
 export * from "./button";
+export * from "./change";
 export { CommandBlock, commandLine, curl } from "./command";
 export { Confirm, Details, Panel, WithDetails } from "./dialogs";
+export * from "./download";
 export * from "./fields";
 export * from "./icon";
 export { useKey } from "./keys";
@@ -26,6 +28,7 @@ export * from "./page";
 export * from "./parts";
 export { absoluteRange, rangeQuery } from "./range";
 export * from "./roles";
+export * from "./settings";
 export * from "./severity";
 export * from "./size";
 export * from "./sparkline";

@@ -47,6 +47,8 @@ interface LaneProps {
 const HEIGHT = 64;
 const TOP = 10;
 const FOOT = 5;
+/** Between the labels of the vertical axis and the plot. */
+const SCALE_GAP = 6;
 /** A limit that is this many times above the data would flatten it, and isn't drawn. */
 const LIMIT_REACH = 10;
 
@@ -112,6 +114,9 @@ function Drawing(props: LaneProps) {
   const y = (value: number) => height - FOOT - (value / top) * (height - FOOT - TOP);
   const upright = (ms: number) => `M${axis.x(ms).toFixed(1)} 0v${height}`;
   const hasSamples = curves.some((curve) => curve.mean.some((value) => value !== null));
+  // A count has no halves, and a low lane has no room for a third label.
+  const hasMiddle = height >= HEIGHT && (lane.format !== format.count || top % 2 === 0);
+  const levels = hasSamples ? [0, ...(hasMiddle ? [top / 2] : []), top] : [];
   return (
     <svg
       height={height}
@@ -119,6 +124,7 @@ function Drawing(props: LaneProps) {
       aria-label={`${safe(lane.name)}: ${hasSamples ? `at most ${lane.format(peak)}` : "no samples"}`}
     >
       <path class="grid" d={axis.ticks.map(upright).join("")} />
+      <path class="grid level" d={levels.map((value) => `M0 ${y(value)}h${axis.width}`).join("")} />
       {curves
         .map((curve, key) => {
           const x = (at: number) => axis.x(Math.min(axis.to, curve.from + (at + 0.5) * curve.step));
@@ -153,9 +159,16 @@ function Drawing(props: LaneProps) {
       )}
       {axis.end > axis.to && <path class="now" d={upright(axis.to)} />}
       {hair !== undefined && <path class="now" d={upright(hair)} />}
-      <text x={2} y={TOP + 4}>
-        {hasSamples ? lane.format(top) : isLoaded && "No samples in this range"}
-      </text>
+      {levels.map((value) => (
+        <text key={value} x={-SCALE_GAP} y={y(value) + (value ? 4 : 2)} text-anchor="end">
+          {value ? lane.format(value) : "0"}
+        </text>
+      ))}
+      {!hasSamples && isLoaded && (
+        <text x={2} y={TOP + 4}>
+          No samples in this range
+        </text>
+      )}
     </svg>
   );
 }

@@ -17,7 +17,11 @@ import { SECTIONS, route, type Section } from "./routes";
 
 function Count({ id }: Pick<Section, "id">) {
   const { data } = useLive<Got<"/api/counts">>("/api/counts");
-  const counts: Record<string, number | null | undefined> = { ...data, cluster: data?.nodes };
+  const counts: Record<string, number | null | undefined> = {
+    ...data,
+    groups: data?.user_groups,
+    cluster: data?.nodes,
+  };
   return counts[id] ? <span class="count">{format.count(counts[id])}</span> : null;
 }
 

@@ -25,6 +25,7 @@ export const SECTIONS: readonly Section[] = [
   { id: "sql", title: "SQL", href: "/sql", key: "q" },
   { id: "alerts", title: "Alerts", href: "/alerts", key: "a" },
   { id: "cluster", title: "Cluster", href: "/cluster", key: "n" },
+  { id: "access", title: "Access", href: "/access", key: "u" },
 ];
 
 /** A section without items has its tabs directly below it, as in /alerts/rules. */

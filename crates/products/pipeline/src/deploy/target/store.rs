@@ -8,6 +8,8 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, RandomState};
 
 use mainstem_client::stored::{Unreadable, Version, field};
 use mainstem_client::{ClientError, Cluster, ClusterOptions, LogTable, TableError, TableWriter};
+use mainstem_monitor::flow::PIPELINE_KEY;
+pub use mainstem_monitor::flow::PIPELINES;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -17,13 +19,9 @@ use crate::deploy::limits::{
 };
 use crate::deploy::manifest::{Applied, Manifest};
 
-/// The topic of applied pipelines, and the transactional id of its writers.
-pub const PIPELINES: &str = "mainstem.pipelines";
-
 const VERSION: Version = Version(1);
 
 const LEASE: &[u8] = b"lease";
-const RECORD: &str = "pipeline/";
 /// Small segments, because the active one isn't compacted.
 const CONFIGS: [(&str, &str); 2] = [
     ("max.message.bytes", RECORD_BYTES),
@@ -154,7 +152,7 @@ impl Lease {
 
     /// Stores or removes the record of the holder's pipeline.
     pub async fn record(&mut self, applied: Option<&Applied>) -> Result<(), DeployError> {
-        let key = format!("{RECORD}{}", self.holder.pipeline);
+        let key = format!("{PIPELINE_KEY}{}", self.holder.pipeline);
         let value = match (self.writer.table().get(key.as_bytes()), applied) {
             (Some(old), Some(new)) => Some(VERSION.rewrite(&old, new).map_err(|cause| {
                 let name = self.holder.pipeline.clone();
@@ -223,7 +221,10 @@ fn stand_in(name: &str, stored: &[u8], cause: Unreadable) -> Applied {
 fn records(table: &LogTable) -> Pipelines {
     table.read(|entries| {
         let records = entries.iter().filter_map(|(key, value)| {
-            let name = str::from_utf8(key).ok()?.strip_prefix(RECORD)?.to_owned();
+            let name = str::from_utf8(key)
+                .ok()?
+                .strip_prefix(PIPELINE_KEY)?
+                .to_owned();
             let applied = VERSION.decode(value);
             let applied = applied.unwrap_or_else(|cause| stand_in(&name, value, cause));
             Some((name, applied))

@@ -15,6 +15,7 @@ import {
   type PageProps,
 } from "../../kit";
 import { Clients } from "./clients";
+import { NodeConfig, chosenNode } from "./config";
 import { Health } from "./health";
 import { AtRisk, Nodes } from "./nodes";
 import { Requests } from "./requests";
@@ -26,6 +27,7 @@ const VIEWS = [
   { id: "", label: "Nodes" },
   { id: "requests", label: "Requests" },
   { id: "clients", label: "Clients" },
+  { id: "config", label: "Config" },
 ];
 
 export default function Cluster({ tab }: PageProps) {
@@ -40,25 +42,35 @@ export default function Cluster({ tab }: PageProps) {
         href: withQuery(id ? `/cluster/${id}` : "/cluster", rangeQuery()),
         current: id === view,
       }))}
-      command={view ? curl(REPORT_URL) : ["mainstem", "cluster"]}
-      range={view !== "clients"}
+      command={
+        view === "config"
+          ? ["mainstem", "config", "list", `--broker=${chosenNode(cluster.data)}`]
+          : view
+            ? curl(REPORT_URL)
+            : ["mainstem", "cluster"]
+      }
+      range={view === "" || view === "requests"}
     >
       <Loaded resource={cluster}>
-        {(report) => (
-          <div class="body">
-            {report.health_failure && (
-              <Note level="warn">The node's metrics can't be read: {safe(report.health_failure)}</Note>
-            )}
-            {report.health && report.nodes.length > 1 && (
-              <p class="soft">
-                Health, requests and clients cover only{" "}
-                {report.own_node == null ? "one node" : `node ${report.own_node}`}. Each node serves a console with its
-                own figures.
-              </p>
-            )}
-            <View view={view} report={report} />
-          </div>
-        )}
+        {(report) =>
+          view === "config" ? (
+            <NodeConfig report={report} />
+          ) : (
+            <div class="body">
+              {report.health_failure && (
+                <Note level="warn">The node's metrics can't be read: {safe(report.health_failure)}</Note>
+              )}
+              {report.health && report.nodes.length > 1 && (
+                <p class="soft">
+                  Health, requests and clients cover only{" "}
+                  {report.own_node == null ? "one node" : `node ${report.own_node}`}. Each node serves a console with
+                  its own figures.
+                </p>
+              )}
+              <View view={view} report={report} />
+            </div>
+          )
+        }
       </Loaded>
     </Page>
   );

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren, TargetedEvent } from "preact";
 import { useEffect, useId, useState } from "preact/hooks";
-import { Button, TextField, safe, safeBlock } from "../../kit";
+import { Button, Select, TextField, safe, safeBlock, useGet, type Api } from "../../kit";
 import type { Option } from "./options";
 
 type Props = {
@@ -53,6 +53,7 @@ export function Field({ option, value, errors, isFixed, onInput, onFinish }: Pro
           />
         )}
       </div>
+      {option.name === "topics" && <AddTopic value={value} onChange={onFinish} />}
       <div id={`${id}-help`}>
         {errors.map((error) => (
           <p class="failed">{safeBlock(error)}</p>
@@ -66,6 +67,24 @@ export function Field({ option, value, errors, isFixed, onInput, onFinish }: Pro
         </p>
       </div>
     </div>
+  );
+}
+
+function AddTopic({ value, onChange }: { value: string; onChange: (value: string) => void }) {
+  const all = useGet<Api["TopicList"]>("/api/topics?sort=name&limit=1000").data?.rows ?? [];
+  const chosen = value
+    .split(",")
+    .map((name) => name.trim())
+    .filter(Boolean);
+  const others = all.map(({ name }) => name).filter((name) => !chosen.includes(name));
+  if (others.length === 0) return null;
+  return (
+    <Select
+      label="Add a topic"
+      value=""
+      options={[["", "choose"], ...others]}
+      onChange={(name) => onChange([...chosen, name].join())}
+    />
   );
 }
 

@@ -22,12 +22,17 @@ import {
 } from "../../kit";
 import { AddProperty, Field, Group } from "./field";
 import { EXTRA, REQUIRED, arrange, withoutBlanks, type Config, type Option } from "./options";
+import { Trial } from "./trial";
 import "./connector.css";
 
+type Goal = "try" | "store";
 type Props = { title: string; initial: Config; existing?: string; onClose: () => void };
 
 export function Form({ title, initial, existing, onClose }: Props) {
-  const { values, form, save, options, problems, errorsOf, input, finish, submit } = useDraft(initial, existing);
+  const { values, form, save, options, problems, errorsOf, input, finish, submit, trial, isOverruled } = useDraft(
+    initial,
+    existing,
+  );
   const field = (option: Option) => (
     <Field
       key={option.name}
@@ -41,19 +46,24 @@ export function Form({ title, initial, existing, onClose }: Props) {
   );
   const footer = (
     <>
-      <Button primary disabled={save.busy} onClick={submit}>
-        {existing ? "Save" : "Create"}
+      <Button primary={!isOverruled} disabled={save.busy} onClick={() => submit("store")}>
+        {existing ? "Save" : isOverruled ? "Create anyway" : "Create"}
       </Button>
+      <Button disabled={save.busy} onClick={() => submit("try")}>
+        Try
+      </Button>
+      {save.busy && <span class="soft">One moment.</span>}
       <span role="status" class="failed">
         {problems > 0 && format.plural(problems, "problem")}
       </span>
     </>
   );
-  useEffect(() => void document.querySelector(".connector-failure")?.scrollIntoView(), [save.error]);
+  useEffect(() => void document.querySelector(".connector-failure")?.scrollIntoView(), [save.error, save.busy]);
   return (
     <Panel title={title} onClose={onClose} footer={footer}>
       <div class="connector-failure">
         <ErrorNote error={form.error ?? save.error} />
+        {trial && <Trial trial={trial} onFix={(fix) => submit("try", fix)} />}
       </div>
       {!form.data && !form.error && <Loading />}
       {form.data &&
@@ -93,19 +103,37 @@ function useDraft(initial: Config, existing?: string) {
     config: withoutBlanks(finished, initial),
     existing,
   });
-  const save = useAction(() => store(withoutBlanks(values, initial), existing));
+  const config = withoutBlanks(values, initial);
+  const [tried, setTried] = useState<{ config: string; trial: Api["ConnectorTrial"] }>();
+  const trial = tried?.config === JSON.stringify(config) ? tried.trial : undefined;
+  // The user has seen the problems of exactly this configuration. The table or the server may come later.
+  const isOverruled = !existing && Boolean(trial?.problems.length);
+  const save = useAction(async (goal: Goal) => {
+    if (goal === "try" || (!existing && !trial)) {
+      const trial = await send<Api["ConnectorTrial"]>("POST", "/api/connector-plugins/try", { config, existing });
+      setTried({ config: JSON.stringify(config), trial });
+      if (goal === "try" || trial.problems.length > 0) return;
+    }
+    await store(config, existing);
+  });
   const options = form.data?.options ?? [];
   const errorsOf = (option: Option) => (existing || wasSubmitted || option.name in finished ? option.errors : []);
   const problems = options.flatMap(errorsOf).length;
-  const submitLater = useSubmit(form.isCurrent, () => (problems > 0 ? focusProblem() : save.run()));
+  const submitLater = useSubmit(form.isCurrent, (goal) => (problems > 0 ? focusProblem() : save.run(goal)));
   const input = (name: string, value: string) => setValues((old) => ({ ...old, [name]: value }));
-  const finish = (name: string, value: string) => setFinished((old) => ({ ...old, [name]: value }));
-  const submit = () => {
-    setFinished(values);
-    setSubmitted(true);
-    submitLater();
+  const finish = (name: string, value: string) => {
+    input(name, value);
+    setFinished((old) => ({ ...old, [name]: value }));
   };
-  return { values, form, save, options, problems, errorsOf, input, finish, submit };
+  const submit = (goal: Goal, fix: Config = {}) => {
+    setValues({ ...values, ...fix });
+    setFinished({ ...values, ...fix });
+    setSubmitted(true);
+    submitLater(goal);
+  };
+  // Problems stay in view while the user works on them. A clean result holds only for its configuration.
+  const shown = tried?.trial.problems.length ? tried.trial : trial;
+  return { values, form, save, options, problems, errorsOf, input, finish, submit, trial: shown, isOverruled };
 }
 
 async function store(config: Config, existing?: string) {
@@ -116,14 +144,14 @@ async function store(config: Config, existing?: string) {
 }
 
 /** Delays a click until the last change is validated. */
-function useSubmit(isValidated: boolean, act: () => void) {
-  const [isWaiting, setWaiting] = useState(false);
+function useSubmit(isValidated: boolean, act: (goal: Goal) => void) {
+  const [goal, setGoal] = useState<Goal>();
   useEffect(() => {
-    if (!isWaiting || !isValidated) return;
-    setWaiting(false);
-    act();
-  }, [isWaiting, isValidated]);
-  return () => setWaiting(true);
+    if (!goal || !isValidated) return;
+    setGoal(undefined);
+    act(goal);
+  }, [goal, isValidated]);
+  return setGoal;
 }
 
 function focusProblem() {

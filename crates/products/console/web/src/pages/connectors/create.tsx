@@ -4,6 +4,20 @@ import { Loaded, Panel, Section, hrefWith, param, safe, setParams, useGet, type 
 import { Form } from "../connector/form";
 import { shortClass } from "../connector/state";
 
+/** What users look for, by the last part of a class's name. */
+const SYSTEMS = new Map([
+  ["DatagenConnector", "Made-up events"],
+  ["ElasticsearchSinkConnector", "Elasticsearch or OpenSearch"],
+  ["FileStreamSinkConnector", "Lines to a file"],
+  ["FileStreamSourceConnector", "Lines from a file"],
+  ["IcebergSinkConnector", "Apache Iceberg"],
+  ["JdbcSinkConnector", "PostgreSQL or SQLite"],
+  ["PostgresConnector", "Changes in PostgreSQL"],
+  ["RedisSinkConnector", "Redis"],
+  ["S3SinkConnector", "Files in S3"],
+]);
+
+const system = (name: string) => SYSTEMS.get(shortClass(name)) ?? shortClass(name);
 const close = () => setParams({ new: null, class: null });
 
 export function Create() {
@@ -11,7 +25,12 @@ export function Create() {
   const chosen = param("class");
   if (chosen)
     return (
-      <Form key={chosen} title={`New ${shortClass(chosen)}`} initial={{ "connector.class": chosen }} onClose={close} />
+      <Form
+        key={chosen}
+        title={`New connector: ${system(chosen)}`}
+        initial={{ "connector.class": chosen }}
+        onClose={close}
+      />
     );
   return (
     <Panel title="New connector" onClose={close}>
@@ -34,7 +53,7 @@ export function Create() {
 function link(plugin: Api["ConnectorPlugin"]) {
   return (
     <a class="connector-plugin" href={hrefWith({ class: plugin.class })}>
-      <span class="strong">{safe(shortClass(plugin.class))}</span>
+      <span class="strong">{safe(system(plugin.class))}</span>
       <span class="dim small clip">{safe(plugin.class)}</span>
     </a>
   );

@@ -13,6 +13,7 @@ import {
   mainstem,
   param,
   subjectHref,
+  useGet,
   useLive,
   type Api,
   type Column,
@@ -22,11 +23,7 @@ import { Create } from "./create";
 
 type Props = Api["ConnectorList"];
 
-const EXAMPLE = mainstem(
-  "connector create",
-  ["orders"],
-  ["connector.class=datagen", "kafka.topic=orders", "quickstart=orders"],
-);
+const EXAMPLE = "sample-orders";
 
 const COLUMNS: Column<Props["connectors"][number]>[] = [
   { id: "name", title: "Connector", cell: (row) => row.name, sortBy: (row) => row.name },
@@ -115,14 +112,26 @@ function Sentence({ connectors }: Props) {
   );
 }
 
+/** The example writes made-up events, so its topic must be new. */
+function NoConnectors() {
+  const taken = useGet<Api["TopicList"]>(`/api/topics?prefix=${EXAMPLE}&limit=1000`);
+  let name = EXAMPLE;
+  for (let number = 2; taken.data?.rows.some((row) => row.name === name); number++) name = `${EXAMPLE}-${number}`;
+  const options = ["connector.class=datagen", `kafka.topic=${name}`, "quickstart=orders"];
+  return (
+    <Loaded resource={taken}>
+      {() => (
+        <Empty title="No connectors yet" command={mainstem("connector create", [name], options)}>
+          A connector copies records between topics and another system, such as PostgreSQL or S3. This one writes
+          made-up orders to a new topic.
+        </Empty>
+      )}
+    </Loaded>
+  );
+}
+
 function List({ connectors }: Props) {
-  if (connectors.length === 0) {
-    return (
-      <Empty title="No connectors yet" command={EXAMPLE}>
-        A connector copies records between topics and another system, such as PostgreSQL or S3.
-      </Empty>
-    );
-  }
+  if (connectors.length === 0) return <NoConnectors />;
   const part = param("q").toLowerCase();
   const rows = connectors.filter((row) =>
     [row.name, row.class, row.kind, row.state, ...row.topics].some((text) => text.toLowerCase().includes(part)),

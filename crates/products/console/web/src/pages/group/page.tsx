@@ -1,6 +1,7 @@
 // One group: is it behind, is that growing, and when does it lose data?
 import {
   Button,
+  Change,
   Empty,
   Loaded,
   NearMatches,
@@ -50,13 +51,16 @@ export default function Group({ name, tab }: PageProps) {
       badges={view && <Badges {...view} />}
       sentence={view && <Answer {...view} />}
       actions={
-        <Button
-          shortcut="r"
-          blocked={lacksRole("operator") || (view?.owner && `The ${view.owner.kind} manages its offsets.`)}
-          href={href("/reset")}
-        >
-          Reset offsets
-        </Button>
+        <>
+          {!lacksRole("operator") && view && !view.owner && <Button href={href("/delete")}>Delete</Button>}
+          <Button
+            shortcut="r"
+            blocked={lacksRole("operator") || (view?.owner && `The ${view.owner.kind} manages its offsets.`)}
+            href={href("/reset")}
+          >
+            Reset offsets
+          </Button>
+        </>
       }
       tabs={[
         { label: "Lag", href: href(""), current: tab !== "members" },
@@ -77,6 +81,18 @@ export default function Group({ name, tab }: PageProps) {
         }
       </Loaded>
       {view && tab === "reset" && <Reset group={view.group} onClose={() => navigate(href(""))} />}
+      {view && tab === "delete" && (
+        <Change
+          title={`Delete ${name}`}
+          label="Delete group"
+          action={{ action: "delete_group", group: name }}
+          done="The group is deleted."
+          typedName={name}
+          command={mainstem("group delete", [name])}
+          onDone={() => navigate("/groups")}
+          onClose={() => navigate(href(""))}
+        />
+      )}
     </Page>
   );
 }

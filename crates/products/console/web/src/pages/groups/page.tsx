@@ -1,6 +1,7 @@
 // All groups, the one that loses data first on top.
 import { useState } from "preact/hooks";
 import {
+  Button,
   Empty,
   Filter,
   Loaded,
@@ -14,6 +15,7 @@ import {
   param,
   path,
   safe,
+  setParams,
   severityLevel,
   severityTone,
   useLongList,
@@ -28,7 +30,8 @@ import { isBehind, outlook, position } from "./lag";
 type List = Api["GroupList"];
 
 export default function Groups() {
-  const url = withQuery("/api/groups", { q: param("q"), sort: param("sort") });
+  const internal = param("internal") === "true";
+  const url = withQuery("/api/groups", { q: param("q"), sort: param("sort"), internal: String(internal) });
   const { list, part } = useLongList<List>(url);
   return (
     <Page
@@ -42,10 +45,13 @@ export default function Groups() {
         )
       }
       sentence={list.data && <Answer {...list.data} />}
-      command={url.includes("?") ? curl(url) : ["mainstem", "group", "list"]}
+      command={param("q") || param("sort") ? curl(url) : ["mainstem", "group", "list"]}
     >
       <div class="bar">
         <Filter label="Filter" placeholder="part of a name, or  behind>1m  lost<6h  members=0  is:problem" />
+        <Button pressed={internal} onClick={() => setParams({ internal: !internal })}>
+          Internal{Boolean(list.data?.hidden) && ` (${list.data?.hidden})`}
+        </Button>
       </div>
       {list.data?.failure && <Note level="warn">Some groups are missing: {safe(list.data.failure)}</Note>}
       <Loaded resource={list}>

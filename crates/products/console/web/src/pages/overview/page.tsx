@@ -78,6 +78,13 @@ function lanes(cluster: Api["Overview"]["cluster"]): Lane[] {
 }
 
 function FirstSteps() {
+  const { user, role } = me.value ?? {};
+  if (user && !role)
+    return (
+      <Empty title="You can see no topics" command={["mainstem", "acl", "allow", `User:${user}`, "--role", "viewer"]}>
+        You have no role yet. An admin can give you one with this command.
+      </Empty>
+    );
   return (
     <Empty title="This cluster has no topics yet" command={["mainstem", "topic", "create", "orders"]}>
       Point any Kafka client at <code>{me.value?.bootstrap}</code>, or create a topic. Its traffic and lag appear here.

@@ -23,6 +23,7 @@ import {
   type Api,
   type PageProps,
 } from "../../kit";
+import { Delete } from "./delete";
 import { Diff } from "./diff";
 import { ChangeLevel } from "./level";
 import { Register } from "./register";
@@ -49,6 +50,7 @@ export default function Schema({ name }: PageProps) {
       actions={
         subject && (
           <>
+            {!lacksRole("operator") && <Button href={hrefWith({ do: "delete" })}>Delete</Button>}
             <Button disabled={Boolean(lacksRole("operator"))} href={hrefWith({ level: subject.compatibility })}>
               Change compatibility
             </Button>
@@ -62,6 +64,7 @@ export default function Schema({ name }: PageProps) {
       <Loaded resource={resource}>{(subject) => <Version subject={subject} />}</Loaded>
       {subject && param("new") && <Register base={subject} />}
       {subject && param("level") && <ChangeLevel subject={name} />}
+      {subject && param("do") === "delete" && <Delete {...subject} />}
     </Page>
   );
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { CHARACTERS_MAX, ROWS_MAX, STARTED, fold, span, whyEmpty } from "./outcome";
+import { CHANGES_MAX, CHARACTERS_MAX, ROWS_MAX, STARTED, changeCount, fold, span, whyEmpty } from "./outcome";
 
 test("a result is bounded in rows and in size", () => {
   for (const [count, cell, kept, state] of [
@@ -25,4 +25,19 @@ test("a place counts code points", () => {
   const sql = "SELECT\n'🦀', nope";
   const { from, to } = span(sql, { line: 2, column: 6, width: 4 });
   assert.equal(sql.slice(from, to), "nope");
+});
+
+test("an endless result keeps running, with its newest rows first", () => {
+  for (const [count, cell, kept] of [
+    [ROWS_MAX, "x", CHANGES_MAX],
+    [3, "x".repeat(CHARACTERS_MAX / 2), 2],
+  ] as const) {
+    let outcome = fold(STARTED, { type: "columns", columns: [], is_endless: true });
+    for (const rows of [Array(count).fill([cell]), [], [["last"]]]) outcome = fold(outcome, { type: "rows", rows });
+    const rows = outcome.result?.rows ?? [];
+    assert.deepEqual(
+      [outcome.state, rows.length, changeCount(rows), rows[0]?.cells],
+      ["running", kept, count + 1, ["last"]],
+    );
+  }
 });

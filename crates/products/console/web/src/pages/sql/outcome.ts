@@ -2,6 +2,9 @@
 import type { Api } from "../../api/types";
 
 export const ROWS_MAX = 10_000;
+/** The newest rows that stay of an endless result. */
+export const CHANGES_MAX = 1000;
+const WARNINGS_MAX = 20;
 export const CHARACTERS_MAX = 8 << 20;
 
 export interface Row {
@@ -12,13 +15,15 @@ export interface Row {
 export interface Outcome {
   state: "running" | "done" | "cut" | "cancelled" | "failed";
   /** Of the last statement that had one. */
-  result?: { columns: Api["SqlColumn"][]; rows: Row[]; characters: number };
+  result?: { columns: Api["SqlColumn"][]; rows: Row[]; characters: number; isEndless?: boolean };
   read?: { records: number; bytes: number };
   /** One for each statement that changed something. */
   confirmations: string[];
   warnings: string[];
   error?: Api["ApiError"];
   place?: Api["SqlPlace"] | null;
+  /** The SQL to run if the user agrees to what the error says. */
+  confirmed?: string | null;
 }
 
 export const STARTED: Outcome = { state: "running", confirmations: [], warnings: [] };
@@ -26,30 +31,51 @@ export const STARTED: Outcome = { state: "running", confirmations: [], warnings:
 export function fold(outcome: Outcome, line: Api["SqlLine"]): Outcome {
   switch (line.type) {
     case "columns":
-      return { ...outcome, read: undefined, result: { columns: line.columns, rows: [], characters: 0 } };
+      return {
+        ...outcome,
+        read: undefined,
+        result: { columns: line.columns, rows: [], characters: 0, isEndless: line.is_endless },
+      };
     case "rows":
       return withRows(outcome, line.rows);
     case "progress":
       return { ...outcome, read: line };
     case "warning":
-      return { ...outcome, warnings: [...outcome.warnings, line.message] };
+      return {
+        ...outcome,
+        warnings: [...outcome.warnings, line.message].slice(outcome.result?.isEndless ? -WARNINGS_MAX : 0),
+      };
     case "done":
       return line.message === null ? outcome : { ...outcome, confirmations: [...outcome.confirmations, line.message] };
     case "error":
-      return { ...outcome, state: "failed", error: line.error, place: line.place };
+      return { ...outcome, state: "failed", error: line.error, place: line.place, confirmed: line.confirmed };
   }
 }
 
 function withRows(outcome: Outcome, more: Row["cells"][]): Outcome {
   if (!outcome.result) return outcome;
+  if (outcome.result.isEndless)
+    return { ...outcome, result: { ...outcome.result, rows: newest(outcome.result.rows, more) } };
   const result = { ...outcome.result, rows: [...outcome.result.rows] };
   for (const cells of more) {
     if (result.rows.length >= ROWS_MAX || result.characters >= CHARACTERS_MAX)
       return { ...outcome, result, state: "cut" };
     result.rows.push({ index: result.rows.length, cells });
-    result.characters += cells.reduce((sum, cell) => sum + (cell?.length ?? 0), 0);
+    result.characters += length(cells);
   }
   return { ...outcome, result };
+}
+
+const length = (cells: Row["cells"]) => cells.reduce((sum, cell) => sum + (cell?.length ?? 0), 0);
+
+/** How many rows an endless result has had. Its newest row comes first. */
+export const changeCount = (rows: Row[]) => (rows[0]?.index ?? -1) + 1;
+
+function newest(old: Row[], more: Row["cells"][]): Row[] {
+  const added = more.map((cells, at) => ({ index: changeCount(old) + at, cells }));
+  let characters = 0;
+  const fits = ({ cells }: Row, at: number) => (characters += length(cells)) <= CHARACTERS_MAX || at === 0;
+  return [...added.reverse(), ...old].slice(0, CHANGES_MAX).filter(fits);
 }
 
 /** What a result without rows says. Only a query that has ended is known to have none. */

@@ -3,7 +3,9 @@ import { signal } from "@preact/signals";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { Button, Empty, Page, param, safe, setParams } from "../../kit";
 import { Catalog, identifier, sampleHref } from "./catalog";
+import { Consent } from "./confirm";
 import { Editor } from "./editor";
+import { Export, canExport } from "./export";
 import { onlyRead, span } from "./outcome";
 import { Result, Summary, Verdict } from "./result";
 import { useListing, useRun, type Run } from "./run";
@@ -58,14 +60,17 @@ export default function Sql() {
   const names = tables.rows?.map(([name = ""]) => name);
   const sql = draft.value;
   const isRunning = run?.state === "running";
-  const cannotStart = isRunning || sql.trim() === "";
+  const isEndless = run?.result?.isEndless;
+  const [exported, setExported] = useState<string>();
+  const cannotStart = (isRunning && !isEndless) || sql.trim() === "";
   const actions = (
     <>
       {isRunning && (
         <Button shortcut="Escape" onClick={runner.cancel}>
-          Cancel
+          {isEndless ? "Stop" : "Cancel"}
         </Button>
       )}
+      {run && canExport(run) && <Button onClick={() => setExported(run.sql)}>Download</Button>}
       <Button shortcut="l" pressed={isLive} onClick={() => setParams({ live: isLive && "off" }, { replace: true })}>
         Live
       </Button>
@@ -97,6 +102,8 @@ export default function Sql() {
         </div>
         <Catalog {...tables} />
       </div>
+      <Consent run={run} onConfirm={(confirmed) => void runner.start(confirmed, "person")} />
+      {exported && <Export sql={exported} onClose={() => setExported(undefined)} />}
     </Page>
   );
 }
@@ -118,7 +125,7 @@ function Welcome({ table }: { table: string | undefined }) {
       title="There are no sources yet"
       command={commandFor("CREATE SOURCE orders (id BIGINT, amount BIGINT) WITH (topic='orders')")}
     >
-      A source gives a topic columns, so that SQL can read it.
+      You can query any topic by its name: SHOW TOPICS lists them. A source lets you choose the columns.
     </Empty>
   );
 }

@@ -17,7 +17,7 @@ import {
   setParams,
   type Column,
 } from "../../kit";
-import { whyEmpty, type Outcome, type Row } from "./outcome";
+import { changeCount, whyEmpty, type Outcome, type Row } from "./outcome";
 import type { Run } from "./run";
 
 type Rows = NonNullable<Outcome["result"]>;
@@ -31,9 +31,11 @@ const STATES = {
   cancelled: ["warn", "Cancelled"],
   failed: ["bad", "Failed"],
 } as const;
+const UNCONFIRMED = ["wait", "Not confirmed"] as const;
+const ENDLESS_STATES = { ...STATES, running: ["ok", "Watching"], cancelled: ["wait", "Stopped"] } as const;
 
 export function Verdict({ run, repeats }: { run: Run; repeats: boolean }) {
-  const [level, word] = STATES[run.state];
+  const [level, word] = run.confirmed ? UNCONFIRMED : (run.result?.isEndless ? ENDLESS_STATES : STATES)[run.state];
   return (
     <span role="status">
       <Status level={level}>{repeats && run.state === "done" ? "Live" : word}</Status>
@@ -41,20 +43,32 @@ export function Verdict({ run, repeats }: { run: Run; repeats: boolean }) {
   );
 }
 
-export function Summary({ run: { result, read, state, origin, place, tookMs, startedAt } }: { run: Run }) {
+export function Summary({ run: { result, read, state, origin, place, tookMs, startedAt, confirmed } }: { run: Run }) {
+  if (confirmed) return <>The statement needs your consent, and hasn't changed anything.</>;
   if (state === "failed") return <>The statement failed{place && ` in line ${place.line}, column ${place.column}`}.</>;
   if (origin === "explain") return <>As a view, this query would run in these stages.</>;
-  if (!result)
+  if (result?.isEndless) {
+    const count = changeCount(result.rows);
     return (
       <>
-        Started at {format.time(startedAt)}, and ran for {format.duration(tookMs / 1000)}.
+        <b>{format.plural(count, "change")}</b> since {format.time(startedAt)}, the newest first. + adds a row, and -
+        removes one.
+        {count > result.rows.length && ` The page keeps the last ${format.count(result.rows.length)}.`}
+      </>
+    );
+  }
+  const reading = read && ` The query read ${format.plural(read.records, "record")}, ${format.bytes(read.bytes)}.`;
+  if (!result || (result.rows.length === 0 && state !== "done"))
+    return (
+      <>
+        Started at {format.time(startedAt)}, and {state === "running" ? "has run" : "ran"} for{" "}
+        {format.duration(tookMs / 1000)}.{reading}
       </>
     );
   return (
     <>
       <b>{format.plural(result.rows.length, "row")}</b>
-      {state === "done" ? "" : " so far,"} in {format.duration(tookMs / 1000)}, as of {format.time(startedAt)}.
-      {read && ` The query read ${format.plural(read.records, "record")}, ${format.bytes(read.bytes)}.`}
+      {state === "done" ? "" : " so far,"} in {format.duration(tookMs / 1000)}, as of {format.time(startedAt)}.{reading}
     </>
   );
 }
@@ -73,11 +87,11 @@ export function Result({ run }: { run: Run }) {
         ))}
         {run.state === "cut" && (
           <Note level="warn">
-            <b>The result is too large for this page.</b> The rest of the request was cancelled. Add a LIMIT, or use the
-            command above.
+            <b>The result is too large for this page.</b> The rest of the request was cancelled. Add a LIMIT, or
+            download it.
           </Note>
         )}
-        <ErrorNote error={run.error} />
+        {!run.confirmed && <ErrorNote error={run.error} />}
         {run.origin === "link" && run.error?.what.includes("read-only") && (
           <Note>A link can only read. To make a change, check the statements and choose Run.</Note>
         )}
@@ -123,7 +137,7 @@ function measure({ columns, rows }: Pick<Rows, "columns" | "rows">) {
 
 function Grid({ columns, rows, empty }: Rows & { empty: string }) {
   const measured = useMemo(() => measure({ columns, rows }), [rows]);
-  const open = rows[Number(param("row")) - 1];
+  const open = rows.find(({ index }) => index === Number(param("row")) - 1);
   const details = open && (
     <Details title={`Row ${format.count(open.index + 1)}`} onClose={() => setParams({ row: null })}>
       {columns.map(({ name }, at) => (

@@ -3,6 +3,8 @@ import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { asFailure, lines, type Api } from "../../kit";
 import { STARTED, fold, onlyRead, type Outcome } from "./outcome";
 
+/** A busy stream is drawn this often, so that the page stays usable. */
+const DRAW_MS = 100;
 const PAUSE_MS_MIN = 2000;
 /** A live query rests this many times as long as it ran. */
 const PAUSE_FACTOR = 10;
@@ -21,18 +23,25 @@ async function execute(
   report?: (outcome: Outcome) => void,
 ): Promise<Outcome> {
   let outcome = STARTED;
-  report?.(outcome);
+  let timer: number | undefined;
+  const draw = () => {
+    timer = undefined;
+    report?.(outcome);
+  };
+  draw();
   try {
     for await (const line of lines<Api["SqlLine"]>("/api/sql", { body: request, signal })) {
       outcome = fold(outcome, line);
       if (outcome.state !== "running") return outcome;
-      report?.(outcome);
+      timer ??= window.setTimeout(draw, DRAW_MS);
     }
     return { ...outcome, state: "done" };
   } catch (error) {
     return signal.aborted
       ? { ...outcome, state: "cancelled" }
       : { ...outcome, state: "failed", error: asFailure(error) };
+  } finally {
+    clearTimeout(timer);
   }
 }
 
@@ -63,6 +72,7 @@ export function useRun(isLive: boolean) {
     isLive &&
     run !== undefined &&
     run.origin !== "explain" &&
+    !run.result?.isEndless &&
     (onlyRead(run) || (run.origin === "repeat" && run.state === "failed"));
   useLayoutEffect(() => {
     if (!repeats) return;

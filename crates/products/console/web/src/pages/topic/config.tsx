@@ -1,55 +1,62 @@
-// The config of a topic. The API lists changed values first.
+// The config of a topic, and the dialog that changes one value.
 
-import { Filter, Loaded, Table, format, param, path, safe, useLive, type Api, type Column } from "../../kit";
-
-const COLUMNS: Column<Api["TopicSetting"]>[] = [
-  { id: "name", title: "Name", cell: (row) => (row.is_default ? row.name : <b>{safe(row.name)}</b>) },
-  {
-    id: "value",
-    title: "Value",
-    cell: (row) => (
-      <>
-        <span class="mono">{safe(row.value ?? "–")}</span>{" "}
-        <span class="dim">{inUnits(row) && `(${inUnits(row)})`}</span>
-      </>
-    ),
-  },
-  { id: "source", title: "Set by", width: 140, wide: true, cell: (row) => row.source },
-  {
-    id: "default",
-    title: "Default",
-    width: 180,
-    wide: true,
-    cell: (row) => (row.is_default ? "" : (row.default ?? "–")),
-  },
-];
+import { useState } from "preact/hooks";
+import {
+  Change,
+  Checkbox,
+  Settings,
+  TextField,
+  hrefWith,
+  inUnits,
+  lacksRole,
+  mainstem,
+  param,
+  path,
+  setParams,
+  useLive,
+  type Api,
+} from "../../kit";
 
 export function Config({ topic }: Api["TopicState"]) {
   const settings = useLive<Api["TopicSetting"][]>(path`/api/topics/${topic.name}/config`);
+  const edited = settings.data?.find(({ name }) => name === param("edit"));
+  const mayEdit = !lacksRole("operator") && !topic.is_internal;
   return (
     <>
-      <div class="bar">
-        <Filter label="Filter" placeholder="retention" />
-      </div>
-      <Loaded resource={settings}>
-        {(all) => (
-          <Table
-            label="Config"
-            fill
-            rows={all.filter(({ name }) => name.includes(param("q")))}
-            rowKey={(row) => row.name}
-            columns={COLUMNS}
-            empty="No setting has this name."
-          />
-        )}
-      </Loaded>
+      <Settings resource={settings} href={mayEdit ? ({ name }) => hrefWith({ edit: name }) : undefined}>
+        {mayEdit && <span class="soft small">Open a setting to change it.</span>}
+      </Settings>
+      {edited && <Edit key={edited.name} topic={topic.name} setting={edited} />}
     </>
   );
 }
 
-function inUnits({ name, value }: Api["TopicSetting"]): string {
-  const number = Number(value);
-  if (!Number.isSafeInteger(number) || number < 1000) return "";
-  if (name.endsWith(".ms")) return format.duration(number / 1000);
-  return name.endsWith(".bytes") ? format.bytes(number) : "";
+function Edit({ topic, setting }: { topic: string; setting: Api["TopicSetting"] }) {
+  const { name } = setting;
+  const [value, setValue] = useState(setting.value ?? "");
+  const [resets, setResets] = useState(false);
+  const isSame = !resets && value === (setting.value ?? "");
+  return (
+    <Change
+      title={`Change ${name}`}
+      label="Change"
+      action={
+        isSame
+          ? "Enter another value."
+          : { action: "configure_topic", topic, config: { [name]: resets ? null : value } }
+      }
+      done={`${name} is changed.`}
+      typedName={topic}
+      command={mainstem("topic alter", [topic], resets ? ["--unset", name] : ["--set", `${name}=${value}`])}
+      onClose={() => setParams({ edit: null })}
+    >
+      {!resets && (
+        <div class="row-wrap">
+          <TextField code wide label="Value" value={value} onChange={setValue} />
+          <span class="soft">{inUnits({ name, value })}</span>
+        </div>
+      )}
+      {setting.source === "topic" && <Checkbox label="Use the cluster's default" value={resets} onChange={setResets} />}
+    </Change>
+  );
 }

@@ -16,6 +16,7 @@ import {
   type Api,
   type PageProps,
 } from "../../kit";
+import { ChangeButtons, OpenChange } from "./changes";
 import { Config } from "./config";
 import { Partitions } from "./partitions";
 import { Produce } from "./produce";
@@ -61,13 +62,16 @@ export default function Topic({ name, tab }: PageProps) {
       }
       actions={
         topic && (
-          <Button
-            blocked={!state.data?.may_write && "Needs the permission to write."}
-            shortcut="p"
-            onClick={() => setParams({ produce: "1" })}
-          >
-            Produce
-          </Button>
+          <>
+            <ChangeButtons topic={topic} tab={open.id} />
+            <Button
+              blocked={!state.data?.may_write && "Needs the permission to write."}
+              shortcut="p"
+              onClick={() => setParams({ produce: "1" })}
+            >
+              Produce
+            </Button>
+          </>
         )
       }
       tabs={tabs}
@@ -76,6 +80,7 @@ export default function Topic({ name, tab }: PageProps) {
     >
       <Loaded resource={state}>{(state) => <open.View key={state.topic.id} {...state} />}</Loaded>
       {topic && param("produce") && (schemas.data || schemas.error) && <Produce topic={topic} schemas={schemas.data} />}
+      {topic && <OpenChange topic={topic} />}
     </Page>
   );
 }

@@ -16,6 +16,8 @@ export const isLive = () => param("live") === "1" && !param("to") && !param("off
 
 export const searchUrl = (topic: string, cursor?: string | null) =>
   withQuery(path`/api/topics/${topic}/messages`, { ...pick([...FILTERS, ...BOUNDS, "order"]), cursor });
+export const exportUrl = (topic: string, format: string) =>
+  withQuery(path`/api/topics/${topic}/export/${format}`, pick([...FILTERS, ...BOUNDS, "order"]));
 export const tailUrl = (topic: string, cursor?: string) =>
   withQuery(path`/api/topics/${topic}/tail`, { ...pick(FILTERS), cursor });
 export const volumeUrl = (topic: string) => withQuery(path`/api/topics/${topic}/volume`, pick(["part", "from", "to"]));

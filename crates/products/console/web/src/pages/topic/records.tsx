@@ -16,6 +16,7 @@ import {
   type Column,
 } from "../../kit";
 import { RecordDetails } from "./details";
+import { Export } from "./export";
 import { Feed } from "./feed";
 import { PayloadLine } from "./payload";
 import { produced } from "./produce";
@@ -76,6 +77,7 @@ export function Records({ topic }: Api["TopicState"]) {
           )}
         </div>
       </WithDetails>
+      {param("do") === "download" && <Export topic={topic.name} />}
     </>
   );
 }

@@ -129,6 +129,9 @@ export function SearchStatus({ feed, onShowWaiting }: { feed: Feed; onShowWaitin
             {isSearching ? "Cancel" : "Load more"}
           </Button>
         )}
+        <Button small onClick={() => setParams({ do: "download" })}>
+          Download all
+        </Button>
       </span>
     </div>
   );

@@ -60,6 +60,7 @@ export function TopicTable({ rows, part }: { rows: Row[]; part: TablePart }) {
       cell: (row) => <Sparkline colour="in" values={lines.get(row.name)} />,
     },
     figure("out", "Out", 76, (row) => row.out_rate, format.rate),
+    figure("records", "Records", 80, (row) => row.records, format.short),
     figure("size", "Size", 80, (row) => row.bytes, format.bytes),
     figure("readers", "Readers", 76, (row) => row.readers, format.count),
     {

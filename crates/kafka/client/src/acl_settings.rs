@@ -5,23 +5,26 @@
 use std::collections::BTreeSet;
 
 use mainstem_access::{Acl, AclFilter, Pattern, PatternType, Policy, Resource};
-use mainstem_client::{Cluster, ConfigTarget};
 
-use crate::failure::Failure;
+use crate::{ClientError, Cluster, ConfigTarget};
 
-pub(super) const SUPER_USERS: &str = "super.users";
-pub(super) const OPEN_BY_DEFAULT: &str = "allow.everyone.if.no.acl.found";
+/// The property that lists the users to whom no ACL applies.
+pub const SUPER_USERS: &str = "super.users";
+/// The property that opens resources without ACLs to every user.
+pub const OPEN_BY_DEFAULT: &str = "allow.everyone.if.no.acl.found";
 
+/// What decides about a request, besides the ACLs.
 #[derive(Debug, Default)]
-pub(crate) struct Settings {
+pub struct AclSettings {
     /// Hidden properties have their defaults here.
-    pub(crate) policy: Policy,
+    pub policy: Policy,
     /// Apache Kafka lists these properties if they are set, but without their values.
-    pub(super) hidden: Vec<&'static str>,
+    pub hidden: Vec<&'static str>,
 }
 
-impl Settings {
-    pub(crate) async fn of(cluster: &Cluster) -> Result<Self, Failure> {
+impl AclSettings {
+    /// Reads the properties of the first node.
+    pub async fn of(cluster: &Cluster) -> Result<Self, ClientError> {
         let nodes = cluster.describe().await?.nodes;
         let target = ConfigTarget::Broker(nodes.first().map_or(0, |node| node.id));
         let mut settings = Self::default();
@@ -49,11 +52,11 @@ impl Settings {
     }
 
     /// Warnings for ACLs that are about to be created.
-    pub(super) async fn closing(
+    pub async fn closing(
         &self,
         cluster: &Cluster,
         new: &[Acl],
-    ) -> Result<Vec<String>, Failure> {
+    ) -> Result<Vec<String>, ClientError> {
         let Some(reason) = self.reason() else {
             return Ok(Vec::new());
         };
@@ -65,11 +68,11 @@ impl Settings {
     }
 
     /// Warnings for ACLs that are about to be deleted.
-    pub(super) async fn opening(
+    pub async fn opening(
         &self,
         cluster: &Cluster,
         old: &[Acl],
-    ) -> Result<Vec<String>, Failure> {
+    ) -> Result<Vec<String>, ClientError> {
         let Some(reason) = self.reason() else {
             return Ok(Vec::new());
         };
