@@ -72,11 +72,15 @@ pub struct TopicDetail {
 impl TopicDetail {
     /// True if lists show it only on request. Kafka's flag doesn't cover the topics of SQL, Connect and the registry.
     pub fn counts_as_internal(&self) -> bool {
-        self.is_internal
-            || self.name.starts_with('_')
-            || self.name.starts_with("mainstem.")
+        self.is_internal || Self::is_internal_name(&self.name)
+    }
+
+    /// The same for a topic that may not exist.
+    pub fn is_internal_name(name: &str) -> bool {
+        name.starts_with('_')
+            || name.starts_with("mainstem.")
             || matches!(
-                self.name.as_str(),
+                name,
                 "connect-configs" | "connect-offsets" | "connect-status"
             )
     }

@@ -75,6 +75,12 @@ impl Cluster {
         }
     }
 
+    /// How long [`Self::wait_for_quota`] would wait.
+    pub fn throttle_time(&self) -> Duration {
+        let left = |until: Instant| until.saturating_duration_since(Instant::now());
+        self.throttled_until().map(left).unwrap_or_default()
+    }
+
     pub(crate) fn note_throttle(&self, time_ms: i32) {
         if let Ok(time_ms @ 1..) = u64::try_from(time_ms) {
             let mut until = self.throttled_until();

@@ -13,7 +13,7 @@ mod schedule;
 use std::collections::{BTreeSet, HashMap};
 use std::time::Instant;
 
-use mainstem_protocol::batch::BatchError;
+use mainstem_protocol::batch::{BatchBuilder, BatchError};
 use mainstem_protocol::{ErrorCode, Str};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -256,6 +256,28 @@ impl Buffer {
             batch.room.merge(share(bytes));
         }
         Ok(is_news)
+    }
+
+    /// Adds a batch that gets no other records.
+    pub(super) fn append_batch(
+        &mut self,
+        place: &Place,
+        records: BatchBuilder,
+        room: OwnedSemaphorePermit,
+        now: Instant,
+    ) -> Result<Delivery, SendError> {
+        if let Some(failure) = &self.failure {
+            return Err(SendError::Stopped(Box::new(failure.clone())));
+        }
+        let mut batch = Batch::new(room, now, self.is_transactional);
+        batch.builder = records;
+        let delivery = batch.promise.delivery(0);
+        let lane = self.lanes.entry(place.clone()).or_default();
+        lane.closed.extend(lane.open.take());
+        lane.closed.push_back(batch);
+        self.active.insert(place.clone());
+        self.schedule.touch(place);
+        Ok(delivery)
     }
 
     /// Decides what to send. With `hurry`, batches don't linger.

@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use mainstem_protocol::Str;
+use mainstem_protocol::batch::BatchBuilder;
 use mainstem_protocol::compress::Codec;
 use mainstem_protocol::hash::partition_of_key;
 use mainstem_stdx::lock;
@@ -246,6 +247,20 @@ impl Producer {
         if is_news {
             shared.wake.notify_one();
         }
+        Ok(delivery)
+    }
+
+    /// Sends records to a partition at once, as one batch: all are stored or none. The delivery is that of the first.
+    pub async fn send_batch(
+        &self,
+        place: &(Str, i32),
+        records: BatchBuilder,
+    ) -> Result<Delivery, SendError> {
+        let shared = &self.handle.0;
+        let room = shared.make_room(records.size_estimate()).await?;
+        let now = Instant::now();
+        let delivery = shared.buffer().append_batch(place, records, room, now)?;
+        shared.wake.notify_one();
         Ok(delivery)
     }
 

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use mainstem_protocol::Str;
+use mainstem_protocol::batch::BatchBuilder;
 use mainstem_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use mainstem_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
@@ -244,6 +245,21 @@ impl TransactionalWriter {
             }
         }
         Ok(())
+    }
+
+    /// Like [`Producer::send_batch`], as a part of the transaction.
+    pub async fn append_batch(
+        &mut self,
+        place: &(Str, i32),
+        records: BatchBuilder,
+    ) -> Result<Delivery, TransactionError> {
+        self.begin().await?;
+        if !self.is_v2 {
+            self.add_partition(&place.0, place.1).await?;
+        }
+        let sent = self.producer.send_batch(place, records).await?;
+        self.has_begun = true;
+        Ok(sent)
     }
 
     /// Tells the coordinator of an old transaction about a partition.

@@ -89,6 +89,11 @@ impl BatchBuilder {
         }
     }
 
+    /// Makes room for records of this size.
+    pub fn reserve(&mut self, bytes: usize) {
+        self.payload.reserve(bytes);
+    }
+
     /// Number of records so far.
     pub fn count(&self) -> i32 {
         self.count
