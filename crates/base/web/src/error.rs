@@ -6,6 +6,9 @@ use axum::response::{IntoResponse, Response};
 use mainstem_access::Denied;
 use serde_json::{Value, json};
 
+/// The `WWW-Authenticate` of status 401. Some clients send their password only after it.
+pub const CHALLENGE: &str = r#"Basic realm="Mainstem", charset="UTF-8""#;
+
 /// An error response: `{"error_code":…,"message":"…"}`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApiError {
@@ -78,11 +81,7 @@ pub fn status_name(status: StatusCode) -> String {
 }
 
 fn respond(status: StatusCode, body: Value) -> Response {
-    // Some clients send their password only after this challenge.
-    let challenge = [(
-        WWW_AUTHENTICATE,
-        r#"Basic realm="Mainstem", charset="UTF-8""#,
-    )];
+    let challenge = [(WWW_AUTHENTICATE, CHALLENGE)];
     let challenge = (status == StatusCode::UNAUTHORIZED).then_some(challenge);
     (status, challenge, axum::Json(body)).into_response()
 }

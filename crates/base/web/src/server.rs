@@ -99,7 +99,8 @@ pub async fn admit(request: Request, door: Door) -> Result<Request, ApiError> {
         None => door.body_bytes_max.min(ANONYMOUS_BODY_BYTES_MAX),
     };
     let body = read(body, bytes_max).await?;
-    if !body.is_empty() {
+    // Records come with any content type. Browsers send `Origin` with every POST, and that has been checked.
+    if !body.is_empty() && door.surface != Surface::Ingest {
         guard::check_body(&parts.headers)?;
     }
     if let Some(rights) = rights {

@@ -261,27 +261,77 @@ impl<'a, E: Dialect> Scanner<'a, E> {
     pub fn skip(&mut self) -> Result<&'a [u8], E> {
         let start = self.rest;
         match self.peek() {
-            Some(b'{') => self.object(|json, _| json.skip().map(drop))?,
-            Some(b'[') => self.array(|json| json.skip().map(drop))?,
-            Some(b'"') => drop(self.string()?),
-            _ if self.accept(b"null") || self.accept(b"true") || self.accept(b"false") => {}
-            _ => self.number("a value", |_| Some(()))?,
+            Some(b'{') => self.members(|json| {
+                json.skip_string()?;
+                json.require(b':', "a colon")?;
+                json.skip_inner()
+            })?,
+            Some(b'[') => self.array(Self::skip_inner)?,
+            _ => self.skip_inner()?,
         }
         Ok(&start[..start.len() - self.rest.len()])
     }
+
+    /// Only objects and arrays cost a call.
+    #[inline(always)]
+    fn skip_inner(&mut self) -> Result<(), E> {
+        let length = match self.peek() {
+            Some(b'"') => return self.skip_string(),
+            Some(b'{' | b'[') => return self.skip().map(drop),
+            Some(b'n') => self.rest.starts_with(b"null").then_some(4),
+            Some(b't') => self.rest.starts_with(b"true").then_some(4),
+            Some(b'f') => self.rest.starts_with(b"false").then_some(5),
+            _ => number_length(self.rest, E::HAS_LEADING_ZEROS),
+        };
+        self.rest = &self.rest[length.ok_or_else(|| self.expected("a value"))?..];
+        Ok(())
+    }
+
+    /// Plain ASCII needs no check for UTF-8.
+    #[inline(always)]
+    fn skip_string(&mut self) -> Result<(), E> {
+        if self.peek() == Some(b'"') {
+            let mut rest = &self.rest[1..];
+            while let Some((word, after)) = rest.split_first_chunk::<8>() {
+                let word = u64::from_le_bytes(*word);
+                let marks = special(word) | (word & (ONES << 7));
+                if marks != 0 {
+                    rest = &rest[marks.trailing_zeros() as usize / 8..];
+                    break;
+                }
+                rest = after;
+            }
+            if let [b'"', after @ ..] = rest {
+                self.rest = after;
+                return Ok(());
+            }
+        }
+        self.string().map(drop)
+    }
+}
+
+const ONES: u64 = u64::MAX / 0xff;
+
+/// Sets the high bit of each byte that is below the limit. A borrow can mark later bytes too, but never an earlier one.
+#[inline]
+fn below(word: u64, limit: u64) -> u64 {
+    word.wrapping_sub(ONES * limit) & !word & (ONES << 7)
+}
+
+/// Marks quotes, backslashes and control characters.
+#[inline]
+fn special(word: u64) -> u64 {
+    let equal = |byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
+    equal(b'"') | equal(b'\\') | below(word, 0x20)
 }
 
 /// The number of bytes before the first quote, backslash, control character or character of four bytes.
 #[inline]
 pub fn plain_length(bytes: &[u8]) -> usize {
-    const ONES: u64 = u64::MAX / 0xff;
-    // Sets the high bit of each byte that is below the limit. A borrow can mark later bytes too, but never an earlier one.
-    let below = |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & (ONES << 7);
-    let equal = |word: u64, byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
     let (words, tail) = bytes.as_chunks::<8>();
     for (index, word) in words.iter().enumerate() {
         let word = u64::from_le_bytes(*word);
-        let marks = equal(word, b'"') | equal(word, b'\\') | below(word, 0x20) | below(!word, 0x10);
+        let marks = special(word) | below(!word, 0x10);
         if marks != 0 {
             return index * 8 + marks.trailing_zeros() as usize / 8;
         }

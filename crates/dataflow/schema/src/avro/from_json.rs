@@ -17,7 +17,16 @@ use crate::Violation;
 use crate::json_text::{Json, Member};
 use crate::limits::{AVRO_OUTPUT_BYTES_MAX, AVRO_VALUE_DEPTH_MAX};
 
+/// How the JSON writes what it has no type for.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Spelling {
+    Plain,
+    /// The JSON encoding of Avro's specification: a character for each byte, and `{"branch": value}` for unions.
+    Avro,
+}
+
 struct Converter<'a> {
+    spelling: Spelling,
     schema: &'a Schema,
     /// Nested unions could otherwise take exponential time.
     budget: Budget,
@@ -26,16 +35,22 @@ struct Converter<'a> {
     out: &'a mut Vec<u8>,
 }
 
-pub(super) fn convert(schema: &Schema, json: &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
+pub(super) fn convert(
+    schema: &Schema,
+    json: &[u8],
+    spelling: Spelling,
+    out: &mut Vec<u8>,
+) -> Result<(), Violation> {
     let text = str::from_utf8(json).map_err(|_| Violation::new("the JSON isn't valid UTF-8"))?;
     let json = Json::parse(text, AVRO_VALUE_DEPTH_MAX)
         .map_err(|error| Violation::new(format!("invalid JSON: {error}")))?;
     if schema.is_raw_bytes() {
-        let bytes = bytes(schema[schema.root].logical, &json);
-        out.extend(bytes.ok_or_else(|| mismatch(schema, schema.root, &json))?);
+        let bytes = bytes(schema[schema.root].logical, &json, spelling);
+        out.extend(bytes.ok_or_else(|| mismatch(schema, schema.root, &json, spelling))?);
         return Ok(());
     }
     let mut converter = Converter {
+        spelling,
         schema,
         budget: Budget::for_bytes(text.len()),
         defaults: defaults::Encoder::exact(schema, text.len()),
@@ -70,7 +85,8 @@ impl Converter<'_> {
                 }
                 write_block_end(entries.len(), self.out);
             }
-            _ => scalar(this, json, self.out).ok_or_else(|| mismatch(self.schema, id, json))?,
+            _ => scalar(this, json, self.spelling, self.out)
+                .ok_or_else(|| mismatch(self.schema, id, json, self.spelling))?,
         }
         self.check_size()
     }
@@ -109,6 +125,12 @@ impl Converter<'_> {
 
     fn union(&mut self, id: TypeId, branches: &[TypeId], json: &Json) -> Result<(), Violation> {
         let (schema, start) = (self.schema, self.out.len());
+        if self.spelling == Spelling::Avro
+            && let Some((index, json)) = unwrap_branch(schema, branches, json)
+        {
+            write_length(index, self.out);
+            return self.value(branches[index], json);
+        }
         let indexed = || branches.iter().map(|&branch| &schema[branch]).enumerate();
         let plain = [Fit::Best, Fit::Good, Fit::Poor]
             .into_iter()
@@ -127,7 +149,7 @@ impl Converter<'_> {
                 Err(violation) => failure = Some(violation),
             }
         }
-        Err(failure.unwrap_or_else(|| mismatch(schema, id, json)))
+        Err(failure.unwrap_or_else(|| mismatch(schema, id, json, self.spelling)))
     }
 
     fn check_size(&self) -> Result<(), Violation> {
@@ -189,7 +211,7 @@ fn unwrap_branch<'j>(
     Some((index, value))
 }
 
-fn scalar(this: &Type, json: &Json, out: &mut Vec<u8>) -> Option<()> {
+fn scalar(this: &Type, json: &Json, spelling: Spelling, out: &mut Vec<u8>) -> Option<()> {
     match (&this.kind, json) {
         (Kind::Null, Json::Null) => {}
         (Kind::Boolean, &Json::Bool(value)) => out.push(value.into()),
@@ -220,10 +242,16 @@ fn scalar(this: &Type, json: &Json, out: &mut Vec<u8>) -> Option<()> {
                 .position(|symbol| symbol == text)?,
             out,
         ),
-        (Kind::Bytes, _) => write_bytes(&bytes(this.logical, json)?, out),
+        (Kind::Bytes, _) => write_bytes(&bytes(this.logical, json, spelling)?, out),
         (Kind::Fixed(fixed), _) => {
             let is_decimal = matches!(this.logical, Some(Logical::Decimal { .. }));
-            write_fixed(&bytes(this.logical, json)?, fixed.size, is_decimal, out).ok()?;
+            write_fixed(
+                &bytes(this.logical, json, spelling)?,
+                fixed.size,
+                is_decimal,
+                out,
+            )
+            .ok()?;
         }
         _ => return None,
     }
@@ -238,8 +266,11 @@ fn integer(logical: Option<Logical>, json: &Json) -> Option<i64> {
     }
 }
 
-fn bytes(logical: Option<Logical>, json: &Json) -> Option<Vec<u8>> {
+fn bytes(logical: Option<Logical>, json: &Json, spelling: Spelling) -> Option<Vec<u8>> {
     match (logical, json) {
+        (_, Json::String(text)) if spelling == Spelling::Avro => {
+            text.chars().map(|it| u8::try_from(it).ok()).collect()
+        }
         (Some(Logical::Decimal { precision, scale }), Json::Number(text)) => {
             parse_decimal(text, precision, scale)
         }
@@ -254,8 +285,12 @@ fn bytes(logical: Option<Logical>, json: &Json) -> Option<Vec<u8>> {
 
 /// The message leaves out the value, because it may be confidential.
 #[cold]
-fn mismatch(schema: &Schema, id: TypeId, json: &Json) -> Violation {
+fn mismatch(schema: &Schema, id: TypeId, json: &Json, spelling: Spelling) -> Violation {
     let expected = match (&schema[id].kind, schema[id].logical) {
+        (Kind::Bytes | Kind::Fixed(_), _) if spelling == Spelling::Avro => format!(
+            "{}, with a character up to U+00FF for each byte",
+            schema.describe(id)
+        ),
         (_, Some(Logical::Decimal { precision, scale })) => format!(
             "a decimal with at most {} digits before the point and {scale} after it",
             precision - scale

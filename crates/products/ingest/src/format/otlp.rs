@@ -1,0 +1,271 @@
+//! OpenTelemetry's logs (OTLP over HTTP). Each log becomes one JSON object with its resource and its scope, so SQL can read it as a row.
+
+use axum::response::Response;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use jiff::Timestamp;
+use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
+use opentelemetry_proto::tonic::common::v1::any_value::Value;
+use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
+use opentelemetry_proto::tonic::logs::v1::LogRecord;
+use prost::Message;
+use prost::encoding::{DecodeContext, WireType, decode_key, skip_field};
+use serde::{Serialize, Serializer};
+use serde_json::json;
+
+use super::json::JSON;
+use super::{json_line, response, write_json};
+use crate::limits::{OTLP_DEPTH_MAX, OTLP_PARTS_MAX};
+use crate::records::{Entry, Records};
+use crate::refusal::Refusal;
+
+const PROTOBUF: &str = "application/x-protobuf";
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Encoding {
+    Protobuf,
+    Json,
+}
+
+#[derive(Serialize)]
+struct Row<'a> {
+    time: Option<String>,
+    observed_time: Option<String>,
+    severity: Option<&'a str>,
+    severity_number: i32,
+    body: Plain<'a>,
+    attributes: Attributes<'a>,
+    event_name: Option<&'a str>,
+    trace_id: Option<String>,
+    span_id: Option<String>,
+    flags: u32,
+    #[serde(flatten)]
+    source: &'a Source<'a>,
+}
+
+#[derive(Serialize)]
+struct Source<'a> {
+    service: Plain<'a>,
+    resource: Attributes<'a>,
+    scope: Option<&'a str>,
+    scope_version: Option<&'a str>,
+    scope_attributes: Attributes<'a>,
+}
+
+pub(crate) fn read(body: &[u8], encoding: Encoding) -> Result<Records, Refusal> {
+    let mut records = Records::default();
+    for of_resource in decode(body, encoding)?.resource_logs {
+        let resource = of_resource.resource.unwrap_or_default().attributes;
+        let service = resource.iter().find(|it| it.key == "service.name");
+        for of_scope in of_resource.scope_logs {
+            let scope = of_scope.scope.unwrap_or_default();
+            let source = Source {
+                service: Plain(service.and_then(|it| it.value.as_ref())),
+                resource: Attributes(&resource),
+                scope: text(&scope.name),
+                scope_version: text(&scope.version),
+                scope_attributes: Attributes(&scope.attributes),
+            };
+            for log in &of_scope.log_records {
+                let start = records.values.len();
+                write_json(&row(log, &source), &mut records.values);
+                let value = Some(start..records.values.len());
+                records.push(Entry {
+                    key: None,
+                    value,
+                    partition: None,
+                })?;
+            }
+        }
+    }
+    Ok(records)
+}
+
+fn decode(body: &[u8], encoding: Encoding) -> Result<ExportLogsServiceRequest, Refusal> {
+    let broken = || Refusal::malformed("OTLP", "a message is broken or too deep");
+    let parts = match encoding {
+        Encoding::Protobuf => Nest::Request
+            .count(body, OTLP_DEPTH_MAX)
+            .ok_or_else(broken)?,
+        Encoding::Json => body
+            .iter()
+            .filter(|byte| matches!(byte, b'{' | b'[' | b','))
+            .count(),
+    };
+    Refusal::unless_within(parts, OTLP_PARTS_MAX, "fields")?;
+    if encoding == Encoding::Protobuf {
+        return Message::decode(body).map_err(|error| Refusal::malformed("OTLP", error));
+    }
+    let malformed = |error| Refusal::malformed("OTLP in JSON", error);
+    let mut json: serde_json::Value = serde_json::from_slice(body).map_err(malformed)?;
+    fill_defaults(&mut json);
+    // Unknown fields are ignored, so any other JSON would pass as a request without logs.
+    if json.get("resourceLogs").is_none() && json != json!({}) {
+        return Err(Refusal::malformed("OTLP", "it has no resourceLogs"));
+    }
+    serde_json::from_value(json).map_err(malformed)
+}
+
+/// Rewrites what Protobuf's JSON allows and `opentelemetry-proto` refuses: nulls, omitted defaults, and doubles in quotes.
+fn fill_defaults(json: &mut serde_json::Value) {
+    if let Some(items) = json.as_array_mut() {
+        items.iter_mut().for_each(fill_defaults);
+    }
+    let Some(members) = json.as_object_mut() else {
+        return;
+    };
+    members.retain(|_, value| !value.is_null());
+    if members.contains_key("value") {
+        members.entry("key").or_insert_with(|| json!(""));
+    }
+    if let Some(quoted) = members.get("doubleValue").and_then(|it| it.as_str()) {
+        *json = match quoted.parse::<f64>() {
+            Ok(number) if number.is_finite() => json!({ "doubleValue": number }),
+            _ => json!({ "stringValue": quoted }),
+        };
+        return;
+    }
+    for (name, value) in members {
+        fill_defaults(value);
+        if let ("arrayValue" | "kvlistValue", Some(list)) = (name.as_str(), value.as_object_mut()) {
+            list.entry("values").or_insert_with(|| json!([]));
+        }
+    }
+}
+
+/// The messages of OTLP, as far as they contain others.
+#[derive(Clone, Copy)]
+enum Nest {
+    Request,
+    ResourceLogs,
+    Resource,
+    ScopeLogs,
+    Scope,
+    Log,
+    Pairs,
+    Pair,
+    Values,
+    Value,
+    Flat,
+}
+
+impl Nest {
+    fn field(self, number: u32) -> Option<Self> {
+        Some(match (self, number) {
+            (Self::Request, 1) => Self::ResourceLogs,
+            (Self::ResourceLogs, 1) => Self::Resource,
+            (Self::ResourceLogs, 2) => Self::ScopeLogs,
+            (Self::Resource, 3) => Self::Flat,
+            (Self::ScopeLogs, 1) => Self::Scope,
+            (Self::ScopeLogs, 2) => Self::Log,
+            (Self::Resource | Self::Pairs, 1) | (Self::Scope, 3) | (Self::Log, 6) => Self::Pair,
+            (Self::Log, 5) | (Self::Pair, 2) | (Self::Values, 1) => Self::Value,
+            (Self::Value, 5) => Self::Values,
+            (Self::Value, 6) => Self::Pairs,
+            _ => return None,
+        })
+    }
+
+    /// Counts the fields at all levels, without taking memory for them. `None` if the message is broken or too deep.
+    fn count(self, mut bytes: &[u8], levels_left: usize) -> Option<usize> {
+        let mut count = 0;
+        while !bytes.is_empty() {
+            let (number, wire_type) = decode_key(&mut bytes).ok()?;
+            count += 1;
+            if let (Some(inner), WireType::LengthDelimited) = (self.field(number), wire_type) {
+                let length = prost::decode_length_delimiter(&mut bytes).ok()?;
+                count += inner.count(bytes.split_off(..length)?, levels_left.checked_sub(1)?)?;
+            } else {
+                skip_field(wire_type, number, &mut bytes, DecodeContext::default()).ok()?;
+            }
+        }
+        Some(count)
+    }
+}
+
+fn row<'a>(log: &'a LogRecord, source: &'a Source<'a>) -> Row<'a> {
+    let observed_time = time(log.observed_time_unix_nano);
+    Row {
+        time: time(log.time_unix_nano).or_else(|| observed_time.clone()),
+        observed_time,
+        severity: text(&log.severity_text),
+        severity_number: log.severity_number,
+        body: Plain(log.body.as_ref()),
+        attributes: Attributes(&log.attributes),
+        event_name: text(&log.event_name),
+        trace_id: hex(&log.trace_id),
+        span_id: hex(&log.span_id),
+        flags: log.flags,
+        source,
+    }
+}
+
+fn text(text: &str) -> Option<&str> {
+    (!text.is_empty()).then_some(text)
+}
+
+fn time(nanoseconds: u64) -> Option<String> {
+    let time = Timestamp::from_nanosecond(nanoseconds.into()).ok()?;
+    (nanoseconds != 0).then(|| time.to_string())
+}
+
+/// An id of zeros means none.
+fn hex(id: &[u8]) -> Option<String> {
+    let digits = id.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    let digits = digits.filter_map(|digit| char::from_digit(digit.into(), 16));
+    id.iter().any(|byte| *byte != 0).then(|| digits.collect())
+}
+
+struct Attributes<'a>(&'a [KeyValue]);
+
+impl Serialize for Attributes<'_> {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        out.collect_map(self.0.iter().map(|it| (&it.key, Plain(it.value.as_ref()))))
+    }
+}
+
+/// A value without OTLP's wrappers. The decoders have bounded its depth.
+struct Plain<'a>(Option<&'a AnyValue>);
+
+impl Serialize for Plain<'_> {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        match self.0.and_then(|it| it.value.as_ref()) {
+            // Only profiles have a table of strings.
+            None | Some(Value::StringValueStrindex(_)) => out.serialize_none(),
+            Some(Value::StringValue(text)) => out.serialize_str(text),
+            Some(&Value::BoolValue(value)) => out.serialize_bool(value),
+            Some(&Value::IntValue(number)) => out.serialize_i64(number),
+            Some(&Value::DoubleValue(f64::INFINITY)) => out.serialize_str("Infinity"),
+            Some(&Value::DoubleValue(f64::NEG_INFINITY)) => out.serialize_str("-Infinity"),
+            Some(&Value::DoubleValue(number)) if number.is_nan() => out.serialize_str("NaN"),
+            Some(&Value::DoubleValue(number)) => out.serialize_f64(number),
+            Some(Value::BytesValue(bytes)) => out.serialize_str(&BASE64_STANDARD.encode(bytes)),
+            Some(Value::ArrayValue(list)) => {
+                out.collect_seq(list.values.iter().map(|it| Plain(Some(it))))
+            }
+            Some(Value::KvlistValue(list)) => Attributes(&list.values).serialize(out),
+        }
+    }
+}
+
+/// An empty `ExportLogsServiceResponse`.
+pub(super) fn respond(encoding: Encoding) -> Response {
+    match encoding {
+        Encoding::Protobuf => response(PROTOBUF, Vec::new()),
+        Encoding::Json => response(JSON, json_line(&json!({}))),
+    }
+}
+
+/// `google.rpc.Status`. OTLP doesn't use its code.
+#[derive(Message, Serialize)]
+struct Status {
+    #[prost(string, tag = "2")]
+    message: String,
+}
+
+pub(super) fn fail(encoding: Encoding, message: String) -> Response {
+    let status = Status { message };
+    match encoding {
+        Encoding::Protobuf => response(PROTOBUF, status.encode_to_vec()),
+        Encoding::Json => response(JSON, json_line(&status)),
+    }
+}

@@ -1,0 +1,141 @@
+//! Admits requests, and passes them from the HTTP server's thread to the service's.
+//!
+//! Invariants:
+//! - Bodies are unpacked and parsed only on the service's thread, so they never delay `/readyz` or a group coordinator.
+//! - A page of another site never acts with a login that the browser adds by itself.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::header::{
+    ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
+    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE,
+    ACCESS_CONTROL_REQUEST_HEADERS, AUTHORIZATION, ORIGIN, VARY,
+};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
+use axum::response::{IntoResponse, Response};
+use mainstem_access::{Rights, Surface};
+use mainstem_web::Door;
+use tokio::sync::{mpsc, oneshot};
+use tower_service::Service;
+
+use crate::Origin;
+use crate::call::{Call, Route};
+use crate::format::Format;
+use crate::limits::{BODY_BYTES_MAX, REQUESTS_AHEAD};
+use crate::refusal::Refusal;
+
+const DOOR: Door = Door::private(Surface::Ingest, BODY_BYTES_MAX);
+
+type Exchange = (Call, oneshot::Sender<Result<Response, Refusal>>);
+
+/// The service's end of a gateway.
+pub struct Requests(pub(crate) mpsc::Receiver<Exchange>);
+
+struct Gateway {
+    service: mpsc::Sender<Exchange>,
+    origins: Vec<Origin>,
+    others: Router,
+}
+
+/// Returns a router that takes the requests with records, and leaves the rest to `others`.
+pub fn gateway(others: Router, origins: Vec<Origin>) -> (Router, Requests) {
+    let (service, requests) = mpsc::channel(REQUESTS_AHEAD);
+    let gateway = Arc::new(Gateway {
+        service,
+        origins,
+        others,
+    });
+    (
+        Router::new().fallback(enter).with_state(gateway),
+        Requests(requests),
+    )
+}
+
+async fn enter(State(gateway): State<Arc<Gateway>>, request: Request) -> Response {
+    // A GET of `/topics/NAME` is a page of the console.
+    let is_ours = matches!(*request.method(), Method::POST | Method::OPTIONS);
+    let Some(route) = Route::of(request.uri().path()).filter(|_| is_ours) else {
+        return gateway.others.clone().call(request).await.into_response();
+    };
+    let format = Format::of(route.is_logs, request.headers());
+    let origin = request.headers().get(ORIGIN).cloned();
+    if let Some(origin) = &origin
+        && !gateway.origins.iter().any(|allowed| allowed.covers(origin))
+    {
+        return format.refuse(&Refusal::Origin);
+    }
+    let mut response = if request.method() == Method::OPTIONS {
+        preflight(request.headers())
+    } else {
+        let response = gateway.forward(request, route, format).await;
+        response.unwrap_or_else(|refusal| format.refuse(&refusal))
+    };
+    if let Some(origin) = origin {
+        response.headers_mut().extend([
+            (ACCESS_CONTROL_ALLOW_ORIGIN, origin),
+            // `sendBeacon` needs this for JSON. The credentials themselves don't count.
+            (
+                ACCESS_CONTROL_ALLOW_CREDENTIALS,
+                HeaderValue::from_static("true"),
+            ),
+            (
+                ACCESS_CONTROL_EXPOSE_HEADERS,
+                HeaderValue::from_static("retry-after, idempotent-replayed"),
+            ),
+            (VARY, HeaderValue::from_static("origin")),
+        ]);
+    }
+    response
+}
+
+fn preflight(headers: &HeaderMap) -> Response {
+    let asked = headers.get(ACCESS_CONTROL_REQUEST_HEADERS).cloned();
+    let allowed = asked.map(|names| [(ACCESS_CONTROL_ALLOW_HEADERS, names)]);
+    let terms = [
+        (ACCESS_CONTROL_ALLOW_METHODS, "POST"),
+        (ACCESS_CONTROL_MAX_AGE, "7200"),
+    ];
+    (StatusCode::NO_CONTENT, terms, allowed, ()).into_response()
+}
+
+impl Gateway {
+    async fn forward(
+        &self,
+        mut request: Request,
+        route: Route,
+        format: Format,
+    ) -> Result<Response, Refusal> {
+        // The origin is allowed, and `admit` would refuse it.
+        let is_page = request.headers_mut().remove(ORIGIN).is_some();
+        if is_page {
+            request.headers_mut().remove("sec-fetch-site");
+        }
+        let admitted = mainstem_web::admit(request, DOOR).await;
+        let (mut head, body) = admitted.map_err(Refusal::Http)?.into_parts();
+        let rights: Rights = head
+            .extensions
+            .remove()
+            .expect("a private door admits nobody without rights");
+        if is_page && rights.caller().is_some() && !has_token(&head.headers) {
+            return Err(Refusal::PageWithoutToken);
+        }
+        let body = axum::body::to_bytes(body, BODY_BYTES_MAX).await;
+        let body = body.expect("`admit` has read the body within this limit");
+        let call = Call::new(route, format, &head, rights, body.into())?;
+        let (reply, response) = oneshot::channel();
+        self.service
+            .send((call, reply))
+            .await
+            .map_err(|_| Refusal::Stopped)?;
+        response.await.map_err(|_| Refusal::Stopped)?
+    }
+}
+
+fn has_token(headers: &HeaderMap) -> bool {
+    let scheme = headers
+        .get(AUTHORIZATION)
+        .and_then(|value| value.as_bytes().get(..7));
+    scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"bearer "))
+}

@@ -1,0 +1,59 @@
+//! Produces the records of a request: through the [`Batcher`], or with an idempotency key through the [`Ledger`].
+
+mod batcher;
+mod ledger;
+pub(crate) mod receipts;
+
+use std::rc::Rc;
+
+use mainstem_client::ProducerOptions;
+
+use crate::limits::PATIENCE;
+use crate::records::{Records, Run, Topic};
+use crate::refusal::Refusal;
+
+pub(crate) use batcher::Batcher;
+pub(crate) use ledger::{Ledger, grants};
+pub(crate) use receipts::Receipt;
+
+pub(crate) struct Load {
+    pub(crate) topic: Rc<Topic>,
+    pub(crate) records: Records,
+}
+
+/// The base offset of a stored run. It is unknown for a duplicate, and after a lost response.
+pub(crate) type Fate = Result<Option<i64>, Refusal>;
+
+/// What became of a request's records.
+pub(crate) struct Report {
+    pub(crate) runs: Vec<(Run, Fate)>,
+    /// True if an earlier request with the same idempotency key has stored them.
+    pub(crate) is_duplicate: bool,
+}
+
+impl Report {
+    pub(crate) fn count(&self) -> usize {
+        self.runs.iter().map(|(run, _)| run.indexes.len()).sum()
+    }
+
+    /// The indexes of the stored records.
+    pub(crate) fn stored(&self) -> Vec<usize> {
+        let stored = self.runs.iter().filter(|(_, fate)| fate.is_ok());
+        let mut indexes: Vec<usize> = stored.flat_map(|(run, _)| &run.indexes).copied().collect();
+        indexes.sort_unstable();
+        indexes
+    }
+
+    /// A failure that leaves records in doubt comes first.
+    pub(crate) fn failure(&self) -> Option<&Refusal> {
+        let failures = self.runs.iter().filter_map(|(_, fate)| fate.as_ref().err());
+        failures.min_by_key(|refusal| refusal.retry_after().is_none())
+    }
+}
+
+fn producer_options() -> ProducerOptions {
+    ProducerOptions {
+        delivery_timeout: PATIENCE,
+        ..ProducerOptions::default()
+    }
+}
