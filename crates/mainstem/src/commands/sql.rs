@@ -1,7 +1,10 @@
 //! `mainstem sql`: runs statements from files, arguments, standard input or a shell.
 
+mod complete;
+mod file;
 mod print;
 mod remote;
+mod runner;
 mod shell;
 
 use std::collections::BTreeMap;
@@ -19,13 +22,17 @@ use crate::failure::Failure;
 use crate::output::{self, Column, counted, say, warn};
 use print::Printer;
 use remote::Remote;
+use runner::{Question, Runner, run_scripts};
 
 /// How long a statement may take before the user learns what it waits for.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// How often the jobs of this process are checked.
 const GLANCE: Duration = Duration::from_millis(200);
 
+const FOR_LATE_RECORDS: &str = "\n  if the records aren't in the order of time, as in many files, use GROUP BY date_trunc('day', ...) instead of a window, or wait longer: WITH (lateness = '1 day')";
+
 pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Failure> {
+    let global = &file::choose(global, options)?;
     let cluster = global.cluster_options()?;
     if !cluster.security.is_plaintext() {
         // Fail at once if the login is wrong.
@@ -38,22 +45,22 @@ pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Fai
         // The variable only says where the console is. The option also chooses to use it.
         let url = options.console_url.clone();
         let url = url.or_else(|| std::env::var("MAINSTEM_CONSOLE_URL").ok());
-        let remote = Remote::new(global, url.as_deref(), options.wait)?;
+        let mut remote = Remote::new(global, url.as_deref(), options.wait)?;
         if scripts.is_empty() {
-            return shell::run(global, async |text| remote.execute(global, text).await).await;
+            return shell::run(global, &mut remote).await;
         }
-        for script in scripts {
-            remote.execute(global, &script).await?;
-        }
-        return Ok(());
-    }
-    if scripts.is_empty() {
-        return converse(global, &mut session).await;
+        return run_scripts(global, &mut remote, scripts).await;
     }
     let mut problems = Problems::default();
-    for script in scripts {
-        execute(global, &mut session, &script, &mut problems).await?;
+    let mut local = Local {
+        session: &mut session,
+        problems: &mut problems,
+        is_shell: scripts.is_empty(),
+    };
+    if local.is_shell {
+        return shell::run(global, &mut local).await;
     }
+    run_scripts(global, &mut local, scripts).await?;
     if options.wait {
         let settled = patiently(global, session.catch_up()).await;
         settled.map_err(|error| failure(&error, ""))?;
@@ -100,18 +107,39 @@ async fn is_kept_out(global: &Global, session: &mut Session) -> bool {
     global.profile.has_http_login() && session.defined().await.is_err_and(is_denied)
 }
 
-/// Runs the shell, and reports the problems of its jobs after each input.
-async fn converse(global: &Global, session: &mut Session) -> Result<(), Failure> {
-    let mut problems = Problems::default();
-    let run = async |text: &str| {
-        execute(global, session, text, &mut problems).await?;
-        if session.waits {
-            let settled = patiently(global, session.catch_up_views()).await;
-            settled.map_err(|error| failure(&error, ""))?;
+/// Runs statements in this process.
+struct Local<'a> {
+    session: &'a mut Session,
+    problems: &'a mut Problems,
+    /// A shell reports the problems of its jobs after each input.
+    is_shell: bool,
+}
+
+impl Runner for Local<'_> {
+    async fn execute(&mut self, global: &Global, text: &str) -> Result<Option<Question>, Failure> {
+        let question = execute(global, self.session, text, self.problems).await?;
+        if self.is_shell && question.is_none() {
+            if self.session.waits {
+                let settled = patiently(global, self.session.catch_up_views()).await;
+                settled.map_err(|error| failure(&error, ""))?;
+            }
+            self.problems.report(self.session).await?;
         }
-        problems.report(session).await
-    };
-    shell::run(global, run).await
+        Ok(question)
+    }
+
+    async fn names(&mut self, statement: &str) -> Vec<String> {
+        let mut names = Vec::new();
+        for parsed in mainstem_sql::parse(statement).unwrap_or_default() {
+            if let Ok(Outcome::Listing(_, rows)) = self.session.run(parsed).await {
+                names.extend(
+                    rows.iter()
+                        .filter_map(|row| Some(row.first()?.as_str()?.to_owned())),
+                );
+            }
+        }
+        names
+    }
 }
 
 /// The problems of jobs that were already reported.
@@ -143,15 +171,15 @@ impl Problems {
             }
             let dead = report.dead_letters.values().sum();
             let late = report.event_time.map_or(0, |time| time.late);
-            for (count, what, topic) in [
-                (dead, "can't be processed", job.dead_letters),
-                (late, "came too late", job.late),
+            for (count, what, topic, remedy) in [
+                (dead, "can't be processed", job.dead_letters, ""),
+                (late, "came too late", job.late, FOR_LATE_RECORDS),
             ] {
                 let before = self.counts.insert((name.clone(), topic.clone()), count);
                 let new = count.saturating_sub(before.unwrap_or(0));
                 if new > 0 {
                     let new = counted(i64::try_from(new).unwrap_or(i64::MAX), "record");
-                    warn(&format!("{name}: {new} {what}, see topic {topic}"));
+                    warn(&format!("{name}: {new} {what}, see topic {topic}{remedy}"));
                 }
             }
             if let Some(problem) = report.problem
@@ -187,11 +215,18 @@ async fn execute(
     session: &mut Session,
     text: &str,
     problems: &mut Problems,
-) -> Result<(), Failure> {
+) -> Result<Option<Question>, Failure> {
     let statements = mainstem_sql::parse(text).map_err(|error| failure(&error, text))?;
-    for statement in statements {
+    let mut statements = statements.into_iter();
+    while let Some(statement) = statements.next() {
         let outcome = patiently(global, session.run(statement)).await;
-        let outcome = outcome.map_err(|error| failure(&error, text))?;
+        let outcome = match outcome {
+            Ok(outcome) => outcome,
+            Err(error) => {
+                return Question::of(error.followed_by(statements.map(|it| it.text)), text)
+                    .map(Some);
+            }
+        };
         match outcome {
             Outcome::Done(line) => {
                 say(global, &line);
@@ -199,6 +234,9 @@ async fn execute(
                     .take_warnings()
                     .iter()
                     .for_each(|warning| warn(warning));
+            }
+            Outcome::Listing(names, cells) if let Some(format) = global.file_format => {
+                file::listing(format, names, &cells)?;
             }
             Outcome::Listing(names, cells) => {
                 let has_numbers = |at: usize| cells.iter().any(|row| row[at].is_number());
@@ -209,11 +247,12 @@ async fn execute(
                 output::rows(global, &columns, &cells)?;
             }
             Outcome::Rows(rows) => {
+                file::check(global, &rows)?;
                 problems.of_query = print_rows(global, session, rows, text).await?;
             }
         }
     }
-    Ok(())
+    Ok(None)
 }
 
 /// Returns the warnings that it has printed.
@@ -226,6 +265,10 @@ async fn print_rows(
     let mut printer = Printer::new(global, &rows.batches.schema());
     while let Some(batch) = rows.batches.next().await {
         printer.batch(&batch.map_err(|error| failure(&session.explain(&error), text))?)?;
+        if rows.is_endless {
+            printer.flush()?;
+            rows.new_warnings().iter().for_each(|warning| warn(warning));
+        }
     }
     printer.finish()?;
     for records in rows.broken.report() {

@@ -45,22 +45,17 @@ fn the_first_query_works_as_written() {
 fn a_topic_without_a_source_gets_a_proposal() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
-    let records = "{\"gone\":1}\n".to_owned() + &"{\"id\":1,\"day\":\"2026-01-31\"}\n".repeat(200);
+    let records = "{\"id\":1}\n".repeat(6000) + &"{\"day\":\"2026-01-31\"}\n".repeat(6000);
     node.run_with(&["produce", "o"], &records);
     let proposed = "CREATE SOURCE o (id BIGINT, day DATE);";
-    for statement in [
-        "CREATE SOURCE o",
-        "CREATE SOURCE o;",
-        "DESCRIBE o",
-        "SELECT * FROM o",
-    ] {
+    for statement in ["CREATE SOURCE o", "CREATE SOURCE o;"] {
         check_error(&node, statement, proposed);
     }
     let renamed = "CREATE SOURCE p (id BIGINT, day DATE) WITH (topic = 'o');";
     check_error(&node, "CREATE SOURCE p WITH (topic = 'o')", renamed);
     check_error(&node, "CREATE SOURCE none", "topic none has no records");
     let count = format!("{proposed} SELECT count(day) AS n FROM o");
-    check(&node, &count, &[r#"{"n":200}"#]);
+    check(&node, &count, &[r#"{"n":6000}"#]);
 }
 
 #[test]
@@ -139,12 +134,12 @@ fn hashes_and_patterns_of_times_work_in_queries_and_views() {
     ] {
         check_error(&node, statement, cause);
     }
-    let unfit = "error: the arguments don't fit the function: to_char(Int64, Utf8)\n";
+    let unfit = "error: the arguments don't fit the function: to_char(BIGINT, TEXT)\n";
     check_error(&node, "SELECT to_char(1, '99')", unfit);
     check_error(
         &node,
         "SELECT sum(t) FROM o",
-        "fit the function: sum(Utf8)\n",
+        "fit the function: sum(TEXT)\n",
     );
     check_error(&node, "SELECT len(t) FROM o", "use length(text)");
 }

@@ -10,13 +10,13 @@ fn habits_from_other_databases_get_a_remedy() {
     check(&node, "CREATE SOURCE o (id BIGINT, place TEXT)", &[]);
     for (statement, remedy) in [
         ("CREATE SOURCE IF NOT EXISTS x (id INT)", "isn't needed"),
-        ("CREATE SOURCE x (id NUMERIC)", "use DECIMAL(p,s)"),
+        ("CREATE SOURCE x (id NUMERIC(39))", "use DECIMAL(p,s)"),
         ("CREATE SOURCE x (id NUMERIC(50))", "p <= 38, or TEXT"),
         ("CREATE SOURCE x (id INT DEFAULT 0)", "leave out DEFAULT"),
         ("SELECT * FROM information_schema.columns", "DESCRIBE name"),
         ("EXPLAIN SELECT * FROM pg_catalog.pg_class", "SHOW TABLES"),
         ("SELECT * FROM pg_tables", "SHOW TABLES"),
-        ("INSERT INTO o VALUES (1, 'x')", "mainstem produce"),
+        ("INSERT INTO o (id) SELECT 1", "with AS"),
         ("SELECT * FROM shop.o", "WITH (topic = 'shop.o')"),
         ("SELECT * FROM raw.shop.o", "WITH (topic = 'raw.shop.o')"),
         ("SELECT place, count(*) FROM o", "add it to GROUP BY"),

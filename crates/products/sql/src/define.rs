@@ -42,9 +42,10 @@ impl Draft<'_> {
     pub(crate) fn view(
         &self,
         name: &Name,
-        query: Box<ast::Query>,
+        mut query: Box<ast::Query>,
         options: Options,
     ) -> Result<(Definition, Query), SqlError> {
+        let views = self.catalog.expand(&mut query)?;
         let view = View::new(name, query, options, self.catalog.topics())?;
         check_topic(name, &view.topic, self.catalog)?;
         let (body, result) = view.plan()?;
@@ -54,6 +55,7 @@ impl Draft<'_> {
             reads: body.reads(),
             is_sorted: result.closed.is_some(),
             has_late_topic: !body.timing().topics.is_empty(),
+            views,
             ..self.definition(Kind::View)
         };
         Ok((definition, Query { view, body, result }))
@@ -75,10 +77,11 @@ impl Draft<'_> {
         &self,
         name: &str,
         into: &Name,
-        query: Box<ast::Query>,
+        mut query: Box<ast::Query>,
         options: Options,
     ) -> Result<(Definition, Query), SqlError> {
         let result = self.rows(into)?;
+        let views = self.catalog.expand(&mut query)?;
         let view = View::insert(name, into, query, options, self.catalog.topics())?;
         let reads = ViewBody::new(&view.query, &view.topics, &view.topic)?
             .0
@@ -91,6 +94,7 @@ impl Draft<'_> {
             is_sorted: rows.closed.is_some(),
             has_late_topic: !body.timing().topics.is_empty(),
             writes: Some(into.text.clone()),
+            views,
             ..self.definition(Kind::Insert)
         };
         Ok((definition, Query { view, body, result }))
@@ -120,7 +124,7 @@ impl Draft<'_> {
         rows.ok_or_else(|| unknown(name, self.catalog))
     }
 
-    fn definition(&self, kind: Kind) -> Definition {
+    pub(crate) fn definition(&self, kind: Kind) -> Definition {
         Definition {
             statement: self.statement.to_owned(),
             directory: self.directory.display().to_string(),
@@ -134,6 +138,13 @@ pub(crate) fn unknown(name: &Name, catalog: &Catalog) -> SqlError {
         return error.at(name.place);
     }
     if let Some(found) = catalog.get(&name.text) {
+        if found.kind == Kind::PlainView {
+            let error = SqlError::new(format!(
+                "{} is a plain VIEW, which stores no rows",
+                name.text
+            ));
+            return error.hint("a MATERIALIZED VIEW does").at(name.place);
+        }
         let message = format!(
             "{} is a {}, not a source, table or view",
             name.text, found.kind
@@ -153,7 +164,11 @@ pub(crate) fn unknown(name: &Name, catalog: &Catalog) -> SqlError {
 }
 
 /// Fails if a query can't write to this source or table.
-fn check_target(catalog: &Catalog, into: &Name, reads: &[String]) -> Result<(), SqlError> {
+pub(crate) fn check_target(
+    catalog: &Catalog,
+    into: &Name,
+    reads: &[String],
+) -> Result<(), SqlError> {
     catalog.check_readable(&into.text)?;
     let Some(target) = catalog.get(&into.text) else {
         return Err(unknown(into, catalog));

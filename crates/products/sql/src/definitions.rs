@@ -76,6 +76,18 @@ pub(crate) struct Definition {
     /// The rules by which a view or an `INSERT` computes.
     #[serde(default)]
     pub(crate) edition: Edition,
+    /// The plain views that its query contains, also through other plain views. `reads` has their inputs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) views: Vec<String>,
+    /// True for a source that nobody has declared. It is removed with the last definition that uses it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_inferred: bool,
+    /// The name whose replacement has begun. Its job must not run, because its state or its input may be gone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) waits_for: Option<String>,
+    /// True if a user has agreed that this sink empties its table for the topic `refills_from`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_rebuilt: bool,
     /// Set if this only stands in for a stored definition that this release can't read.
     #[serde(skip)]
     pub(crate) unreadable: Option<Unreadable>,
@@ -111,6 +123,10 @@ impl Definition {
             has_late_topic: false,
             refills_from: None,
             edition: Edition::PostgreSql,
+            views: Vec::new(),
+            is_inferred: false,
+            waits_for: None,
+            is_rebuilt: false,
             unreadable: None,
         }
     }
@@ -121,15 +137,24 @@ impl Definition {
             number: field(stored, "number"),
             reads: field(stored, "reads"),
             writes: field(stored, "writes"),
+            views: field(stored, "views"),
             unreadable: Some(cause),
             ..Self::new(Kind::View)
         })
     }
 
     /// The names that it reads or writes.
-    fn uses(&self) -> impl Iterator<Item = &str> {
-        let reads = self.reads.iter().chain(&self.writes);
+    pub(crate) fn uses(&self) -> impl Iterator<Item = &str> {
+        let reads = self.reads.iter().chain(&self.writes).chain(&self.views);
         reads.map(String::as_str)
+    }
+
+    /// Why its job must not run, if a replacement holds it.
+    pub(crate) fn hold(&self) -> Option<String> {
+        let name = self.waits_for.as_ref()?;
+        Some(format!(
+            "{name} is being replaced; if that was interrupted, run its CREATE OR REPLACE again"
+        ))
     }
 
     /// Changes whenever its job must start again.
@@ -168,6 +193,37 @@ impl Catalog {
         definition.number = self.definitions.len() as u64;
         self.add_to_indexes(&name, &definition);
         self.definitions.insert(name, definition);
+    }
+
+    /// The same for a catalog of stored definitions.
+    pub(crate) fn append(&mut self, name: String, mut definition: Definition) {
+        definition.number = self.next_number();
+        self.add_to_indexes(&name, &definition);
+        self.definitions.insert(name, definition);
+    }
+
+    pub(crate) fn without(&self, is_removed: impl Fn(&str) -> bool) -> Self {
+        let mut definitions = self.definitions.clone();
+        definitions.retain(|name, _| !is_removed(name));
+        Self {
+            definitions,
+            ..Self::default()
+        }
+    }
+
+    /// Adds the removal of the inferred sources that nothing uses after these changes.
+    pub(crate) fn with_unused_sources(&self, mut changes: Vec<Change>) -> Vec<Change> {
+        let mut kept = self.in_order();
+        kept.retain(|(name, _)| changes.iter().all(|(changed, _)| changed != name));
+        let new = changes.iter().filter_map(|(_, new)| new.as_ref());
+        let all = kept.iter().map(|(_, found)| *found).chain(new);
+        let used: BTreeSet<&str> = all.flat_map(Definition::uses).collect();
+        let unused = kept
+            .iter()
+            .filter(|(name, found)| found.is_inferred && !used.contains(name));
+        let unused: Vec<Change> = unused.map(|(name, _)| ((*name).to_owned(), None)).collect();
+        changes.extend(unused);
+        changes
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&Definition> {

@@ -18,13 +18,15 @@ pub struct Place {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct SqlError {
-    /// One line.
+    /// One line, unless it asks for consent.
     pub message: String,
     pub place: Option<Place>,
     /// How to fix it.
     pub hint: Option<String>,
     /// Set if the cluster failed, not the statement.
     pub cluster: Option<Unavailable>,
+    /// Set if the statement only needs the user's consent to `message`: the SQL to run once they agree.
+    pub confirmed: Option<Box<str>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,12 +47,23 @@ impl SqlError {
             place: None,
             hint: None,
             cluster: None,
+            confirmed: None,
         }
     }
 
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
+        self
+    }
+
+    /// Makes [`Self::confirmed`] go on with the statements that haven't run.
+    #[must_use]
+    pub fn followed_by(mut self, rest: impl Iterator<Item = String>) -> Self {
+        // A statement can end in a comment.
+        let join =
+            |first: Box<str>| rest.fold(first.into_string(), |all, next| all + "\n;" + &next);
+        self.confirmed = self.confirmed.map(join).map(Into::into);
         self
     }
 

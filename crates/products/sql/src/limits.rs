@@ -19,6 +19,22 @@ pub const RESULT_BYTES: usize = 256 * 1024 * 1024;
 pub const VIEW_MEMORY: usize = 1024 * 1024 * 1024;
 /// All queries of a process together may use this share of the machine's memory to sort, group and join.
 pub const QUERY_MEMORY_PERCENT: u64 = 20;
+/// The indexes for look-ups by key together may use this share of the machine's memory.
+pub const INDEX_MEMORY_PERCENT: u64 = 10;
+/// Indexes of a process. Each has a thread.
+pub const INDEXES_MAX: usize = 64;
+/// An index is dropped after this time without a look-up.
+pub const INDEX_IDLE: std::time::Duration = std::time::Duration::from_secs(24 * 60 * 60);
+/// An index that didn't fit is built again after this time.
+pub const INDEX_RETRY: std::time::Duration = std::time::Duration::from_secs(10 * 60);
+/// Records that an index applies at once. Look-ups wait meanwhile.
+pub const INDEX_STEP_RECORDS: usize = 256;
+/// A query that names more keys scans the topic.
+pub const LOOKUP_KEYS_MAX: usize = 10_000;
+/// A session's plain look-ups check this often that the definition is the same, and that the index has all records.
+pub const LOOKUP_CHECK: std::time::Duration = std::time::Duration::from_secs(1);
+/// Different warnings of a `SELECT ... EMIT CHANGES`.
+pub const ENDLESS_WARNINGS_MAX: usize = 20;
 /// By default, the states of a worker's jobs together may use this share of the machine's memory.
 pub const STATE_MEMORY_PERCENT: u64 = 50;
 /// The steps of all views of a process may reserve this share of the machine's memory, but at least three times [`VIEW_MEMORY`].
@@ -113,9 +129,15 @@ pub const TABLE_PARTS: usize = 200;
 pub const WATCHED_RECORDS: usize = 16;
 /// Rows of a TABLE whose partition a reader remembers, to notice if a row has records in several.
 pub const WATCHED_KEYS_MAX: usize = 4096;
-/// Records at the end of a topic that a proposed `CREATE SOURCE` comes from, their bytes, and the time to read them.
+/// Values of one `INSERT` that aren't constants.
+pub const COMPUTED_VALUES_MAX: usize = 5000;
+/// Rows that one `DELETE` removes.
+pub const DELETED_ROWS_MAX: usize = 1_000_000;
+/// Records that a check of a declaration looks at.
 pub const SAMPLE_RECORDS: usize = 200;
-pub const SAMPLE_BYTES_MAX: usize = 1 << 20;
+/// Records at each end of a topic that its columns are guessed from, their bytes, and the time to read them.
+pub const GUESSED_RECORDS: usize = 5000;
+pub const SAMPLE_BYTES_MAX: usize = 4 << 20;
 pub const SAMPLE_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(30);
 /// Columns of a proposed `CREATE SOURCE`, and the bytes of each name.
 pub const PROPOSED_COLUMNS_MAX: usize = 200;
@@ -129,3 +151,17 @@ pub const EXPECTED_FIELDS_MAX: usize = 1024;
 pub const EXPECTED_NAME_BYTES_MAX: usize = 256;
 /// The keys and values of a view's result share buffers of this size.
 pub const OUTPUT_BUFFER_BYTES: usize = 32 * 1024;
+
+/// The memory for a row group of a result that is written as Parquet.
+pub const EXPORT_GROUP_BYTES: usize = 16 << 20;
+/// Levels of ARRAY, ROW and MAP inside each other, the types in all levels of one column, and the bytes of a field's name.
+pub const NESTING_MAX: usize = 16;
+pub const TYPE_PARTS_MAX: usize = 1000;
+pub const FIELD_NAME_BYTES_MAX: usize = 128;
+/// Values in the arrays and maps of one cell. A missing field counts, because it takes as much memory.
+pub const NESTED_VALUES_MAX: usize = 4_000_000;
+/// The same for each byte of its JSON, plus so many for each part of its type. Otherwise `[{},{},...]` would grow a thousandfold.
+pub const NESTED_VALUES_PER_BYTE: usize = 4;
+pub const NESTED_VALUES_PER_PART: usize = 8;
+/// Objects with more different fields are guessed to be TEXT, because their names are probably data.
+pub const GUESSED_FIELDS_MAX: usize = 64;

@@ -131,6 +131,9 @@ pub(crate) fn check_job(
         let topic = catalog.topic_of(input).ok_or_else(unknown)?;
         require_topic(rights, Operation::Read, topic)?;
     }
+    if job.kind == Kind::PlainView {
+        return Ok(());
+    }
     if let Some(target) = &job.writes {
         check_output(rights, catalog.topic_of(target).ok_or_else(unknown)?)?;
     }
@@ -143,8 +146,7 @@ pub(crate) fn check_job(
     check_output(rights, &job.dead_letters)
 }
 
-/// A job creates its topics when it needs them, and adds partitions.
-fn check_output(rights: &Rights, topic: &str) -> Result<(), Refusal> {
+pub(crate) fn check_write(rights: &Rights, topic: &str) -> Result<(), Refusal> {
     check_spelling(rights, topic)?;
     // No ACL lets a client write to the audit log, but the worker could.
     if topic.starts_with("__") {
@@ -155,6 +157,12 @@ fn check_output(rights: &Rights, topic: &str) -> Result<(), Refusal> {
     if topic == "_schemas" {
         require_admin(rights, reserved(topic))?;
     }
+    Ok(())
+}
+
+/// A job creates its topics when it needs them, and adds partitions.
+fn check_output(rights: &Rights, topic: &str) -> Result<(), Refusal> {
+    check_write(rights, topic)?;
     match rights.allows(Operation::Create, Resource::CLUSTER) {
         true => Ok(()),
         false => require_topic(rights, Operation::Create, topic),

@@ -1,5 +1,7 @@
 //! Writes the `CREATE SOURCE` or `CREATE TABLE` statement that fits some records of a topic. Pure.
 
+mod lines;
+
 use mainstem_schema::SchemaType;
 
 use crate::decode::{guess_changes, guess_rows, key_fields};
@@ -8,11 +10,21 @@ use crate::query::identifier;
 use crate::schema::{ColumnType, SYSTEM_COLUMNS};
 use crate::statement::Kind;
 
-/// A statement for Debezium's events.
-pub(crate) struct ProposedTable {
+/// A statement that declares a topic.
+pub(crate) struct Proposed {
     pub(crate) statement: String,
     /// False if the record key doesn't name the primary key. Then the statement uses the first column.
     pub(crate) is_key_known: bool,
+}
+
+impl Proposed {
+    pub(crate) fn hint(&self) -> String {
+        let why = match self.is_key_known {
+            true => "this fits the newest records",
+            false => "the record keys don't name the PRIMARY KEY, so check it",
+        };
+        format!("{why}: {}", self.statement)
+    }
 }
 
 /// For a topic whose records have this kind of schema.
@@ -23,16 +35,31 @@ pub(crate) fn with_schema(name: &str, topic: &str, kind: SchemaType, is_debezium
         SchemaType::Protobuf => (Kind::Source, "protobuf"),
         SchemaType::Json => (Kind::Source, "json-schema"),
     };
-    statement(kind, name, "", topic, Some(format))
+    let options = [("format", format), ("nested", "typed")];
+    statement(kind, name, "", topic, &options)
 }
 
-/// For these values. If they aren't JSON objects, the source shows each as a text.
-pub(crate) fn for_values(name: &str, topic: &str, values: &[impl AsRef<[u8]>]) -> String {
+/// For these values, of which `firsts` begin a partition. If they are neither JSON objects nor CSV, the source shows each as a text.
+pub(crate) fn for_values<V: AsRef<[u8]>>(
+    name: &str,
+    topic: &str,
+    values: &[V],
+    firsts: &[V],
+) -> String {
+    let source = |columns: &str, options: &[(&str, &str)]| {
+        statement(Kind::Source, name, &format!(" ({columns})"), topic, options)
+    };
     let mut fields = guess_rows(values);
     fields.retain(|(field, _)| can_be_column(field));
-    match columns(&fields).as_str() {
-        "" => statement(Kind::Source, name, " (line TEXT)", topic, Some("text")),
-        columns => statement(Kind::Source, name, &format!(" ({columns})"), topic, None),
+    if !fields.is_empty() {
+        return source(&columns(&fields), &[]);
+    }
+    match lines::guess(values, firsts) {
+        Some((delimiter, fields)) => source(
+            &columns(&fields),
+            &[("format", "csv"), ("delimiter", delimiter)],
+        ),
+        None => source("line TEXT", &[("format", "text")]),
     }
 }
 
@@ -42,7 +69,7 @@ pub(crate) fn for_changes(
     topic: &str,
     events: &[impl AsRef<[u8]>],
     key: Option<&[u8]>,
-) -> Option<ProposedTable> {
+) -> Option<Proposed> {
     let mut fields = guess_changes(events);
     fields.retain(|(field, _)| can_be_column(field));
     let mut key = key.map(key_fields).unwrap_or_default();
@@ -53,8 +80,8 @@ pub(crate) fn for_changes(
     }
     let key: Vec<String> = key.iter().map(|part| column_name(part, &fields)).collect();
     let list = format!(" ({}, PRIMARY KEY ({}))", columns(&fields), key.join(", "));
-    Some(ProposedTable {
-        statement: statement(Kind::Table, name, &list, topic, Some("debezium")),
+    Some(Proposed {
+        statement: statement(Kind::Table, name, &list, topic, &[("format", "debezium")]),
         is_key_known,
     })
 }
@@ -86,12 +113,19 @@ fn can_be_column(field: &str) -> bool {
             .any(|(system, _)| system.eq_ignore_ascii_case(field))
 }
 
-fn statement(kind: Kind, name: &str, columns: &str, topic: &str, format: Option<&str>) -> String {
-    let options = [
-        (name != topic).then(|| format!("topic = '{topic}'")),
-        format.map(|format| format!("format = '{format}'")),
-    ];
-    let options: Vec<String> = options.into_iter().flatten().collect();
+fn statement(
+    kind: Kind,
+    name: &str,
+    columns: &str,
+    topic: &str,
+    options: &[(&str, &str)],
+) -> String {
+    let topic = (name != topic).then_some(("topic", topic));
+    let options = topic
+        .iter()
+        .chain(options)
+        .map(|(name, value)| format!("{name} = '{value}'"));
+    let options: Vec<String> = options.collect();
     let name = identifier(name);
     match options.join(", ").as_str() {
         "" => format!("CREATE {kind} {name}{columns};"),
@@ -178,10 +212,19 @@ mod tests {
                 r#"{"schema":{},"payload":"a"}"#,
                 "(schema TEXT, payload TEXT)",
             ),
+            (
+                "Id;zip;day 1;01067;2026-01-31 2.5;;",
+                "(id DOUBLE, zip TEXT, day DATE) WITH (format = 'csv', delimiter = ';')",
+            ),
+            (
+                "1,\"a,b\" 2,c",
+                "(column1 BIGINT, column2 TEXT) WITH (format = 'csv', delimiter = ',')",
+            ),
+            ("hi,you hi,all", "(line TEXT) WITH (format = 'text')"),
             ("1,2 [3]", "(line TEXT) WITH (format = 'text')"),
         ] {
             let values: Vec<&str> = values.split(' ').collect();
-            let proposed = for_values("t", "t", &values);
+            let proposed = for_values("t", "t", &values, &values[..1]);
             assert_eq!(proposed, format!("CREATE SOURCE t {columns};"));
             let parsed = parse(&proposed).unwrap().remove(0).statement;
             assert!(

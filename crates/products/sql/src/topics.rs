@@ -5,12 +5,19 @@ use std::time::{Duration, Instant};
 use mainstem_client::{ClientError, Cluster, NewTopic, TopicDetail};
 use mainstem_protocol::ErrorCode;
 
+use crate::schema::TopicSchema;
+
 /// The largest request that a node accepts by default. Joined rows and dead letters can be larger than the records that they come from.
 const RECORD_BYTES_MAX: &str = "104857600";
 
 /// How long to wait for a topic after its creation, and how often to check.
 const CREATION_MAX: Duration = Duration::from_secs(2);
 const CREATION_CHECK: Duration = Duration::from_millis(50);
+
+/// The `cleanup.policy` for a result. A table's rows must never expire.
+pub(crate) fn policy(rows: &TopicSchema) -> &'static str {
+    if rows.is_table() { "compact" } else { "delete" }
+}
 
 /// Creates a topic unless it exists. Jobs don't rely on automatic creation, because the topic would get the wrong configuration.
 pub(crate) async fn create_topic(

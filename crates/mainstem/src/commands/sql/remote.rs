@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::failure;
 use super::print::Printer;
+use super::runner::{Question, Runner};
 use crate::cli::Global;
 use crate::failure::Failure;
 use crate::limits::SQL_LINE_BYTES_MAX;
@@ -37,17 +38,48 @@ impl Remote {
                 NAME_THE_CONSOLE,
             )
         })?;
-        url.set_path("/api/sql");
+        url.set_path(match global.file_format {
+            Some(_) => "/sql",
+            None => "/api/sql",
+        });
         let client = http.security.client(std::slice::from_ref(&url));
         let client = client.connect_timeout(global.timeout).build();
         let http = client.map_err(|error| unreachable(&error))?;
         Ok(Self { http, url, waits })
     }
+}
 
-    pub(super) async fn execute(&self, global: &Global, text: &str) -> Result<(), Failure> {
+impl Runner for Remote {
+    async fn names(&mut self, statement: &str) -> Vec<String> {
+        let mut url = self.url.clone();
+        url.set_path("/api/sql");
+        let request = self.http.post(url).header(mainstem_web::WRITE_HEADER, "1");
+        let Ok(response) = request
+            .json(&json!({ "sql": statement, "read_only": true }))
+            .send()
+            .await
+        else {
+            return Vec::new();
+        };
+        let (body, mut names) = (response.bytes().await.unwrap_or_default(), Vec::new());
+        for line in body
+            .split(|byte| *byte == b'\n')
+            .flat_map(serde_json::from_slice::<Value>)
+        {
+            let rows = line["rows"].as_array().into_iter().flatten();
+            names.extend(rows.filter_map(|row| row[0].as_str().map(str::to_owned)));
+        }
+        names
+    }
+
+    async fn execute(&mut self, global: &Global, text: &str) -> Result<Option<Question>, Failure> {
         let request = self
             .http
             .post(self.url.clone())
+            .header(
+                "accept",
+                global.file_format.map_or("*/*", |it| it.media_type()),
+            )
             .header(mainstem_web::WRITE_HEADER, "1");
         let sent = request
             .json(&json!({ "sql": text, "wait": self.waits }))
@@ -56,11 +88,18 @@ impl Remote {
         let mut response = sent.map_err(|error| unreachable(&error))?;
         if !response.status().is_success() {
             let hint = advice(response.status().as_u16()).unwrap_or(NAME_THE_CONSOLE);
+            let is_of_statement = matches!(response.status().as_u16(), 400 | 403 | 429 | 503);
             let body: Value = response.json().await.unwrap_or_default();
+            if global.file_format.is_some() && is_of_statement && body["error"].is_object() {
+                return Err(failure(&error_of(&body), text));
+            }
             let what = body["error"]["what"]
                 .as_str()
                 .unwrap_or("the console refused the request");
             return Err(Failure::with_hint(what, hint));
+        }
+        if let Some(format) = global.file_format {
+            return super::file::download(format, response).await.map(|()| None);
         }
         let (mut buffer, mut printer) = (Vec::new(), None);
         while let Some(chunk) = response
@@ -78,15 +117,19 @@ impl Remote {
                 if part.ends_with(b"\n") {
                     // Empty lines only keep the connection open.
                     let line = serde_json::from_slice(&std::mem::take(&mut buffer));
-                    show(global, &line.unwrap_or_default(), &mut printer, text)?;
+                    let line: Value = line.unwrap_or_default();
+                    if line["type"] == "error" {
+                        return Question::of(error_of(&line), text).map(Some);
+                    }
+                    show(global, &line, &mut printer)?;
                 }
             }
         }
-        Ok(())
+        Ok(None)
     }
 }
 
-fn unreachable(error: &reqwest::Error) -> Failure {
+pub(super) fn unreachable(error: &reqwest::Error) -> Failure {
     Failure::Unreachable {
         message: format!("cannot run SQL on the console: {}", root_cause(error)),
         hint: NAME_THE_CONSOLE.to_owned(),
@@ -94,12 +137,7 @@ fn unreachable(error: &reqwest::Error) -> Failure {
 }
 
 /// Prints one line of the response. `/api/openapi.json` describes them as `SqlLine`.
-fn show(
-    global: &Global,
-    line: &Value,
-    printer: &mut Option<Printer>,
-    text: &str,
-) -> Result<(), Failure> {
+fn show(global: &Global, line: &Value, printer: &mut Option<Printer>) -> Result<(), Failure> {
     let items = |key: &str| line[key].as_array().into_iter().flatten();
     match line["type"].as_str().unwrap_or_default() {
         "columns" => {
@@ -119,6 +157,9 @@ fn show(
                 items("rows")
                     .filter_map(Value::as_array)
                     .try_for_each(|row| printer.texts(row))?;
+                if printer.has_changes() {
+                    printer.flush()?;
+                }
             }
         }
         "warning" => warn(line["message"].as_str().unwrap_or_default()),
@@ -128,7 +169,6 @@ fn show(
                 .as_str()
                 .inspect(|message| say(global, message));
         }
-        "error" => return Err(failure(&error_of(line), text)),
         _ => {}
     }
     Ok(())
@@ -150,6 +190,7 @@ fn error_of(line: &Value) -> SqlError {
     };
     SqlError {
         hint: text("remedy").map(str::to_owned),
+        confirmed: line["confirmed"].as_str().map(Into::into),
         ..SqlError::new(text("why").or(text("what")).unwrap_or_default()).at(place())
     }
 }

@@ -317,7 +317,7 @@ pub(super) fn noun(kind: Kind) -> &'static str {
     match kind {
         Kind::Source => "source",
         Kind::Table => "table",
-        Kind::View => "view",
+        Kind::View | Kind::PlainView => "view",
         Kind::Insert => "insert",
         Kind::Sink => "sink",
     }

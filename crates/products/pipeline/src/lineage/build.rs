@@ -112,7 +112,7 @@ impl Builder<'_> {
             self.add_columns(topic, self.graph.nodes[node].columns.clone());
             self.copies.push(match definition.kind {
                 Kind::Source | Kind::Table => (topic, node),
-                Kind::View | Kind::Insert | Kind::Sink => (node, topic),
+                Kind::View | Kind::PlainView | Kind::Insert | Kind::Sink => (node, topic),
             });
         }
     }
@@ -165,7 +165,7 @@ impl Builder<'_> {
         let kind = match definition.kind {
             Kind::Source => NodeKind::Source,
             Kind::Table => NodeKind::Table,
-            Kind::View => NodeKind::View,
+            Kind::View | Kind::PlainView => NodeKind::View,
             Kind::Insert => NodeKind::Insert,
             Kind::Sink => NodeKind::Sink,
         };

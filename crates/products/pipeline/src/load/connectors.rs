@@ -98,7 +98,7 @@ fn lower_sink(
     let connector = config.get("connector").map(|name| name.to_lowercase());
     let (key, example) = match connector.as_deref() {
         Some("sqlite") => ("path", "live.db"),
-        Some("postgres") => (
+        Some("postgres" | "postgresql") => (
             "url",
             "postgres://user:${env:MAINSTEM_DB_PASSWORD}@host/database",
         ),

@@ -8,7 +8,7 @@ use super::value::Scalar;
 use crate::schema::{Column, ColumnType};
 
 /// The usual delimiters, each as the option spells it.
-const DELIMITERS: [(char, &str); 4] = [(',', ","), (';', ";"), ('\t', "\\t"), ('|', "|")];
+pub(crate) const DELIMITERS: [(char, &str); 4] = [(',', ","), (';', ";"), ('\t', "\\t"), ('|', "|")];
 const LINE_ENDS: [char; 2] = ['\r', '\n'];
 
 /// A field for each column. An empty field is null.
@@ -35,7 +35,7 @@ pub(super) fn line<'a>(
     Ok(fields.into_iter().zip(columns).map(scalar).collect())
 }
 
-fn split(text: &str, delimiter: char) -> Result<Vec<Cow<'_, str>>, Cause> {
+pub(crate) fn split(text: &str, delimiter: char) -> Result<Vec<Cow<'_, str>>, Cause> {
     let is_padding = |found: char| found == ' ' && found != delimiter;
     let (mut fields, mut next) = (Vec::new(), Some(text).filter(|text| !text.is_empty()));
     while let Some(text) = next {

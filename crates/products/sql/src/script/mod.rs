@@ -170,9 +170,16 @@ impl Script {
                 schema,
                 key,
                 watermark,
+                is_typed,
                 ..
             } => (
-                draft.topic(run_now(derive(&self.registry, schema, key, watermark))?),
+                draft.topic(run_now(derive(
+                    &self.registry,
+                    schema,
+                    key,
+                    watermark,
+                    is_typed,
+                ))?),
                 None,
             ),
             Statement::CreateWithoutColumns { .. } => {
@@ -249,7 +256,17 @@ impl Planned {
 fn new_name(draft: &Draft<'_>, statement: &Statement) -> Result<Name, SqlError> {
     let name = match statement {
         Statement::Insert { into, .. } => draft.name_of_insert(into),
-        other => order::created(other).ok_or_else(defines_nothing)?.clone(),
+        Statement::Replace { .. } => {
+            return Err(
+                SqlError::new("a pipeline replaces what has changed by itself")
+                    .hint("leave out OR REPLACE"),
+            );
+        }
+        Statement::CreatePlainView { .. } => {
+            return Err(SqlError::new("a pipeline can't have a plain VIEW yet")
+                .hint("use a MATERIALIZED VIEW, or WITH in the query that reads it"));
+        }
+        other => other.created().ok_or_else(defines_nothing)?.clone(),
     };
     if draft.catalog.get(&name.text).is_some() {
         let error = SqlError::new(format!("\"{}\" is defined twice", name.text));

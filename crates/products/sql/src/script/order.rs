@@ -1,33 +1,18 @@
 //! Sorts statements so that each comes after those that it uses.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
-
-use datafusion::sql::sqlparser::ast::{self, Visit, Visitor};
 
 use super::ScriptError;
 use crate::error::SqlError;
-use crate::statement::{Name, Parsed, Statement, normal};
+use crate::statement::{Parsed, Statement, relations};
 use crate::view::View;
-
-/// The name that a statement creates.
-pub(super) fn created(statement: &Statement) -> Option<&Name> {
-    match statement {
-        Statement::CreateTopic { name, .. }
-        | Statement::CreateFromRegistry { name, .. }
-        | Statement::CreateWithoutColumns { name, .. }
-        | Statement::CreateView { name, .. }
-        | Statement::CreateSink { name, .. } => Some(name),
-        _ => None,
-    }
-}
 
 /// For each statement, the indexes of those that it uses.
 pub(super) fn needs(statements: &[Parsed]) -> Vec<Vec<usize>> {
     let (mut creators, mut writers) = (BTreeMap::new(), BTreeMap::new());
     // In reverse, so that the first of several wins.
     for (at, parsed) in statements.iter().enumerate().rev() {
-        creators.extend(created(&parsed.statement).map(|name| (&name.text, at)));
+        creators.extend(parsed.statement.created().map(|name| (&name.text, at)));
         writers.extend(written(&parsed.statement).map(|topic| (topic, at)));
     }
     let creator = |name: &String| creators.get(name).copied();
@@ -71,7 +56,7 @@ pub(super) fn sort(statements: &[Parsed], needs: &[Vec<usize>]) -> Result<Vec<us
 fn cycle(statements: &[Parsed], members: &[usize]) -> ScriptError {
     let index = members[0];
     let names = members.iter().chain([&index]);
-    let names = names.filter_map(|at| created(&statements[*at].statement));
+    let names = names.filter_map(|at| statements[*at].statement.created());
     let names: Vec<&str> = names.map(|name| name.text.as_str()).collect();
     let error = SqlError::new(format!("there is a cycle: {}", names.join(" reads ")))
         .hint("a view can't depend on its own result; read something else, or write to another topic: WITH (topic = '...')")
@@ -90,56 +75,14 @@ fn written(statement: &Statement) -> Option<String> {
 }
 
 fn uses(statement: &Statement) -> BTreeSet<String> {
-    let mut found = Relations::default();
+    let mut found = BTreeSet::new();
     if let Statement::CreateView { query, .. } | Statement::Insert { query, .. } = statement {
-        let _ = query.visit(&mut found);
+        found.extend(relations(query).into_iter().map(|name| name.text));
     }
     if let Statement::Insert { into: name, .. } | Statement::CreateSink { from: name, .. } =
         statement
     {
-        found.names.insert(name.text.clone());
+        found.insert(name.text.clone());
     }
-    found.names
-}
-
-/// Collects the names that a query reads, without those of its `WITH` clauses.
-#[derive(Default)]
-struct Relations {
-    names: BTreeSet<String>,
-    /// For each open query: the names of its `WITH` clause, and how many of its subqueries have ended. The parts of the clause are the
-    /// first subqueries, and a name counts only after its part.
-    scopes: Vec<(Vec<String>, usize)>,
-}
-
-impl Visitor for Relations {
-    type Break = ();
-
-    fn pre_visit_query(&mut self, query: &ast::Query) -> ControlFlow<()> {
-        let parts = query.with.iter().flat_map(|with| &with.cte_tables);
-        let names = parts.map(|part| normal(part.alias.name.clone()));
-        self.scopes.push((names.collect(), 0));
-        ControlFlow::Continue(())
-    }
-
-    fn post_visit_query(&mut self, _: &ast::Query) -> ControlFlow<()> {
-        self.scopes.pop();
-        if let Some((_, ended)) = self.scopes.last_mut() {
-            *ended += 1;
-        }
-        ControlFlow::Continue(())
-    }
-
-    fn pre_visit_relation(&mut self, relation: &ast::ObjectName) -> ControlFlow<()> {
-        let last = relation.0.last().and_then(|part| part.as_ident());
-        if let Some(name) = last.cloned().map(normal) {
-            let mut local = self
-                .scopes
-                .iter()
-                .flat_map(|(names, ended)| names.iter().take(*ended));
-            if !local.any(|local| *local == name) {
-                self.names.insert(name);
-            }
-        }
-        ControlFlow::Continue(())
-    }
+    found
 }

@@ -5,26 +5,31 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use datafusion::sql::sqlparser::ast;
+use mainstem_access::Rights;
 use mainstem_client::{ClientError, Cluster, OffsetSpec};
 use mainstem_jobs::team::WORKERS;
-use mainstem_jobs::{Body, Job, grow_topic};
+use mainstem_jobs::{Body, grow_topic};
 use mainstem_plugin::Guarantee;
 use mainstem_protocol::ErrorCode;
 use mainstem_registry::Registry;
 use mainstem_security::Site;
 
+use super::undeclared::{Inferred, Inputs};
 use super::{GLANCE, Outcome, Session, check_inputs, places, retention};
 use crate::abilities::{check_name, is_lacking};
 use crate::define::{Draft, Query, check_dead_letters, free_insert_name};
 use crate::definitions::{Catalog, Change, Definition, Definitions};
 use crate::disorder::Disorder;
 use crate::error::SqlError;
-use crate::permission::{Refusal, check_new, check_rows, is_admin, require_admin, visible};
+use crate::meaning::cautions;
+use crate::permission::{
+    Refusal, check_drop, check_new, check_rows, is_admin, require_admin, visible,
+};
 use crate::registry::derive;
 use crate::report::{JobState, Report};
 use crate::schema::TopicSchema;
 use crate::secret::hide_passwords;
-use crate::statement::{Name, Options, WatermarkClause, kind_of, same_text};
+use crate::statement::{Kind, Name, Options, WatermarkClause, kind_of, same_text};
 use crate::topics::{self, create_topic};
 
 /// How long a worker may take to start a new job. After that, the session starts a worker.
@@ -47,7 +52,12 @@ impl Session {
         let same = |old: &Definition| old.kind == kind && old.schema.as_ref() == Some(&schema);
         let cluster = self.connected().await?.cluster.clone();
         let new = |draft: Draft<'_>| Ok((draft.topic(schema.clone()), None));
-        let created = self.create(name, &statement, same, new).await?;
+        let created = self
+            .create(name, (&statement, Inputs::None), same, new)
+            .await?;
+        if !created {
+            self.adopt(name).await?;
+        }
         let topic = &schema.topic;
         let exists = cluster.find_topic(topic).await?.is_some();
         let note = if exists {
@@ -65,11 +75,52 @@ impl Session {
         self.warn_of_disorder(name, done).await
     }
 
+    /// An inferred source stays once somebody has declared it.
+    async fn adopt(&mut self, name: &Name) -> Result<(), SqlError> {
+        let rights = self.rights.clone();
+        let decide = async |all: &Catalog| -> Result<Vec<Change>, SqlError> {
+            let Some(old) = all.get(&name.text).filter(|old| old.is_inferred) else {
+                return Ok(Vec::new());
+            };
+            check_drop(&rights, &name.text, old)?;
+            Ok(vec![(
+                name.text.clone(),
+                Some(Definition {
+                    is_inferred: false,
+                    ..old.clone()
+                }),
+            )])
+        };
+        let definitions = &mut self.connected().await?.definitions;
+        match decide(&definitions.catalog().await?).await {
+            Ok(changes) if !changes.is_empty() => definitions.change(decide).await,
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) async fn create_plain_view(
+        &mut self,
+        name: &Name,
+        query: Box<ast::Query>,
+        statement: String,
+    ) -> Result<Outcome, SqlError> {
+        let same = |old: &Definition| same_text(&old.statement, &statement);
+        let new = |draft: Draft<'_>| {
+            check_inputs(&query, draft.catalog)?;
+            Ok((draft.plain_view(query.clone())?, None))
+        };
+        let created = self.create(name, (&statement, Inputs::Query(&query)), same, new);
+        Ok(Outcome::Done(match created.await? {
+            true => format!("created {}", name.text),
+            false => format!("{} is unchanged", name.text),
+        }))
+    }
+
     /// Takes the columns from the registry. They stay as they are if the statement runs again after the schema has changed.
     pub(super) async fn create_from_registry(
         &mut self,
         name: &Name,
-        (schema, key): (TopicSchema, Option<Vec<String>>),
+        (schema, key, is_typed): (TopicSchema, Option<Vec<String>>, bool),
         watermark: Option<WatermarkClause>,
         statement: String,
     ) -> Result<Outcome, SqlError> {
@@ -81,7 +132,7 @@ impl Session {
         let schema = match old.and_then(|old| old.schema.clone()) {
             Some(schema) => schema,
             None => {
-                let derived = derive(&self.registry(), schema, key, watermark).await;
+                let derived = derive(&self.registry(), schema, key, watermark, is_typed).await;
                 derived.map_err(|error| error.at(name.place))?
             }
         };
@@ -112,7 +163,9 @@ impl Session {
             let (definition, query) = draft.view(name, query.clone(), options.clone())?;
             Ok((definition, Some(query)))
         };
-        let created = self.create(name, &statement, same, new).await?;
+        let created = self
+            .create(name, (&statement, Inputs::Query(&query)), same, new)
+            .await?;
         self.started(name, created).await
     }
 
@@ -136,7 +189,9 @@ impl Session {
                 draft.insert(&name.text, into, query.clone(), options.clone())?;
             Ok((definition, Some(query)))
         };
-        let created = self.create(&name, &statement, same, new).await?;
+        let created = self
+            .create(&name, (&statement, Inputs::Query(&query)), same, new)
+            .await?;
         let started = self.started(&name, created).await?;
         self.warn_of_disorder(&name, started).await
     }
@@ -145,7 +200,7 @@ impl Session {
     async fn create(
         &mut self,
         name: &Name,
-        statement: &str,
+        (statement, inputs): (&str, Inputs<'_>),
         same: impl Fn(&Definition) -> bool,
         new: impl Fn(Draft<'_>) -> Result<(Definition, Option<Query>), SqlError>,
     ) -> Result<bool, SqlError> {
@@ -156,15 +211,35 @@ impl Session {
         if exists(name, &same, (&all, &shown))? {
             return Ok(false);
         }
+        if let Inputs::Query(query) = inputs {
+            self.warnings.extend(cautions(query));
+        }
+        let inferred = self.infer(inputs, &shown).await?;
+        if inferred
+            .sources
+            .iter()
+            .any(|(source, _)| *source == name.text)
+        {
+            let error = SqlError::new(format!(
+                "{} is the name of the topic that it reads",
+                name.text
+            ));
+            return Err(error.hint("choose another name").at(name.place));
+        }
+        let shown = inferred.added_to(shown);
         // Errors of the planner name tables and columns, so it first sees only what the user may.
         if self.rights.caller().is_some() {
             let (definition, _) = new(self.draft(statement, &shown))?;
+            let mut all = all;
+            new_sources(&self.rights, &inferred, &mut all)?;
             check_new(&self.rights, (&name.text, &definition), &all)?;
         }
         let decide = async |all: &Catalog| -> Result<Vec<Change>, SqlError> {
             if exists(name, &same, (all, &visible(&self.rights, all.clone())))? {
                 return Ok(Vec::new());
             }
+            let all = &mut all.clone();
+            let mut changes = new_sources(&self.rights, &inferred, all)?;
             let (mut definition, query) = new(self.draft(statement, all))?;
             definition.number = all.next_number();
             definition.owner = self.rights.caller().map(ToString::to_string);
@@ -173,24 +248,42 @@ impl Session {
             if let Some(query) = query {
                 self.prepare(&cluster, query).await?;
             }
-            Ok(vec![(name.text.clone(), Some(definition))])
+            changes.push((name.text.clone(), Some(definition)));
+            Ok(changes)
         };
         definitions.change(decide).await?;
+        for (name, source) in &inferred.sources {
+            self.audit("sql.create", name, None, Some(&source.statement));
+        }
+        self.warnings.extend(inferred.warnings);
         self.audit("sql.create", &name.text, None, Some(statement));
         Ok(true)
     }
 
     /// Checks the result of a query, and creates its schemas and its topic.
     async fn prepare(&self, cluster: &Cluster, query: Query) -> Result<(), SqlError> {
-        let Query { view, body, result } = query;
-        let job = view.job(&body);
+        let Query { view, body, result } = &query;
+        let job = view.job(body);
+        let has_state = cluster.find_topic(&job.state_topic()).await?.is_some();
         // The new job would go on with the rows in that state, whoever may read them.
-        if !is_admin(&self.rights) && cluster.find_topic(&job.state_topic()).await?.is_some() {
-            return Err(Refusal::Taken { name: view.name }.into());
+        if !is_admin(&self.rights) && has_state {
+            return Err(Refusal::Taken {
+                name: view.name.clone(),
+            }
+            .into());
         }
-        if view.into.is_none() {
-            check_own(cluster, &job, &result.topic).await?;
+        if view.into.is_none() && !has_state {
+            check_empty(cluster, &result.topic).await?;
         }
+        self.create_result(cluster, query).await
+    }
+
+    pub(super) async fn create_result(
+        &self,
+        cluster: &Cluster,
+        query: Query,
+    ) -> Result<(), SqlError> {
+        let Query { view, body, result } = query;
         let same = body.same_partitions();
         view.register(body, self.registry()).await?;
         let user = Cluster::connect(self.options.with_rights(&self.rights)).await?;
@@ -246,13 +339,13 @@ impl Session {
         let directory = self.directory.display().to_string();
         let same =
             |old: &Definition| same_text(&old.statement, &statement) && old.directory == directory;
-        let refills_from = match self.catalog().await?.topic_of(&from.text) {
-            Some(topic) if self.may_refill => {
-                let found = self.connected().await?.cluster.find_topic(topic).await?;
-                found.map(|topic| topic.id)
-            }
-            _ => None,
-        };
+        let catalog = self.catalog().await?;
+        let topic = catalog.topic_of(&from.text).unwrap_or(&from.text);
+        let topics = self.connected().await?.cluster.topics().await?;
+        let found = topics
+            .into_iter()
+            .find(|found| found.name == topic && self.may_refill);
+        let refills_from = found.map(|topic| topic.id);
         let is_lone = self.connected().await?.cluster.is_lone();
         let may_repeat = AtomicBool::new(false);
         let new = |draft: Draft<'_>| {
@@ -263,7 +356,9 @@ impl Session {
             definition.near = definition.file.as_deref().and_then(near);
             Ok((definition, None))
         };
-        let created = self.create(name, &statement, same, new).await?;
+        let created = self
+            .create(name, (&statement, Inputs::Name(&from)), same, new)
+            .await?;
         let started = self.started(name, created).await?;
         let notes = [
             (hide_passwords(&statement) != statement).then_some(STORED_PASSWORD),
@@ -290,7 +385,8 @@ impl Session {
                 .flat_map(|job| &job.reads)
                 .map(String::as_str)
                 .collect::<Vec<_>>();
-            self.warnings = self.lost_rows(&catalog, &reads).await?;
+            let lost = self.lost_rows(&catalog, &reads).await?;
+            self.warnings.extend(lost);
         }
         let report = self.first_report(&name.text).await?;
         if let Some(cause) = report.failure() {
@@ -376,6 +472,32 @@ impl Session {
     }
 }
 
+/// Adds the inferred sources that the catalog lacks, and returns the changes that store them.
+pub(super) fn new_sources(
+    rights: &Rights,
+    inferred: &Inferred,
+    all: &mut Catalog,
+) -> Result<Vec<Change>, SqlError> {
+    let mut changes = Vec::new();
+    for (name, source) in &inferred.sources {
+        if all.get(name).is_none() {
+            check_new(rights, (name, source), all)?;
+            let owner = rights.caller().map(ToString::to_string);
+            all.append(
+                name.clone(),
+                Definition {
+                    owner,
+                    ..source.clone()
+                },
+            );
+            changes.push((name.clone(), all.get(name).cloned()));
+        } else if all.topic_of(name) != Some(name) {
+            return Err(Refusal::Taken { name: name.clone() }.into());
+        }
+    }
+    Ok(changes)
+}
+
 /// Whether the same definition exists. Fails if another one has its name.
 fn exists(
     name: &Name,
@@ -388,7 +510,10 @@ fn exists(
         Some(old) if same(old) => Ok(true),
         Some(old) => {
             let message = format!("\"{}\" exists with another definition", name.text);
-            let hint = format!("DROP {} {} first", old.kind, name.text);
+            let mut hint = format!("DROP {} {} first", old.kind, name.text);
+            if !matches!(old.kind, Kind::Sink | Kind::Insert) {
+                hint += ", or write CREATE OR REPLACE";
+            }
             Err(SqlError::new(message).hint(hint).at(name.place))
         }
         None if all.get(&name.text).is_some() => {
@@ -401,26 +526,28 @@ fn exists(
     }
 }
 
-/// Creates the topic for a result, because a reader may start before the first row. A table's rows must never expire.
-async fn create_output(cluster: &Cluster, rows: &TopicSchema) -> Result<(), ClientError> {
-    let policy = if rows.is_table() { "compact" } else { "delete" };
+/// Creates the topic for a result, because a reader may start before the first row.
+pub(super) async fn create_output(
+    cluster: &Cluster,
+    rows: &TopicSchema,
+) -> Result<(), ClientError> {
+    let policy = topics::policy(rows);
     create_topic(cluster, &rows.topic, &[("cleanup.policy", policy)]).await
 }
 
 /// Fails if a new view would write to a topic that has records already.
-async fn check_own(cluster: &Cluster, job: &Job, topic: &str) -> Result<(), SqlError> {
-    let is_known = cluster.find_topic(&job.state_topic()).await?.is_some();
-    if is_known || !has_records(cluster, topic).await? {
+pub(super) async fn check_empty(cluster: &Cluster, topic: &str) -> Result<(), SqlError> {
+    if !has_records(cluster, topic).await? {
         return Ok(());
     }
     let message = format!("topic {topic} has records already, perhaps of an earlier view");
     let hint = format!(
-        "delete it: mainstem topic delete {topic}; or write to another one: WITH (topic = '...')"
+        "delete it: mainstem topic delete {topic}   ·   or write to another one: WITH (topic = '...')"
     );
     Err(SqlError::new(message).hint(hint))
 }
 
-async fn has_records(cluster: &Cluster, topic: &str) -> Result<bool, ClientError> {
+pub(super) async fn has_records(cluster: &Cluster, topic: &str) -> Result<bool, ClientError> {
     let places = places(cluster, topic).await?;
     let start = cluster.offsets(&places, OffsetSpec::Earliest).await?;
     let end = cluster.offsets(&places, OffsetSpec::Latest).await?;

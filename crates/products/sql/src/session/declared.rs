@@ -38,7 +38,7 @@ impl Defined {
     }
 
     pub fn is_job(&self) -> bool {
-        !matches!(self.kind, Kind::Source | Kind::Table)
+        !matches!(self.kind, Kind::Source | Kind::Table | Kind::PlainView)
     }
 
     pub fn topic(&self) -> Option<&str> {
@@ -53,7 +53,15 @@ impl Defined {
     /// An option of a sink.
     pub fn option(&self, name: &'static str) -> Option<String> {
         match parse(&self.text).ok()?.pop()?.statement {
-            Statement::CreateSink { mut options, .. } => Some(options.take(name)?.0),
+            Statement::CreateSink { mut options, .. } => {
+                let (value, _) = options.take(name)?;
+                let is_alias = name == "connector" && value.eq_ignore_ascii_case("postgresql");
+                Some(if is_alias {
+                    "postgres".to_owned()
+                } else {
+                    value
+                })
+            }
             _ => None,
         }
     }

@@ -18,7 +18,7 @@ use crate::statement::{Control, Kind, Name};
 use crate::worker::{Worker, WorkerOptions};
 
 /// How long a worker may take to stop a job.
-const STOP: Duration = Duration::from_secs(5);
+pub(super) const STOP: Duration = Duration::from_secs(5);
 
 /// Waits until queries see everything that a topic has now. A transaction is committed a moment before that.
 async fn wait_until_visible(cluster: &Cluster, topic: &str) -> Result<(), ClientError> {
@@ -225,7 +225,7 @@ impl Session {
                 check_drop(&rights, &name.text, found)?;
             }
             check_unused(name, catalog, &rights).map_err(|error| error.at(name.place))?;
-            Ok(vec![(name.text.clone(), None)])
+            Ok(catalog.with_unused_sources(vec![(name.text.clone(), None)]))
         };
         let definitions = &mut self.connected().await?.definitions;
         let catalog = definitions.catalog().await?;
@@ -254,7 +254,13 @@ impl Session {
                 .remove(vec![name.text.clone()])
                 .await?;
         }
-        let job = Job::new(&name.text, &[]);
+        self.delete_state(&name.text).await
+    }
+
+    /// Deletes the offsets and the state of a job that has stopped.
+    pub(super) async fn delete_state(&mut self, name: &str) -> Result<(), SqlError> {
+        let cluster = self.connected().await?.cluster.clone();
+        let job = Job::new(name, &[]);
         let state = job.state_topic();
         // Its offsets say that the job has a state. A job that hasn't processed anything has no group.
         match cluster.delete_group(&job.id()).await {
@@ -274,7 +280,7 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         let catalog = self.catalog().await?;
         match catalog.get(&name.text) {
-            Some(found) if found.is_job() => {}
+            Some(found) if found.is_job() => found.hold().map(SqlError::new).map_or(Ok(()), Err)?,
             Some(found) => {
                 let message = format!("{} is a {}, which doesn't run", name.text, found.kind);
                 return Err(SqlError::new(message).at(name.place));

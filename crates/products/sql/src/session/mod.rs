@@ -4,13 +4,19 @@
 
 mod create;
 mod declared;
+mod drivers;
 mod jobs;
 mod lakes;
+mod lookup;
 mod propose;
+mod replace;
 mod retention;
+mod sample;
 mod show;
+mod undeclared;
+mod write;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -35,6 +41,8 @@ use crate::secret::hide_passwords;
 use crate::statement::{Kind, Name, Parsed, Statement, normal};
 use crate::worker::Worker;
 pub use declared::Defined;
+pub use drivers::Relation;
+use undeclared::Resolved;
 
 /// How often to check the progress of a job.
 const GLANCE: Duration = Duration::from_millis(10);
@@ -83,6 +91,10 @@ pub struct Session {
     /// The views and sinks that this session has created or found unchanged.
     jobs: BTreeSet<String>,
     worker: Option<Worker>,
+    /// Whether look-ups build indexes. That pays only in a process that stays.
+    has_indexes: bool,
+    checked: BTreeMap<String, lookup::Checked>,
+    changed_rows: usize,
     /// See [`Self::take_warnings`].
     warnings: Vec<String>,
     /// Whether the session may run views and sinks itself if the cluster has no worker.
@@ -108,7 +120,10 @@ impl Session {
             connected: None,
             jobs: BTreeSet::new(),
             worker: None,
+            has_indexes: false,
+            checked: BTreeMap::new(),
             warnings: Vec::new(),
+            changed_rows: 0,
             may_work: true,
             may_refill: true,
             waits: false,
@@ -128,6 +143,7 @@ impl Session {
             rights,
             readable,
             may_work: false,
+            has_indexes: true,
             ..Self::new(options, directory)
         }
     }
@@ -135,6 +151,23 @@ impl Session {
     /// Runs a statement.
     pub async fn run(&mut self, parsed: Parsed) -> Result<Outcome, SqlError> {
         self.warnings.clear();
+        if let Statement::Query(query) = &parsed.statement
+            && let Some(rows) = self.look_up(query).await?
+        {
+            return Ok(Outcome::Rows(rows));
+        }
+        // The next look-up must see what this statement writes or reads.
+        self.checked.clear();
+        let Statement::Replace { create, forced } = parsed.statement else {
+            return Box::pin(self.dispatch(parsed)).await;
+        };
+        match Box::pin(self.replace(&create, forced)).await? {
+            Some(outcome) => Ok(outcome),
+            None => Box::pin(self.dispatch(*create)).await,
+        }
+    }
+
+    async fn dispatch(&mut self, parsed: Parsed) -> Result<Outcome, SqlError> {
         let (place, text) = (parsed.place, parsed.text);
         match parsed.statement {
             Statement::CreateTopic { name, schema } => {
@@ -145,8 +178,9 @@ impl Session {
                 schema,
                 key,
                 watermark,
+                is_typed,
             } => {
-                self.create_from_registry(&name, (schema, key), watermark, text)
+                self.create_from_registry(&name, (schema, key, is_typed), watermark, text)
                     .await
             }
             Statement::CreateWithoutColumns {
@@ -159,9 +193,7 @@ impl Session {
                 query,
                 options,
             } => {
-                let cautions = cautions(&query);
                 let created = self.create_view(&name, (query, options), text).await;
-                self.warnings.extend(cautions);
                 created.map_err(|error| error.at(place))
             }
             Statement::Insert {
@@ -169,9 +201,7 @@ impl Session {
                 query,
                 options,
             } => {
-                let cautions = cautions(&query);
                 let created = self.insert(&into, (query, options), text).await;
-                self.warnings.extend(cautions);
                 created.map_err(|error| error.at(place))
             }
             Statement::CreateSink {
@@ -179,6 +209,16 @@ impl Session {
                 from,
                 options,
             } => self.create_sink(&name, (from, options), text).await,
+            Statement::CreatePlainView { name, query } => {
+                self.create_plain_view(&name, query, text).await
+            }
+            Statement::Replace { .. } => unreachable!("`run` has unwrapped it"),
+            Statement::InsertValues {
+                into,
+                columns,
+                rows,
+            } => self.insert_values(&into, &columns, &rows).await,
+            Statement::Delete { from, rows } => self.delete(&from, rows).await,
             Statement::Query(query) => Ok(Outcome::Rows(self.query(query).await?)),
             Statement::Explain(query) => self.explain_view(query).await,
             Statement::ShowTables => self.show_tables().await,
@@ -253,36 +293,52 @@ impl Session {
 
     async fn query(&mut self, query: Box<ast::Query>) -> Result<Rows, SqlError> {
         let catalog = self.catalog().await?;
+        let Resolved {
+            query,
+            catalog,
+            mut warnings,
+        } = self.resolve(query, catalog).await?;
         check_inputs(&query, &catalog)?;
         let mut topics = (*catalog.topics()).clone();
         let all = catalog.in_order().into_iter().map(|(name, _)| name);
         let read: Vec<&str> = all.filter(|name| names_table(&query, name)).collect();
-        for topic in read.iter().filter_map(|name| catalog.topic_of(name)) {
+        warnings.extend(self.begin_reading(&catalog, &read).await?);
+        warnings.extend(cautions(&query));
+        // However the query spells a name, the planner finds only what the user may read.
+        topics.retain(|_, rows| allows_topic(&self.rights, Operation::Read, &rows.topic));
+        let lakes = lakes::open(&catalog, &query, &self.rights, &self.readable).await?;
+        let user = (&self.options, &self.rights);
+        let rows = query::start(
+            query,
+            &topics,
+            lakes,
+            user,
+            (self.lease.clone(), self.has_indexes),
+        )
+        .await;
+        let names: Vec<&str> = topics.keys().map(String::as_str).collect();
+        let rows = rows.map_err(|error| explain(&error, &names))?;
+        Ok(Rows { warnings, ..rows })
+    }
+
+    /// Checks and audits the right to read these names. Returns why their rows may be old or incomplete.
+    async fn begin_reading(
+        &mut self,
+        catalog: &Catalog,
+        names: &[&str],
+    ) -> Result<Vec<String>, SqlError> {
+        for topic in names.iter().filter_map(|name| catalog.topic_of(name)) {
             require_topic(&self.rights, Operation::Read, topic)?;
             let topic = topic.to_owned();
             self.rights.audit(AuditAction::Viewed { topic });
         }
-        let mut warnings = self.lost_rows(&catalog, &read).await?;
-        warnings.extend(cautions(&query));
-        let jobs = catalog.origins(read.into_iter().map(str::to_owned));
+        let mut warnings = self.lost_rows(catalog, names).await?;
+        let jobs = catalog.origins(names.iter().copied().map(str::to_owned));
         if self.waits {
             self.wait_for(&jobs).await?;
         }
-        // However the query spells a name, the planner finds only what the user may read.
-        topics.retain(|_, rows| allows_topic(&self.rights, Operation::Read, &rows.topic));
-        warnings.extend(self.stale(&catalog, &jobs).await?);
-        let lakes = lakes::open(&catalog, &query, &self.rights, &self.readable).await?;
-        let undefined = undefined_table(&query, &catalog);
-        let user = (&self.options, &self.rights);
-        let rows = query::start(query, &topics, lakes, user, self.lease.clone()).await;
-        let names: Vec<&str> = topics.keys().map(String::as_str).collect();
-        match (rows.map_err(|error| explain(&error, &names)), undefined) {
-            (Ok(rows), _) => Ok(Rows { warnings, ..rows }),
-            (Err(error), Some(name)) if name.place.is_some() && name.place == error.place => {
-                Err(self.propose_for_unknown(&name, error).await)
-            }
-            (Err(error), _) => Err(error),
-        }
+        warnings.extend(self.stale(catalog, &jobs).await?);
+        Ok(warnings)
     }
 
     /// Warnings about jobs that don't work, so their results are old, and about those that doubt their input.
@@ -297,6 +353,9 @@ impl Session {
         }
         let reports = self.reports().await?;
         let warning = |name: &String| {
+            if let Some(cause) = catalog.get(name)?.hold() {
+                return Some(format!("{name} may lack rows, because {cause}"));
+            }
             let report = reports.get(name)?;
             match (report.state, report.failure()) {
                 (_, Some(cause)) => {
@@ -351,20 +410,4 @@ fn names_table(query: &ast::Query, name: &str) -> bool {
         }
     });
     found.is_break()
-}
-
-/// The first table of a query that has no definition.
-fn undefined_table(query: &ast::Query, catalog: &Catalog) -> Option<Name> {
-    let found = ast::visit_relations(query, |relation| match &relation.0[..] {
-        [ast::ObjectNamePart::Identifier(ident)]
-            if catalog.get(&normal(ident.clone())).is_none() =>
-        {
-            ControlFlow::Break(Name {
-                text: normal(ident.clone()),
-                place: crate::statement::place(ident.span),
-            })
-        }
-        _ => ControlFlow::Continue(()),
-    });
-    found.break_value()
 }

@@ -97,6 +97,10 @@ async fn other_key(
     }))
 }
 
+pub(super) async fn compacts(cluster: &Cluster, topic: &str) -> Result<bool, SqlError> {
+    Ok(Cleanup::of(cluster, topic).await?.compacts)
+}
+
 /// How a topic drops records. It does neither if the login may not read its configuration.
 struct Cleanup {
     expiry: Option<Expiry>,

@@ -7,14 +7,15 @@ use mainstem_access::Operation;
 use mainstem_client::when;
 use serde_json::Value;
 
+use super::undeclared::{Inputs, Resolved};
 use super::{JobListing, Outcome, Session, missing, unknown};
 use crate::definitions::Definition;
 use crate::error::SqlError;
 use crate::permission::{Refusal, allows_topic, is_reserved};
 use crate::report::{JobState, TimeReport};
-use crate::schema::{ColumnType, SYSTEM_COLUMNS};
+use crate::schema::{ColumnType, SYSTEM_COLUMNS, type_name};
 use crate::secret::hide_passwords;
-use crate::statement::{Name, Options};
+use crate::statement::{Kind, Name, Options};
 use crate::view::View;
 
 fn texts<const N: usize>(cells: [&str; N]) -> Vec<Value> {
@@ -30,7 +31,9 @@ impl Session {
             text: "query".to_owned(),
             place: None,
         };
-        let topics = self.catalog().await?.topics();
+        let catalog = self.catalog().await?;
+        let Resolved { query, catalog, .. } = self.resolve(query, catalog).await?;
+        let topics = catalog.topics();
         let (body, _) = View::new(&name, query, Options::default(), topics)?.plan()?;
         let stages = body.explain().iter().map(|stage| {
             let plan = stage.plan.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -48,6 +51,7 @@ impl Session {
         let catalog = self.catalog().await?;
         let row = |(name, found): (&str, &Definition)| {
             let topic = found.schema.as_ref().map(|schema| schema.topic.clone());
+            let topic = topic.or((found.kind == Kind::PlainView).then(String::new));
             let kind = found.kind.to_string().to_lowercase();
             Some(texts([name, &kind, &topic?]))
         };
@@ -136,6 +140,10 @@ impl Session {
     /// The statement that created something, without its passwords.
     pub(super) async fn show_create(&mut self, name: &Name) -> Result<Outcome, SqlError> {
         let catalog = self.catalog().await?;
+        let catalog = self
+            .infer(Inputs::Name(name), &catalog)
+            .await?
+            .added_to(catalog);
         let found = catalog.get(&name.text);
         let found = found.ok_or_else(|| missing(name, &catalog))?;
         catalog.check_readable(&name.text)?;
@@ -148,14 +156,35 @@ impl Session {
         Ok(Outcome::Listing(&["statement"], rows))
     }
 
+    async fn describe_plain_view(&mut self, name: &Name) -> Result<Outcome, SqlError> {
+        let columns = self.columns(&name.text).await?;
+        let rows = columns
+            .fields()
+            .iter()
+            .map(|field| texts([field.name(), &type_name(field.data_type()), ""]));
+        Ok(Outcome::Listing(
+            &["column", "type", "note"],
+            rows.collect(),
+        ))
+    }
+
     pub(super) async fn describe(&mut self, name: &Name) -> Result<Outcome, SqlError> {
         let catalog = self.catalog().await?;
+        let catalog = self
+            .infer(Inputs::Name(name), &catalog)
+            .await?
+            .added_to(catalog);
+        if catalog
+            .get(&name.text)
+            .is_some_and(|found| found.kind == Kind::PlainView)
+        {
+            return self.describe_plain_view(name).await;
+        }
         let found = catalog
             .get(&name.text)
             .and_then(|found| found.schema.as_ref());
         let Some(schema) = found else {
-            let error = unknown(name, &catalog);
-            return Err(self.propose_for_unknown(name, error).await);
+            return Err(unknown(name, &catalog));
         };
         let declared = schema.columns.iter().enumerate().map(|(at, column)| {
             let note = match (schema.primary_key.contains(&at), column.nullable) {
@@ -163,11 +192,11 @@ impl Session {
                 (false, false) => "not null",
                 (false, true) => "",
             };
-            (column.name.as_str(), column.column_type, note)
+            (column.name.as_str(), column.column_type.clone(), note)
         });
         let system = SYSTEM_COLUMNS
-            .iter()
-            .map(|(name, column_type)| (*name, *column_type, "system column"));
+            .into_iter()
+            .map(|(name, column_type)| (name, column_type, "system column"));
         let row = |(at, (name, column_type, note)): (usize, (&str, ColumnType, &str))| {
             let note = match schema.watermark.filter(|watermark| watermark.column == at) {
                 Some(watermark) => {

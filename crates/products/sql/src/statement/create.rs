@@ -7,8 +7,8 @@ use mainstem_schema::SchemaType;
 use super::input::Input;
 use super::options::Options;
 use super::type_names::column_type;
-use super::{Name, Statement, WatermarkClause};
-use crate::error::SqlError;
+use super::{Name, Parsed, Statement, WatermarkClause};
+use crate::error::{Place, SqlError};
 use crate::schema::{Column, ColumnType, Format, SYSTEM_COLUMNS, TimestampUnit, TopicSchema};
 
 /// What a source or table declares in parentheses.
@@ -31,11 +31,6 @@ fn new_name(input: &mut Input<'_>) -> Result<Name, SqlError> {
 
 /// Continues after `CREATE`.
 pub(super) fn create(input: &mut Input<'_>) -> Result<Statement, SqlError> {
-    if input.is_next("OR") {
-        return Err(SqlError::new("CREATE OR REPLACE isn't supported yet")
-            .hint("DROP it first, or keep it in a pipeline, which replaces what has changed")
-            .at(input.place()));
-    }
     if input.is_next("TEMPORARY") {
         return Err(SqlError::new("CREATE TEMPORARY isn't supported yet").at(input.place()));
     }
@@ -52,13 +47,39 @@ pub(super) fn create(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         input.expect("VIEW")?;
         return view(input);
     }
-    if input.is_next("VIEW") {
-        let error = input.unexpected("SOURCE, TABLE, MATERIALIZED VIEW or SINK");
-        return Err(
-            error.hint("to keep the result of a query up to date: CREATE MATERIALIZED VIEW")
-        );
+    if input.take("VIEW") {
+        let name = new_name(input)?;
+        input.expect("AS")?;
+        return Ok(Statement::CreatePlainView {
+            name,
+            query: input.query()?,
+        });
     }
-    Err(input.unexpected("SOURCE, TABLE, MATERIALIZED VIEW or SINK"))
+    Err(input.unexpected("SOURCE, TABLE, VIEW, MATERIALIZED VIEW or SINK"))
+}
+
+/// Continues after `CREATE OR`. `since` returns the text from a place to the next token.
+pub(super) fn replace(
+    input: &mut Input<'_>,
+    place: Option<Place>,
+    since: impl Fn(Option<Place>, &Input<'_>) -> String,
+) -> Result<Statement, SqlError> {
+    input.expect("REPLACE")?;
+    let (is_forced, start) = (input.take("FORCE"), input.place());
+    if input.is_next("SINK") {
+        return Err(SqlError::new("a SINK can't be replaced")
+            .hint("DROP it and CREATE it again")
+            .at(start));
+    }
+    let (statement, rest) = (create(input)?, since(start, input));
+    Ok(Statement::Replace {
+        create: Box::new(Parsed {
+            statement,
+            place,
+            text: format!("CREATE {rest}"),
+        }),
+        forced: (!is_forced).then(|| format!("CREATE OR REPLACE FORCE {rest}")),
+    })
 }
 
 fn view(input: &mut Input<'_>) -> Result<Statement, SqlError> {
@@ -119,6 +140,7 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
     }
     let time_unit = time_unit(&mut options)?;
     let null = options.take("null").map(|(text, _)| text);
+    let is_typed = is_typed(&mut options, columns.is_empty(), format)?;
     options.finish()?;
     let mut schema = TopicSchema {
         topic,
@@ -139,6 +161,7 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
             schema,
             key,
             watermark,
+            is_typed,
         });
     }
     if !has_list {
@@ -249,6 +272,12 @@ fn format(options: &mut Options, columns: &[Column], name: &Name) -> Result<Form
 fn columns(input: &mut Input<'_>) -> Result<List, SqlError> {
     let (mut columns, mut primary_key) = (Vec::<Column>::new(), Vec::new());
     let mut watermark = None;
+    if input.is_next("AS") {
+        let error = SqlError::new("a TABLE or SOURCE describes a topic, so it has no query")
+            .at(input.place());
+        return Err(error
+            .hint("to store the result of a query: CREATE MATERIALIZED VIEW name AS SELECT ..."));
+    }
     input.expect("(")?;
     while !input.take(")") {
         let place = input.place();
@@ -319,4 +348,11 @@ fn column(input: &mut Input<'_>, before: &[Column]) -> Result<(Column, bool), Sq
             ));
         }
     }
+}
+
+/// The option `nested`. Only columns from the registry have it.
+fn is_typed(options: &mut Options, is_derived: bool, format: Format) -> Result<bool, SqlError> {
+    let choices = [("text", false), ("typed", true)];
+    let has_option = is_derived && format.schema_type().is_some();
+    Ok(has_option && options.choose("nested", &choices)? == Some(true))
 }

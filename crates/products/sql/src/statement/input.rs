@@ -11,6 +11,9 @@ use crate::limits::{DEPTH_MAX, OPERATORS_MAX, QUERY_PARTS_MAX, TABLES_MAX};
 
 pub(super) const TOO_DEEP: &str = "the statement is nested too deeply";
 
+/// Texts that aren't the user's start at multiples of this line. Their spans stay unique, but give no place.
+const ELSEWHERE: u64 = 1 << 32;
+
 pub(super) struct Input<'a> {
     pub(super) parser: Parser<'a>,
     /// The place after the last character.
@@ -25,7 +28,7 @@ pub(crate) fn place(span: Span) -> Option<Place> {
     } else {
         1
     };
-    (start.line > 0).then(|| Place {
+    (1..ELSEWHERE).contains(&start.line).then(|| Place {
         line: column(start.line),
         column: column(start.column),
         width: column(width).max(1),
@@ -86,6 +89,25 @@ impl Input<'_> {
         Ok(Self {
             end,
             parser: parser.with_tokens_with_locations(tokens),
+        })
+    }
+
+    /// For a text that the user doesn't see. Each text in one query needs its own `number`.
+    pub(super) fn elsewhere(
+        text: &str,
+        dialect: &'static Mainstem,
+        number: u64,
+    ) -> Result<Self, SqlError> {
+        let Self { parser, end } = Self::new(text, dialect)?;
+        let mut tokens = parser.into_tokens();
+        for TokenWithSpan { span, .. } in &mut tokens {
+            span.start.line += (number + 1) * ELSEWHERE;
+            span.end.line += (number + 1) * ELSEWHERE;
+        }
+        let parser = Parser::new(dialect).with_recursion_limit(DEPTH_MAX);
+        Ok(Self {
+            parser: parser.with_tokens_with_locations(tokens),
+            end,
         })
     }
 
@@ -150,25 +172,19 @@ impl Input<'_> {
         })
     }
 
+    /// PostgreSQL's clients write `public.` before a name.
+    pub(super) fn table_name(&mut self) -> Result<Name, SqlError> {
+        match self.name()? {
+            schema if schema.text == "public" && self.take(".") => self.name(),
+            name => Ok(name),
+        }
+    }
+
     pub(super) fn query(&mut self) -> Result<Box<Query>, SqlError> {
         let place = self.place();
         let query = self.parser.parse_query();
         let mut query = query.map_err(|error| self.syntax(error))?;
-        if size::has_too_many_tables(&query) {
-            let message = format!("the query reads more than {TABLES_MAX} tables");
-            return Err(SqlError::new(message).at(place));
-        }
-        if super::expansion::is_too_large(&query) {
-            let message = format!(
-                "the query has more than {QUERY_PARTS_MAX} parts when its names are expanded"
-            );
-            return Err(SqlError::new(message)
-                .at(place)
-                .hint("use each CTE and alias less often, or split the query into views"));
-        }
-        super::type_names::rename_in_casts(&mut query);
-        windows::rewrite(&mut query)?;
-        super::named_windows::resolve(&mut query)?;
+        prepare(&mut query, place)?;
         if let Some(emit) = Emit::ALL.into_iter().find(|emit| self.take(emit.clause())) {
             query.settings = Some(vec![emit.setting()]);
         }
@@ -213,6 +229,30 @@ impl Input<'_> {
             .filter(|place| (place.line, place.column) == (at.line, at.column));
         token.unwrap_or(at)
     }
+}
+
+/// Checks a query that was just parsed, and rewrites the syntax that the planner lacks.
+pub(super) fn prepare(query: &mut Query, place: Option<Place>) -> Result<(), SqlError> {
+    check_size(query, place)?;
+    super::type_names::rename_in_casts(query);
+    windows::rewrite(query)?;
+    super::named_windows::resolve(query)?;
+    Ok(())
+}
+
+pub(super) fn check_size(query: &Query, place: Option<Place>) -> Result<(), SqlError> {
+    if size::has_too_many_tables(query) {
+        let message = format!("the query reads more than {TABLES_MAX} tables");
+        return Err(SqlError::new(message).at(place));
+    }
+    if super::expansion::is_too_large(query) {
+        let message =
+            format!("the query has more than {QUERY_PARTS_MAX} parts when its names are expanded");
+        return Err(SqlError::new(message)
+            .at(place)
+            .hint("use each CTE and alias less often, or split the query into views"));
+    }
+    Ok(())
 }
 
 /// Whether two statements differ only in white space and comments.

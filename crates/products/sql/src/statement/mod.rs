@@ -4,17 +4,22 @@ mod columns;
 mod create;
 mod dialect;
 mod expansion;
+mod inline;
 mod input;
 mod line_ends;
 mod named_windows;
 mod operators;
 mod options;
+mod postgres;
+mod relations;
 mod size;
 mod type_names;
 mod watermark;
 mod windows;
+mod writes;
 
 use datafusion::sql::sqlparser::ast::Query;
+use datafusion::sql::sqlparser::keywords::Keyword;
 pub(crate) use expansion::{is_too_large, written as written_parts};
 use serde::{Deserialize, Serialize};
 
@@ -22,12 +27,16 @@ use crate::error::{Place, SqlError};
 use crate::schema::{Format, TopicSchema};
 pub(crate) use columns::names_column;
 pub(crate) use create::missing_columns;
+pub(crate) use inline::inline;
 use input::Input;
 pub(crate) use input::{normal, place, same_text};
 pub use line_ends::with_line_feeds;
 pub use options::Options;
+pub use postgres::parse_postgres;
+pub(crate) use relations::relations;
 pub(crate) use watermark::{WatermarkClause, span};
 pub(crate) use windows::{Emit, WindowCall};
+pub(crate) use writes::generated;
 
 #[derive(Clone, Debug)]
 pub enum Statement {
@@ -43,6 +52,8 @@ pub enum Statement {
         /// `None` for a SOURCE. Empty if the schema of the topic's keys has the primary key.
         key: Option<Vec<String>>,
         watermark: Option<WatermarkClause>,
+        /// If not, nested fields are TEXT with their JSON.
+        is_typed: bool,
     },
     /// `CREATE SOURCE` over JSON or Debezium's events without columns. It always fails, but a session proposes the columns.
     CreateWithoutColumns {
@@ -55,6 +66,31 @@ pub enum Statement {
         name: Name,
         query: Box<Query>,
         options: Options,
+    },
+    /// `CREATE VIEW`: a name for a query.
+    CreatePlainView {
+        name: Name,
+        query: Box<Query>,
+    },
+    /// `CREATE OR REPLACE`
+    Replace {
+        /// The statement without these words.
+        create: Box<Parsed>,
+        /// The statement with `FORCE`, which confirms it. `None` if it has that word.
+        forced: Option<String>,
+    },
+    /// `INSERT INTO ... VALUES`
+    InsertValues {
+        into: Name,
+        /// Empty for all columns.
+        columns: Vec<Name>,
+        rows: Box<Query>,
+    },
+    /// `DELETE FROM`
+    Delete {
+        from: Name,
+        /// Selects the rows, with their `_key` and `_partition`.
+        rows: Box<Query>,
     },
     /// `INSERT INTO`: a query that stays up to date and writes to a source or table.
     Insert {
@@ -89,6 +125,38 @@ pub enum Statement {
     },
 }
 
+impl Statement {
+    /// The name that it creates.
+    pub(crate) fn created(&self) -> Option<&Name> {
+        match self {
+            Self::CreateTopic { name, .. }
+            | Self::CreateFromRegistry { name, .. }
+            | Self::CreateWithoutColumns { name, .. }
+            | Self::CreateView { name, .. }
+            | Self::CreatePlainView { name, .. }
+            | Self::CreateSink { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+}
+
+impl Statement {
+    /// True if it changes nothing. Such a statement has rows.
+    pub fn is_read(&self) -> bool {
+        use Statement::{Describe, Explain, Query, ShowCreate, ShowJobs, ShowTables, ShowTopics};
+        matches!(
+            self,
+            Query(_)
+                | Explain(_)
+                | ShowTables
+                | ShowTopics
+                | ShowJobs
+                | ShowCreate(_)
+                | Describe(_)
+        )
+    }
+}
+
 /// What to do with a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Control {
@@ -107,6 +175,8 @@ pub enum Kind {
     Table,
     /// A query that stays up to date.
     View,
+    /// A query with a name. It stores no rows.
+    PlainView,
     /// A query that writes to a source or table.
     Insert,
     /// A copy in another system.
@@ -126,6 +196,7 @@ impl std::fmt::Display for Kind {
             Self::Source => "SOURCE",
             Self::Table => "TABLE",
             Self::View => "MATERIALIZED VIEW",
+            Self::PlainView => "VIEW",
             Self::Insert => "INSERT",
             Self::Sink => "SINK",
         })
@@ -150,18 +221,36 @@ pub struct Parsed {
 }
 
 /// Statements by their first word, to suggest one if a word is misspelled.
-const FIRST_WORDS: [&str; 11] = [
+const FIRST_WORDS: [&str; 12] = [
     "CREATE", "INSERT", "SELECT", "SHOW", "DESCRIBE", "EXPLAIN", "PAUSE", "RESUME", "RESTART",
-    "DROP", "WITH",
+    "DROP", "WITH", "DELETE",
 ];
 
 /// Parses statements that are separated by semicolons.
 pub fn parse(text: &str) -> Result<Vec<Parsed>, SqlError> {
     match parse_in(text, &dialect::Mainstem::Strict) {
         Err(error) if error.message != input::TOO_DEEP => {
-            parse_in(text, &dialect::Mainstem::Lenient)
+            parse_in(text, &dialect::Mainstem::Lenient).map_err(|error| advise_quotes(error, text))
         }
         parsed => parsed,
+    }
+}
+
+/// Adds a hint to an error at the hyphen or point of a name such as `my-events.v1`.
+fn advise_quotes(error: SqlError, text: &str) -> SqlError {
+    let is_part = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+    let name = error.place.and_then(|place| {
+        let line = text.lines().nth(place.line - 1)?;
+        let (before, after) = line.split_at(line.char_indices().nth(place.column - 1)?.0);
+        let name = line[before.trim_end_matches(is_part).len()..]
+            .split(|it| !is_part(it))
+            .next()?;
+        let is_inside = before.ends_with(is_part) && after.starts_with(['-', '.']);
+        is_inside.then_some(name)
+    });
+    match name.filter(|_| error.hint.is_none()) {
+        Some(name) => error.hint(format!("such a name needs double quotes: \"{name}\"")),
+        None => error,
     }
 }
 
@@ -176,12 +265,18 @@ fn parse_in(text: &str, dialect: &'static dialect::Mainstem) -> Result<Vec<Parse
             return Ok(statements);
         }
         let place = input.place();
-        let statement = statement(&mut input)?;
+        let since = |start, input: &Input<'_>| {
+            let range = offset(text, &lines, start)..offset(text, &lines, input.place());
+            text.get(range).unwrap_or_default().trim_end().to_owned()
+        };
+        let statement = match input.parser.parse_keywords(&[Keyword::CREATE, Keyword::OR]) {
+            true => create::replace(&mut input, place, since)?,
+            false => statement(&mut input)?,
+        };
         if !input.is_at_end() && !input.is_next(";") {
             return Err(input.unexpected("the end of the statement, or \";\""));
         }
-        let range = offset(text, &lines, place)..offset(text, &lines, input.place());
-        let text = text.get(range).unwrap_or_default().trim_end().to_owned();
+        let text = since(place, &input);
         statements.push(Parsed {
             statement,
             place,
@@ -219,19 +314,10 @@ fn statement(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         return Ok(Statement::Describe(input.name()?));
     }
     if input.take("INSERT") {
-        input.expect("INTO")?;
-        let into = input.name()?;
-        let options = Options::parse(input, into.place)?;
-        if input.is_next("VALUES") {
-            let message = "INSERT INTO needs a query, which stays up to date";
-            let hint = "to send single records: mainstem produce";
-            return Err(SqlError::new(message).hint(hint).at(input.place()));
-        }
-        return Ok(Statement::Insert {
-            into,
-            query: input.query()?,
-            options,
-        });
+        return writes::insert(input);
+    }
+    if input.take("DELETE") {
+        return writes::delete(input);
     }
     if input.take("EXPLAIN") {
         return Ok(Statement::Explain(input.query()?));
@@ -288,10 +374,17 @@ fn kind(input: &mut Input<'_>) -> Result<Kind, SqlError> {
         input.expect("VIEW")?;
         return Ok(Kind::View);
     }
-    let kinds = [Kind::Source, Kind::Table, Kind::Insert, Kind::Sink].into_iter();
+    let kinds = [
+        Kind::Source,
+        Kind::Table,
+        Kind::PlainView,
+        Kind::Insert,
+        Kind::Sink,
+    ]
+    .into_iter();
     let mut found = kinds.filter(|kind| input.take(&kind.to_string()));
     let found = found.next();
-    found.ok_or_else(|| input.unexpected("SOURCE, TABLE, MATERIALIZED VIEW, INSERT or SINK"))
+    found.ok_or_else(|| input.unexpected("SOURCE, TABLE, VIEW, MATERIALIZED VIEW, INSERT or SINK"))
 }
 
 /// The error for an unknown first word. It suggests the word that was probably meant.
@@ -316,13 +409,11 @@ fn unknown(input: &Input<'_>) -> SqlError {
 /// What to do without a statement of other databases.
 fn instead_of(word: &str) -> Option<&'static str> {
     Some(match word {
-        "ALTER" => "DROP it and CREATE it again; the topic keeps its records",
-        "UPDATE" | "MERGE" => {
-            "to replace a row of a TABLE, send a record with its key: mainstem produce"
+        "ALTER" => "use CREATE OR REPLACE",
+        "COPY" => {
+            "read a file: mainstem produce TOPIC FILE   ·   write one: mainstem sql --format csv"
         }
-        "DELETE" => {
-            "to delete a row of a TABLE, send its key without a value: mainstem produce --tombstones"
-        }
+        "UPDATE" | "MERGE" => "to replace a row of a TABLE, INSERT one with its key",
         _ => return None,
     })
 }

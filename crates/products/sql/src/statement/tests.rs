@@ -91,15 +91,15 @@ fn errors_point_at_their_place() {
         ),
         (
             "UPDATE o SET n = 1",
-            "1:1+6 UPDATE isn't supported yet | to replace a row of a TABLE, send a record with its key: mainstem produce",
+            "1:1+6 UPDATE isn't supported yet | to replace a row of a TABLE, INSERT one with its key",
         ),
         (
             "ALTER SOURCE o ADD COLUMN n INT",
-            "1:1+5 ALTER isn't supported yet | DROP it and CREATE it again; the topic keeps its records",
+            "1:1+5 ALTER isn't supported yet | use CREATE OR REPLACE",
         ),
         (
             "VACUUM",
-            "1:1+6 a statement can't start with \"VACUUM\" | statements start with CREATE, INSERT, SELECT, SHOW, DESCRIBE, EXPLAIN, PAUSE, RESUME, RESTART, DROP, WITH",
+            "1:1+6 a statement can't start with \"VACUUM\" | statements start with CREATE, INSERT, SELECT, SHOW, DESCRIBE, EXPLAIN, PAUSE, RESUME, RESTART, DROP, WITH, DELETE",
         ),
         ("SELECT 'a", "1:8+1 unterminated string literal"),
     ];

@@ -106,7 +106,8 @@ impl Context {
             setback: Arc::default(),
             is_failure_logged: false,
         };
-        let activity = match (homes::check(&self.site, definition), owner, &descriptors) {
+        let home = homes::check(&self.site, definition);
+        let activity = match (definition.hold().map_or(home, Err), owner, &descriptors) {
             (Err(absence), owner, _) => Activity::Away(owner.err().unwrap_or(absence)),
             (_, Err(objection), _) => Activity::Failed(objection),
             (_, _, Err(lack)) => Activity::Failed(lack.to_string()),
@@ -185,7 +186,9 @@ fn report(worker: &(String, String), slot: &Slot<Run>) -> Report {
     let (state, problem) = match &slot.activity {
         Activity::Started(job) => return Report::new(worker, definition, job.status()),
         Activity::Paused => (JobState::Paused, None),
-        Activity::Away(cause) if definition.is_paused => (JobState::Paused, Some(cause)),
+        Activity::Away(cause) if definition.is_paused || definition.waits_for.is_some() => {
+            (JobState::Paused, Some(cause))
+        }
         Activity::Away(cause) => (JobState::Retrying, Some(cause)),
         Activity::Failed(cause) => (JobState::Failed, Some(cause)),
     };
@@ -247,7 +250,12 @@ fn spawn(
     let explain = |error: SqlError| error.message;
     catalog.check_runnable(name).map_err(explain)?;
     let parsed = statement::parse(&definition.statement).map_err(explain)?;
-    let statement = parsed.into_iter().next().map(|parsed| parsed.statement);
+    let mut statement = parsed.into_iter().next().map(|parsed| parsed.statement);
+    if let Some(Statement::CreateView { query, .. } | Statement::Insert { query, .. }) =
+        &mut statement
+    {
+        catalog.expand(query).map_err(explain)?;
+    }
     let (shared, is_owned) = ((host.clone(), registry.clone()), owner.caller().is_some());
     let noted = move |ended: Result<(), JobError>| {
         let cause = match &ended {

@@ -95,7 +95,7 @@ impl<'a> Planner<'a> {
         match new.kind {
             Kind::Insert => self.check_insert(new),
             Kind::Sink => self.check_sink(new),
-            Kind::Source | Kind::Table | Kind::View => {}
+            Kind::Source | Kind::Table | Kind::View | Kind::PlainView => {}
         }
     }
 

@@ -1,6 +1,6 @@
 //! A sink's table outlives the sink. These checks find where a plan would repeat or delete its rows.
 
-use mainstem_sql::{Defined, Kind, TopicSchema};
+use mainstem_sql::{Defined, Kind};
 
 use super::{Planner, Risk};
 use crate::deploy::manifest::{Manifest, ResourceKind, find, label};
@@ -46,7 +46,7 @@ impl Planner<'_> {
                 ),
                 format!("keep the name, or {NEW_TABLE}"),
             );
-        } else if !fits(before, after) {
+        } else if !before.has_room_for(after) {
             self.plan.object(
                 Risk::Conflict,
                 format!("the table of {name} has another key or other column types"),
@@ -117,22 +117,4 @@ pub(super) fn needs_refill(sink: &Defined, wanted: &Manifest, cluster: &Observed
 fn refills(sink: &Defined) -> bool {
     sink.option("refill")
         .is_some_and(|value| value.eq_ignore_ascii_case("true"))
-}
-
-/// Whether a table for the old rows can hold the new ones. Sinks add columns, but don't change them.
-fn fits(old: &TopicSchema, new: &TopicSchema) -> bool {
-    let key = |rows: &TopicSchema| -> Vec<String> {
-        rows.closed
-            .as_ref()
-            .map_or(&rows.primary_key, |closed| &closed.key)
-            .iter()
-            .filter_map(|at| Some(rows.columns.get(*at)?.name.clone()))
-            .collect()
-    };
-    key(old) == key(new)
-        && old.columns.iter().all(|old| {
-            new.columns
-                .iter()
-                .all(|new| new.name != old.name || new.column_type == old.column_type)
-        })
 }

@@ -1,0 +1,159 @@
+//! Undeclared topics, plain views, `INSERT ... VALUES`, `DELETE` and `CREATE OR REPLACE`.
+
+use std::path::Path;
+
+use crate::node::{Node, run};
+use crate::secured::{Secured, fails, succeeded};
+use crate::terminal::Terminal;
+
+/// `>` starts SQL, and `$` a command, whose input follows `<` with a line for each word.
+/// The next lines are its output, a part of its error (`!`), or a part of its messages (`~`).
+fn play(dir: &Path, transcript: &str) -> Node {
+    let node = Node::start(&dir.join("data"));
+    let transcript = transcript.replace("DIR", dir.to_str().unwrap());
+    let lines: Vec<&str> = transcript.lines().filter(|line| !line.is_empty()).collect();
+    for step in lines.chunk_by(|_, next| !next.starts_with(['>', '$'])) {
+        let done = match step[0].split_at(2) {
+            ("> ", sql) => node.run_with(&["sql", "--wait"], sql),
+            (_, command) => {
+                let (command, input) = command.split_once(" < ").unwrap_or((command, ""));
+                node.run_with(
+                    &Vec::from_iter(command.split(' ')),
+                    &input.replace(' ', "\n"),
+                )
+            }
+        };
+        let (notes, rows): (Vec<&str>, Vec<&str>) = step[1..]
+            .iter()
+            .partition(|line| line.starts_with(['!', '~']));
+        let out = done.out.replace('\t', " ");
+        let is_right = (done.code != Some(0)) == notes.iter().any(|note| note.starts_with('!'))
+            && notes.iter().all(|note| done.err.contains(&note[2..]))
+            && out.lines().map(str::trim_end).eq(rows);
+        assert!(is_right, "{step:#?}\n{done:?}");
+    }
+    node
+}
+
+#[test]
+fn topics_need_no_declaration() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/undeclared.txt"));
+}
+
+#[test]
+fn rows_are_inserted_and_deleted_under_the_keys_of_their_topic() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/writes.txt"));
+}
+
+#[test]
+fn a_replacement_rebuilds_its_readers() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = play(dir.path(), include_str!("sql_statements/replace.txt"));
+    let copy = rusqlite::Connection::open(dir.path().join("live.db")).unwrap();
+    let rows = copy.query_row("SELECT group_concat(k || n) FROM s", [], |row| row.get(0));
+    assert_eq!(rows, Ok("c30".to_owned()));
+    let topic = node.run_with(&["topic", "describe", "v", "--json"], "");
+    assert!(topic.out.contains("123456789"), "{topic:?}");
+}
+
+#[test]
+fn the_shell_completes_describes_and_asks() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = play(
+        dir.path(),
+        "$ produce orders < {\"amount\":21}\n> CREATE MATERIALIZED VIEW v AS SELECT amount FROM orders",
+    );
+    let (mut terminal, mut command) = (Terminal::new(), node.command(&["sql", "--wait"]));
+    command
+        .env("TERM", "xterm")
+        .env("XDG_STATE_HOME", dir.path());
+    let mut shell = terminal.run(&command).spawn().unwrap();
+    let replace = "CREATE OR REPLACE MATERIALIZED VIEW v AS SELECT amount * 201 AS n FROM ord\t; SELECT * FROM v;\r";
+    for (keys, wanted, prompt) in [
+        ("", "Tab completes", "sql> "),
+        ("\\d ord\t\r", "BIGINT", "sql> "),
+        (replace, "rebuild the view v", "[y/N] "),
+        ("\r", "not confirmed", "sql> "),
+        (replace, "rebuild the view v", "[y/N] "),
+        ("y\r", "4221", "sql> "),
+    ] {
+        terminal.press(keys);
+        terminal.read_until(|shown| {
+            shown
+                .split_once(wanted)
+                .is_some_and(|(_, rest)| rest.contains(prompt))
+        });
+    }
+    terminal.press("\\q\r");
+    assert!(shell.wait().unwrap().success());
+}
+
+#[test]
+fn each_statement_needs_the_rights_for_what_it_does() {
+    let dir = tempfile::tempdir().unwrap();
+    let secured = Secured::start(dir.path(), &[]);
+    secured.add_user("ann");
+    for topic in ["orders", "secret"] {
+        secured.must(&format!("topic create {topic}"));
+        succeeded(run(
+            secured.admin(&format!("produce {topic}")),
+            "{\"n\":7}\n",
+        ));
+    }
+    secured.must("acl allow ann read orders");
+    let sql = |statement: &str| {
+        let file = dir.path().join("admin.properties");
+        let mut command = secured.user(
+            "ann",
+            &format!("sql --wait --yes --command-config {}", file.display()),
+        );
+        command.args(["-e", statement]);
+        command
+    };
+    let out = |statement: &str| succeeded(run(sql(statement), "")).out;
+    let refused = |statement: &str, why: &str| fails(sql(statement), 1, &[why]);
+    assert_eq!(out("SELECT * FROM orders"), "7\n");
+    for start in [
+        "SELECT * FROM",
+        "DESCRIBE",
+        "CREATE VIEW p AS SELECT * FROM",
+        "DELETE FROM",
+    ] {
+        refused(&format!("{start} secret"), "there is no source");
+    }
+    refused("SELECT * FROM secrat", "CREATE SOURCE secrat");
+    refused("INSERT INTO orders VALUES (1)", "WRITE on topic orders");
+    succeeded(run(
+        secured.admin("sql"),
+        "CREATE VIEW hidden AS SELECT * FROM secret; CREATE VIEW shown AS SELECT * FROM orders",
+    ));
+    refused("SELECT * FROM hidden", "there is no source");
+    refused("CREATE OR REPLACE VIEW hidden AS SELECT 1", "is taken");
+    refused("CREATE OR REPLACE VIEW shown AS SELECT 1", "only its owner");
+    for grant in [
+        "read v",
+        "write v",
+        "create v",
+        "write dlq.v",
+        "create dlq.v",
+        "write orders",
+    ] {
+        secured.must(&format!("acl allow ann {grant}"));
+    }
+    out("INSERT INTO orders VALUES (1); CREATE MATERIALIZED VIEW v AS SELECT n FROM shown");
+    let replace = |factor| {
+        format!(
+            "CREATE OR REPLACE MATERIALIZED VIEW v AS SELECT n * {factor} AS n FROM shown; SELECT * FROM v"
+        )
+    };
+    refused(&replace(2), "DELETE on topic v");
+    secured.must("acl allow ann delete v");
+    assert_eq!(out(&replace(2)), "14\n2\n");
+    succeeded(run(
+        secured.admin("sql"),
+        "CREATE MATERIALIZED VIEW w AS SELECT n FROM v",
+    ));
+    refused(&replace(3), "something that you may not see uses v");
+}

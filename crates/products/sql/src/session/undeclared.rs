@@ -1,0 +1,278 @@
+//! Topics that no source describes. A query infers their columns each time. A definition stores them as a source, so that they never change below it.
+
+use std::ops::ControlFlow;
+
+use datafusion::arrow::array::AsArray;
+use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::sql::sqlparser::ast;
+use mainstem_access::Operation;
+
+use super::sample::Sample;
+use super::{Session, retention};
+use crate::decode::{Decoder, Number};
+use crate::definitions::{Catalog, Definition};
+use crate::error::SqlError;
+use crate::permission::allows_topic;
+use crate::query::{identifier, quoted};
+use crate::registry::derive;
+use crate::schema::{Column, ColumnType, Format, TopicSchema};
+use crate::statement::{Kind, Name, Statement, generated, kind_of, normal, parse, relations};
+
+/// The endings of names that people take for files.
+const FILES: [&str; 9] = [
+    "parquet", "csv", "tsv", "json", "jsonl", "ndjson", "avro", "gz", "zst",
+];
+
+/// A query that reads only sources, tables and materialized views of its catalog.
+pub(super) struct Resolved {
+    pub(super) query: Box<ast::Query>,
+    pub(super) catalog: Catalog,
+    pub(super) warnings: Vec<String>,
+}
+
+/// Sources for undeclared topics.
+#[derive(Default)]
+pub(super) struct Inferred {
+    pub(super) sources: Vec<(String, Definition)>,
+    pub(super) warnings: Vec<String>,
+}
+
+/// What a statement reads.
+#[derive(Clone, Copy)]
+pub(super) enum Inputs<'a> {
+    None,
+    Name(&'a Name),
+    Query(&'a ast::Query),
+}
+
+impl Inferred {
+    /// Adds the sources whose names are free, in memory only.
+    pub(super) fn added_to(&self, mut catalog: Catalog) -> Catalog {
+        for (name, source) in &self.sources {
+            if catalog.get(name).is_none() {
+                catalog.append(name.clone(), source.clone());
+            }
+        }
+        catalog
+    }
+}
+
+impl Session {
+    /// Expands plain views, and adds undeclared topics. It sends no request if all names are declared.
+    pub(super) async fn resolve(
+        &mut self,
+        mut query: Box<ast::Query>,
+        catalog: Catalog,
+    ) -> Result<Resolved, SqlError> {
+        let inferred = self.infer(Inputs::Query(&query), &catalog).await?;
+        catalog.expand(&mut query)?;
+        Ok(Resolved {
+            query,
+            catalog: inferred.added_to(catalog),
+            warnings: inferred.warnings,
+        })
+    }
+
+    /// Everything that the user can query. An undeclared topic has no kind.
+    pub async fn relations(&mut self) -> Result<Vec<(String, Option<Kind>)>, SqlError> {
+        let catalog = self.catalog().await?;
+        let mut topics = self.readable_topics().await?;
+        topics.retain(|topic| catalog.get(topic).is_none());
+        let mut declared = catalog.in_order();
+        declared.retain(|(_, found)| found.schema.is_some() || found.kind == Kind::PlainView);
+        let declared = declared
+            .into_iter()
+            .map(|(name, found)| (name.to_owned(), Some(found.kind)));
+        Ok(declared
+            .chain(topics.into_iter().map(|topic| (topic, None)))
+            .collect())
+    }
+
+    /// The columns of `SELECT * FROM name`.
+    pub async fn columns(&mut self, name: &str) -> Result<SchemaRef, SqlError> {
+        let all = generated(&format!("SELECT * FROM {}", quoted(name)))?;
+        let catalog = self.catalog().await?;
+        let Resolved { query, catalog, .. } = self.resolve(all, catalog).await?;
+        catalog.columns_of(&query)
+    }
+
+    async fn readable_topics(&mut self) -> Result<Vec<String>, SqlError> {
+        let mut topics = self.connected().await?.cluster.topics().await?;
+        topics.retain(|it| {
+            !it.counts_as_internal() && allows_topic(&self.rights, Operation::Read, &it.name)
+        });
+        let mut names: Vec<String> = topics.into_iter().map(|topic| topic.name).collect();
+        names.sort();
+        Ok(names)
+    }
+
+    /// To the user, a topic that they may not read doesn't exist. The planner reports unknown names, unless there is a better hint.
+    pub(super) async fn infer(
+        &mut self,
+        inputs: Inputs<'_>,
+        catalog: &Catalog,
+    ) -> Result<Inferred, SqlError> {
+        let mut names = match inputs {
+            Inputs::None => Vec::new(),
+            Inputs::Name(name) => vec![name.clone()],
+            Inputs::Query(query) => relations(query),
+        };
+        names.retain(|name| catalog.get(&name.text).is_none());
+        let mut inferred = Inferred::default();
+        if names.is_empty() {
+            return Ok(inferred);
+        }
+        let topics = self.readable_topics().await?;
+        let cluster = self.connected().await?.cluster.clone();
+        for name in names {
+            if !topics.contains(&name.text) {
+                check_spelling(&name, &topics, catalog)?;
+                continue;
+            }
+            let sample = self.sample(&name.text).await?;
+            let found = self.source_for(&name.text, &sample).await;
+            let (statement, rows) = found.map_err(|error| SqlError {
+                place: name.place,
+                ..error
+            })?;
+            if !rows.is_table() && retention::compacts(&cluster, &name.text).await? {
+                inferred.warnings.push(format!(
+                    "topic {} is compacted, and old versions of a row count as rows here; for the newest of each key, declare a TABLE with a PRIMARY KEY",
+                    name.text
+                ));
+            }
+            if let (Inputs::Query(query), Format::Json | Format::Csv { .. }) = (inputs, rows.format)
+            {
+                inferred.warnings.extend(doubts(query, &rows, &sample));
+            }
+            let kind = kind_of(&rows);
+            let source = Definition {
+                statement,
+                schema: Some(rows),
+                is_inferred: true,
+                ..Definition::new(kind)
+            };
+            inferred.sources.push((name.text, source));
+        }
+        Ok(inferred)
+    }
+
+    /// The statement that declares a topic under its own name, and its rows.
+    async fn source_for(
+        &self,
+        topic: &str,
+        sample: &Sample,
+    ) -> Result<(String, TopicSchema), SqlError> {
+        let unknown = || {
+            SqlError::new(format!(
+                "topic {topic} has no schema and no records that show its columns"
+            ))
+            .hint(format!(
+                "CREATE SOURCE {} (column TYPE, ...)",
+                identifier(topic)
+            ))
+        };
+        let proposed = self.proposal(topic, topic, Format::Json, sample).await?;
+        let proposed = proposed.ok_or_else(unknown)?;
+        if !proposed.is_key_known {
+            let error = SqlError::new(format!(
+                "topic {topic} has changes of rows, so it needs a TABLE"
+            ));
+            return Err(error.hint(proposed.hint()));
+        }
+        let parsed = parse(&proposed.statement)?.pop().ok_or_else(unknown)?;
+        let rows = self.rows_of(parsed.statement).await?;
+        Ok((parsed.text, rows.ok_or_else(unknown)?))
+    }
+
+    /// The rows that a `CREATE SOURCE` or `CREATE TABLE` declares.
+    pub(super) async fn rows_of(
+        &self,
+        statement: Statement,
+    ) -> Result<Option<TopicSchema>, SqlError> {
+        Ok(match statement {
+            Statement::CreateTopic { schema, .. } => Some(schema),
+            Statement::CreateFromRegistry {
+                schema,
+                key,
+                watermark,
+                is_typed,
+                ..
+            } => {
+                crate::permission::check_rows(&self.rights, &schema.topic)?;
+                Some(derive(&self.registry(), schema, key, watermark, is_typed).await?)
+            }
+            _ => None,
+        })
+    }
+}
+
+/// Fails if an unknown name looks like a file or like a topic.
+fn check_spelling(name: &Name, topics: &[String], catalog: &Catalog) -> Result<(), SqlError> {
+    let text = &name.text;
+    let ending = text
+        .rsplit_once('.')
+        .map(|(_, ending)| ending.to_lowercase());
+    if ending.is_some_and(|ending| FILES.contains(&ending.as_str())) {
+        let error = SqlError::new(format!(
+            "there is no topic \"{text}\", and SQL doesn't read files"
+        ));
+        return Err(error
+            .hint("load the file into a topic first: mainstem produce TOPIC FILE")
+            .at(name.place));
+    }
+    let topics = topics.iter().map(String::as_str);
+    let declared = catalog.in_order().into_iter().map(|(name, _)| name);
+    let meant = topics
+        .clone()
+        .find(|topic| topic.eq_ignore_ascii_case(text));
+    match meant.or_else(|| mainstem_stdx::nearest(text, declared.chain(topics))) {
+        Some(meant) if catalog.get(meant).is_none() => {
+            let error = SqlError::new(format!("there is no source or table \"{text}\""));
+            Err(error
+                .hint(format!("did you mean \"{meant}\"?"))
+                .at(name.place))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Warns of the columns of a query that may be numbers, but compare as text.
+fn doubts(query: &ast::Query, rows: &TopicSchema, sample: &Sample) -> Vec<String> {
+    let mut named = Vec::new();
+    let _ = ast::visit_expressions(query, |expr| {
+        match expr {
+            ast::Expr::Identifier(name) => named.push(normal(name.clone())),
+            ast::Expr::CompoundIdentifier(parts) => named.extend(parts.last().cloned().map(normal)),
+            _ => {}
+        }
+        ControlFlow::<()>::Continue(())
+    });
+    let is_used = |it: &Column| it.column_type == ColumnType::Text && named.contains(&it.name);
+    if !rows.columns.iter().any(is_used) {
+        return Vec::new();
+    }
+    let mut decoder = Decoder::declared(rows.clone());
+    // The query itself reports records that don't fit.
+    sample
+        .records()
+        .for_each(|record| drop(decoder.push(record)));
+    let Ok(decoded) = decoder.finish() else {
+        return Vec::new();
+    };
+    let columns = rows.columns.iter().zip(decoded.rows.columns());
+    let (topic, mut doubts) = (identifier(&rows.topic), Vec::new());
+    for (Column { name, .. }, values) in columns.filter(|(column, _)| is_used(column)) {
+        let texts = values.as_string::<i32>().iter().flatten();
+        let (numbers, others): (Vec<_>, Vec<_>) = texts.partition(|it| Number::parse(it).is_some());
+        let cause = match (numbers.len(), others.len()) {
+            (0, 0) if !sample.is_whole => "the sampled records have no value for it",
+            (numbers, others @ 1..) if numbers >= others => "some of its values aren't numbers",
+            _ => continue,
+        };
+        doubts.push(format!(
+                "column {name:?} of {topic} compares as TEXT, because {cause}; use TRY_CAST, or declare the topic: SHOW CREATE {topic}"
+));
+    }
+    doubts
+}
