@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// A `service` is `registry` or `connect`, which is also the name of its option.
+/// A `service` is `registry`, `connect` or `psql`, which is also the name of its option.
 #[derive(Debug, thiserror::Error)]
 pub enum PrepareError {
     #[error("without TLS and logins, --{service} listens on loopback only")]

@@ -33,16 +33,20 @@ pub struct ServiceOptions {
     pub set_log_filter: fn(&str),
 }
 
-/// The socket of a REST API.
-struct Socket {
+/// The socket of a service.
+pub(crate) struct Socket {
     /// Also the name of its option.
     name: &'static str,
     wanted: Port,
-    listener: Option<TcpListener>,
+    pub(crate) listener: Option<TcpListener>,
 }
 
 impl Socket {
-    fn bind(service: &'static str, wanted: Port, is_secured: bool) -> Result<Self, PrepareError> {
+    pub(crate) fn bind(
+        service: &'static str,
+        wanted: Port,
+        is_secured: bool,
+    ) -> Result<Self, PrepareError> {
         let listener = match wanted {
             // Not even with --insecure: a connector reads and writes this machine's files.
             Port::At(address) if !is_secured && !address.ip().is_loopback() => {
@@ -67,7 +71,7 @@ impl Socket {
     }
 
     /// Takes a port, unless the user has chosen. Returns a warning if that fails. A service that `is_needed` takes any port instead.
-    fn bind_default(&mut self, port: u16, is_needed: bool) -> Option<String> {
+    pub(crate) fn bind_default(&mut self, port: u16, is_needed: bool) -> Option<String> {
         if self.wanted != Port::Default {
             return None;
         }
@@ -79,7 +83,7 @@ impl Socket {
         self.listener.is_none().then(|| format!("{name} is off, because another program uses {address}; choose another address: --{name} HOST:PORT"))
     }
 
-    fn endpoint(&self, node: Option<&RunningNode>) -> Option<Endpoint> {
+    pub(crate) fn endpoint(&self, node: Option<&RunningNode>) -> Option<Endpoint> {
         Some(endpoint(node, self.listener.as_ref()?.local_addr().ok()?))
     }
 }
@@ -211,7 +215,7 @@ fn worker_address(node: Option<&RunningNode>, socket: SocketAddr) -> String {
     }
 }
 
-fn asynchronous(listener: TcpListener) -> io::Result<tokio::net::TcpListener> {
+pub(crate) fn asynchronous(listener: TcpListener) -> io::Result<tokio::net::TcpListener> {
     listener.set_nonblocking(true)?;
     tokio::net::TcpListener::from_std(listener)
 }

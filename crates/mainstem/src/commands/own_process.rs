@@ -201,6 +201,7 @@ fn spawn(
         .args(arguments)
         .envs(login.iter().cloned())
         .envs([("MAINSTEM_REGISTRY", "off"), ("MAINSTEM_CONNECT", "off")])
+        .env("MAINSTEM_PSQL", "off")
         // Nobody should be paged for a demo.
         .env_remove("MAINSTEM_ALERTS")
         .env_remove("MAINSTEM_WEBHOOK")

@@ -15,11 +15,11 @@ use pgwire::messages::startup::{BackendKeyData, ParameterStatus, SecretKey};
 
 use crate::error::{PsqlError, Result};
 use crate::limits::MESSAGE_BYTES_MAX;
+use crate::options::PsqlOptions;
 use crate::output::Output;
 use crate::recent::Recent;
 use crate::request::{Fields, Formats, Input};
 use crate::seats::Seat;
-use crate::server::PsqlOptions;
 use crate::settings::{FIXED, Settings};
 use crate::statement::{Source, split};
 use commands::Transaction;

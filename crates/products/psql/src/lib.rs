@@ -8,6 +8,7 @@ mod connection;
 mod error;
 mod limits;
 mod names;
+mod options;
 mod output;
 mod parameters;
 mod recent;
@@ -20,4 +21,5 @@ mod statement;
 mod syntax;
 mod values;
 
-pub use server::{PsqlOptions, serve};
+pub use options::PsqlOptions;
+pub use server::serve;

@@ -3,10 +3,9 @@
 use std::io;
 use std::sync::Arc;
 
-use mainstem_access::{Rights, Surface};
-use mainstem_client::ClusterOptions;
-use mainstem_sql::{Files, Session, background};
-use mainstem_web::{Gate, Guest, LimitedListener};
+use mainstem_access::Surface;
+use mainstem_sql::background;
+use mainstem_web::{Guest, LimitedListener};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -14,25 +13,11 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::connection::Connection;
 use crate::error::{PsqlError, Result};
 use crate::limits::{CLOSE_TIME_MAX, CONNECTIONS_MAX, LOGIN_TIME_MAX};
+use crate::options::PsqlOptions;
 use crate::output::Output;
 use crate::request::Input;
 use crate::seats::Seats;
 use crate::startup;
-
-pub struct PsqlOptions {
-    /// The node's own login.
-    pub cluster: ClusterOptions,
-    /// Where queries may read lakes.
-    pub files: Files,
-    pub gate: Gate,
-}
-
-impl PsqlOptions {
-    pub(crate) fn session(&self, rights: Rights) -> Session {
-        let directory = std::env::current_dir().unwrap_or_default();
-        Session::for_user(self.cluster.clone(), directory, self.files.clone(), rights)
-    }
-}
 
 struct Server {
     options: PsqlOptions,

@@ -135,6 +135,7 @@ impl<'a> Setup<'a> {
             .envs([
                 ("MAINSTEM_REGISTRY", self.http),
                 ("MAINSTEM_CONNECT", self.http),
+                ("MAINSTEM_PSQL", self.http),
             ])
             .envs(variables.iter().copied())
             .stdin(Stdio::null())

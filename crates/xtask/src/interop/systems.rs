@@ -253,6 +253,7 @@ fn spawn(which: Which, dir: &Path, settings: &Settings, port: u16) -> Result<Chi
     let child = command
         .env("MAINSTEM_HTTP", "127.0.0.1:0")
         .envs([("MAINSTEM_REGISTRY", "off"), ("MAINSTEM_CONNECT", "off")])
+        .env("MAINSTEM_PSQL", "off")
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)

@@ -164,6 +164,7 @@ fn log(node: &RunningNode, apis: &Apis, warnings: &[String]) {
         cluster = node.cluster().map(|(address, _)| address),
         registry = url("registry"),
         connect = url("connect"),
+        psql = url("psql"),
         took_ms = u64::try_from(report.took.as_millis()).unwrap_or(u64::MAX),
         "ready"
     );

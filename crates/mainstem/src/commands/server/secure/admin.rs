@@ -84,6 +84,8 @@ impl Admin {
             let url = on_this_machine(url);
             java += &match *name {
                 "registry" => format!("schema.registry.url={url}\n"),
+                // No command reads it.
+                "psql" => continue,
                 "console" => {
                     format!("mainstem.console.url={url}\nmainstem.metrics.url={url}/metrics\n")
                 }
