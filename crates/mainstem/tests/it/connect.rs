@@ -217,7 +217,7 @@ fn tasks_move_and_each_row_counts_once_when_worker_and_node_are_killed() {
 #[test]
 fn the_apis_listen_on_loopback_only() {
     let dir = tempfile::tempdir().unwrap();
-    for option in ["--registry", "--connect"] {
+    for option in ["--registry", "--connect", "--psql"] {
         let mut command = Node::server(dir.path(), "127.0.0.1:0");
         command.args(["--insecure", option, "0.0.0.0:0"]);
         let done = run(command, "");

@@ -6,7 +6,7 @@ use crate::connect::{JSON, request, until};
 use crate::node::Node;
 
 /// The threads of the products that the test doesn't use.
-const UNUSED: [&str; 3] = ["connect", "jobs", "registry"];
+const UNUSED: [&str; 4] = ["connect", "jobs", "psql", "registry"];
 /// The threads may still be starting during the first attempts. A thread that polls fails all of them.
 const ATTEMPTS: usize = 10;
 /// Seconds in an attempt.

@@ -67,6 +67,7 @@ impl Node {
         command.envs([
             ("MAINSTEM_REGISTRY", "127.0.0.1:0"),
             ("MAINSTEM_CONNECT", "127.0.0.1:0"),
+            ("MAINSTEM_PSQL", "127.0.0.1:0"),
         ]);
         command.args(["-o", "group.initial.rebalance.delay.ms=0"]);
         command

@@ -56,6 +56,7 @@ impl Shell {
         let addresses = "--listen 127.0.0.1:0 --http 127.0.0.1:0";
         let mut server = self.command(&format!("exec mainstem server {addresses} {options}"));
         server.envs(["MAINSTEM_REGISTRY", "MAINSTEM_CONNECT"].map(|name| (name, "127.0.0.1:0")));
+        server.env("MAINSTEM_PSQL", "127.0.0.1:0");
         let mut node = Node::spawn(server);
         node.listen();
         node

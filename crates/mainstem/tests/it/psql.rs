@@ -1,0 +1,143 @@
+//! PostgreSQL's protocol, message by message. `interop/connect/check_psql.py` has the real clients.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
+use crate::node::Node;
+
+/// Requests, and their responses as [`Client::responses`] spells them. A request starts with its type, and `|` separates them.
+const EXCHANGES: &[(&[u8], &str)] = &[
+    (b"Q -- nothing;\0", "I ZI"),
+    (b"QBEGIN; /* ; */ SELECT ';\xc3\xa9'; SHOW TIME ZONE\0", "C T D;é C T DUTC C ZT"),
+    (b"QINSERT INTO t VALUES (1, -0.5), (2, NULL); ROLLBACK\0", "C E0A000 ZI"),
+    (b"QDELETE FROM t WHERE id = 1; SELEC\0", "E42601 ZI"),
+    (b"QBEGIN READ ONLY; DROP TABLE t\0", "C E25006 ZT"),
+    (b"QEND; SET TimeZone = 'CET'\0", "C N C ZI"),
+    (b"QSELECT '\xff'\0", "E22021 ZI"),
+    (b"QSELECT concat('a', chr(0))\0", "T E22021 ZI"),
+    (b"QSELECT repeat('a', 9000000)\0", "T E54000 ZI"),
+    (b"QSELECT format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = 't'::regclass ORDER BY attnum\0", "T Dinteger Dnumeric(38,2) C ZI"),
+    (b"QSELECT * INTO copy FROM pg_class\0", "E42000 ZI"),
+    (b"Pa\0SELECT price FROM t WHERE id = $1\0\0\0|DSa\0|S", "1 t T ZI"),
+    (b"B\0a\0\0\0\0\x01\0\0\0\x011\0\0|E\0\0\0\0\0|S", "2 D-0.50 C ZI"),
+    (b"B\0a\0\0\x01\0\x01\0\x01\0\0\0\x04\0\0\0\x01\0\0|E\0\0\0\0\0|S", "2 D-0.50 C ZI"),
+    // An integer of one byte, and no parameter. The Execute is skipped.
+    (b"B\0a\0\0\x01\0\x01\0\x01\0\0\0\x01\x01\0\0|E\0\0\0\0\0|S", "E22P02 ZI"),
+    (b"B\0a\0\0\0\0\0\0\0|E\0\0\0\0\0|S", "E08P01 ZI"),
+    (b"P\0SELECT id FROM t ORDER BY id\0\0\0|B\0\0\0\0\0\0\0\0|E\0\0\0\0\x01|E\0\0\0\0\0|S", "1 2 D1 s D2 C ZI"),
+    (b"QDROP TABLE t; CREATE TABLE t (id INT PRIMARY KEY, price DOUBLE)\0", "N C N C ZI"),
+    (b"B\0a\0\0\0\0\x01\0\0\0\x011\0\0|E\0\0\0\0\0|S", "2 E0A000 ZI"),
+    (b"B\0a\0\0\0\0\x01\x7f\0\0\0", "E08P01 closed"),
+];
+
+struct Client {
+    stream: TcpStream,
+    cancel_key: Vec<u8>,
+}
+
+impl Client {
+    fn open(node: &Node, first: &[u8]) -> Self {
+        let address = node.url("psql").unwrap().strip_prefix("postgresql://");
+        let stream = TcpStream::connect(address.unwrap()).unwrap();
+        stream
+            .set_read_timeout(Some(Duration::from_secs(120)))
+            .unwrap();
+        let mut client = Self {
+            stream,
+            cancel_key: Vec::new(),
+        };
+        client.send(&[], first);
+        client
+    }
+
+    fn log_in(node: &Node) -> Self {
+        let mut client = Self::open(node, b"\0\x03\0\0user\0anybody\0\0");
+        assert!(client.responses(b'Z').ends_with("K ZI"));
+        client
+    }
+
+    fn send(&mut self, kind: &[u8], body: &[u8]) {
+        let length = u32::try_from(body.len() + 4).unwrap().to_be_bytes();
+        self.stream
+            .write_all(&[kind, &length, body].concat())
+            .unwrap();
+    }
+
+    /// The type of each response up to `last`, with a row's only value, an error's code, or the transaction's status.
+    fn responses(&mut self, last: u8) -> String {
+        let (mut all, mut head) = (Vec::new(), [0; 5]);
+        while head[0] != last {
+            if let Err(error) = self.stream.read_exact(&mut head) {
+                assert_eq!(error.kind(), std::io::ErrorKind::UnexpectedEof);
+                all.push("closed".to_owned());
+                break;
+            }
+            let [kind, length @ ..] = head;
+            let mut body = vec![0; u32::from_be_bytes(length) as usize - 4];
+            self.stream.read_exact(&mut body).unwrap();
+            let detail: &[u8] = match kind {
+                b'D' => &body[6..],
+                b'E' => body
+                    .split(|it| *it == 0)
+                    .find_map(|it| it.strip_prefix(b"C"))
+                    .unwrap(),
+                b'Z' => &body,
+                _ => &[],
+            };
+            all.push(format!(
+                "{}{}",
+                char::from(kind),
+                String::from_utf8_lossy(detail)
+            ));
+            if kind == b'K' {
+                self.cancel_key = body;
+            }
+        }
+        all.join(" ")
+    }
+}
+
+#[test]
+fn each_request_gets_its_responses() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let mut client = Client::log_in(&node);
+    client.send(
+        b"Q",
+        b"CREATE TABLE t (id INT PRIMARY KEY, price DECIMAL(38,2))\0",
+    );
+    assert_eq!(client.responses(b'Z'), "N C ZI");
+    for (requests, expected) in EXCHANGES {
+        for request in requests.split(|it| *it == b'|') {
+            client.send(&request[..1], &request[1..]);
+        }
+        assert_eq!(
+            client.responses(b'Z'),
+            *expected,
+            "{}",
+            requests.escape_ascii()
+        );
+    }
+}
+
+#[test]
+fn a_full_node_refuses_clients_and_still_cancels() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let mut clients: Vec<Client> = (0..100).map(|_| Client::log_in(&node)).collect();
+    let mut late = Client::open(&node, b"\0\x03\0\0user\0late\0\0");
+    assert_eq!(late.responses(b'Z'), "R E53300 closed");
+
+    let client = &mut clients[0];
+    client.send(b"Q", b"SELECT max(random()) FROM range(1000000000000000)\0");
+    assert_eq!(client.responses(b'T'), "T");
+    Client::open(
+        &node,
+        &[&80_877_102_u32.to_be_bytes()[..], &client.cancel_key].concat(),
+    );
+    assert_eq!(client.responses(b'Z'), "E57014 ZI");
+
+    client.send(b"Q", &vec![b' '; 2 << 20]);
+    assert_eq!(client.responses(b'Z'), "E54000 closed");
+}
