@@ -22,6 +22,8 @@ use crate::memory::{Charge, FrameClass, Memory, OverLimitPermit};
 
 /// The int32 before each frame.
 const LENGTH_BYTES: usize = 4;
+/// How `psql` asks for encryption. Its length counts itself, so both sides would wait forever. No Kafka request is this short.
+const POSTGRES_GREETING: [u8; 7] = [0, 0, 0, 8, 0x04, 0xd2, 0x16];
 
 #[derive(Debug)]
 pub(super) enum Next {
@@ -103,6 +105,9 @@ impl FrameReader {
             return Ok(Next::Needs(Need::Bytes));
         };
         if self.buffer.len() < LENGTH_BYTES + size {
+            if self.buffer.starts_with(&POSTGRES_GREETING) {
+                return Err(InvalidLength { length: 8 });
+            }
             return Ok(Next::Needs(self.need_of_partial_frame(size, now)));
         }
         if let Some(room) = self.missing_room() {
