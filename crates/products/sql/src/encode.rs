@@ -1,6 +1,8 @@
 //! Writes rows as JSON text, with all digits.
 
-use datafusion::arrow::array::{Array, ArrayRef, AsArray, RecordBatch, StringArray};
+use datafusion::arrow::array::{
+    Array, ArrayRef, AsArray, ListArray, RecordBatch, StringArray, StringBuilder,
+};
 use datafusion::arrow::buffer::NullBuffer;
 use datafusion::arrow::datatypes::{
     DataType, Decimal128Type, Int32Type, Int64Type, TimeUnit, TimestampMicrosecondType,
@@ -9,6 +11,9 @@ use datafusion::arrow::error::ArrowError;
 use datafusion::arrow::util::display::{ArrayFormatter, FormatOptions};
 use jiff::tz::Offset;
 use mainstem_schema::scanner::plain_length;
+
+use crate::limits::ROW_BYTES_MAX;
+use crate::shape::{elements, map_parts};
 
 /// RFC 3339 in UTC.
 const TIMESTAMP: &str = "%Y-%m-%dT%H:%M:%S%.fZ";
@@ -20,6 +25,10 @@ struct Column<'a> {
     data_type: &'a DataType,
     nulls: Option<&'a NullBuffer>,
     typed: Typed<'a>,
+    /// Set for an ARRAY or a MAP.
+    lists: Option<&'a ListArray>,
+    /// The elements of an ARRAY, the keys and values of a MAP, or the fields of a ROW.
+    parts: Vec<Self>,
 }
 
 /// The values of types that have a faster writer than Arrow's formatter. It gives the same bytes.
@@ -43,33 +52,16 @@ pub struct Cells<'a> {
 
 impl<'a> Cells<'a> {
     pub fn new(batch: &'a RecordBatch) -> Result<Self, ArrowError> {
-        const OPTIONS: &FormatOptions<'static> =
-            &FormatOptions::new().with_timestamp_format(Some(TIMESTAMP));
-        let schema = batch.schema();
-        let columns = schema.fields().iter().zip(batch.columns());
-        let columns = columns.map(|(field, values)| {
-            let mut name = String::new();
-            text(field.name(), &mut name);
-            name.push(':');
-            Ok(Column {
-                name,
-                formatter: ArrayFormatter::try_new(values, OPTIONS)?,
-                data_type: values.data_type(),
-                nulls: values.nulls(),
-                typed: Typed::of(values),
-            })
-        });
+        let columns = batch.schema_ref().fields().iter().zip(batch.columns());
+        let columns = columns.map(|(field, values)| Column::new(field.name(), values));
         Ok(Self {
             columns: columns.collect::<Result<_, ArrowError>>()?,
         })
     }
 
-    /// A row as text, cell by cell. Null is empty.
+    /// A row as text, cell by cell. Null is empty, and a nested value is JSON.
     pub fn row(&self, row: usize) -> Result<Vec<String>, ArrowError> {
-        self.columns
-            .iter()
-            .map(|column| column.formatter.value(row).try_to_string())
-            .collect()
+        self.columns.iter().map(|column| column.text(row)).collect()
     }
 
     /// A row as a JSON object.
@@ -103,11 +95,128 @@ impl<'a> Cells<'a> {
     }
 }
 
-impl Column<'_> {
+/// Converts an ARRAY, ROW or MAP to TEXT with its JSON. Other columns stay as they are.
+pub fn nested_as_json(values: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    let mut all = 0;
+    let count = |bytes: usize| {
+        all += bytes;
+        i32::try_from(all)
+            .map(drop)
+            .map_err(|_| ArrowError::OffsetOverflowError(all))
+    };
+    match values.data_type().is_nested() {
+        true => json_texts(values, count),
+        false => Ok(values.clone()),
+    }
+}
+
+/// The JSON of each value. `admit` gets its length before it is kept.
+pub(crate) fn json_texts<E: From<ArrowError>>(
+    values: &ArrayRef,
+    mut admit: impl FnMut(usize) -> Result<(), E>,
+) -> Result<ArrayRef, E> {
+    let (column, mut texts, mut json) = (
+        Column::new("", values)?,
+        StringBuilder::new(),
+        String::new(),
+    );
+    for row in 0..values.len() {
+        json.clear();
+        column.write(row, &mut json)?;
+        admit(json.len())?;
+        texts.append_option((!column.is_null(row)).then_some(&json));
+    }
+    Ok(std::sync::Arc::new(texts.finish()))
+}
+
+impl<'a> Column<'a> {
+    fn new(field: &str, values: &'a ArrayRef) -> Result<Self, ArrowError> {
+        const OPTIONS: &FormatOptions<'static> =
+            &FormatOptions::new().with_timestamp_format(Some(TIMESTAMP));
+        let mut name = String::new();
+        text(field, &mut name);
+        name.push(':');
+        let lists = values.as_list_opt::<i32>();
+        let parts = match (lists, values.as_struct_opt()) {
+            (Some(maps), _) if map_parts(values.data_type()).is_some() => {
+                Self::new("", maps.values())?.parts
+            }
+            (Some(lists), _) => vec![Self::new("", lists.values())?],
+            (_, Some(rows)) => {
+                let fields = rows.fields().iter().zip(rows.columns());
+                fields
+                    .map(|(field, values)| Self::new(field.name(), values))
+                    .collect::<Result<_, _>>()?
+            }
+            (None, None) => Vec::new(),
+        };
+        Ok(Self {
+            name,
+            formatter: ArrayFormatter::try_new(values, OPTIONS)?,
+            data_type: values.data_type(),
+            nulls: values.nulls(),
+            typed: Typed::of(values),
+            lists,
+            parts,
+        })
+    }
+
+    #[inline]
+    fn is_null(&self, row: usize) -> bool {
+        self.nulls.is_some_and(|nulls| nulls.is_null(row)) || self.data_type.is_null()
+    }
+
+    fn text(&self, row: usize) -> Result<String, ArrowError> {
+        if self.parts.is_empty() || self.is_null(row) {
+            return self.formatter.value(row).try_to_string();
+        }
+        let mut json = String::new();
+        self.write_nested(row, &mut json)?;
+        Ok(json)
+    }
+
+    #[inline(never)]
+    fn write_nested(&self, row: usize, out: &mut String) -> Result<(), ArrowError> {
+        let (start, is_array) = (out.len(), self.lists.is_some() && self.parts.len() == 1);
+        out.push(if is_array { '[' } else { '{' });
+        for at in self
+            .lists
+            .map_or(0..self.parts.len(), |lists| elements(lists, row))
+        {
+            if out.len() > start + 1 {
+                out.push(',');
+            }
+            match (self.lists, &self.parts[..]) {
+                (None, fields) => {
+                    out.push_str(&fields[at].name);
+                    fields[at].write(row, out)?;
+                }
+                (_, [keys, values]) => {
+                    text(&keys.text(at)?, out);
+                    out.push(':');
+                    values.write(at, out)?;
+                }
+                (_, elements) => elements[0].write(at, out)?,
+            }
+            // Each element repeats the names of its fields, which no meter has seen.
+            if out.len() > ROW_BYTES_MAX {
+                let limit = ROW_BYTES_MAX >> 20;
+                return Err(ArrowError::JsonError(format!(
+                    "a row has more than {limit} MiB"
+                )));
+            }
+        }
+        out.push(if is_array { ']' } else { '}' });
+        Ok(())
+    }
+
     fn write(&self, row: usize, out: &mut String) -> Result<(), ArrowError> {
-        if self.nulls.is_some_and(|nulls| nulls.is_null(row)) || self.data_type.is_null() {
+        if self.is_null(row) {
             out.push_str("null");
         } else if self.typed.write(row, out).is_none() {
+            if !self.parts.is_empty() {
+                return self.write_nested(row, out);
+            }
             let start = out.len();
             self.formatter.value(row).write(out)?;
             // JSON has no infinity and no NaN, so they are written as strings.

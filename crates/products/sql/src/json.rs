@@ -2,12 +2,15 @@
 //!
 //! `->` returns JSON text, and `->>` the value as text. What isn't there is NULL, also in text that isn't JSON.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use datafusion::arrow::array::{Array, AsArray, StringArray};
+use datafusion::arrow::array::{
+    Array, ArrayRef, AsArray, ListArray, ListBuilder, StringArray, StringBuilder,
+};
+use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, Int64Type};
-use datafusion::common::{DFSchema, Result, ScalarValue};
+use datafusion::common::{DFSchema, Result, ScalarValue, exec_err};
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
 use datafusion::logical_expr::{
@@ -17,6 +20,8 @@ use datafusion::logical_expr::{
 use datafusion::prelude::SessionContext;
 use datafusion::sql::sqlparser::ast::BinaryOperator;
 use serde_json::value::RawValue;
+
+use crate::limits::{EXAMPLE_CHARS_MAX, NESTING_MAX};
 
 /// Makes the operators known to a context.
 pub(crate) fn install(context: &mut SessionContext) -> Result<()> {
@@ -65,19 +70,78 @@ impl Part {
             signature: Signature::one_of(types.into(), Volatility::Immutable),
         }
     }
+}
 
-    fn of(&self, part: Option<&RawValue>) -> Option<String> {
-        let json = part?.get();
-        match json {
-            "null" if self.as_text => None,
-            _ if self.as_text && json.starts_with('"') => serde_json::from_str(json).ok(),
-            _ => Some(json.to_owned()),
-        }
+fn shown(as_text: bool, part: Option<&RawValue>) -> Option<String> {
+    let json = part?.get();
+    match json {
+        "null" if as_text => None,
+        _ if as_text && json.starts_with('"') => serde_json::from_str(json).ok(),
+        _ => Some(json.to_owned()),
     }
 }
 
+/// `a.b` and `a[1]`, as for a ROW and an ARRAY: a name also matches in another case, and places count from 1.
+pub(crate) fn subscripts(texts: &StringArray, keys: &ArrayRef) -> Result<ArrayRef> {
+    let (is_place, keys) = (keys.data_type().is_integer(), cast(keys, &DataType::Utf8)?);
+    let parts = texts
+        .iter()
+        .zip(keys.as_string::<i32>())
+        .map(|(json, key)| {
+            let (json, key) = (json?, key?);
+            if is_place && json.trim_start().starts_with('[') {
+                let place = key.parse::<i64>().ok().filter(|place| *place != 0)?;
+                return shown(true, element(json, place - i64::from(place > 0)));
+            }
+            let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
+            let like = || {
+                Some(
+                    fields
+                        .iter()
+                        .find(|(name, _)| name.eq_ignore_ascii_case(key))?
+                        .1,
+                )
+            };
+            shown(true, fields.get(key).or_else(like).copied())
+        });
+    Ok(Arc::new(parts.collect::<StringArray>()))
+}
+
+/// `#>` and `#>>`, with paths such as `{items,0,sku}`.
+pub(crate) fn paths(texts: &StringArray, paths: &ArrayRef, as_text: bool) -> Result<ArrayRef> {
+    let paths = cast(paths, &DataType::Utf8)?;
+    let parts = texts.iter().zip(paths.as_string::<i32>()).map(|(json, path)| {
+   let (Some(json), Some(path)) = (json, path) else { return Ok(None); };
+   let steps = path.trim().strip_prefix('{').and_then(|it| it.strip_suffix('}'));
+   let is_plain = |it: &&str| !it.contains(['"', '\\']) && it.split(',').count() <= NESTING_MAX;
+   let Some(steps) = steps.filter(is_plain) else {
+     return exec_err!("write a path as '{{items,0,sku}}', with at most {NESTING_MAX} steps and no quotes");
+   };
+   let mut part = serde_json::from_str::<&RawValue>(json).ok();
+   for step in steps.split_terminator(',').map(str::trim) {
+     part = part.and_then(|it| field(it.get(), step).or_else(|| element(it.get(), step.parse().ok()?)));
+   }
+   Ok(shown(as_text, part))
+ });
+    Ok(Arc::new(parts.collect::<Result<StringArray>>()?))
+}
+
+/// The elements of JSON arrays. Fails for any other text but `null`, whose row would vanish unnoticed.
+pub(crate) fn lists(texts: &StringArray, as_text: bool) -> Result<ListArray> {
+    let mut lists = ListBuilder::new(StringBuilder::new());
+    for json in texts {
+        let json = json.unwrap_or("null");
+        let Ok(all) = serde_json::from_str::<Option<Vec<&RawValue>>>(json) else {
+            let start: String = json.chars().take(EXAMPLE_CHARS_MAX).collect();
+            return exec_err!("this text isn't a JSON array: {start:?}");
+        };
+        lists.append_option(all.map(|all| all.into_iter().map(|it| shown(as_text, Some(it)))));
+    }
+    Ok(lists.finish())
+}
+
 fn field<'a>(json: &'a str, name: &str) -> Option<&'a RawValue> {
-    let fields: HashMap<String, &RawValue> = serde_json::from_str(json).ok()?;
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
     fields.get(name).copied()
 }
 
@@ -111,7 +175,7 @@ impl ScalarUDFImpl for Part {
             .iter()
             .all(|value| matches!(value, ColumnarValue::Scalar(_)));
         let [json, places] = &ColumnarValue::values_to_arrays(&args.args)?[..] else {
-            return datafusion::common::exec_err!("{} needs two arguments", self.name);
+            return exec_err!("{} needs two arguments", self.name);
         };
         let json = json.as_string::<i32>();
         let names = places.as_string_opt::<i32>();
@@ -120,11 +184,14 @@ impl ScalarUDFImpl for Part {
             if json.is_null(row) || places.is_null(row) {
                 return None;
             }
-            self.of(match (names, numbers) {
-                (Some(names), _) => field(json.value(row), names.value(row)),
-                (None, Some(numbers)) => element(json.value(row), numbers.value(row)),
-                (None, None) => None,
-            })
+            shown(
+                self.as_text,
+                match (names, numbers) {
+                    (Some(names), _) => field(json.value(row), names.value(row)),
+                    (None, Some(numbers)) => element(json.value(row), numbers.value(row)),
+                    (None, None) => None,
+                },
+            )
         };
         let parts: StringArray = (0..json.len()).map(part).collect();
         match are_scalars {

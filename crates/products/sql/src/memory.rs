@@ -17,7 +17,9 @@ use std::sync::{Arc, LazyLock};
 
 use datafusion::common::Result;
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
-use datafusion::execution::memory_pool::{FairSpillPool, GreedyMemoryPool, MemoryPool};
+use datafusion::execution::memory_pool::{
+    FairSpillPool, GreedyMemoryPool, MemoryConsumer, MemoryPool, MemoryReservation,
+};
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::prelude::SessionContext;
 use mainstem_access::Principal;
@@ -25,14 +27,17 @@ use mainstem_jobs::{Share, StepMemory};
 
 pub(crate) use cost::Cost;
 pub use extent::batch_bytes;
+pub(crate) use extent::bytes as column_bytes;
+pub(crate) use growth::grow;
 pub(crate) use meter::Budget;
 pub(crate) use optimize::optimize;
-pub(crate) use patterns::is_regex;
+pub(crate) use patterns::{is_call_check, is_regex};
 pub(crate) use work::{cancel_when, check_cancelled, is_search};
 
 use crate::limits::{
-    BATCH_MEMORY_PERCENT, BATCH_ROWS, JOIN_ROWS, QUERY_MEMORY_PERCENT, RECORD_MEMORY_MIN,
-    RECORD_MEMORY_PERCENT, STATE_MEMORY_PERCENT, STEP_MEMORY_PERCENT, VIEW_MEMORY,
+    BATCH_MEMORY_PERCENT, BATCH_ROWS, INDEX_MEMORY_PERCENT, JOIN_ROWS, QUERY_MEMORY_PERCENT,
+    RECORD_MEMORY_MIN, RECORD_MEMORY_PERCENT, STATE_MEMORY_PERCENT, STEP_MEMORY_PERCENT,
+    VIEW_MEMORY,
 };
 
 /// The memory of a machine that doesn't report it.
@@ -84,6 +89,15 @@ impl Budget {
             join_rows: JOIN_ROWS,
         }
     }
+}
+
+/// For the rows of one index. All indexes of the process share one pool.
+pub(crate) fn for_index() -> MemoryReservation {
+    static POOL: LazyLock<Arc<dyn MemoryPool>> = LazyLock::new(|| {
+        let bytes = usize::try_from(share(INDEX_MEMORY_PERCENT)).unwrap_or(usize::MAX);
+        Arc::new(GreedyMemoryPool::new(bytes))
+    });
+    MemoryConsumer::new("index").register(&POOL)
 }
 
 /// The default limit for the states of a worker's jobs, in bytes.

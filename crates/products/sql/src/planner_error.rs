@@ -1,6 +1,7 @@
 //! Converts errors of the planner to [`SqlError`], with a place and a hint.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 
 use datafusion::common::{Column, Location, SchemaError, Span};
 use datafusion::error::DataFusionError;
@@ -9,6 +10,7 @@ use mainstem_client::ClientError;
 
 use crate::error::{Place, SqlError};
 use crate::limits::CAUSE_BYTES_MAX;
+use crate::schema::type_name;
 
 /// `tables` are the names to suggest if a table doesn't exist.
 pub(crate) fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
@@ -35,7 +37,7 @@ pub(crate) fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
         DataFusionError::NotImplemented(message) => {
             SqlError::new(format!("not supported yet: {message}"))
         }
-        DataFusionError::ArrowError(cause, _) => shortened(&cause.to_string()),
+        DataFusionError::ArrowError(cause, _) => failed_cast(&cause.to_string()),
         DataFusionError::Execution(message) | DataFusionError::ResourcesExhausted(message) => {
             shortened(message)
         }
@@ -116,13 +118,17 @@ fn unknown_column(error: &SchemaError) -> SqlError {
 /// The planner names an unknown table only in its message.
 fn plan(message: &str, tables: &[&str]) -> SqlError {
     if message.starts_with("Dot access not supported") {
-        return SqlError::new("only tables have parts after a point")
-            .hint("for a field of a JSON object: column ->> 'field'");
+        return SqlError::new("a point needs the name of a field after it")
+            .hint("write a name that is a keyword in double quotes");
+    }
+    if message.starts_with("Cannot infer common") || message.starts_with("Cannot coerce") {
+        return SqlError::new(with_sql_types(message));
     }
     if let Some(error) = foreign_function(message) {
         return error;
     }
     if let Some(call) = unfit_call(message) {
+        let call = with_sql_types(call);
         return SqlError::new(format!("the arguments don't fit the function: {call}"))
             .hint("check their number, or convert one: CAST(value AS TYPE)");
     }
@@ -170,6 +176,65 @@ fn foreign_catalog(name: &str) -> Option<SqlError> {
     })
 }
 
+/// Shows the call whose arguments don't fit as the user wrote it. The planner names only their types.
+pub(crate) fn with_written_call(
+    error: DataFusionError,
+    query: &sqlparser::ast::Query,
+) -> DataFusionError {
+    let message = error.to_string();
+    let Some((function, _)) = unfit_call(&message).and_then(|call| call.split_once('(')) else {
+        return error;
+    };
+    let mut calls = BTreeSet::new();
+    let _ = sqlparser::ast::visit_expressions(query, |expr| {
+        if let sqlparser::ast::Expr::Function(call) = expr
+            && call.name.to_string().eq_ignore_ascii_case(function)
+        {
+            calls.insert(shortened(&format!("{function}{}", call.args)).message);
+        }
+        ControlFlow::<()>::Continue(())
+    });
+    if calls.is_empty() {
+        return error;
+    }
+    let calls = shortened(&Vec::from_iter(calls).join(" or ")).message;
+    let hint = format!("in {calls}, check their number, or convert one: CAST(value AS TYPE)");
+    DataFusionError::External(Box::new(explain(&error, &[]).hint(hint)))
+}
+
+/// Renames the type in "Cannot cast string 'a' to value of Int64 type", and leaves the value alone.
+fn failed_cast(message: &str) -> SqlError {
+    match message.rsplit_once("' to value of ") {
+        Some((value, to)) if to.ends_with(" type") => {
+            shortened(&format!("{value}' to value of {}", with_sql_types(to))).hint("TRY_CAST gives NULL for such a text; if it means no value, declare the topic WITH (null = '...')")
+        }
+        _ => shortened(message),
+    }
+}
+
+/// Replaces the names of Arrow's types. Example: `avg(TEXT)` for `avg(Utf8)`.
+fn with_sql_types(text: &str) -> String {
+    let is_end = |it: char| !it.is_alphanumeric() && it != '_';
+    let text = ["µs", "ns", "ms", "s"]
+        .iter()
+        .fold(text.to_owned(), |text, unit| {
+            text.replace(&format!("Timestamp({unit})"), "TIMESTAMP")
+        });
+    let words = text.split_inclusive(is_end).map(|part| {
+        let word = part.trim_end_matches(is_end);
+        let name = match word {
+            "Decimal128" => "DECIMAL".to_owned(),
+            "List" => "ARRAY".to_owned(),
+            "Struct" => "ROW".to_owned(),
+            _ => word
+                .parse()
+                .map_or_else(|_| word.to_owned(), |it| type_name(&it)),
+        };
+        name + &part[word.len()..]
+    });
+    words.collect()
+}
+
 /// The column that a query with aggregates selects, but doesn't group by.
 fn ungrouped(message: &str) -> Option<&str> {
     let (before, _) = message.split_once("\" must appear in the GROUP BY clause")?;
@@ -196,6 +261,8 @@ fn foreign_function(message: &str) -> Option<SqlError> {
         "age" | "datediff" | "date_diff" => {
             "for seconds: to_unixtime(later) - to_unixtime(earlier)"
         }
+        "array_contains" | "array_has" | "list_contains" => "use value = ANY (array)",
+        "explode" | "flatten" => "use CROSS JOIN UNNEST(array) AS t (element)",
         "json_extract" | "json_value" | "get_json_object" => "use column ->> 'field'",
         "sha1" | "sha2" | "sha512" | "digest" => "use sha256(text) or md5(text)",
         _ => return None,

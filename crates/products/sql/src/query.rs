@@ -40,8 +40,10 @@ use crate::limits::{BATCH_ROWS, BATCHES_AHEAD};
 use crate::meaning::{self, Edition, digits, refusal};
 use crate::memory::{self, Budget};
 use crate::scanned::Scanned;
-use crate::schema::{SYSTEM_COLUMNS, TopicSchema};
-use crate::statement::{Emit, names_column};
+pub use crate::schema::identifier;
+pub(crate) use crate::schema::quoted;
+use crate::schema::TopicSchema;
+use crate::statement::{Emit, hide_system_columns, names_system_column};
 use crate::time_pattern;
 use crate::window;
 
@@ -297,54 +299,6 @@ pub(crate) fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
         tracing::warn!(%error, "-> and ->> aren't available");
     }
     context
-}
-
-/// Quotes a name, so that the planner doesn't change its case.
-pub(crate) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
-/// Quotes a name only if it needs that.
-pub fn identifier(name: &str) -> String {
-    let is_plain = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_');
-    let starts_well = !name.starts_with(|first: char| first.is_ascii_digit());
-    match name.bytes().all(is_plain) && starts_well && !matches!(name, "primary" | "if") {
-        true => name.to_owned(),
-        false => quoted(name),
-    }
-}
-
-fn is_system_column(name: &ast::Ident) -> bool {
-    SYSTEM_COLUMNS
-        .iter()
-        .any(|(system, _)| name.value.eq_ignore_ascii_case(system))
-}
-
-/// Whether a query names a system column. Other queries don't have these columns, so that `SELECT *` leaves them out.
-pub(crate) fn names_system_column(query: &ast::Query) -> bool {
-    names_column(query, is_system_column)
-}
-
-/// Leaves system columns out of `*`. Example: `SELECT *, _offset FROM o` returns the declared columns and `_offset`.
-pub(crate) fn hide_system_columns(query: &mut ast::Query) {
-    let ast::SetExpr::Select(select) = query.body.as_mut() else {
-        return;
-    };
-    let is_one_table = matches!(&select.from[..], [from] if from.joins.is_empty() && matches!(from.relation, ast::TableFactor::Table { .. }));
-    if !is_one_table || query.with.is_some() {
-        return;
-    }
-    for item in &mut select.projection {
-        if let ast::SelectItem::Wildcard(options) = item
-            && options.opt_exclude.is_none()
-            && options.opt_except.is_none()
-        {
-            let names = SYSTEM_COLUMNS
-                .iter()
-                .map(|(name, _)| ast::ObjectName::from(vec![ast::Ident::new(*name)]));
-            options.opt_exclude = Some(ast::ExcludeSelectItem::Multiple(names.collect()));
-        }
-    }
 }
 
 #[cfg(test)]

@@ -7,8 +7,11 @@ use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit}
 use mainstem_schema::SchemaType;
 use serde::{Deserialize, Serialize};
 
+use crate::limits::{FIELD_NAME_BYTES_MAX, NESTING_MAX, TYPE_PARTS_MAX};
+use crate::shape::{KEY, VALUE, map_parts};
+
 /// The type of a declared column.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ColumnType {
     /// `BOOLEAN`
     Boolean,
@@ -26,6 +29,12 @@ pub enum ColumnType {
     Timestamp,
     /// `DATE`
     Date,
+    /// `ARRAY<element>`
+    Array(Box<Self>),
+    /// `ROW<name type, ...>`
+    Row(Vec<(String, Self)>),
+    /// `MAP<key, value>`. The key is TEXT, INT or BIGINT.
+    Map(Box<Self>, Box<Self>),
 }
 
 impl ColumnType {
@@ -42,8 +51,73 @@ impl ColumnType {
             DataType::Utf8 => Self::Text,
             DataType::Timestamp(TimeUnit::Microsecond, None) => Self::Timestamp,
             DataType::Date32 => Self::Date,
+            DataType::List(element) => match map_parts(data_type) {
+                Some((key, value)) => Self::Map(Self::of(key)?.into(), Self::of(value)?.into()),
+                None => Self::Array(Self::of(element.data_type())?.into()),
+            },
+            DataType::Struct(fields) => {
+                let fields = fields
+                    .iter()
+                    .map(|it| Some((it.name().clone(), Self::of(it.data_type())?)));
+                Self::Row(fields.collect::<Option<_>>()?)
+            }
             _ => return None,
         })
+    }
+
+    /// True for ARRAY, ROW and MAP.
+    pub fn is_nested(&self) -> bool {
+        matches!(self, Self::Array(_) | Self::Row(_) | Self::Map(..))
+    }
+
+    /// TEXT in place of a nested type. It holds the value as JSON.
+    pub(crate) fn flat(&self) -> Self {
+        if self.is_nested() {
+            Self::Text
+        } else {
+            self.clone()
+        }
+    }
+
+    /// The types in all its levels. Example: 4 for `ARRAY<ROW<a INT, b INT>>`.
+    pub(crate) fn parts(&self) -> usize {
+        1 + match self {
+            Self::Array(inner) | Self::Map(_, inner) => inner.parts(),
+            Self::Row(fields) => fields.iter().map(|(_, it)| it.parts()).sum(),
+            _ => 0,
+        }
+    }
+
+    /// Fails if no column may have this type.
+    pub(crate) fn check(&self) -> Result<(), TypeError> {
+        match self.parts() > TYPE_PARTS_MAX {
+            true => Err(TypeError::Parts),
+            false => self.check_at(0),
+        }
+    }
+
+    fn check_at(&self, depth: usize) -> Result<(), TypeError> {
+        match self {
+            _ if depth > NESTING_MAX => Err(TypeError::Depth),
+            Self::Map(key, _) if !matches!(**key, Self::Text | Self::Int | Self::BigInt) => {
+                Err(TypeError::Key)
+            }
+            Self::Array(inner) | Self::Map(_, inner) => inner.check_at(depth + 1),
+            Self::Row(fields) if fields.is_empty() => Err(TypeError::Empty),
+            Self::Row(fields) => fields
+                .iter()
+                .enumerate()
+                .try_for_each(|(at, (name, inner))| {
+                    if !(1..=FIELD_NAME_BYTES_MAX).contains(&name.len()) || name == KEY {
+                        return Err(TypeError::Name);
+                    }
+                    match fields[..at].iter().any(|(other, _)| other == name) {
+                        true => Err(TypeError::Twice(name.clone())),
+                        false => inner.check_at(depth + 1),
+                    }
+                }),
+            _ => Ok(()),
+        }
     }
 
     /// `None` unless `0 <= scale <= precision <= 38`.
@@ -54,16 +128,25 @@ impl ColumnType {
     }
 
     /// The Arrow type that stores it.
-    pub fn arrow(self) -> DataType {
+    pub fn arrow(&self) -> DataType {
+        let field = |name: &str, of: &Self| Field::new(name, of.arrow(), true);
         match self {
             Self::Boolean => DataType::Boolean,
             Self::Int => DataType::Int32,
             Self::BigInt => DataType::Int64,
             Self::Double => DataType::Float64,
-            Self::Decimal(precision, scale) => DataType::Decimal128(precision, scale),
+            Self::Decimal(precision, scale) => DataType::Decimal128(*precision, *scale),
             Self::Text => DataType::Utf8,
             Self::Timestamp => DataType::Timestamp(TimeUnit::Microsecond, None),
             Self::Date => DataType::Date32,
+            Self::Array(element) => DataType::new_list(element.arrow(), true),
+            Self::Row(fields) => {
+                DataType::Struct(fields.iter().map(|(name, of)| field(name, of)).collect())
+            }
+            Self::Map(key, value) => {
+                let entry = vec![field(KEY, key), field(VALUE, value)];
+                DataType::new_list(DataType::Struct(entry.into()), true)
+            }
         }
     }
 }
@@ -79,6 +162,46 @@ impl std::fmt::Display for ColumnType {
             Self::Text => out.write_str("TEXT"),
             Self::Timestamp => out.write_str("TIMESTAMP"),
             Self::Date => out.write_str("DATE"),
+            Self::Array(element) => write!(out, "ARRAY<{element}>"),
+            Self::Map(key, value) => write!(out, "MAP<{key}, {value}>"),
+            Self::Row(fields) => {
+                let fields = fields
+                    .iter()
+                    .map(|(name, of)| format!("{} {of}", identifier(name)));
+                write!(out, "ROW<{}>", Vec::from_iter(fields).join(", "))
+            }
+        }
+    }
+}
+
+/// Why no column may have a nested type.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TypeError {
+    #[error("a type has at most {NESTING_MAX} levels of ARRAY, ROW and MAP")]
+    Depth,
+    #[error("a type has at most {TYPE_PARTS_MAX} parts")]
+    Parts,
+    #[error("the key of a MAP must be TEXT, INT or BIGINT")]
+    Key,
+    #[error("a ROW needs a field")]
+    Empty,
+    #[error("the name of a field has 1 to {FIELD_NAME_BYTES_MAX} bytes, and isn't {KEY}")]
+    Name,
+    #[error("field \"{0}\" appears twice")]
+    Twice(String),
+}
+
+/// SQL's name for a type, in a message.
+pub(crate) fn type_name(data_type: &DataType) -> String {
+    match data_type {
+        DataType::Null => "NULL".to_owned(),
+        DataType::Int8 => "TINYINT".to_owned(),
+        DataType::Int16 => "SMALLINT".to_owned(),
+        DataType::Float32 => "REAL".to_owned(),
+        _ => {
+            let stored = storage_type(data_type);
+            let found = ColumnType::of(stored.as_ref().unwrap_or(data_type));
+            found.map_or_else(|| data_type.to_string(), |it| it.to_string())
         }
     }
 }
@@ -235,6 +358,20 @@ impl TopicSchema {
         !self.primary_key.is_empty()
     }
 
+    /// Whether a sink's table for these rows can hold the `new` ones. Sinks add columns, but don't change them.
+    pub fn has_room_for(&self, new: &Self) -> bool {
+        let key = |rows: &Self| -> Vec<String> {
+            let key = rows.closed.as_ref().map_or(&rows.primary_key, |it| &it.key);
+            let columns = key.iter().filter_map(|at| rows.columns.get(*at));
+            columns.map(|column| column.name.clone()).collect()
+        };
+        let keeps_type = |old: &Column| {
+            let mut columns = new.columns.iter();
+            columns.all(|new| new.name != old.name || new.column_type == old.column_type)
+        };
+        key(self) == key(new) && self.columns.iter().all(keeps_type)
+    }
+
     /// The columns that follow the watermark, and by how many microseconds each may trail it.
     pub(crate) fn event_times(&self) -> impl Iterator<Item = (usize, i64)> {
         let bounds = self
@@ -254,5 +391,48 @@ impl TopicSchema {
             .iter()
             .map(|(name, column_type)| Field::new(*name, column_type.arrow(), *name == "_key"));
         Arc::new(Schema::new(declared.chain(system).collect::<Vec<_>>()))
+    }
+}
+
+/// The variant of a type that topics can store. `None` if it needs no cast.
+pub(crate) fn storage_type(found: &DataType) -> Option<DataType> {
+    let stored =
+        |part: &Field| storage_type(part.data_type()).unwrap_or_else(|| part.data_type().clone());
+    match found {
+        DataType::List(element) => {
+            Some(DataType::new_list(stored(element), true)).filter(|it| it != found)
+        }
+        DataType::Struct(fields) => {
+            let fields = fields
+                .iter()
+                .map(|it| Field::new(it.name(), stored(it), true));
+            Some(DataType::Struct(fields.collect())).filter(|it| it != found)
+        }
+        DataType::Timestamp(unit, None) if *unit != TimeUnit::Microsecond => {
+            Some(DataType::Timestamp(TimeUnit::Microsecond, None))
+        }
+        DataType::Utf8View | DataType::LargeUtf8 => Some(DataType::Utf8),
+        DataType::Int8 | DataType::Int16 | DataType::UInt8 | DataType::UInt16 => {
+            Some(DataType::Int32)
+        }
+        // row_number() and rank()
+        DataType::UInt32 | DataType::UInt64 => Some(DataType::Int64),
+        DataType::Float32 => Some(DataType::Float64),
+        _ => None,
+    }
+}
+
+/// Quotes a name, so that the planner doesn't change its case.
+pub(crate) fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// Quotes a name only if it needs that.
+pub fn identifier(name: &str) -> String {
+    let is_plain = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_');
+    let starts_well = !name.starts_with(|first: char| first.is_ascii_digit());
+    match name.bytes().all(is_plain) && starts_well && !matches!(name, "primary" | "if") {
+        true => name.to_owned(),
+        false => quoted(name),
     }
 }

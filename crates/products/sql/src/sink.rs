@@ -38,9 +38,10 @@ use crate::secret::{Reference, SecretUrl};
 use crate::statement::{self, Name, Options, Statement};
 
 /// The values of the option `connector`.
-const CONNECTORS: [(&str, Connector); 7] = [
+const CONNECTORS: [(&str, Connector); 8] = [
     ("sqlite", Connector::Sqlite),
     ("postgres", Connector::Postgres),
+    ("postgresql", Connector::Postgres),
     ("iceberg", Connector::Iceberg),
     (System::S3.name(), Connector::Other(System::S3)),
     (System::Redis.name(), Connector::Other(System::Redis)),
@@ -219,9 +220,11 @@ impl SinkJob {
         };
         let source = catalog.topics().get(&from.text).cloned();
         let source = source.ok_or_else(|| SqlError::new(format!("{} doesn't exist", from.text)))?;
+        let sink = Self::new(&name, source, options, definition.directory.as_ref())?;
         Ok(Self {
+            refills: sink.refills || definition.is_rebuilt,
             refills_from: definition.refills_from.clone(),
-            ..Self::new(&name, source, options, definition.directory.as_ref())?
+            ..sink
         })
     }
 
@@ -339,8 +342,13 @@ impl SinkJob {
     }
 
     /// A database gets the declared columns. A lake also gets the origin of each row.
+    /// Both get nested values as JSON text.
     fn layout(&self) -> Layout {
-        let all = self.from.arrow();
+        let mut flat = self.from.clone();
+        for column in &mut flat.columns {
+            column.column_type = column.column_type.flat();
+        }
+        let all = flat.arrow();
         let count = match self.is_history {
             true => all.fields().len(),
             false => self.from.columns.len(),
@@ -400,7 +408,8 @@ impl SinkJob {
     fn visible(&self, changes: Changes) -> Result<Changes, ArrowError> {
         let schema = self.layout().schema;
         let columns = changes.rows.columns().iter().take(schema.fields().len());
-        let rows = RecordBatch::try_new(schema.clone(), columns.cloned().collect())?;
+        let columns = columns.map(crate::encode::nested_as_json);
+        let rows = RecordBatch::try_new(schema.clone(), columns.collect::<Result<_, _>>()?)?;
         Ok(Changes { rows, ..changes })
     }
 }

@@ -10,7 +10,7 @@ use mainstem_jobs::{Body, Host, Job, JobError, Status};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 
-use crate::body::{Input, ViewBody};
+use crate::body::ViewBody;
 use crate::error::SqlError;
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
 use crate::meaning::Edition;
@@ -179,17 +179,7 @@ impl View {
 
     /// The view's job. `body` is any plan of its query.
     pub(crate) fn job(&self, body: &ViewBody) -> Job {
-        let inputs = body.inputs();
-        let (tables, streams): (Vec<_>, Vec<_>) =
-            inputs.into_iter().partition(|input| input.is_table);
-        let names =
-            |inputs: Vec<Input>| inputs.iter().map(|input| Str::from(&input.topic)).collect();
-        Job {
-            name: Str::from(&self.name),
-            tables: names(tables),
-            streams: names(streams),
-            dead_letters: Str::from(&self.dead_letters),
-        }
+        body.job(&self.name, &self.dead_letters)
     }
 
     /// Keeps the result up to date until the job is stopped. It decodes only with schemas that its owner may read.
@@ -258,7 +248,7 @@ fn fit(result: &TopicSchema, target: &TopicSchema) -> Result<Vec<usize>, SqlErro
                 );
             }
             Some(found) if found.column_type != column.column_type => {
-                let (from, to) = (column.column_type, found.column_type);
+                let (from, to) = (&column.column_type, &found.column_type);
                 return Err(SqlError::new(format!(
                     "\"{name}\" is {from} in the query, but {to} in the table"
                 ))

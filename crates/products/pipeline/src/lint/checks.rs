@@ -162,7 +162,7 @@ pub(super) fn key_choice(subject: &Subject<'_>) -> Option<Diagnostic> {
             .flat_map(|planned| planned.columns());
         let column = columns.find(|column| column.name.eq_ignore_ascii_case(field));
         let words = words::split(field);
-        match column.map(|column| column.column_type) {
+        match column.map(|column| &column.column_type) {
             _ if words.join("_") == Attribute::Id.field() => Some("never repeats"),
             Some(ColumnType::Timestamp | ColumnType::Date) => Some("is a time"),
             Some(ColumnType::Boolean) => Some("has two values"),

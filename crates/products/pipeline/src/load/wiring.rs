@@ -189,8 +189,8 @@ fn columns(
             continue;
         };
         let fits = match planned.kind {
-            Kind::View => can_read(*field_type, column.column_type),
-            _ => can_read(column.column_type, *field_type),
+            Kind::View => can_read(field_type, &column.column_type),
+            _ => can_read(&column.column_type, field_type),
         };
         if !fits {
             let message = format!(
@@ -207,7 +207,7 @@ fn columns(
 }
 
 /// A text may hold any value, and a whole number may be a time.
-fn can_read(reader: ColumnType, written: ColumnType) -> bool {
+fn can_read(reader: &ColumnType, written: &ColumnType) -> bool {
     use ColumnType::{BigInt, Decimal, Double, Int, Text, Timestamp};
     reader == written
         || matches!(

@@ -84,7 +84,7 @@ fn view_rows(reader: &mut Reader, view: &Planned, node: &Node) -> Option<Claim> 
     let patterns = patterns(reader, node, |reader, entry| {
         check_field(reader, entry, &names, &[]);
         let column = named(view.columns(), &entry.key, |column| &column.name)?;
-        let (value, column_type) = (json(entry), column.column_type);
+        let (value, column_type) = (json(entry), &column.column_type);
         let Some(json) = column_type.normalize(&value) else {
             return reader.refuse(
                 entry,
@@ -92,7 +92,7 @@ fn view_rows(reader: &mut Reader, view: &Planned, node: &Node) -> Option<Claim> 
                 format!("write a value of type {column_type}"),
             );
         };
-        let likeness = if column_type == ColumnType::Double {
+        let likeness = if *column_type == ColumnType::Double {
             Likeness::Near
         } else {
             Likeness::Equal

@@ -29,6 +29,7 @@ mod groups;
 mod hostile;
 mod layouts;
 mod meaning;
+mod nested;
 mod replay;
 mod running;
 
@@ -38,6 +39,8 @@ const TOPICS: &str = "
     CREATE TABLE c (id BIGINT, k BIGINT, x TEXT, PRIMARY KEY (id, k));
     CREATE TABLE d (id BIGINT PRIMARY KEY, k BIGINT, x TEXT, v DOUBLE, m DECIMAL(10,2));
     CREATE TABLE t (id BIGINT PRIMARY KEY, n BIGINT, m DECIMAL(10,2), f DOUBLE, x TEXT, at TIMESTAMPTZ);
+    CREATE TABLE n (id BIGINT PRIMARY KEY, user ROW<name TEXT, home ROW<city TEXT>>, items ARRAY<ROW<sku TEXT, qty INT>>,
+        tags ARRAY<TEXT>, m MAP<TEXT, INT>, grid ARRAY<ARRAY<INT>>);
     CREATE SOURCE s (id BIGINT, k BIGINT, x TEXT);
     CREATE SOURCE e (id BIGINT NOT NULL, at TIMESTAMP, m DECIMAL(10,2));
 ";

@@ -11,6 +11,7 @@
 //! | integer < 0 | `7F` - length, then the last bytes of its two's complement |
 //! | DOUBLE | `01`, then 8 bytes |
 //! | TEXT | `01`, then the text with `00` as `00 FF`, then `00 01` |
+//! | ARRAY, ROW, MAP | the bytes of all its parts, written like a TEXT |
 //!
 //! Dates, timestamps and decimals are integers. Their unit and scale belong to the column.
 
@@ -49,6 +50,7 @@ pub(crate) enum Kind {
     Decimal,
     Double,
     Text,
+    Nested,
 }
 
 impl Kind {
@@ -71,6 +73,12 @@ impl Kind {
             DataType::Float32 | DataType::Float64 => Self::Double,
             // `substr` and `left` return views.
             DataType::Utf8 | DataType::Utf8View | DataType::LargeUtf8 => Self::Text,
+            DataType::List(element) => Self::of(element.data_type()).map(|_| Self::Nested)?,
+            DataType::Struct(fields)
+                if fields.iter().all(|it| Self::of(it.data_type()).is_some()) =>
+            {
+                Self::Nested
+            }
             _ => return None,
         })
     }
@@ -82,7 +90,7 @@ impl Kind {
             Self::Boolean => DataType::Boolean,
             Self::Integer => DataType::Int64,
             Self::Unsigned => DataType::UInt64,
-            Self::Decimal => data_type.clone(),
+            Self::Decimal | Self::Nested => data_type.clone(),
             Self::Double => DataType::Float64,
             Self::Text => DataType::Utf8,
         }

@@ -12,6 +12,7 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::arrow::error::ArrowError;
 
 use super::{Corrupt, END, ESCAPED, FALSE, Kind, MINUS_ONE, NULL, PRESENT, TRUE, ZERO};
+use crate::shape::NestedBuilder;
 
 enum Builder {
     Null(usize),
@@ -21,6 +22,7 @@ enum Builder {
     Decimal(Decimal128Builder),
     Double(Float64Builder),
     Text(StringBuilder),
+    Nested(Box<NestedBuilder<ColumnReader>>),
 }
 
 /// Reads the values of one column.
@@ -35,6 +37,18 @@ impl ColumnReader {
             || ArrowError::NotYetImplemented(format!("a state with values of type {data_type}"));
         let builder = match Kind::of(data_type).ok_or_else(unknown)? {
             Kind::Null => Builder::Null(0),
+            Kind::Nested => {
+                let parts = match data_type {
+                    DataType::Struct(fields) => &fields[..],
+                    DataType::List(element) => std::slice::from_ref(element),
+                    _ => return Err(unknown()),
+                };
+                let parts = parts.iter().map(|part| Self::new(part.data_type()));
+                Builder::Nested(NestedBuilder::new(
+                    data_type.clone(),
+                    parts.collect::<Result<_, _>>()?,
+                ))
+            }
             Kind::Boolean => Builder::Boolean(BooleanBuilder::new()),
             Kind::Integer => Builder::Integer(Int64Builder::new()),
             Kind::Unsigned => Builder::Unsigned(UInt64Builder::new()),
@@ -82,7 +96,19 @@ impl ColumnReader {
                 builder.append_value(value);
                 Ok(rest)
             }
-            Builder::Double(_) | Builder::Text(_) if *tag != PRESENT => Err(Corrupt),
+            Builder::Double(_) | Builder::Text(_) | Builder::Nested(_) if *tag != PRESENT => {
+                Err(Corrupt)
+            }
+            Builder::Nested(builder) => {
+                let (parts, rest) = text(rest)?;
+                let (mut parts, mut count) = (&parts[..], 0);
+                while !parts.is_empty() {
+                    parts = builder.part(count).ok_or(Corrupt)?.read(parts)?;
+                    count += 1;
+                }
+                builder.close(count);
+                Ok(rest)
+            }
             Builder::Double(builder) => {
                 let (bytes, rest) = rest.split_first_chunk().ok_or(Corrupt)?;
                 let bits = u64::from_be_bytes(*bytes);
@@ -102,6 +128,7 @@ impl ColumnReader {
     fn push_null(&mut self) {
         match &mut self.builder {
             Builder::Null(count) => *count += 1,
+            Builder::Nested(builder) => builder.push_null(Self::push_null),
             Builder::Boolean(builder) => builder.append_null(),
             Builder::Integer(builder) => builder.append_null(),
             Builder::Unsigned(builder) => builder.append_null(),
@@ -121,6 +148,7 @@ impl ColumnReader {
             Builder::Decimal(builder) => Arc::new(builder.finish()),
             Builder::Double(builder) => Arc::new(builder.finish()),
             Builder::Text(builder) => Arc::new(builder.finish()),
+            Builder::Nested(builder) => builder.finish(Self::finish)?,
         };
         match &self.data_type {
             DataType::Date32 => cast(&cast(&column, &DataType::Int32)?, &DataType::Date32),
@@ -143,7 +171,7 @@ impl Kind {
                 rest.get(length(*tag)?..).ok_or(Corrupt)
             }
             Self::Double => rest.get(8..).ok_or(Corrupt),
-            Self::Text => Ok(text(rest)?.1),
+            Self::Text | Self::Nested => Ok(text(rest)?.1),
         }
     }
 }

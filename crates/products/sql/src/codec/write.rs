@@ -1,14 +1,15 @@
 //! Writes values.
 
 use datafusion::arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, StringArray,
-    UInt64Array,
+    Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, ListArray,
+    StringArray, UInt64Array,
 };
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type, UInt64Type};
 use datafusion::arrow::error::ArrowError;
 
 use super::{END, ESCAPED, FALSE, Kind, MINUS_ONE, NULL, PRESENT, TRUE, ZERO};
+use crate::shape::elements;
 
 enum Values {
     Null,
@@ -18,6 +19,8 @@ enum Values {
     Decimal(Decimal128Array),
     Double(Float64Array),
     Text(StringArray),
+    List(ListArray, Box<Self>),
+    Row(ArrayRef, RowWriter),
 }
 
 impl Values {
@@ -33,6 +36,13 @@ impl Values {
         let column = cast(column, &kind.canonical(data_type))?;
         Ok(match kind {
             Kind::Null => Self::Null,
+            Kind::Nested => match column.as_list_opt::<i32>() {
+                Some(lists) => Self::List(lists.clone(), Self::new(lists.values())?.into()),
+                None => Self::Row(
+                    column.clone(),
+                    RowWriter::new(column.as_struct().columns())?,
+                ),
+            },
             Kind::Boolean => Self::Boolean(column.as_boolean().clone()),
             Kind::Integer => Self::Integer(column.as_primitive::<Int64Type>().clone()),
             Kind::Unsigned => Self::Unsigned(column.as_primitive::<UInt64Type>().clone()),
@@ -55,7 +65,17 @@ impl Values {
             }
             Self::Decimal(values) if values.is_valid(row) => write_integer(values.value(row), out),
             Self::Double(values) if values.is_valid(row) => write_double(values.value(row), out),
-            Self::Text(values) if values.is_valid(row) => text(values.value(row), out),
+            Self::Text(values) if values.is_valid(row) => text(values.value(row).as_bytes(), out),
+            Self::List(lists, values) if lists.is_valid(row) => {
+                let mut parts = Vec::new();
+                elements(lists, row).for_each(|at| values.write(at, &mut parts));
+                text(&parts, out);
+            }
+            Self::Row(rows, fields) if rows.is_valid(row) => {
+                let mut parts = Vec::new();
+                fields.write(row, &mut parts);
+                text(&parts, out);
+            }
             _ => out.push(NULL),
         }
     }
@@ -117,9 +137,9 @@ pub(crate) fn write_null(out: &mut Vec<u8>) {
     out.push(NULL);
 }
 
-fn text(value: &str, out: &mut Vec<u8>) {
+fn text(value: &[u8], out: &mut Vec<u8>) {
     out.push(PRESENT);
-    let mut rest = value.as_bytes();
+    let mut rest = value;
     while let Some(zero) = rest.iter().position(|byte| *byte == 0) {
         out.extend_from_slice(&rest[..=zero]);
         out.push(ESCAPED);

@@ -56,6 +56,10 @@ pub enum Cause {
         /// The field, perhaps with advice. It isn't in the message, because records are counted by their messages.
         example: Option<String>,
     },
+    #[error(
+        "\"{column}\" has too many values, counting missing fields; declare fewer fields, or TEXT"
+    )]
+    TooManyValues { column: String },
     /// The column is `NOT NULL` or part of the primary key.
     #[error("\"{column}\" is missing")]
     Missing { column: String },

@@ -10,6 +10,7 @@ use datafusion::arrow::error::ArrowError;
 
 use super::value::Value;
 use crate::schema::ColumnType;
+use crate::shape::{KEY, NestedBuilder, VALUE};
 
 #[derive(Debug)]
 pub(super) enum ColumnBuilder {
@@ -21,21 +22,30 @@ pub(super) enum ColumnBuilder {
     Text(StringBuilder),
     Timestamp(TimestampMicrosecondBuilder),
     Date(Date32Builder),
+    Nested(Box<NestedBuilder<Self>>),
 }
 
 impl ColumnBuilder {
-    pub(super) fn new(column_type: ColumnType) -> Self {
+    pub(super) fn new(column_type: &ColumnType) -> Self {
+        let nested = |parts| Self::Nested(NestedBuilder::new(column_type.arrow(), parts));
         match column_type {
             ColumnType::Boolean => Self::Boolean(BooleanBuilder::new()),
             ColumnType::Int => Self::Int(Int32Builder::new()),
             ColumnType::BigInt => Self::BigInt(Int64Builder::new()),
             ColumnType::Double => Self::Double(Float64Builder::new()),
             ColumnType::Decimal(precision, scale) => {
-                Self::Decimal(Decimal128Builder::new(), precision, scale)
+                Self::Decimal(Decimal128Builder::new(), *precision, *scale)
             }
             ColumnType::Text => Self::Text(StringBuilder::new()),
             ColumnType::Timestamp => Self::Timestamp(TimestampMicrosecondBuilder::new()),
             ColumnType::Date => Self::Date(Date32Builder::new()),
+            ColumnType::Array(element) => nested(vec![Self::new(element)]),
+            ColumnType::Row(fields) => nested(fields.iter().map(|(_, it)| Self::new(it)).collect()),
+            ColumnType::Map(key, value) => {
+                let entry = [(KEY, key), (VALUE, value)]
+                    .map(|(name, it)| (name.to_owned(), (**it).clone()));
+                nested(vec![Self::new(&ColumnType::Row(entry.into()))])
+            }
         }
     }
 
@@ -50,6 +60,7 @@ impl ColumnBuilder {
             (Self::Text(builder), Value::Text(value)) => builder.append_value(value),
             (Self::Timestamp(builder), Value::Timestamp(value)) => builder.append_value(*value),
             (Self::Date(builder), Value::Date(value)) => builder.append_value(*value),
+            (Self::Nested(builder), Value::Nested(parts)) => Self::push_parts(builder, parts),
             (builder, value) => {
                 debug_assert_eq!(*value, Value::Null, "a value has the type of its column");
                 builder.push_null();
@@ -57,8 +68,20 @@ impl ColumnBuilder {
         }
     }
 
+    #[inline(never)]
+    fn push_parts(builder: &mut NestedBuilder<Self>, parts: &[Value<'_>]) {
+        for (at, value) in parts.iter().enumerate() {
+            builder
+                .part(at)
+                .expect("a value has the type of its column")
+                .push(value);
+        }
+        builder.close(parts.len());
+    }
+
     fn push_null(&mut self) {
         match self {
+            Self::Nested(builder) => builder.push_null(Self::push_null),
             Self::Boolean(builder) => builder.append_null(),
             Self::Int(builder) => builder.append_null(),
             Self::BigInt(builder) => builder.append_null(),
@@ -84,6 +107,7 @@ impl ColumnBuilder {
             Self::Text(builder) => Arc::new(builder.finish()),
             Self::Timestamp(builder) => Arc::new(builder.finish()),
             Self::Date(builder) => Arc::new(builder.finish()),
+            Self::Nested(builder) => builder.finish(Self::finish)?,
         })
     }
 }

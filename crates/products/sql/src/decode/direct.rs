@@ -171,7 +171,7 @@ impl Reading<'_> {
         }
         let has_no_marker = self.topic.null.is_none();
         let is_literal = has_no_marker && self.mapping.origins()[at].meaning.is_none();
-        let column_type = self.topic.columns[at].column_type;
+        let column_type = &self.topic.columns[at].column_type;
         let quick = match (&cell, column_type) {
             (&Cell::Decimal(digits, scale), _) if is_literal => self.number(at, digits, scale),
             (&Cell::Text(Cow::Borrowed(text)), ColumnType::Text) if is_literal => {
@@ -262,7 +262,7 @@ impl Reading<'_> {
 }
 
 /// A date or a time of Avro or Protobuf, in a column of the same type.
-fn counted(logical: Logical, count: i64, column_type: ColumnType) -> Option<Value<'static>> {
+fn counted(logical: Logical, count: i64, column_type: &ColumnType) -> Option<Value<'static>> {
     match (logical, column_type) {
         (Logical::Date, ColumnType::Date) => {
             value::instant(count.checked_mul(DAY)?)?;

@@ -16,7 +16,7 @@ pub(super) fn value<'a>(
     column: &Column,
     origin: &Origin,
     scalar: Scalar<'a>,
-    note: impl FnOnce(Loss),
+    mut note: impl FnMut(Loss),
 ) -> Result<Value<'a>, Cause> {
     let (is_debezium, time_unit) = (topic.format.is_debezium(), topic.time_unit);
     if (is_debezium || origin.is_from_connect) && debezium::is_unsent(&scalar) {
@@ -30,10 +30,11 @@ pub(super) fn value<'a>(
     // Text fits TEXT, and only text is costly to copy.
     let is_converted = column.column_type != ColumnType::Text || origin.meaning.is_some();
     let kept = is_converted.then(|| scalar.clone());
-    let value = match (origin.meaning, column.column_type, scalar) {
-        (Some(meaning), column_type, scalar) => meaning.convert(scalar, column_type, time_unit),
-        (None, ColumnType::Date, Scalar::Number(days)) if is_debezium => value::day(&days),
-        (None, column_type, scalar) => convert(scalar, column_type, time_unit),
+    let value = match (&origin.parts, origin.meaning, &column.column_type, scalar) {
+        (Some(parts), .., scalar) => parts.value(topic, column, scalar, &mut note)?,
+        (_, Some(meaning), column_type, scalar) => meaning.convert(scalar, column_type, time_unit),
+        (.., ColumnType::Date, Scalar::Number(days)) if is_debezium => value::day(&days),
+        (.., column_type, scalar) => convert(scalar, column_type, time_unit),
     };
     match value {
         Some(Value::Null) if !column.nullable => Err(Cause::Missing {
@@ -45,11 +46,20 @@ pub(super) fn value<'a>(
             }
             Ok(value)
         }
-        None => Err(Cause::Type {
-            column: column.name.clone(),
-            column_type: with_article(column.column_type),
-            example: kept.map(|scalar| example(topic, column, origin, scalar)),
-        }),
+        None => Err(unfit(topic, column, origin, kept)),
+    }
+}
+
+pub(super) fn unfit(
+    topic: &TopicSchema,
+    column: &Column,
+    origin: &Origin,
+    field: Option<Scalar<'_>>,
+) -> Cause {
+    Cause::Type {
+        column: column.name.clone(),
+        column_type: with_article(&column.column_type),
+        example: field.map(|scalar| example(topic, column, origin, scalar)),
     }
 }
 
@@ -60,9 +70,12 @@ pub(super) fn is_count(column: &Column, origin: &Origin, scalar: &Scalar<'_>) ->
         && value::count(scalar).is_some()
 }
 
-fn with_article(column_type: ColumnType) -> String {
+fn with_article(column_type: &ColumnType) -> String {
     match column_type {
         ColumnType::Int => format!("an {column_type}"),
+        ColumnType::Array(_) => "an ARRAY".to_owned(),
+        ColumnType::Row(_) => "a ROW".to_owned(),
+        ColumnType::Map(key, _) => format!("a MAP with keys of type {key}"),
         _ => format!("a {column_type}"),
     }
 }
@@ -72,8 +85,8 @@ fn example(topic: &TopicSchema, column: &Column, origin: &Origin, scalar: Scalar
     let is_count = is_count(column, origin, &scalar);
     let is_text = matches!(scalar, Scalar::Text(_) | Scalar::Nested(_));
     let text = match origin.meaning {
-        Some(meaning) => meaning.convert(scalar, ColumnType::Text, topic.time_unit),
-        None => convert(scalar, ColumnType::Text, topic.time_unit),
+        Some(meaning) => meaning.convert(scalar, &ColumnType::Text, topic.time_unit),
+        None => convert(scalar, &ColumnType::Text, topic.time_unit),
     };
     let Some(Value::Text(text)) = text else {
         return "a value that its schema doesn't allow".to_owned();

@@ -1,6 +1,7 @@
-//! Guesses the fields of JSON records. A guess is only proposed to the user, and never used to decode.
+//! Guesses the fields of JSON records, for a proposed statement or an undeclared topic.
 
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use super::debezium::{self, Change};
 use super::envelope;
@@ -8,27 +9,103 @@ use super::json::{Fields, scalar};
 use super::mapping::connect_fields;
 use super::meaning::Meaning;
 use super::value::{Scalar, convert};
-use crate::limits::PROPOSED_COLUMNS_MAX;
+use crate::limits::{GUESSED_FIELDS_MAX, NESTING_MAX, PROPOSED_COLUMNS_MAX};
 use crate::schema::{ColumnType, TimestampUnit};
+
+/// The type that holds the values so far.
+enum Guess {
+    /// They were all null.
+    Unknown,
+    Plain(ColumnType),
+    Array(Box<Self>),
+    Row(Vec<(String, Self)>),
+}
+
+impl Guess {
+    fn add(&mut self, json: &str, depth: usize) {
+        let Some(plain) = scalar(json).ok().and_then(|value| narrowest(&value)) else {
+            return;
+        };
+        if let Self::Unknown = self {
+            *self = match json.as_bytes() {
+                [b'[', ..] if depth < NESTING_MAX => Self::Array(Self::Unknown.into()),
+                [b'{', ..] if depth < NESTING_MAX => Self::Row(Vec::new()),
+                _ => Self::Plain(plain.clone()),
+            };
+        }
+        let fits = match self {
+            Self::Unknown => false,
+            Self::Plain(known) => {
+                *known = wider(known.clone(), plain);
+                true
+            }
+            Self::Array(element) => serde_json::from_str::<Vec<&RawValue>>(json).is_ok_and(|all| {
+                for raw in all {
+                    element.add(raw.get(), depth + 1);
+                }
+                true
+            }),
+            Self::Row(known) => Fields::parse(json.as_bytes()).is_ok_and(|fields| {
+                add_fields(known, fields, depth + 1);
+                known.len() <= GUESSED_FIELDS_MAX
+            }),
+        };
+        if !fits {
+            *self = Self::Plain(ColumnType::Text);
+        }
+    }
+
+    fn finish(self) -> ColumnType {
+        // A missing field would take the value of one that differs only in case.
+        let is_clear = |fields: &[(String, Self)]| {
+            (1..fields.len()).all(|at| {
+                !fields[..at]
+                    .iter()
+                    .any(|it| it.0.eq_ignore_ascii_case(&fields[at].0))
+            })
+        };
+        let found = match self {
+            Self::Plain(plain) => plain,
+            Self::Array(element) => ColumnType::Array(element.finish().into()),
+            Self::Row(fields) if is_clear(&fields) => ColumnType::Row(finish_fields(fields)),
+            Self::Row(_) | Self::Unknown => ColumnType::Text,
+        };
+        found.check().map_or(ColumnType::Text, |()| found)
+    }
+}
+
+fn add_fields(known: &mut Vec<(String, Guess)>, fields: Fields<'_>, depth: usize) {
+    for (name, raw) in fields.0 {
+        let at = known
+            .iter()
+            .position(|(known, _)| *known == name)
+            .unwrap_or(known.len());
+        if at == known.len() && at < PROPOSED_COLUMNS_MAX {
+            known.push((name.into_owned(), Guess::Unknown));
+        }
+        if let Some((_, guess)) = known.get_mut(at) {
+            guess.add(raw.get(), depth);
+        }
+    }
+}
+
+fn finish_fields(fields: Vec<(String, Guess)>) -> Vec<(String, ColumnType)> {
+    fields
+        .into_iter()
+        .map(|(name, guess)| (name, guess.finish()))
+        .collect()
+}
 
 /// The fields in the order of their appearance, each with a type that holds all its values. Ignores values that aren't objects.
 fn guess_fields(values: &[impl AsRef<[u8]>]) -> Vec<(String, ColumnType)> {
-    let mut found: Vec<(String, Option<ColumnType>)> = Vec::new();
+    let mut found = Vec::new();
     let objects = values
         .iter()
         .map(|value| serde_json::from_slice(value.as_ref()));
-    for (name, raw) in objects.flatten().flat_map(|Fields(fields)| fields) {
-        let new = scalar(raw.get()).ok().and_then(|value| narrowest(&value));
-        match found.iter().position(|(known, _)| *known == name) {
-            Some(at) => found[at].1 = found[at].1.into_iter().chain(new).reduce(wider),
-            None if found.len() < PROPOSED_COLUMNS_MAX => found.push((name.into_owned(), new)),
-            None => {}
-        }
+    for fields in objects.flatten() {
+        add_fields(&mut found, fields, 0);
     }
-    let found = found.into_iter();
-    found
-        .map(|(name, guess)| (name, guess.unwrap_or(ColumnType::Text)))
-        .collect()
+    finish_fields(found)
 }
 
 /// The same for values that may be in envelopes.
@@ -124,14 +201,14 @@ fn narrowest(value: &Scalar<'_>) -> Option<ColumnType> {
         },
         Scalar::Text(_) | Scalar::Nested(_) => ColumnType::Text,
     };
-    let fits = convert(value.clone(), guess, TimestampUnit::Milliseconds).is_some();
+    let fits = convert(value.clone(), &guess, TimestampUnit::Milliseconds).is_some();
     Some(if fits { guess } else { ColumnType::Text })
 }
 
 fn wider(one: ColumnType, other: ColumnType) -> ColumnType {
     use ColumnType::{BigInt, Date, Double, Text, Timestamp};
     match (one, other) {
-        _ if one == other => one,
+        (one, other) if one == other => one,
         (BigInt, Double) | (Double, BigInt) => Double,
         (Date, Timestamp) | (Timestamp, Date) => Timestamp,
         _ => Text,

@@ -36,7 +36,7 @@ impl Loss {
         ) = (meaning, value)
         {
             let unit = TimestampUnit::Milliseconds;
-            return match meaning.convert(field.clone(), ColumnType::Text, unit)? {
+            return match meaning.convert(field.clone(), &ColumnType::Text, unit)? {
                 Value::Text(text) => Self::of(&Scalar::Number(text), None, value),
                 _ => None,
             };

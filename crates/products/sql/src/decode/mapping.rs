@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::json::Names;
 use super::meaning::Meaning;
+use super::nested::{Parts, Written};
 use crate::schema::{Column, TopicSchema};
 
 #[derive(Clone, Debug)]
@@ -47,6 +48,8 @@ pub(super) struct Origin {
     pub(super) default: Option<String>,
     /// The field comes from an envelope, so perhaps from a change event.
     pub(super) is_from_connect: bool,
+    /// Set for a nested column.
+    pub(super) parts: Option<Parts>,
 }
 
 impl Origin {
@@ -57,6 +60,7 @@ impl Origin {
             header: event::header_for(&column.name).map(str::to_owned),
             default: None,
             is_from_connect: false,
+            parts: Parts::of(column, None::<&Value>),
         }
     }
 }
@@ -68,13 +72,14 @@ pub(super) fn by_name(topic: &TopicSchema) -> Mapping {
 /// For the `schema` that Connect's JSON converter writes into an envelope.
 pub(super) fn of_connect(topic: &TopicSchema, schema: &Value) -> Mapping {
     let fields = connect_fields(schema, topic.format.is_debezium());
-    let meaning = |column: &Column| match fields {
+    let written = |column: &Column| match fields {
         // A key can be a single value.
-        [] => Meaning::of_connect(schema),
-        _ => Meaning::of_connect(named(fields, &column.name, connect_name)?),
+        [] => Some(schema),
+        _ => named(fields, &column.name, connect_name),
     };
     let origin = |column| Origin {
-        meaning: meaning(column),
+        meaning: written(column).and_then(Meaning::of_connect),
+        parts: Parts::of(column, written(column)),
         is_from_connect: true,
         ..Origin::by_name(column)
     };
@@ -115,6 +120,7 @@ pub(super) fn of_avro(topic: &TopicSchema, writer: &avro::Schema) -> Mapping {
                     origin.field.clone_from(&field.name);
                 }
                 origin.meaning = Meaning::of_avro(without_null(writer, field.type_id));
+                origin.parts = Parts::of(column, Some((writer, field.type_id)));
             }
             None => origin.default = fallback.and_then(|fallback| fallback.default.clone()),
         }
@@ -138,6 +144,37 @@ pub(crate) fn avro_row(schema: &avro::Schema, is_debezium: bool) -> Option<&[avr
 
 pub(crate) fn without_null(schema: &avro::Schema, id: avro::TypeId) -> &avro::Type {
     &schema[schema.nullable(id).unwrap_or(id)]
+}
+
+/// A schema of Connect's JSON converter.
+impl Written for &Value {
+    fn meaning(self) -> Option<Meaning> {
+        Meaning::of_connect(self)
+    }
+
+    fn part(self, name: Option<&str>) -> Option<Self> {
+        match name {
+            Some(name) => named(connect_fields(self, false), name, connect_name),
+            None => self.get("items").or(self.get("values")),
+        }
+    }
+}
+
+impl Written for (&avro::Schema, avro::TypeId) {
+    fn meaning(self) -> Option<Meaning> {
+        Meaning::of_avro(without_null(self.0, self.1))
+    }
+
+    fn part(self, name: Option<&str>) -> Option<Self> {
+        let part = match &without_null(self.0, self.1).kind {
+            avro::Kind::Array(part) | avro::Kind::Map(part) => *part,
+            avro::Kind::Record(record) => {
+                named(&record.fields, name?, |field| &field.name)?.type_id
+            }
+            _ => return None,
+        };
+        Some((self.0, part))
+    }
 }
 
 /// Finds a name exactly, or else in another case.

@@ -82,12 +82,12 @@ impl Meaning {
     }
 
     /// Like [`value::convert`]. A numeric column gets a time as the number that was sent.
-    pub(super) fn convert(
+    pub(super) fn convert<'a>(
         self,
-        scalar: Scalar<'_>,
-        column_type: ColumnType,
+        scalar: Scalar<'a>,
+        column_type: &ColumnType,
         time_unit: TimestampUnit,
-    ) -> Option<Value<'_>> {
+    ) -> Option<Value<'a>> {
         let scalar = match (self, scalar, column_type) {
             (Self::Decimal(scale), Scalar::Text(unscaled), _) => decimal(&unscaled, scale)?,
             (Self::VariableDecimal, Scalar::Nested(object), _) => {

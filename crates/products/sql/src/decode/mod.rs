@@ -14,6 +14,7 @@ mod keys;
 mod loss;
 mod mapping;
 mod meaning;
+mod nested;
 mod number;
 mod record_keys;
 mod time;
@@ -35,6 +36,7 @@ use crate::limits::{EVENT_AHEAD_MAX, EVENT_TIME_END};
 use crate::schema::{Format, SYSTEM_COLUMNS, TopicSchema};
 pub use cause::Cause;
 use column::ColumnBuilder;
+pub(crate) use csv::{DELIMITERS, split as csv_fields};
 use debezium::Change;
 use direct::Direct;
 use doubts::Doubts;
@@ -82,9 +84,9 @@ pub struct Decoder {
 impl Decoder {
     /// A decoder for a topic.
     pub fn new(schema: TopicSchema) -> Self {
-        let declared = schema.columns.iter().map(|column| column.column_type);
-        let system = SYSTEM_COLUMNS.iter().map(|(_, column_type)| *column_type);
-        let builders = declared.chain(system).map(ColumnBuilder::new).collect();
+        let declared = schema.columns.iter().map(|column| &column.column_type);
+        let system = SYSTEM_COLUMNS.map(|(_, column_type)| column_type);
+        let builders = declared.chain(&system).map(ColumnBuilder::new).collect();
         // A deleted row has only its key, so any column may be null.
         let fields = schema
             .arrow()

@@ -124,9 +124,14 @@ impl KeyWatch {
 
 /// The hash of a row's primary key.
 fn hash(topic: &TopicSchema, row: &[Value<'_>]) -> u64 {
+    hash_all(&mut topic.primary_key.iter().filter_map(|at| row.get(*at)))
+}
+
+fn hash_all(values: &mut dyn Iterator<Item = &Value<'_>>) -> u64 {
     let mut hasher = DefaultHasher::new();
-    for value in topic.primary_key.iter().filter_map(|at| row.get(*at)) {
+    for value in values {
         match value {
+            Value::Nested(parts) => hasher.write_u64(hash_all(&mut parts.iter())),
             Value::Null => hasher.write_u8(2),
             Value::Boolean(value) => value.hash(&mut hasher),
             Value::Int(value) | Value::Date(value) => value.hash(&mut hasher),

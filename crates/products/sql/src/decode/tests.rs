@@ -15,7 +15,7 @@ use crate::schema::{Column, ColumnType, Fallback, Format, TimestampUnit, TopicSc
 fn schema(format: Format, columns: &[(&str, ColumnType, bool)]) -> TopicSchema {
     let column = |(name, column_type, nullable): &(&str, ColumnType, bool)| Column {
         name: (*name).to_owned(),
-        column_type: *column_type,
+        column_type: column_type.clone(),
         nullable: *nullable,
     };
     TopicSchema {

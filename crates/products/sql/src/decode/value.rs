@@ -36,6 +36,8 @@ pub(crate) enum Value<'a> {
     Timestamp(i64),
     /// Days since 1970.
     Date(i32),
+    /// The elements of an ARRAY, the fields of a ROW, or the entries of a MAP, which are rows.
+    Nested(Box<[Self]>),
 }
 
 impl Value<'_> {
@@ -50,6 +52,7 @@ impl Value<'_> {
             Self::Decimal(value) => Value::Decimal(value),
             Self::Timestamp(value) => Value::Timestamp(value),
             Self::Date(value) => Value::Date(value),
+            Self::Nested(parts) => Value::Nested(parts.into_iter().map(Self::into_owned).collect()),
         }
     }
 }
@@ -57,13 +60,15 @@ impl Value<'_> {
 /// Converts a field. `None` if it doesn't fit the column exactly.
 pub(crate) fn convert<'a>(
     scalar: Scalar<'a>,
-    column_type: ColumnType,
+    column_type: &ColumnType,
     time_unit: TimestampUnit,
 ) -> Option<Value<'a>> {
     if scalar == Scalar::Null {
         return Some(Value::Null);
     }
-    match column_type {
+    match *column_type {
+        // See `super::nested`.
+        ColumnType::Array(_) | ColumnType::Row(_) | ColumnType::Map(..) => None,
         ColumnType::Text => Some(Value::Text(match scalar {
             Scalar::Text(text) | Scalar::Number(text) => text,
             Scalar::Nested(text) => Cow::Borrowed(text),
@@ -179,7 +184,7 @@ mod tests {
     use crate::schema::{ColumnType, TimestampUnit};
 
     fn check(scalar: Scalar<'_>, column_type: ColumnType, wanted: Option<Value<'_>>) {
-        let found = convert(scalar.clone(), column_type, TimestampUnit::Milliseconds);
+        let found = convert(scalar.clone(), &column_type, TimestampUnit::Milliseconds);
         assert_eq!(found, wanted, "{scalar:?} as {column_type}");
     }
 
@@ -235,7 +240,7 @@ mod tests {
         }
         let seconds = convert(
             Scalar::Number("1767225600.5".into()),
-            ColumnType::Timestamp,
+            &ColumnType::Timestamp,
             TimestampUnit::Seconds,
         );
         assert_eq!(seconds, Some(Value::Timestamp(1_767_225_600_500_000)));

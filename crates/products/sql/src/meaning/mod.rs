@@ -41,6 +41,7 @@ use futures::FutureExt;
 use serde::{Deserialize, Serialize};
 
 use crate::error::SqlError;
+use crate::planner_error::with_written_call;
 pub(crate) use average::is_rounded;
 pub(crate) use cautions::cautions;
 pub(crate) use doubles::NORMAL;
@@ -86,8 +87,10 @@ pub(crate) async fn plan(
         syntax::correct(&mut corrected).map_err(refusal)?;
     }
     let is_respelled = *corrected != *query;
+    crate::nested::prepare(&mut corrected).map_err(refusal)?;
     let statement = Statement::Statement(Box::new(ast::Statement::Query(corrected)));
-    let written = state.statement_to_plan(statement).await?;
+    let written = state.statement_to_plan(statement).await;
+    let written = written.map_err(|error| with_written_call(error, query))?;
     let (plan, is_rewritten) = match edition {
         Edition::DataFusion => (written.clone(), false),
         Edition::PostgreSql => rewrite::correct(written.clone())?,

@@ -21,7 +21,8 @@ use super::{
 type Rule = fn(&Expr, &DFSchema) -> Result<Option<Expr>>;
 
 /// Each rule gets the result of the one before.
-const RULES: [(Rule, Effect); 11] = [
+const RULES: [(Rule, Effect); 12] = [
+    (crate::nested::correct_cast, Effect::Corrects),
     (quoted::correct, Effect::Allows),
     (formula::correct, Effect::Corrects),
     (doubles::correct, Effect::Corrects),

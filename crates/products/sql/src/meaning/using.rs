@@ -122,6 +122,9 @@ fn name_of(table: &TableFactor) -> Option<String> {
         }
         | TableFactor::NestedJoin {
             alias: Some(alias), ..
+        }
+        | TableFactor::UNNEST {
+            alias: Some(alias), ..
         } => &alias.name,
         TableFactor::Table { name, .. } => name.0.last()?.as_ident()?,
         _ => return None,

@@ -403,7 +403,7 @@ fn an_error_does_not_keep_the_huge_value_that_it_quotes() {
     };
     let message = background::spawn("query", failed).unwrap().join().unwrap();
     assert!(message.len() < 2000, "{}", message.len());
-    assert!(message.contains("Cannot cast") && message.contains("Int32"));
+    assert!(message.contains("Cannot cast") && message.contains("INT"));
 }
 
 #[test]

@@ -36,7 +36,7 @@ pub fn batch_bytes(batch: &RecordBatch) -> usize {
     batch.columns().iter().map(|column| bytes(column)).sum()
 }
 
-pub(super) fn bytes(array: &dyn Array) -> usize {
+pub(crate) fn bytes(array: &dyn Array) -> usize {
     let rows = array.len();
     if let Some(width) = array.data_type().primitive_width() {
         return width * rows;

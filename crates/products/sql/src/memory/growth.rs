@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{Array, ArrayRef, AsArray};
-use datafusion::arrow::compute::cast;
+use datafusion::arrow::compute::{cast, concat};
 use datafusion::arrow::datatypes::{DataType, Int64Type};
 use datafusion::common::{Result, exec_err};
 use datafusion::execution::FunctionRegistry;
@@ -13,7 +13,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::prelude::SessionContext;
 
-use super::work;
+use super::{extent, work};
 use crate::limits::{
     COMPARISONS_MAX, FOLDED_COMPARISONS_MAX, FOLDED_GROWTH_BYTES_MAX, TEXT_GROWTH_BYTES_MAX,
 };
@@ -32,6 +32,18 @@ pub(super) fn refill() {
     work::ALLOWANCE.set(COMPARISONS_MAX);
 }
 
+/// Charges a function for the bytes that it adds.
+pub(crate) fn grow(function: &str, bytes: usize) -> Result<()> {
+    let Some(left) = ALLOWANCE.get().checked_sub(bytes) else {
+        return exec_err!(
+            "{function} would add more than {} MiB of text to one batch of rows; make its result shorter",
+            TEXT_GROWTH_BYTES_MAX >> 20
+        );
+    };
+    ALLOWANCE.set(left);
+    Ok(())
+}
+
 /// Runs the optimizer. It leaves a call in the plan if the call fails.
 pub(super) fn folding<T>(optimize: impl FnOnce() -> T) -> T {
     ALLOWANCE.set(FOLDED_GROWTH_BYTES_MAX);
@@ -48,6 +60,9 @@ enum Growth {
     Replace,
     Separate,
     Format,
+    RegexReplace,
+    RegexMatch,
+    Encode,
 }
 
 pub(super) fn install(context: &SessionContext) {
@@ -58,6 +73,9 @@ pub(super) fn install(context: &SessionContext) {
         ("replace", Growth::Replace),
         ("concat_ws", Growth::Separate),
         ("to_char", Growth::Format),
+        ("regexp_replace", Growth::RegexReplace),
+        ("regexp_match", Growth::RegexMatch),
+        ("encode", Growth::Encode),
     ] {
         if let Ok(usual) = context.udf(name) {
             context.register_udf(ScalarUDF::new_from_impl(Limited { usual, growth }));
@@ -69,7 +87,10 @@ impl Growth {
     /// The arguments that decide the size. They count from 0 in [`Self::of`].
     fn deciding(self, all: &[ColumnarValue]) -> &[ColumnarValue] {
         match self {
-            Self::Repeat | Self::Pad | Self::Replace => Some(all),
+            Self::Repeat | Self::Pad | Self::Replace | Self::RegexReplace | Self::RegexMatch => {
+                Some(all)
+            }
+            Self::Encode => None,
             Self::Separate => all.get(..1),
             Self::Format => all.get(1..),
         }
@@ -93,6 +114,18 @@ impl Growth {
             },
             Self::Separate => text(0).len().saturating_mul(arity.saturating_sub(3)),
             Self::Format => text(0).matches('%').count() * FIELD_BYTES,
+            // At worst, the pattern matches everywhere, and each group has the whole text.
+            Self::RegexReplace => {
+                let matches = if text(3).contains('g') {
+                    text(0).len() + 1
+                } else {
+                    1
+                };
+                matches * text(2).len() + text(0).len() * text(2).matches(['$', '\\']).count()
+            }
+            Self::RegexMatch => text(1).matches('(').count() * (text(0).len() + size_of::<u32>()),
+            // It doubles its argument at most, so it can be charged afterwards.
+            Self::Encode => 0,
         }
     }
 }
@@ -138,6 +171,41 @@ struct Limited {
     growth: Growth,
 }
 
+impl Limited {
+    /// Runs a call that usually adds far less than `worst`: in halves until that fits. Only the real result is charged.
+    fn measured(&self, call: ScalarFunctionArgs, worst: usize) -> Result<ColumnarValue> {
+        let (rows, before) = (call.number_rows, ALLOWANCE.get());
+        if worst > before && rows > 1 {
+            let half = |start: usize, number_rows: usize| {
+                let args = call.args.iter().map(|it| match it {
+                    ColumnarValue::Array(all) => {
+                        ColumnarValue::Array(all.slice(start, number_rows))
+                    }
+                    ColumnarValue::Scalar(_) => it.clone(),
+                });
+                let half = ScalarFunctionArgs {
+                    args: args.collect(),
+                    number_rows,
+                    ..call.clone()
+                };
+                self.invoke_with_args(half)?.into_array(number_rows)
+            };
+            let (first, second) = (half(0, rows / 2)?, half(rows / 2, rows - rows / 2)?);
+            return Ok(ColumnarValue::Array(concat(&[&*first, &*second])?));
+        }
+        grow(self.name(), worst)?;
+        ALLOWANCE.set(before);
+        let size = |value: &ColumnarValue| match value {
+            ColumnarValue::Array(all) => extent::bytes(all),
+            ColumnarValue::Scalar(one) => one.size().saturating_mul(rows.max(1)),
+        };
+        let given = call.args.first().map_or(0, size);
+        let result = self.usual.invoke_with_args(call)?;
+        grow(self.name(), size(&result).saturating_sub(given))?;
+        Ok(result)
+    }
+}
+
 impl ScalarUDFImpl for Limited {
     fn name(&self) -> &str {
         self.usual.name()
@@ -159,17 +227,11 @@ impl ScalarUDFImpl for Limited {
         let (deciding, arity) = (self.growth.deciding(&call.args).iter(), call.args.len());
         let arguments: Vec<_> = deciding.map(Argument::new).collect::<Result<_>>()?;
         let rows = (0..call.number_rows.max(1)).map(|row| self.growth.of(&arguments, arity, row));
-        let Some(left) = ALLOWANCE
-            .get()
-            .checked_sub(rows.fold(0, usize::saturating_add))
-        else {
-            return exec_err!(
-                "{} would add more than {} MiB of text to one batch of rows; make its result shorter",
-                self.name(),
-                TEXT_GROWTH_BYTES_MAX >> 20
-            );
-        };
-        ALLOWANCE.set(left);
+        let bytes = rows.fold(0, usize::saturating_add);
+        if let Growth::RegexReplace | Growth::RegexMatch | Growth::Encode = self.growth {
+            return self.measured(call, bytes);
+        }
+        grow(self.name(), bytes)?;
         self.usual.invoke_with_args(call)
     }
 }

@@ -53,6 +53,7 @@ pub(crate) fn is_regex(operator: Operator) -> bool {
 }
 
 fn limit(mut expr: Expr) -> Result<Transformed<Expr>> {
+    let is_in_call = matches!(expr, Expr::ScalarFunction(_));
     let (text, pattern, syntax) = match &mut expr {
         Expr::Like(like) if like.case_insensitive => {
             (&mut *like.expr, &mut *like.pattern, Syntax::ILike)
@@ -63,18 +64,31 @@ fn limit(mut expr: Expr) -> Result<Transformed<Expr>> {
             (&mut **left, &mut **right, Syntax::Regex)
         }
         Expr::ScalarFunction(call) => {
-            let is_limited = work::limit_call(call);
-            return Ok(Transformed::new_transformed(expr, is_limited));
+            if !call.name().starts_with("regexp_") || call.args.len() < 2 {
+                let is_limited = work::limit_call(call);
+                return Ok(Transformed::new_transformed(expr, is_limited));
+            }
+            let (text, others) = call.args.split_at_mut(1);
+            (&mut text[0], &mut others[0], Syntax::Regex)
         }
         _ => return Ok(Transformed::no(expr)),
     };
     work::limit_search(text, pattern, syntax)?;
     let checked = ScalarUDF::new_from_impl(Checked {
         is_regex: syntax == Syntax::Regex,
+        is_in_call,
         signature: Signature::any(1, Volatility::Immutable),
     });
     *pattern = checked.call(vec![std::mem::take(pattern)]);
     Ok(Transformed::yes(expr))
+}
+
+/// True for the check of a function's pattern. It must not start a stage, because stored views were planned without it.
+pub(crate) fn is_call_check(function: &ScalarUDF) -> bool {
+    function
+        .inner()
+        .downcast_ref::<Checked>()
+        .is_some_and(|it| it.is_in_call)
 }
 
 /// Returns its argument, or fails.
@@ -82,6 +96,7 @@ fn limit(mut expr: Expr) -> Result<Transformed<Expr>> {
 struct Checked {
     /// Arrow keeps all regular expressions of a batch compiled, but only one pattern of `LIKE`.
     is_regex: bool,
+    is_in_call: bool,
     signature: Signature,
 }
 

@@ -75,7 +75,7 @@ pub(super) fn check_distinct(
     });
     refused.map_or(Ok(()), |source| {
         let message = format!("DISTINCT values of SOURCE {source} would be stored forever");
-        Err(SqlError::new(message).hint("declare it as a TABLE with a PRIMARY KEY"))
+        Err(SqlError::new(message).hint("use approx_distinct(...), count per window, or declare it as a TABLE with a PRIMARY KEY"))
     })
 }
 
@@ -101,9 +101,9 @@ pub(super) fn may_fail(plan: &LogicalPlan) -> bool {
     found.unwrap_or(true)
 }
 
-/// True for a call that can fail only at the limit of comparisons.
+/// True for a call that can fail only at the limits of patterns and comparisons.
 fn only_runs_out(expr: &Expr) -> bool {
-    matches!(expr, Expr::ScalarFunction(call) if memory::is_search(call) || (call.name() == "btrim" && call.args.len() > 1))
+    matches!(expr, Expr::ScalarFunction(call) if memory::is_search(call) || memory::is_call_check(&call.func) || (call.name() == "btrim" && call.args.len() > 1))
 }
 
 /// True if an ordinary value can make it fail. This decides where stages begin, so another answer changes what existing views store.

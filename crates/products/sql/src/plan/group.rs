@@ -32,8 +32,8 @@ impl Walker {
         let input = self.walk(&aggregate.input)?;
         let schema = input.plan.schema().clone();
         let groups = indexes(&schema, &aggregate.group_expr);
-        if !input.growth.is_bounded
-            && input.growth.is_append_only
+        let is_stream = !input.growth.is_bounded && input.growth.is_append_only;
+        if is_stream
             && self.may_forget(aggregate)
             && let Some(columns) = totals::first_values(aggregate)
         {
@@ -46,7 +46,7 @@ impl Walker {
             return self.window_groups(aggregate, input, &groups, window);
         }
         if (!input.growth.is_bounded || !input.key_is_in(&groups))
-            && let Some(calls) = totals::calls(aggregate, &schema)
+            && let Some(calls) = totals::calls(aggregate, &schema, is_stream)
         {
             return self.totals(aggregate, input, &groups, calls);
         }
@@ -133,12 +133,32 @@ pub(super) fn aggregated(aggregate: &Aggregate, input: Fragment) -> Result<Fragm
         unique: Vec::new(),
         missing: Vec::new(),
         ambiguous: Vec::new(),
-        ..over(&LogicalPlan::Aggregate(aggregate.clone()), input)?
+        ..over(
+            &LogicalPlan::Aggregate(with_settled_arrays(aggregate)),
+            input,
+        )?
     };
     result.combines_rows();
     result.keep_key_only();
     result.add_unique((0..groups.len()).collect());
     Ok(result)
+}
+
+/// Sorts the elements of `array_agg` by their values, after any order of its own. Otherwise a later step could remove another array than an earlier
+/// one added.
+fn with_settled_arrays(aggregate: &Aggregate) -> Aggregate {
+    let mut settled = aggregate.clone();
+    let names = aggregate.schema.iter().skip(aggregate.group_expr.len());
+    for (expr, (table, field)) in settled.aggr_expr.iter_mut().zip(names) {
+        if let Expr::AggregateFunction(mut call) = expr.clone().unalias_nested().data
+            && let ("array_agg", [value]) = (call.func.name(), &call.params.args[..])
+            && !call.params.order_by.iter().any(|sort| sort.expr == *value)
+        {
+            call.params.order_by.push(value.clone().sort(true, false));
+            *expr = Expr::AggregateFunction(call).alias_qualified(table.cloned(), field.name());
+        }
+    }
+    settled
 }
 
 /// Puts window functions on top of a fragment that has all rows of each partition.

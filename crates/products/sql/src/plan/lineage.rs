@@ -74,7 +74,7 @@ fn origins(plan: &LogicalPlan) -> Vec<BTreeSet<Origin>> {
                 .chain(window.window_expr.iter().map(of_total))
                 .collect()
         }
-        LogicalPlan::Union(_) | LogicalPlan::SubqueryAlias(_) => {
+        LogicalPlan::Unnest(_) | LogicalPlan::Union(_) | LogicalPlan::SubqueryAlias(_) => {
             (0..fields.len()).map(of_position).collect()
         }
         _ => plan.schema().columns().iter().map(of_column).collect(),

@@ -4,7 +4,9 @@ use datafusion::common::{Column as Name, DFSchema};
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 
 use super::fragment::Fragment;
+use crate::nested::POSITION;
 use crate::query::identifier;
+use crate::shape::KEY;
 
 /// One of the columns that would identify a row together.
 #[derive(Clone, Debug)]
@@ -59,6 +61,13 @@ pub(super) fn hint(query: &LogicalPlan, result: &Fragment) -> Option<String> {
         let KeyPart::Lost(names) = part else {
             continue;
         };
+        if names
+            .first()
+            .is_some_and(|it| [KEY, POSITION].contains(&&*it.name))
+        {
+            additions.push("the position or key of UNNEST".to_owned());
+            continue;
+        }
         let found = lists.iter().enumerate().find_map(|(depth, list)| {
             let name = names.iter().rev().find(|name| list.can_add(name))?;
             Some((depth, name))

@@ -17,6 +17,7 @@ mod reach;
 mod result;
 mod time;
 mod totals;
+mod unnest;
 mod walk;
 mod window_stage;
 mod windows;
@@ -37,9 +38,9 @@ use crate::error::SqlError;
 use crate::meaning::{self, Edition, Meant};
 use crate::memory;
 use crate::planner_error::explain;
-use crate::query::{hide_system_columns, names_system_column, planner_with, quoted};
+use crate::query::{planner_with, quoted};
 use crate::schema::{ClosedWindows, Column, TopicSchema, Watermark};
-use crate::statement::Emit;
+use crate::statement::{Emit, hide_system_columns, names_system_column};
 pub(crate) use build::Pipeline;
 pub use describe::Explained;
 use fragment::{Fragment, Growth};
@@ -82,6 +83,7 @@ pub(crate) async fn plan(
     query: &ast::Query,
     topics: &BTreeMap<String, TopicSchema>,
     edition: Edition,
+    needs_key: bool,
 ) -> Result<Plan, SqlError> {
     let context = planner_with(memory::for_view().map_err(failed)?);
     let plan = optimized(&context, query, topics, edition).await;
@@ -110,7 +112,10 @@ pub(crate) async fn plan(
         .hint("GROUP BY the window_start of TUMBLE or HOP, or leave out EMIT FINAL"));
     }
     walker.check_outer_joins(&result)?;
-    let primary_key = primary_key(&before, &result)?;
+    let primary_key = match needs_key {
+        true => primary_key(&before, &result)?,
+        false => Vec::new(),
+    };
     let (watermark, closed) = time::of_result(&result, &primary_key).unzip();
     // A view's key can be null, such as the group of rows without a status.
     let mut never_null = primary_key.clone();
@@ -161,11 +166,12 @@ async fn optimized(
     }
     let meant = meaning::plan(&state, &query, edition).await?;
     let plan = memory::optimize(&state, &storable(meant.plan)?)?;
+    let plan = crate::nested::reveal_keys(plan)?;
     Ok(Meant { plan, ..meant })
 }
 
 /// The columns that a query can use. All can be null, because some joins leave rows out.
-fn visible(schema: &TopicSchema, with_system_columns: bool) -> SchemaRef {
+pub(crate) fn visible(schema: &TopicSchema, with_system_columns: bool) -> SchemaRef {
     let all = schema.arrow();
     let count = match with_system_columns {
         true => all.fields().len(),
@@ -253,7 +259,7 @@ fn primary_key(query: &LogicalPlan, result: &Fragment) -> Result<Vec<usize>, Sql
         }
         None => {
             let message = "the rows of the result have no key, so they couldn't be changed later";
-            let hint = missing_key::hint(query, result);
+            let hint = missing_key::hint(query, result).or_else(|| unnest::key_hint(query));
             let hint = hint
                 .as_deref()
                 .unwrap_or("GROUP BY the columns that identify a row");

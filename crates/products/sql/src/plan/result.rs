@@ -1,12 +1,12 @@
 //! The columns of a view's result. A topic must be able to store them.
 
-use datafusion::arrow::datatypes::{DataType, Schema, TimeUnit};
+use datafusion::arrow::datatypes::Schema;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, cast};
 
 use crate::error::SqlError;
-use crate::schema::{Column, ColumnType, SYSTEM_COLUMNS};
+use crate::schema::{Column, ColumnType, SYSTEM_COLUMNS, storage_type};
 
 /// Returns the columns of a result. Fails if a topic can't store one of them.
 pub(crate) fn columns(schema: &Schema, never_null: &[usize]) -> Result<Vec<Column>, SqlError> {
@@ -30,6 +30,9 @@ pub(crate) fn columns(schema: &Schema, never_null: &[usize]) -> Result<Vec<Colum
             let hint = "CAST it to BIGINT, DOUBLE, DECIMAL(p,s), TEXT or TIMESTAMP";
             return Err(SqlError::new(message).hint(hint));
         };
+        column_type
+            .check()
+            .map_err(|error| SqlError::new(format!("in column \"{name}\", {error}")))?;
         columns.push(Column {
             name: name.clone(),
             column_type,
@@ -93,20 +96,4 @@ fn with_storable_groups(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
             Aggregate::try_new(aggregate.input.clone(), groups, aggregate.aggr_expr.clone())?;
         Ok(Transformed::yes(LogicalPlan::Aggregate(cast)))
     })
-}
-
-fn storage_type(found: &DataType) -> Option<DataType> {
-    match found {
-        DataType::Timestamp(unit, None) if *unit != TimeUnit::Microsecond => {
-            Some(DataType::Timestamp(TimeUnit::Microsecond, None))
-        }
-        DataType::Utf8View | DataType::LargeUtf8 => Some(DataType::Utf8),
-        DataType::Int8 | DataType::Int16 | DataType::UInt8 | DataType::UInt16 => {
-            Some(DataType::Int32)
-        }
-        // row_number() and rank()
-        DataType::UInt32 | DataType::UInt64 => Some(DataType::Int64),
-        DataType::Float32 => Some(DataType::Float64),
-        _ => None,
-    }
 }

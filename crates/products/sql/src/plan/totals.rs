@@ -37,7 +37,12 @@ fn function(expr: &Expr) -> Option<&AggregateFunction> {
 }
 
 /// The calls of an aggregate, if partial results are enough for all of them.
-pub(super) fn calls(aggregate: &Aggregate, schema: &DFSchema) -> Option<Vec<Planned>> {
+/// A sketch can't take a value back, so only the groups of a stream `may_sketch`.
+pub(super) fn calls(
+    aggregate: &Aggregate,
+    schema: &DFSchema,
+    may_sketch: bool,
+) -> Option<Vec<Planned>> {
     let call = |expr: &Expr| {
         let call = function(expr)?;
         let params = &call.params;
@@ -53,14 +58,16 @@ pub(super) fn calls(aggregate: &Aggregate, schema: &DFSchema) -> Option<Vec<Plan
             DataType::Int64 | DataType::Float64 => true,
             _ => false,
         };
+        let is_plain = Kind::of(&data_type).is_some_and(|kind| kind != Kind::Nested);
         let function = match call.func.name() {
+            "approx_distinct" if may_sketch && is_plain && !data_type.is_null() => Function::Sketch,
             "count" => Function::Count,
             "sum" if is_number => Function::Sum,
             "avg" if is_number => Function::Average {
                 is_rounded: is_rounded(&call.func),
             },
-            "min" if Kind::of(&data_type).is_some() => Function::Min,
-            "max" if Kind::of(&data_type).is_some() => Function::Max,
+            "min" if is_plain => Function::Min,
+            "max" if is_plain => Function::Max,
             _ => return None,
         };
         let is_constant = matches!(argument, Expr::Literal(value, _) if !value.is_null());

@@ -123,7 +123,7 @@ impl Walker {
                 let input = self.isolate(input, &projection.expr)?;
                 match input.ticket() { Some(_) => input.select_with_ticket(projection.expr.clone()), None => project(plan, projection, input), }
             }
-            LogicalPlan::Unnest(unnest) => self.hop(unnest),
+            LogicalPlan::Unnest(unnest) => self.unnest(unnest),
             LogicalPlan::Union(union) => self.union(plan, union),
             LogicalPlan::Join(join) => self.join(plan, join),
             LogicalPlan::Aggregate(aggregate) => self.aggregate(aggregate),
@@ -238,7 +238,12 @@ impl Walker {
     /// otherwise remove all orders of its customer.
     pub(super) fn isolate(&mut self, input: Fragment, next: &[Expr]) -> Result<Fragment, SqlError> {
         let mut fields = input.plan.schema().fields().iter();
-        let can_cut = fields.all(|field| Kind::of(field.data_type()).is_some());
+        // A stored view over flat topics has no stage that ends with a nested value, and its layout must not change.
+        let mut read = self.relations.iter().flat_map(|it| it.schema.fields());
+        let may_nest = read.any(|field| field.data_type().is_nested());
+        let can_cut = fields.all(|field| {
+            Kind::of(field.data_type()).is_some_and(|kind| may_nest || kind != Kind::Nested)
+        });
         match can_cut && input.has_shared_keys() && next.iter().any(is_fallible) {
             true => self.cut(input),
             false => Ok(input),

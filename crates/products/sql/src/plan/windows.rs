@@ -3,15 +3,14 @@
 use std::sync::Arc;
 
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
-use datafusion::logical_expr::builder::unnest_with_options;
-use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Unnest};
+use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan};
 
 use super::fragment::{Column, Fragment, Growth, Share};
 use super::group::aggregated;
 use super::known::computed;
 use super::time::{EventTime, watermark_hint};
+use super::totals;
 use super::walk::{Spec, Walker, failed, index_of, renamed_leaf};
-use super::{totals, unsupported};
 use crate::error::SqlError;
 use crate::stage::{Call, Closing, Leaf};
 use crate::statement::Emit;
@@ -83,25 +82,6 @@ impl Walker {
         Ok(input)
     }
 
-    /// Copies each row into its windows.
-    pub(super) fn hop(&mut self, unnest: &Unnest) -> Result<Fragment, SqlError> {
-        let mut rows = self.walk(&unnest.input)?;
-        let start = unnest
-            .exec_columns
-            .first()
-            .and_then(|list| rows.plan.schema().maybe_index_of_column(list));
-        let start = start.filter(|at| rows.columns[*at].windows.is_some());
-        let start = start.ok_or_else(|| unsupported("UNNEST"))?;
-        rows.unique.iter_mut().for_each(|unique| unique.push(start));
-        rows.plan = unnest_with_options(
-            rows.plan,
-            unnest.exec_columns.clone(),
-            unnest.options.clone(),
-        )
-        .map_err(failed)?;
-        self.cut(rows)
-    }
-
     /// GROUP BY, where `groups[window]` is a bound of windows.
     pub(super) fn window_groups(
         &mut self,
@@ -116,7 +96,7 @@ impl Walker {
         let swapped =
             Aggregate::try_new(aggregate.input.clone(), names, aggregate.aggr_expr.clone())
                 .map_err(failed)?;
-        let result = match totals::calls(&swapped, input.plan.schema()) {
+        let result = match totals::calls(&swapped, input.plan.schema(), false) {
             Some(calls) => self.window_totals(&swapped, input, &groups, calls)?,
             None => self.window_rows(input, &groups, |rows| aggregated(&swapped, rows))?,
         };

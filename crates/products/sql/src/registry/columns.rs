@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use crate::decode::{Meaning, avro_row, named, without_null};
 use crate::error::SqlError;
+use crate::limits::{NESTING_MAX, TYPE_PARTS_MAX};
 use crate::schema::{Column, ColumnType, Fallback, SYSTEM_COLUMNS, TopicSchema};
 use crate::statement::WatermarkClause;
 
@@ -21,12 +22,21 @@ struct Field {
     fallback: Fallback,
 }
 
+/// The outer level of a type. `T` is a type in the language of its schema.
+enum Level<'a, T> {
+    Plain(ColumnType),
+    Array(T),
+    Map(ColumnType, T),
+    Row(Vec<(&'a String, T)>),
+}
+
 /// Fills in the columns. `key` is `None` for a SOURCE. If it is empty, the key's schema has the primary key.
 pub(crate) async fn derive(
     registry: &Registry,
     mut topic: TopicSchema,
     key: Option<Vec<String>>,
     watermark: Option<WatermarkClause>,
+    is_typed: bool,
 ) -> Result<TopicSchema, SqlError> {
     let hint = "register a schema of this format, or declare the columns";
     let fields = latest(registry, &topic, "value", hint).await?;
@@ -53,7 +63,11 @@ pub(crate) async fn derive(
         }
         topic.columns.push(Column {
             name,
-            column_type: field.column_type,
+            column_type: if is_typed {
+                field.column_type
+            } else {
+                field.column_type.flat()
+            },
             nullable: true,
         });
     }
@@ -110,7 +124,7 @@ async fn latest(
 pub fn schema_fields(schema: &Schema) -> Vec<(String, ColumnType)> {
     let fields = fields(schema, false).into_iter().flatten();
     fields
-        .map(|field| (field.name, field.column_type))
+        .map(|field| (field.name, field.column_type.flat()))
         .collect()
 }
 
@@ -120,6 +134,37 @@ fn fields(schema: &Schema, is_debezium: bool) -> Option<Vec<Field>> {
         Schema::Json(schema) => of_json(schema.document()),
         Schema::Protobuf(schema) => of_protobuf(schema),
     }
+}
+
+/// TEXT for a type that is too large, such as one that contains itself.
+fn column_type<'a, T>(of: T, level: &dyn Fn(T) -> Level<'a, T>) -> ColumnType {
+    let found = nested(of, level, 0, &mut 0).filter(|it| it.check().is_ok());
+    found.unwrap_or(ColumnType::Text)
+}
+
+fn nested<'a, T>(
+    of: T,
+    level: &dyn Fn(T) -> Level<'a, T>,
+    depth: usize,
+    parts: &mut usize,
+) -> Option<ColumnType> {
+    *parts += 1;
+    if depth > NESTING_MAX || *parts > TYPE_PARTS_MAX {
+        return None;
+    }
+    let mut inner = |part| nested(part, level, depth + 1, parts);
+    Some(match level(of) {
+        Level::Plain(plain) => plain,
+        Level::Array(element) => ColumnType::Array(inner(element)?.into()),
+        Level::Map(key, value) => ColumnType::Map(key.into(), inner(value)?.into()),
+        Level::Row(fields) if fields.is_empty() => ColumnType::Text,
+        Level::Row(fields) => {
+            let fields = fields
+                .into_iter()
+                .map(|(name, it)| Some((name.clone(), inner(it)?)));
+            ColumnType::Row(fields.collect::<Option<_>>()?)
+        }
+    })
 }
 
 fn of_avro(schema: &avro::Schema, is_debezium: bool) -> Option<Vec<Field>> {
@@ -132,7 +177,7 @@ fn of_avro(schema: &avro::Schema, is_debezium: bool) -> Option<Vec<Field>> {
             .filter(|json| is_plain && json != "null");
         Field {
             name: field.name.clone(),
-            column_type: avro_type(avro),
+            column_type: column_type(avro, &|it| avro_level(schema, it)),
             fallback: Fallback {
                 aliases: field.aliases.clone(),
                 default,
@@ -140,6 +185,22 @@ fn of_avro(schema: &avro::Schema, is_debezium: bool) -> Option<Vec<Field>> {
         }
     });
     Some(fields.collect())
+}
+
+fn avro_level<'a>(schema: &'a avro::Schema, avro: &'a avro::Type) -> Level<'a, &'a avro::Type> {
+    let part = |id| without_null(schema, id);
+    match &avro.kind {
+        avro::Kind::Array(element) => Level::Array(part(*element)),
+        avro::Kind::Map(value) => Level::Map(ColumnType::Text, part(*value)),
+        avro::Kind::Record(record) if Meaning::of_avro(avro).is_none() => Level::Row(
+            record
+                .fields
+                .iter()
+                .map(|it| (&it.name, part(it.type_id)))
+                .collect(),
+        ),
+        _ => Level::Plain(avro_type(avro)),
+    }
 }
 
 fn avro_type(avro: &avro::Type) -> ColumnType {
@@ -165,7 +226,7 @@ fn of_json(document: &Value) -> Option<Vec<Field>> {
     let properties = follow(document, document)["properties"].as_object()?;
     let fields = properties.iter().map(|(name, property)| Field {
         name: name.clone(),
-        column_type: json_type(document, follow(document, property)),
+        column_type: column_type(property, &|it| json_level(document, follow(document, it))),
         fallback: Fallback::default(),
     });
     Some(fields.collect())
@@ -177,7 +238,7 @@ fn follow<'a>(document: &'a Value, schema: &'a Value) -> &'a Value {
     target().unwrap_or(schema)
 }
 
-fn json_type(document: &Value, property: &Value) -> ColumnType {
+fn json_level<'a>(document: &'a Value, property: &'a Value) -> Level<'a, &'a Value> {
     /// The only choice besides null.
     fn only(choices: &Value) -> Option<&Value> {
         let choices = choices.as_array()?.iter();
@@ -187,31 +248,62 @@ fn json_type(document: &Value, property: &Value) -> ColumnType {
     let choice = only(&property["oneOf"]).or(only(&property["anyOf"]));
     let property = choice.map_or(property, |choice| follow(document, choice));
     let name = only(&property["type"]).unwrap_or(&property["type"]);
-    match (name.as_str(), property["format"].as_str()) {
+    let (items, others) = (&property["items"], &property["additionalProperties"]);
+    Level::Plain(match (name.as_str(), property["format"].as_str()) {
+        (Some("array"), _) if items.is_object() && property["prefixItems"].is_null() => {
+            return Level::Array(items);
+        }
+        (Some("object"), _) => match (property["properties"].as_object(), others.is_object()) {
+            (Some(fields), false) => return Level::Row(fields.iter().collect()),
+            (None, true) => return Level::Map(ColumnType::Text, others),
+            _ => ColumnType::Text,
+        },
         (Some("boolean"), _) => ColumnType::Boolean,
         (Some("integer"), _) => ColumnType::BigInt,
         (Some("number"), _) => ColumnType::Double,
         (Some("string"), Some("date-time")) => ColumnType::Timestamp,
         (Some("string"), Some("date")) => ColumnType::Date,
         _ => ColumnType::Text,
-    }
+    })
 }
 
 fn of_protobuf(schema: &protobuf::Schema) -> Option<Vec<Field>> {
     let message = &schema[schema.first_message().ok()?];
     let fields = message.fields.iter().map(|field| Field {
         name: field.name.clone(),
-        column_type: protobuf_type(schema, field).unwrap_or(ColumnType::Text),
+        column_type: column_type((field, false), &|it| protobuf_level(schema, it)),
         fallback: Fallback::default(),
     });
     Some(fields.collect())
+}
+
+/// A repeated field also stands for one of its elements.
+fn protobuf_level<'a>(
+    schema: &'a protobuf::Schema,
+    (field, is_element): (&'a proto::Field, bool),
+) -> Level<'a, (&'a proto::Field, bool)> {
+    let message = match field.kind {
+        proto::Type::Message(id) => Some((&schema[id].role, &schema[id].fields[..])),
+        _ => None,
+    };
+    match message {
+        Some((Role::MapEntry, [key, value])) => {
+            let key = protobuf_type(schema, key)
+                .filter(|it| matches!(it, ColumnType::Int | ColumnType::BigInt));
+            Level::Map(key.unwrap_or(ColumnType::Text), (value, false))
+        }
+        _ if field.label == Label::Repeated && !is_element => Level::Array((field, true)),
+        Some((Role::Plain, fields)) => {
+            Level::Row(fields.iter().map(|it| (&it.name, (it, false))).collect())
+        }
+        _ => Level::Plain(protobuf_type(schema, field).unwrap_or(ColumnType::Text)),
+    }
 }
 
 fn protobuf_type(schema: &protobuf::Schema, field: &proto::Field) -> Option<ColumnType> {
     use proto::Type;
     let param = |name| field.params.get(name)?.parse().ok();
     Some(match field.kind {
-        _ if field.label == Label::Repeated => return None,
         Type::Bool => ColumnType::Boolean,
         Type::Int32 | Type::Sint32 | Type::Sfixed32 => ColumnType::Int,
         Type::Int64 | Type::Sint64 | Type::Sfixed64 | Type::Uint32 | Type::Fixed32 => {

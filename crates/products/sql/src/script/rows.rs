@@ -48,8 +48,8 @@ impl Script {
 
 impl ColumnType {
     /// The JSON that a column of this type has for `json`. `None` if the value doesn't fit. Example: `12.50` for `12.5`.
-    pub fn normalize(self, json: &str) -> Option<String> {
-        let cell = cell(self, TimestampUnit::Milliseconds, json)?;
+    pub fn normalize(&self, json: &str) -> Option<String> {
+        let cell = cell(self.clone(), TimestampUnit::Milliseconds, json)?;
         texts(&cell).ok()?.pop()?.into_values().next()
     }
 }

@@ -13,6 +13,7 @@ use mainstem_plugin::{BadRecord, Datum, Field, Kind, Record, Schema, Value, logi
 use mainstem_sinks::{Cell, Changes};
 
 use crate::schema::{ColumnType, SYSTEM_COLUMNS, TopicSchema};
+use crate::shape::{elements, key_text};
 
 /// The column of a history that marks deleted rows.
 pub(super) const DELETED: &str = "_deleted";
@@ -43,12 +44,14 @@ pub(super) struct Records {
 impl Records {
     pub(super) fn new(table: &str, rows: &TopicSchema, form: Form, is_history: bool) -> Self {
         let declared = rows.columns.iter();
-        let mut columns: Vec<_> = declared.map(|it| (&*it.name, it.column_type)).collect();
+        let mut columns: Vec<_> = declared
+            .map(|it| (&*it.name, it.column_type.clone()))
+            .collect();
         if is_history {
             columns.extend(SYSTEM_COLUMNS);
         }
-        let field = |&(name, column_type): &(&str, ColumnType)| {
-            Field::new(name, schema(column_type, form).optional())
+        let field = |(name, column_type): &(&str, ColumnType)| {
+            Field::new(*name, schema(column_type, form).optional())
         };
         let primary_key = match is_history {
             true => Vec::new(),
@@ -61,7 +64,7 @@ impl Records {
             table: table.into(),
             form,
             is_history,
-            columns: columns.iter().map(|(_, it)| *it).collect(),
+            columns: columns.iter().map(|(_, it)| it.clone()).collect(),
             primary_key,
             key: Schema::new(Kind::Struct(key)).into(),
             value: Schema::new(Kind::Struct(fields)).named("Row").into(),
@@ -70,7 +73,7 @@ impl Records {
 
     /// A row of the decoder, as a record without an origin.
     pub(super) fn record(&self, changes: &Changes, row: usize) -> Result<Record, BadRecord> {
-        let cell = |at| value(changes.rows.column(at), row, self.columns[at], self.form);
+        let cell = |at: usize| value(changes.rows.column(at), row, &self.columns[at], self.form);
         let is_deleted = changes.deleted.value(row);
         let mut record = Record {
             topic: self.table.clone(),
@@ -97,14 +100,26 @@ impl Records {
     }
 }
 
-fn schema(column_type: ColumnType, form: Form) -> Schema {
+fn schema(column_type: &ColumnType, form: Form) -> Schema {
+    let part = |of: &ColumnType| schema(of, form).optional();
     match (column_type, form) {
+        (ColumnType::Array(element), _) => Schema::new(Kind::Array(part(element).into())),
+        (ColumnType::Map(_, value), _) => Schema::new(Kind::Map(
+            Schema::new(Kind::String).into(),
+            part(value).into(),
+        )),
+        (ColumnType::Row(fields), _) => {
+            let fields = fields
+                .iter()
+                .map(|(name, of)| Field::new(name.as_str(), part(of)));
+            Schema::new(Kind::Struct(fields.collect()))
+        }
         (ColumnType::Boolean, _) => Schema::new(Kind::Boolean),
         (ColumnType::Int, _) => Schema::new(Kind::Int32),
         (ColumnType::BigInt, _) => Schema::new(Kind::Int64),
         (ColumnType::Double, _) => Schema::new(Kind::Float64),
         (ColumnType::Decimal(precision, scale), _) => {
-            Schema::decimal(scale.into()).with_parameter(PRECISION, precision.to_string())
+            Schema::decimal((*scale).into()).with_parameter(PRECISION, precision.to_string())
         }
         (ColumnType::Text, _) => Schema::new(Kind::String),
         // Connect's own timestamp has only milliseconds.
@@ -119,7 +134,7 @@ fn schema(column_type: ColumnType, form: Form) -> Schema {
     }
 }
 
-fn value(column: &dyn Array, row: usize, column_type: ColumnType, form: Form) -> Value {
+fn value(column: &dyn Array, row: usize, column_type: &ColumnType, form: Form) -> Value {
     if column.is_null(row) {
         return Value::Null;
     }
@@ -128,6 +143,33 @@ fn value(column: &dyn Array, row: usize, column_type: ColumnType, form: Form) ->
         Form::Text | Form::Line => Value::String(cell.to_string()),
     };
     match column_type {
+        ColumnType::Array(of) => {
+            let lists = column.as_list::<i32>();
+            Value::Array(
+                elements(lists, row)
+                    .map(|at| value(lists.values(), at, of, form))
+                    .collect(),
+            )
+        }
+        ColumnType::Map(_, of) => {
+            let maps = column.as_list::<i32>();
+            let parts = maps.values().as_struct().columns();
+            let entry = |at| {
+                (
+                    Value::String(key_text(&parts[0], at)),
+                    value(&parts[1], at, of, form),
+                )
+            };
+            Value::Map(elements(maps, row).map(entry).collect())
+        }
+        ColumnType::Row(fields) => {
+            let fields = column.as_struct().columns().iter().zip(fields);
+            Value::Struct(
+                fields
+                    .map(|(field, (_, of))| value(field, row, of, form))
+                    .collect(),
+            )
+        }
         ColumnType::Boolean => Value::Boolean(column.as_boolean().value(row)),
         ColumnType::Int => Value::Int(column.as_primitive::<Int32Type>().value(row).into()),
         ColumnType::BigInt => Value::Int(column.as_primitive::<Int64Type>().value(row)),

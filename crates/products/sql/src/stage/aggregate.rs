@@ -34,6 +34,7 @@ impl Call {
             Function::Average { .. } => "avg",
             Function::Min => "min",
             Function::Max => "max",
+            Function::Sketch => "approx_distinct",
         };
         let call = format!("{function}({})", name(self.argument).unwrap_or("*"));
         match name(self.filter) {
@@ -207,7 +208,7 @@ impl Aggregate {
             let column = rows.column(at);
             let argument = match (call.function, column.data_type()) {
                 (Function::Count, _) => Argument::Present(column.clone()),
-                (Function::Min | Function::Max, _) => {
+                (Function::Min | Function::Max | Function::Sketch, _) => {
                     Argument::Ordered(RowWriter::new([column])?, column.clone())
                 }
                 (_, DataType::Float64) => {
@@ -275,6 +276,13 @@ impl Aggregate {
                         *count += weight;
                         sum.add(value, weight);
                     }
+                }
+                (Total::Sketch(sketch), Argument::Ordered(values, column))
+                    if column.is_valid(row) =>
+                {
+                    let mut value = Vec::new();
+                    values.write(row, &mut value);
+                    sketch.add(&value);
                 }
                 (Total::Best(best), Argument::Ordered(values, column)) if column.is_valid(row) => {
                     let mut value = Vec::new();

@@ -12,6 +12,7 @@ mod lookup;
 mod moving;
 mod rows;
 mod run;
+mod sketch;
 mod store;
 mod sums;
 mod tickets;

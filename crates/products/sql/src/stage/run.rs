@@ -16,7 +16,7 @@ use futures::StreamExt;
 use mainstem_stdx::lock;
 
 use crate::limits::RESULT_BYTES;
-use crate::memory::{Budget, check_cancelled};
+use crate::memory::{Budget, check_cancelled, column_bytes};
 use crate::now::run_now;
 
 /// True if a plan failed because of its limits, not because of a row.
@@ -27,6 +27,10 @@ pub(super) fn is_exhausted(error: &DataFusionError) -> bool {
 /// Bytes of the cells of a batch.
 pub(super) fn size(batch: &RecordBatch) -> usize {
     let columns = batch.columns().iter().map(|column| {
+        // Arrow counts the elements of all lists for a slice of them.
+        if column.data_type().is_nested() {
+            return column_bytes(column);
+        }
         let size = column.to_data().get_slice_memory_size();
         size.unwrap_or_else(|_| column.get_array_memory_size())
     });

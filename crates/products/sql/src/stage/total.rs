@@ -1,7 +1,8 @@
-//! Partial results of aggregates. Each can take back a value exactly, so a group's rows needn't be stored.
+//! Partial results of aggregates. Each but the sketch can take back a value exactly, so a group's rows needn't be stored.
 
 use datafusion::arrow::datatypes::DataType;
 
+use super::sketch::Sketch;
 use super::sums::{Real, Whole, read_i64};
 use crate::codec::{self, Corrupt, Kind};
 use crate::meaning::digits::{UNITS_MIN, note_loss};
@@ -17,6 +18,8 @@ pub(crate) enum Function {
     },
     Min,
     Max,
+    /// `approx_distinct`
+    Sketch,
 }
 
 /// The layout of a state has this text.
@@ -28,6 +31,7 @@ impl std::fmt::Debug for Function {
             Self::Average { .. } => "Average",
             Self::Min => "Min",
             Self::Max => "Max",
+            Self::Sketch => "Sketch",
         })
     }
 }
@@ -47,12 +51,14 @@ pub(super) enum Total {
     },
     /// The smallest value as bytes. For `max`, the bytes are inverted.
     Best(Option<Vec<u8>>),
+    Sketch(Sketch),
 }
 
 impl Total {
     pub(super) fn new(function: Function, argument: Option<Kind>) -> Self {
         match (function, argument) {
             (Function::Count, _) => Self::Count(0),
+            (Function::Sketch, _) => Self::Sketch(Sketch::Hashes(Vec::new())),
             (Function::Min | Function::Max, _) => Self::Best(None),
             (_, Some(Kind::Double)) => Self::Real {
                 count: 0,
@@ -71,6 +77,7 @@ impl Total {
             Self::Count(count) => read_i64(count, bytes),
             Self::Exact { count, sum } => sum.read(read_i64(count, bytes)?),
             Self::Real { count, sum } => sum.read(read_i64(count, bytes)?),
+            Self::Sketch(sketch) => sketch.read(bytes),
             Self::Best(best) => {
                 let (length, rest) = codec::read_integer(bytes)?;
                 let Ok(length) = usize::try_from(length) else {
@@ -95,6 +102,7 @@ impl Total {
                 codec::write_integer((*count).into(), out);
                 sum.write(out);
             }
+            Self::Sketch(sketch) => sketch.write(out),
             Self::Best(None) => codec::write_integer(-1, out),
             Self::Best(Some(value)) => {
                 codec::write_integer(value.len() as i128, out);
@@ -114,6 +122,7 @@ impl Total {
             "the result is out of range; cast the argument to a DECIMAL with more digits";
         match self {
             Self::Count(count) => codec::write_integer((*count).into(), out),
+            Self::Sketch(sketch) => codec::write_integer(sketch.count(), out),
             Self::Exact { count: 0, .. } | Self::Real { count: 0, .. } | Self::Best(None) => {
                 codec::write_null(out);
             }

@@ -124,9 +124,8 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
     }
     if !is_table && !key.is_empty() {
         let hint = "use CREATE TABLE if a later record replaces an earlier one with the same key";
-        return Err(SqlError::new("a SOURCE has no PRIMARY KEY")
-            .hint(hint)
-            .at(name.place));
+        let error = SqlError::new("a SOURCE has no PRIMARY KEY");
+        return Err(error.hint(hint).at(name.place));
     }
     let mut options = Options::parse(input, name.place)?;
     let topic = options.take("topic");

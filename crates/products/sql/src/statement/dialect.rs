@@ -53,6 +53,13 @@ impl Dialect for Mainstem {
         })
     }
 
+    /// `user` is a usual name of a field. The generic dialect reads it as a function.
+    fn parse_prefix(&self, parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
+        let is_name = parser.peek_keyword(Keyword::USER)
+            && parser.peek_nth_token_ref(1).token != Token::LParen;
+        is_name.then(|| parser.parse_identifier().map(Expr::Identifier))
+    }
+
     /// `#` is the exclusive or, because `^` is the power.
     fn parse_infix(
         &self,

@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Place, SqlError};
 use crate::schema::{Format, TopicSchema};
-pub(crate) use columns::names_column;
+pub(crate) use columns::{hide_system_columns, names_column, names_system_column};
 pub(crate) use create::missing_columns;
 pub(crate) use inline::inline;
 use input::Input;

@@ -8,10 +8,73 @@ use datafusion::sql::sqlparser::ast::{
 
 use super::input::Input;
 use crate::error::SqlError;
-use crate::schema::ColumnType;
+use crate::limits::NESTING_MAX;
+use crate::schema::{ColumnType, TypeError};
 
 /// The type of a declared column.
 pub(super) fn column_type(input: &mut Input<'_>) -> Result<ColumnType, SqlError> {
+    let (place, mut is_closed) = (input.place(), false);
+    let parsed = nested(input, 0, &mut is_closed)?;
+    if is_closed {
+        return Err(SqlError::new("the type has one \">\" too many").at(place));
+    }
+    parsed
+        .check()
+        .map_err(|error| SqlError::new(error.to_string()).at(place))?;
+    Ok(parsed)
+}
+
+/// Sets `is_closed` after `>>`, which is one token, and also ends the type around this one.
+fn nested(
+    input: &mut Input<'_>,
+    depth: usize,
+    is_closed: &mut bool,
+) -> Result<ColumnType, SqlError> {
+    if depth > NESTING_MAX {
+        return Err(SqlError::new(TypeError::Depth.to_string()).at(input.place()));
+    }
+    let Some(word) = ["ARRAY", "MAP", "ROW", "STRUCT"]
+        .into_iter()
+        .find(|word| input.take(word))
+    else {
+        return plain(input);
+    };
+    let is_round = input.take("(");
+    if !is_round {
+        input.expect("<").map_err(|error| {
+            error.hint("for example: ARRAY<ROW<sku TEXT, qty INT>> or MAP<TEXT, INT>")
+        })?;
+    }
+    let mut parsed = match word {
+        "ARRAY" => ColumnType::Array(nested(input, depth + 1, is_closed)?.into()),
+        "MAP" => {
+            let key = plain(input)?;
+            input.expect(",")?;
+            ColumnType::Map(key.into(), nested(input, depth + 1, is_closed)?.into())
+        }
+        _ => {
+            let mut fields = Vec::new();
+            while fields.is_empty() || (!*is_closed && input.take(",")) {
+                fields.push((input.name()?.text, nested(input, depth + 1, is_closed)?));
+            }
+            ColumnType::Row(fields)
+        }
+    };
+    match (is_round, std::mem::take(is_closed)) {
+        (true, true) => return Err(SqlError::new("a \">\" can't close a \"(\"").at(input.place())),
+        (true, false) => input.expect(")")?,
+        (false, true) => {}
+        (false, false) if input.take(">>") => *is_closed = true,
+        (false, false) => input.expect(">")?,
+    }
+    if !*is_closed && input.take("[") {
+        input.expect("]")?;
+        parsed = ColumnType::Array(parsed.into());
+    }
+    Ok(parsed)
+}
+
+fn plain(input: &mut Input<'_>) -> Result<ColumnType, SqlError> {
     let place = input.place();
     let parsed = input.parser.parse_data_type();
     let parsed = parsed.map_err(|_| input.unexpected("a type such as BIGINT"))?;
@@ -27,7 +90,7 @@ pub(super) fn column_type(input: &mut Input<'_>) -> Result<ColumnType, SqlError>
             DataType::Decimal(_) | DataType::Numeric(_) | DataType::Dec(_) => {
                 "use DECIMAL(p,s) with 0 <= s <= p <= 38, or TEXT"
             }
-            _ => "types: BOOLEAN, INT, BIGINT, DOUBLE, DECIMAL(p,s), TEXT, TIMESTAMP, DATE",
+            _ => "types: BOOLEAN, INT, BIGINT, DOUBLE, DECIMAL(p,s), TEXT, TIMESTAMP, DATE, ARRAY<type>, ROW<name type, ...>, MAP<TEXT, type>",
         };
         let error = SqlError::new(format!("type {parsed} isn't supported"));
         error.hint(hint).at(place)
@@ -44,8 +107,8 @@ fn meaning(written: &DataType) -> Option<ColumnType> {
         Sql::Real | Sql::Float(_) | Sql::Float4 | Sql::Float8 => ColumnType::Double,
         Sql::Double(ExactNumberInfo::None) | Sql::DoublePrecision => ColumnType::Double,
         Sql::Decimal(digits) | Sql::Numeric(digits) | Sql::Dec(digits) => match *digits {
-            // PostgreSQL has no limit here. Any limit that we chose would drop valid rows.
-            ExactNumberInfo::None => return None,
+            // As in a CAST. PostgreSQL has no limit here, so a record with more digits is reported as broken.
+            ExactNumberInfo::None => ColumnType::Decimal(38, 10),
             ExactNumberInfo::Precision(precision) => ColumnType::decimal(precision, 0)?,
             ExactNumberInfo::PrecisionAndScale(precision, scale) => {
                 ColumnType::decimal(precision, scale)?

@@ -22,6 +22,8 @@ use crate::span;
 use crate::statement::{WindowCall, place};
 pub(crate) use bound::{Bound, Part};
 
+/// The start of a row's window, before it gets its name.
+pub(crate) const START: &str = "$start";
 /// The columns that windows add. They replace those of earlier windows.
 const COLUMNS: [&str; 3] = ["window_start", "window_end", "window_time"];
 
@@ -126,7 +128,6 @@ fn with_windows(
     call: WindowCall,
     context: &mut dyn RelationPlannerContext,
 ) -> Result<LogicalPlanBuilder> {
-    const START: &str = "$start";
     let refused =
         |error: SqlError| DataFusionError::External(Box::new(error.at(place(call.name.span))));
     let slide = context.sql_to_expr(call.slide, &DFSchema::empty())?;

@@ -337,15 +337,15 @@ fn a_column_and_a_cast_agree() {
             ColumnType::Timestamp,
         ] {
             let wanted = cast(&StringArray::from(vec![&**text]), &column_type.arrow()).unwrap();
-            if wanted.is_null(0) || (column_type, &**text) == (ColumnType::Double, "-0") {
+            if wanted.is_null(0) || (&column_type, &**text) == (&ColumnType::Double, "-0") {
                 continue;
             }
             let found = convert(
                 Scalar::Text(text.into()),
-                column_type,
+                &column_type,
                 TimestampUnit::Milliseconds,
             );
-            let mut builder = crate::decode::ColumnBuilder::new(column_type);
+            let mut builder = crate::decode::ColumnBuilder::new(&column_type);
             builder.push(&found.unwrap_or_else(|| panic!("{text} as {column_type}")));
             assert_eq!(&builder.finish().unwrap(), &wanted, "{text}");
             compared += 1;
