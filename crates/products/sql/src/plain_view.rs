@@ -13,8 +13,8 @@ use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
 use crate::now::run_now;
 use crate::planner_error::explain;
-use crate::query::{frame, hide_system_columns, names_system_column, planner, quoted};
-use crate::statement::{Emit, Kind, inline, relations};
+use crate::query::{frame, planner, quoted};
+use crate::statement::{Emit, Kind, hide_system_columns, inline, names_system_column, relations};
 
 impl Catalog {
     /// Puts the plain views that a query reads into it. Returns their names, with those of the views that they read.

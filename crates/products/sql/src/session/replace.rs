@@ -77,11 +77,8 @@ impl Session {
             .effects(&cluster, &steps, &inferred.added_to(all.clone()))
             .await?;
         if forced.is_some() && !effects.is_empty() {
-            let message = format!(
-                "replacing {} will:\n  - {}",
-                name.text,
-                effects.join("\n  - ")
-            );
+            let list = effects.join("\n  - ");
+            let message = format!("replacing {} will:\n  - {list}", name.text);
             let hint = "nothing has changed yet; to confirm, write CREATE OR REPLACE FORCE";
             return Err(SqlError {
                 confirmed: forced.map(Into::into),
@@ -93,13 +90,10 @@ impl Session {
         if let Inputs::Query(query) = inputs {
             self.warnings.extend(cautions(query));
         } else if let Statement::CreateTopic { schema, .. } = &statement {
-            let (registry, exists) = (
-                self.registry(),
-                cluster.find_topic(&schema.topic).await?.is_some(),
-            );
-            self.warnings.extend(
-                retention::will_lose((&cluster, &registry), &name.text, schema, exists).await?,
-            );
+            let exists = cluster.find_topic(&schema.topic).await?.is_some();
+            let registry = self.registry();
+            let loss = retention::will_lose((&cluster, &registry), &name.text, schema, exists);
+            self.warnings.extend(loss.await?);
         }
         Ok(Some(Outcome::Done(done)))
     }

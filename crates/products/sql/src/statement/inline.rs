@@ -6,9 +6,11 @@ use datafusion::sql::sqlparser::ast::{ObjectName, Query, visit_relations_mut};
 
 use super::dialect::Mainstem;
 use super::input::{Input, check_size};
-use super::{Statement, generated, normal, relations, statement};
+use super::{
+    Statement, generated, hide_system_columns, names_system_column, normal, relations, statement,
+};
 use crate::error::SqlError;
-use crate::query::{hide_system_columns, names_system_column, quoted};
+use crate::schema::quoted;
 
 /// `views` are names and `CREATE VIEW` statements, each after those that it reads.
 pub(crate) fn inline(query: &mut Query, views: &[(&str, &str)]) -> Result<(), SqlError> {
