@@ -65,7 +65,7 @@ pub(crate) use security::{
 };
 pub(crate) use server::{LogFormat, ServerOptions};
 #[cfg(feature = "products")]
-pub(crate) use sql::{SqlOptions, WorkerOptions};
+pub(crate) use sql::{ResultFormat, SqlOptions, WorkerOptions};
 pub(crate) use topic::{TopicCommand, retention_ms};
 pub(crate) use txn::{HangingOptions, ListOptions, TransactionState, TxnCommand};
 pub(crate) use verify::VerifyOptions;
@@ -144,6 +144,10 @@ pub(crate) struct Global {
     /// True if the command can connect to something. [`parsed`] fills this.
     #[arg(skip)]
     pub(crate) connects: bool,
+    /// How results are written, if not as text or JSON. `sql --format` fills this.
+    #[cfg(feature = "products")]
+    #[arg(skip)]
+    pub(crate) file_format: Option<mainstem_sql::export::FileFormat>,
     /// Empty until [`Self::load_security`] has run.
     #[arg(skip)]
     pub(crate) profile: Profile,
@@ -175,7 +179,7 @@ pub(crate) enum Command {
     /// Create, list, describe, change and delete topics.
     #[command(subcommand)]
     Topic(TopicCommand),
-    /// Send records from standard input.
+    /// Send records from files or standard input.
     Produce(ProduceOptions),
     /// Print records.
     Consume(ConsumeOptions),

@@ -2,15 +2,26 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use mainstem_monitor::Unit;
 use mainstem_monitor::alerts::parse_quantity;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum ResultFormat {
+    /// With a header. NULL is an empty cell, and empty text is "".
+    Csv,
+    /// One object per line, as with --json.
+    Json,
+    /// One result, with its types.
+    Parquet,
+}
 
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem sql
   mainstem sql -e \"CREATE SOURCE o (id BIGINT, amount BIGINT) WITH (topic='orders'); SELECT sum(amount) FROM o\"
-  mainstem sql report.sql --json")]
+  mainstem sql report.sql --json
+  mainstem sql report.sql --format csv > report.csv")]
 pub(crate) struct SqlOptions {
     /// Files with statements, run in order. Without files and -e: a shell, or statements from standard input.
     #[arg(value_name = "FILE")]
@@ -26,6 +37,12 @@ pub(crate) struct SqlOptions {
     /// Wait until views and sinks have processed everything that exists now: before each query that reads them, and at the end.
     #[arg(long)]
     pub(crate) wait: bool,
+    /// Write results in this format. Without it: a table on a terminal, and lines with tabs in a pipe.
+    #[arg(long)]
+    pub(crate) format: Option<ResultFormat>,
+    /// Keep text such as =1+1 unchanged. Without it, a ' in front stops spreadsheets from running it (csv).
+    #[arg(long)]
+    pub(crate) raw: bool,
     /// Let the node with this console run the statements. Users who aren't admins need it, unless --command-config names the console.
     #[arg(long, value_name = "URL", help_heading = super::CONNECTION)]
     pub(crate) console_url: Option<String>,

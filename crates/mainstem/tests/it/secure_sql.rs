@@ -38,6 +38,9 @@ fn the_node_runs_the_statements_of_a_user() {
     assert_eq!(out(&file, "SHOW TOPICS"), "orders\t1\torders\n");
     let json = out(&format!("{file} --json"), "SELECT n, 'a' AS a FROM orders");
     assert_eq!(json, "{\"n\":7,\"a\":\"a\"}\n");
+    let csv = format!("{file} --format csv");
+    assert_eq!(out(&csv, "SELECT n FROM orders"), "n\n7\n");
+    fails(sql(&csv, "SELECT * FROM secret"), 1, &["there is no"]);
     fails(
         sql(&file, "SELECT * FROM secret"),
         1,

@@ -8,6 +8,7 @@ use mainstem_sql::arrow::datatypes::Schema;
 use mainstem_sql::arrow::error::ArrowError;
 use serde_json::Value;
 
+use super::file::File;
 use crate::cli::Global;
 use crate::failure::Failure;
 use crate::output::{aligned, heading};
@@ -32,17 +33,19 @@ pub(super) struct Printer {
     /// True for columns with numbers, which are aligned to the right.
     numbers: Vec<bool>,
     is_listing: bool,
+    /// With `--format`, this takes the batches.
+    file: Option<File>,
 }
 
 impl Printer {
     pub(super) fn new(global: &Global, schema: &Schema) -> Self {
         let fields = schema.fields().iter();
         let numbers = fields.clone().map(|field| field.data_type().is_numeric());
-        Self::of(
-            global,
-            fields.map(|field| field.name().clone()).collect(),
-            numbers.collect(),
-        )
+        let names = fields.map(|field| field.name().clone());
+        Self {
+            file: global.file_format.map(|format| File::new(format, schema)),
+            ..Self::of(global, names.collect(), numbers.collect())
+        }
     }
 
     pub(super) fn of(global: &Global, names: Vec<String>, numbers: Vec<bool>) -> Self {
@@ -57,6 +60,7 @@ impl Printer {
             rows: Vec::new(),
             numbers,
             is_listing: false,
+            file: None,
         }
     }
 
@@ -69,6 +73,9 @@ impl Printer {
     }
 
     pub(super) fn batch(&mut self, batch: &RecordBatch) -> Result<(), Failure> {
+        if let Some(file) = &mut self.file {
+            return file.batch(batch);
+        }
         let cells = Cells::new(batch).map_err(|error| Failure::no(error.to_string()))?;
         let failed = |error: ArrowError| Failure::no(error.to_string());
         let mut out = stdout();
@@ -114,6 +121,19 @@ impl Printer {
     }
 
     pub(super) fn finish(mut self) -> Result<(), Failure> {
+        if let Some(file) = self.file.take() {
+            return file.finish();
+        }
+        self.flush()
+    }
+
+    /// True if the columns look like those of `EMIT CHANGES`.
+    pub(super) fn has_changes(&self) -> bool {
+        (self.names.first()).is_some_and(|name| name.trim_start_matches('_') == "op")
+    }
+
+    /// Ends the current table, so that its rows don't wait for later ones.
+    pub(super) fn flush(&mut self) -> Result<(), Failure> {
         if self.form == Form::Table && !self.rows.is_empty() {
             let table = self.table();
             writeln!(stdout(), "{table}")?;
