@@ -1,25 +1,34 @@
-//! Converts standard input to records. The input has lines, JSON values or CSV rows.
+//! Converts a file or standard input to records. The input has lines, JSON values, or rows of CSV, Parquet or Avro.
 //!
 //! [`split`] cuts the input into pieces, on a thread that may block. A [`Converter`] converts them to records and never blocks.
 //! Invariant: a line or row never uses more memory than its limit.
 
+#[cfg(feature = "products")]
+mod avro;
+#[cfg(feature = "products")]
+mod columnar;
 mod header;
 mod json;
 mod lines;
 mod numbers;
 mod open;
 mod pieces;
+mod recognise;
 mod rows;
 mod survey;
 mod table;
 mod values;
 mod window;
 
+use std::fs::File;
 use std::io::{BufReader, Read};
+use std::path::Path;
 
 use crate::cli::{InputFormat, ProduceOptions};
 use crate::failure::Failure;
-use crate::limits::READ_BYTES;
+use crate::limits::{READ_BYTES, RECOGNISED_LINES};
+use open::{Input, Opened};
+use pieces::Take;
 
 pub(crate) use pieces::{Piece, SplitError};
 
@@ -39,30 +48,106 @@ pub(crate) struct Output {
     pub(crate) warnings: Vec<String>,
 }
 
-/// Calls `take` with each piece until the input ends or `take` returns false. No piece is longer than `limit` bytes.
+/// Where an input comes from.
+#[derive(Clone, Copy)]
+pub(crate) struct Origin<'a> {
+    pub(crate) path: Option<&'a Path>,
+    /// The same bytes, if they can be read in any order.
+    pub(crate) file: Option<&'a File>,
+    /// A reader of `file` reports how many rows it has read, and how many there are.
+    #[cfg_attr(
+        not(feature = "products"),
+        expect(dead_code, reason = "only Parquet needs it")
+    )]
+    pub(crate) on_progress: &'a dyn Fn(u64, u64),
+}
+
+/// Calls `take` with each piece until the input ends or `take` returns false. No piece of text is longer than `limit` bytes.
 pub(crate) fn split(
     options: &ProduceOptions,
     limit: usize,
     input: impl Read,
+    mut origin: Origin<'_>,
     mut take: impl FnMut(Piece) -> bool,
 ) -> Result<(), SplitError> {
-    let input: open::Input<'_> = match options.raw {
-        true => Box::new(input),
-        false => open::text(options.format, Box::new(input), &mut take)?,
+    let mut input: Input<'_> = Box::new(input);
+    let mut known = recognise::by_options(options).or_else(|| recognise::by_name(origin.path?));
+    if !options.raw {
+        let opened = Opened::new(input)?;
+        origin.file = origin.file.filter(|_| !opened.was_packed);
+        input = match recognise::by_signature(&opened.start) {
+            Some(found) => {
+                if let Some(given) = options.format.filter(|given| *given != found) {
+                    let message = format!("the input is {}, not {}", found.name(), given.name());
+                    return Err(Failure::with_hint(message, "leave out --format").into());
+                }
+                known = Some(found);
+                opened.whole()
+            }
+            None => {
+                let text = open::text(known, opened, &mut take)?;
+                if let Some(named @ (InputFormat::Parquet | InputFormat::Avro)) = known {
+                    let message =
+                        format!("the input doesn't start like a file of {}", named.name());
+                    return Err(Failure::with_hint(
+                        message,
+                        "check that it is complete, or name its format with --format",
+                    )
+                    .into());
+                }
+                text
+            }
+        };
+    }
+    let (format, input) = match known {
+        Some(format) => (format, input),
+        None => {
+            let text = Opened::peek(input, RECOGNISED_LINES)?;
+            (recognise::by_text(options, &text.start), text.whole())
+        }
     };
-    match options.format {
+    let take: Take<'_> = &mut take;
+    let is_guess = known.is_none();
+    match format {
+        _ if !take(Piece::Format { format, is_guess }) => Ok(()),
         InputFormat::Lines => {
             let input = BufReader::with_capacity(READ_BYTES, input);
-            lines::split(input, limit, options.raw, &mut take)
+            lines::split(input, limit, options.raw, take)
         }
         InputFormat::Json => {
             let window = window::Window::new(input);
-            values::Values { window, limit }.split(&mut take)
+            values::Values { window, limit }.split(take)
         }
-        InputFormat::Csv => {
-            rows::Rows::new(window::Window::new(input), limit).split(options, &mut take)
+        InputFormat::Csv | InputFormat::Tsv => {
+            let is_tsv = format == InputFormat::Tsv;
+            rows::Rows::new(window::Window::new(input), limit, is_tsv).split(options, take)
         }
+        InputFormat::Parquet | InputFormat::Avro => split_binary(format, input, origin, take),
     }
+}
+
+#[cfg(feature = "products")]
+fn split_binary(
+    format: InputFormat,
+    input: Input<'_>,
+    origin: Origin<'_>,
+    take: Take<'_>,
+) -> Result<(), SplitError> {
+    match format {
+        InputFormat::Parquet => columnar::split(input, origin, take),
+        _ => avro::split(input, take),
+    }
+}
+
+#[cfg(not(feature = "products"))]
+fn split_binary(
+    format: InputFormat,
+    _: Input<'_>,
+    _: Origin<'_>,
+    _: Take<'_>,
+) -> Result<(), SplitError> {
+    let message = format!("this build can't read {}", format.name());
+    Err(Failure::with_hint(message, "use a build with the feature \"products\"").into())
 }
 
 enum Format {
@@ -72,28 +157,49 @@ enum Format {
 }
 
 /// Converts pieces to records.
-pub(crate) struct Converter {
+pub(crate) struct Converter<'a> {
+    options: &'a ProduceOptions,
+    pub(crate) input: InputFormat,
     format: Format,
     fixed_key: Option<Vec<u8>>,
 }
 
-impl Converter {
-    /// Fails if an option has no effect with this format.
-    pub(crate) fn new(options: &ProduceOptions) -> Result<Self, Failure> {
-        check(options)?;
-        let format = match options.format {
-            InputFormat::Lines => Format::Lines(lines::Lines::new(options)),
-            InputFormat::Json => Format::Json(json::Json::new(options.key.clone())),
-            InputFormat::Csv => Format::Csv(Box::new(table::Table::new(options)?)),
+impl<'a> Converter<'a> {
+    /// Fails if an option has no effect with the format, as far as the options tell it.
+    pub(crate) fn new(options: &'a ProduceOptions) -> Result<Self, Failure> {
+        let mut converter = Self {
+            options,
+            input: InputFormat::Lines,
+            format: Format::Lines(lines::Lines::new(options)),
+            fixed_key: options.fixed_key.clone().map(String::into_bytes),
         };
-        let fixed_key = options.fixed_key.clone().map(String::into_bytes);
-        Ok(Self { format, fixed_key })
+        if let Some(input) = recognise::by_options(options) {
+            converter.set_format(input)?;
+        }
+        Ok(converter)
+    }
+
+    fn set_format(&mut self, input: InputFormat) -> Result<(), Failure> {
+        let options = self.options;
+        check(options, input)?;
+        self.input = input;
+        self.format = match input {
+            InputFormat::Lines => Format::Lines(lines::Lines::new(options)),
+            InputFormat::Json | InputFormat::Parquet | InputFormat::Avro => {
+                Format::Json(json::Json::new(options.key.clone()))
+            }
+            InputFormat::Csv | InputFormat::Tsv => {
+                Format::Csv(Box::new(table::Table::new(options)?))
+            }
+        };
+        Ok(())
     }
 
     /// Adds the records of the next piece to `out`.
     pub(crate) fn take(&mut self, piece: Piece, out: &mut Output) -> Result<(), Failure> {
         let before = out.records.len();
         match (&mut self.format, piece) {
+            (_, Piece::Format { format, .. }) => self.set_format(format)?,
             (_, Piece::Warning(text)) => out.warnings.push(text),
             (Format::Csv(table), Piece::Row { line, cells }) => table.take(line, cells, out)?,
             (Format::Lines(lines), Piece::Line { line, bytes }) => {
@@ -146,56 +252,43 @@ impl Converter {
 }
 
 /// Rejects options that have no effect with this format. Otherwise, the records would differ from what the user expects.
-fn check(options: &ProduceOptions) -> Result<(), Failure> {
-    use InputFormat::{Csv, Json, Lines};
+fn check(options: &ProduceOptions, format: InputFormat) -> Result<(), Failure> {
+    use InputFormat::{Csv, Lines, Tsv};
     let for_fields = "for lines use --key-separator TEXT, or --fixed-key TEXT for one key";
-    let for_columns = "add --format csv";
+    let for_columns = match format {
+        Lines => "add --format csv",
+        _ => "it is for csv and tsv: leave it out",
+    };
+    let lines = (format == Lines, "leave it out");
+    let cells = (matches!(format, Csv | Tsv), for_columns);
     let rules = [
         (
             options.key_separator.is_some(),
             "--key-separator",
-            &[Lines][..],
-            "name the field that holds the key: --key FIELD",
+            (
+                format == Lines,
+                "name the field that holds the key: --key FIELD",
+            ),
         ),
-        (options.tombstones, "--tombstones", &[Lines], "leave it out"),
-        (options.key.is_some(), "--key", &[Json, Csv], for_fields),
-        (!options.text.is_empty(), "--text", &[Csv], for_columns),
-        (!options.number.is_empty(), "--number", &[Csv], for_columns),
-        (!options.null.is_empty(), "--null", &[Csv], for_columns),
+        (options.tombstones, "--tombstones", lines),
         (
-            options.delimiter.is_some(),
-            "--delimiter",
-            &[Csv],
-            for_columns,
+            options.key.is_some(),
+            "--key",
+            (format != Lines, for_fields),
         ),
-        (
-            !options.columns.is_empty(),
-            "--columns",
-            &[Csv],
-            for_columns,
-        ),
-        (
-            options.skip_lines.is_some(),
-            "--skip-lines",
-            &[Csv],
-            for_columns,
-        ),
-        (
-            options.decimal_comma,
-            "--decimal-comma",
-            &[Csv],
-            for_columns,
-        ),
-        (options.raw, "--raw", &[Lines], "leave it out"),
+        (!options.text.is_empty(), "--text", cells),
+        (!options.number.is_empty(), "--number", cells),
+        (!options.null.is_empty(), "--null", cells),
+        (options.delimiter.is_some(), "--delimiter", cells),
+        (!options.columns.is_empty(), "--columns", cells),
+        (options.skip_lines.is_some(), "--skip-lines", cells),
+        (options.no_quotes, "--no-quotes", cells),
+        (options.decimal_comma, "--decimal-comma", cells),
+        (options.raw, "--raw", lines),
     ];
-    for (is_given, name, formats, hint) in rules {
-        if is_given && !formats.contains(&options.format) {
-            let format = match options.format {
-                Lines => "lines",
-                Json => "json",
-                Csv => "csv",
-            };
-            let message = format!("{name} has no effect with --format {format}");
+    for (is_given, name, (has_effect, hint)) in rules {
+        if is_given && !has_effect {
+            let message = format!("{name} has no effect with --format {}", format.name());
             return Err(Failure::usage(message, hint));
         }
     }

@@ -17,6 +17,21 @@ pub(crate) const SAMPLE_ROWS: usize = 10_000;
 pub(crate) const SAMPLE_BYTES: usize = 8 * 1024 * 1024;
 /// How long rows wait for more rows to decide the types, and a JSON array for the end of the input.
 pub(crate) const SAMPLE_WAIT: Duration = Duration::from_secs(1);
+/// The lines that show the format of a file whose name doesn't, unless more are read with them.
+pub(crate) const RECOGNISED_LINES: usize = 3;
+/// The stack of the thread that reads the input. Schemas and nested values are read recursively.
+pub(crate) const INPUT_STACK_BYTES: usize = 64 * 1024 * 1024;
+/// A block of an Avro file, packed or unpacked.
+#[cfg(feature = "products")]
+pub(crate) const AVRO_BLOCK_BYTES_MAX: u64 = 256 * 1024 * 1024;
+/// Rows of a Parquet file that are decoded together, and about their size.
+#[cfg(feature = "products")]
+pub(crate) const PARQUET_BATCH_ROWS: usize = 256;
+#[cfg(feature = "products")]
+pub(crate) const PARQUET_BATCH_BYTES: usize = 4 * 1024 * 1024;
+/// Levels of a Parquet schema. A list or a map takes two.
+#[cfg(feature = "products")]
+pub(crate) const PARQUET_DEPTH_MAX: usize = 100;
 /// Producers are fetched for this many partitions at a time.
 pub(crate) const PARTITIONS_ASKED: usize = 1_000;
 /// The maximum number of records that `consume --last` sorts in memory.

@@ -1,5 +1,7 @@
 //! The options of `produce` and `consume`. Short options have the same meaning as in kcat.
 
+use std::path::PathBuf;
+
 use clap::{Args, ValueEnum};
 use clap_complete::engine::ArgValueCandidates;
 
@@ -15,6 +17,25 @@ pub(crate) enum InputFormat {
     Json,
     /// Each row after the header becomes a JSON object.
     Csv,
+    /// Like csv, with tabs between the cells.
+    Tsv,
+    /// Each row becomes a JSON object.
+    Parquet,
+    /// Each value of an object container file becomes JSON.
+    Avro,
+}
+
+impl InputFormat {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Lines => "lines",
+            Self::Json => "json",
+            Self::Csv => "csv",
+            Self::Tsv => "tsv",
+            Self::Parquet => "parquet",
+            Self::Avro => "avro",
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -31,7 +52,7 @@ pub(crate) enum CodecName {
     before_help = "Examples:
   echo hello | mainstem produce greetings
   echo 'alice:12' | mainstem produce orders -K : --header source=shop
-  mainstem produce flights --format csv --key tailnum --null NA < flights.csv",
+  mainstem produce flights flights.csv --key tailnum --null NA",
     after_long_help = "Types of CSV columns:
   A column holds numbers if all its values in the first 10,000 rows are numbers (or in
   the rows of the first second, if they come slowly). Else it holds text. Numbers keep
@@ -39,20 +60,24 @@ pub(crate) enum CodecName {
   them. --number and --text decide for a column.
 
 Files:
-  The input may be UTF-8, or UTF-16 with a byte-order mark, and compressed with gzip or
-  zstd. Other archives and binary formats are refused. See docs/input-files.md."
+  CSV, TSV, JSON, JSON Lines, Parquet and Avro are recognised, also if they are
+  compressed with gzip or zstd. Text may be UTF-8, or UTF-16 with a byte-order mark.
+  All files are checked before the first record is sent. See docs/input-files.md."
 )]
 pub(crate) struct ProduceOptions {
     /// The topic. The cluster creates it if it doesn't exist and `auto.create.topics.enable` allows that.
     #[arg(add = ArgValueCandidates::new(complete::topics))]
     pub(crate) topic: String,
-    /// What the input is.
-    #[arg(long, default_value = "lines")]
-    pub(crate) format: InputFormat,
+    /// Files to send, in this order. Without any, or for -, standard input is sent.
+    #[arg(value_name = "FILE")]
+    pub(crate) files: Vec<PathBuf>,
+    /// What the input is. Without it, files are recognised, and text on standard input is lines.
+    #[arg(long)]
+    pub(crate) format: Option<InputFormat>,
     /// The text between key and value in each line, such as : or \t.
     #[arg(long, short = 'K', value_name = "TEXT", value_parser = spelling::separator)]
     pub(crate) key_separator: Option<Separator>,
-    /// The field that holds the key (json, csv).
+    /// The field that holds the key (not for lines).
     #[arg(long, value_name = "FIELD")]
     pub(crate) key: Option<String>,
     /// Give every record this key.
@@ -82,12 +107,21 @@ pub(crate) struct ProduceOptions {
     /// Leave out this many lines at the start, such as a title (csv).
     #[arg(long, value_name = "COUNT")]
     pub(crate) skip_lines: Option<u64>,
+    /// Treat quotes as ordinary text, for a file that never quotes its cells (csv).
+    #[arg(long)]
+    pub(crate) no_quotes: bool,
     /// Read 12,5 as 12.5, and 1.234 as 1234 (csv).
     #[arg(long)]
     pub(crate) decimal_comma: bool,
     /// Send the bytes of the input as they are, even if it is compressed, binary or UTF-16 (lines).
     #[arg(long)]
     pub(crate) raw: bool,
+    /// Leave out the first records, to continue after an error.
+    #[arg(long, value_name = "COUNT")]
+    pub(crate) skip_records: Option<u64>,
+    /// Don't check the files first. That is faster, but the records before a mistake are sent.
+    #[arg(long, requires = "files")]
+    pub(crate) no_check: bool,
     /// Send to this partition. Without it, the key decides.
     #[arg(long, short = 'p', value_name = "NUMBER")]
     pub(crate) partition: Option<i32>,

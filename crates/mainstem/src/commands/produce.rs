@@ -1,68 +1,307 @@
-//! `mainstem produce`: sends standard input as records.
+//! `mainstem produce`: sends files or standard input as records.
+//!
+//! A topic can't take records back. So files are read twice: first without sending, to find their mistakes.
 
 #[cfg(feature = "products")]
 mod encoder;
+mod size;
+mod source;
 
-use std::io::IsTerminal;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressStyle};
-use mainstem_client::{
-    ClientError, Cluster, Deliveries, HeaderSlices, NewRecord, Producer, ProducerOptions,
-};
-use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
+use indicatif::ProgressBar;
+use mainstem_client::{ClientError, Cluster, Deliveries, NewRecord, Producer, ProducerOptions};
 use mainstem_protocol::compress::Codec;
 use mainstem_protocol::{ErrorCode, Str};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::{chosen_partitions, connect, existing_topic};
 use crate::advice::Asked;
-use crate::cli::{CodecName, Global, ProduceOptions};
+use crate::cli::{CodecName, Global, InputFormat, ProduceOptions};
 use crate::failure::Failure;
-use crate::input::{Converter, InputRecord, Output, Piece, SplitError, split};
-use crate::limits::{LINE_BYTES_MAX, SAMPLE_WAIT, WAITING_BYTES, WAITING_PIECES};
+use crate::input::{Converter, Output, Piece, SplitError};
+use crate::limits::SAMPLE_WAIT;
 use crate::output::{counted, say, thousands, warn};
-use crate::streams::stderr_is_terminal;
+use size::SizeLimit;
+use source::{Source, progress};
 
 /// After this time without input, errors are reported, so that users who type see them at once.
 const PAUSE: Duration = Duration::from_millis(20);
+/// The progress bar gets a new count after this many records, and after each pause.
+const COUNT_STEP: u64 = 1_000;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    Check,
+    Send,
+    /// The check has shown the warnings already.
+    SendChecked,
+}
+
+/// Sends records to one topic.
+struct Sender<'a> {
+    global: &'a Global,
+    options: &'a ProduceOptions,
+    cluster: Cluster,
+    topic: Str,
+    headers: Vec<(&'a [u8], Option<&'a [u8]>)>,
+    #[cfg(feature = "products")]
+    encoder: encoder::Encoder,
+    /// `None` until the topic exists. An input that is refused must not create it.
+    producer: Option<Producer>,
+    deliveries: Deliveries,
+    limit: SizeLimit,
+    progress: ProgressBar,
+    /// The records that this pass has skipped, checked or given to the producer.
+    done: u64,
+}
 
 pub(crate) async fn run(global: &Global, options: &ProduceOptions) -> Result<(), Failure> {
-    let converter = Converter::new(options)?;
+    Converter::new(options)?; // wrong options need no cluster
+    let sources = Source::all(options)?;
     let cluster = connect(global).await?;
-    #[cfg(feature = "products")]
-    let encoder = encoder::Encoder::new(global, options).await?;
-    let count = find_or_create(global, &cluster, &options.topic).await?;
-    chosen_partitions(&options.topic, count, options.partition)?;
-    let limit = SizeLimit::of_topic(&cluster, options).await;
-    let mut producer_options = producer_options(global, options);
-    producer_options.batch_bytes = producer_options.batch_bytes.min(limit.batch_bytes);
-    let pieces = read_input(options.clone(), limit.input_bytes());
-    let sender = Sender {
+    let exists = cluster.find_topic(&options.topic).await?.is_some();
+    let headers = options.header.iter();
+    let headers =
+        headers.map(|(name, value)| (name.as_bytes(), value.as_ref().map(String::as_bytes)));
+    let mut sender = Sender {
+        global,
+        options,
         topic: Str::from(&options.topic),
-        partition: options.partition,
-        headers: headers(options),
+        headers: headers.collect(),
         #[cfg(feature = "products")]
-        encoder,
-        producer: Producer::new(&cluster, producer_options),
+        encoder: encoder::Encoder::new(global, options).await?,
+        producer: None,
         deliveries: Deliveries::default(),
-        limit,
-        progress: progress(global),
+        limit: SizeLimit::of_topic(&cluster, options, exists).await,
+        cluster,
+        progress: ProgressBar::hidden(),
+        done: 0,
     };
-    if std::io::stdin().is_terminal() {
+    if exists {
+        sender.open_topic().await?;
+    }
+    if sources.iter().any(Source::is_typed) {
         say(global, "each line that you type is a record; Ctrl-D ends");
     }
     let began = Instant::now();
-    let count = sender.send_all(converter, pieces).await?;
+    let result = sender.send_all(&sources).await;
+    let count = sender.finish(result).await?;
     let sent = counted(count, "record");
     let speed = speed(count, began.elapsed());
     say(global, &format!("{sent} sent to {}{speed}", options.topic));
     Ok(())
 }
 
+impl Sender<'_> {
+    async fn send_all(&mut self, sources: &[Source]) -> Result<(), Failure> {
+        let mut pass = Pass::Send;
+        if !self.options.no_check && sources.iter().all(Source::is_file) {
+            self.read_all(sources, Pass::Check).await?;
+            pass = Pass::SendChecked;
+        }
+        self.read_all(sources, pass).await?;
+        // An empty input creates the topic, too.
+        self.open_topic().await
+    }
+
+    /// Returns the number of records that were sent. An error says it, too.
+    async fn finish(mut self, mut result: Result<(), Failure>) -> Result<i64, Failure> {
+        // Send the valid records before an invalid line.
+        if let Some(producer) = &self.producer {
+            producer.flush();
+        }
+        while let Err(error) = self.deliveries.settle().await {
+            result = result.and(Err(self.failure(error.into())));
+        }
+        self.progress.finish_and_clear();
+        let stored = self.deliveries.stored();
+        let sent = i64::try_from(stored).unwrap_or(i64::MAX);
+        let failure = match result {
+            Ok(()) => return Ok(sent),
+            // An option may fit one file and not the next.
+            Err(Failure::Use { message, hint }) if sent > 0 => Failure::No { message, hint },
+            Err(failure) => failure,
+        };
+        let in_doubt = i64::try_from(self.deliveries.in_doubt()).unwrap_or(i64::MAX);
+        // If a batch has failed, later records may be in other partitions.
+        let rest = match self.done.checked_sub(stored) == Some(self.skipped()) {
+            true => format!("; to send only the rest, add --skip-records {}", self.done),
+            false => String::new(),
+        };
+        Err(failure.after(&match sent {
+            _ if in_doubt > 0 => format!(
+                "{} acknowledged, and {} more may be stored; read the topic before you send them again",
+                counted(sent, "record"), thousands(in_doubt)
+            ),
+            0 => "no record was sent".to_owned(),
+            1 => format!("1 record was sent before that{rest}"),
+            _ => format!("{} records were sent before that{rest}", thousands(sent)),
+        }))
+    }
+
+    async fn read_all(&mut self, sources: &[Source], pass: Pass) -> Result<(), Failure> {
+        let verb = if pass == Pass::Check {
+            "checking"
+        } else {
+            "sending"
+        };
+        self.progress.finish_and_clear();
+        (self.progress, self.done) = (progress(self.global, sources, verb), 0);
+        for source in sources {
+            let mut converter = Converter::new(self.options)?;
+            let before = self.done;
+            let read = self.read(source, &mut converter, pass).await;
+            read.map_err(|failure| source.blame(failure, converter.input))?;
+            if self.done == before && source.is_file() && pass != Pass::SendChecked {
+                self.progress
+                    .suspend(|| warn(&source.about("the file has no records")));
+            }
+        }
+        Ok(())
+    }
+
+    async fn read(
+        &mut self,
+        source: &Source,
+        converter: &mut Converter<'_>,
+        pass: Pass,
+    ) -> Result<(), Failure> {
+        let mut pieces = source.read(self.options, self.limit.input_bytes(), &self.progress)?;
+        let mut out = Output::default();
+        let (mut waiting_since, mut has_ended) = (None, false);
+        while !has_ended {
+            // After an error, the pieces that wait aren't sent: the user can correct a small CSV file and send all of it again.
+            match tokio::time::timeout(PAUSE, pieces.recv()).await {
+                Ok(Some(Ok((piece, _room)))) => {
+                    if let Piece::Format {
+                        format,
+                        is_guess: true,
+                    } = piece
+                        && pass != Pass::SendChecked
+                    {
+                        let text =
+                            format!("read as {}; --format chooses another format", format.name());
+                        self.progress
+                            .suspend(|| say(self.global, &source.about(&text)));
+                    }
+                    converter.take(piece, &mut out)?;
+                }
+                Ok(Some(Err(SplitError::TooLong { line }))) => {
+                    return Err(self.limit.too_large(line, None));
+                }
+                Ok(Some(Err(SplitError::Failed(failure)))) => return Err(failure),
+                Ok(None) => {
+                    converter.settle(true, &mut out)?;
+                    has_ended = true;
+                }
+                Err(_) => self.show_count(),
+            }
+            // The types of a file's columns don't depend on the speed of its disk.
+            if converter.is_waiting() && !source.is_file() {
+                let since = *waiting_since.get_or_insert_with(Instant::now);
+                if since.elapsed() >= SAMPLE_WAIT {
+                    converter.settle(false, &mut out)?;
+                }
+            }
+            for warning in out.warnings.drain(..).filter(|_| pass != Pass::SendChecked) {
+                self.progress.suspend(|| warn(&source.about(&warning)));
+            }
+            self.send(&mut out, converter.input, pass).await?;
+            let stored = self.deliveries.check();
+            stored.map_err(|error| self.failure(error.into()))?;
+        }
+        Ok(())
+    }
+
+    #[cfg_attr(
+        not(feature = "products"),
+        expect(unused_variables, reason = "only schemas need the format")
+    )]
+    async fn send(
+        &mut self,
+        out: &mut Output,
+        format: InputFormat,
+        pass: Pass,
+    ) -> Result<(), Failure> {
+        for record in out.records.drain(..) {
+            if self.done < self.skipped() {
+                self.done += 1;
+                continue;
+            }
+            #[cfg(feature = "products")]
+            let record = self.encoder.encode(record, format)?;
+            self.limit.check(&record, &self.headers)?;
+            if pass != Pass::Check {
+                if self.producer.is_none() {
+                    Box::pin(self.open_topic()).await?;
+                }
+                let record = NewRecord {
+                    partition: self.options.partition,
+                    headers: &self.headers,
+                    ..NewRecord::new(&self.topic, record.key.as_deref(), record.value.as_deref())
+                };
+                let sent = self
+                    .producer
+                    .as_ref()
+                    .expect("the topic is open")
+                    .send(record)
+                    .await;
+                let delivery = sent.map_err(|error| self.failure(error.into()))?;
+                self.deliveries.push(delivery);
+            }
+            self.done += 1;
+            if self.done.is_multiple_of(COUNT_STEP) {
+                self.show_count();
+            }
+        }
+        Ok(())
+    }
+
+    async fn open_topic(&mut self) -> Result<(), Failure> {
+        if self.producer.is_some() {
+            return Ok(());
+        }
+        let (cluster, options) = (&self.cluster, self.options);
+        let tell = |text: &str| self.progress.suspend(|| say(self.global, text));
+        let count = find_or_create(cluster, &options.topic, tell).await?;
+        chosen_partitions(&options.topic, count, options.partition)?;
+        if !self.limit.exists {
+            self.limit = SizeLimit::of_topic(cluster, options, true).await;
+        }
+        let mut settings = producer_options(self.global, options);
+        settings.batch_bytes = settings.batch_bytes.min(self.limit.batch_bytes);
+        self.producer = Some(Producer::new(cluster, settings));
+        Ok(())
+    }
+
+    fn skipped(&self) -> u64 {
+        self.options.skip_records.unwrap_or(0)
+    }
+
+    fn show_count(&self) {
+        let count = i64::try_from(self.done).unwrap_or(i64::MAX);
+        self.progress.set_message(counted(count, "record"));
+    }
+
+    fn failure(&self, error: ClientError) -> Failure {
+        let topic = &self.topic;
+        match error.code() {
+            // The topic existed when the command started, so it was deleted.
+            Some(ErrorCode::UnknownTopicOrPartition) => Failure::with_hint(
+                format!("topic \"{topic}\" was deleted while records were sent to it"),
+                format!("create it again: mainstem topic create {topic}"),
+            ),
+            _ => Failure::of_request(&error, &Asked::topic(topic)),
+        }
+    }
+}
+
 /// The number of the topic's partitions. Tells the user if this created the topic.
-async fn find_or_create(global: &Global, cluster: &Cluster, topic: &str) -> Result<i32, Failure> {
+async fn find_or_create(
+    cluster: &Cluster,
+    topic: &str,
+    tell: impl Fn(&str),
+) -> Result<i32, Failure> {
     if let Some(found) = cluster.find_topic(topic).await? {
         return Ok(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX));
     }
@@ -70,7 +309,7 @@ async fn find_or_create(global: &Global, cluster: &Cluster, topic: &str) -> Resu
         Ok(count) => {
             let partitions = counted(i64::from(count), "partition");
             let text = format!("topic {topic} did not exist, so it was created with {partitions}");
-            say(global, &text);
+            tell(&text);
             Ok(count)
         }
         // The cluster doesn't create topics automatically.
@@ -108,232 +347,6 @@ fn codec(name: CodecName) -> Codec {
     }
 }
 
-type Headers = Vec<(Vec<u8>, Option<Vec<u8>>)>;
-
-fn headers(options: &ProduceOptions) -> Headers {
-    let headers = options.header.iter().cloned();
-    headers
-        .map(|(name, value)| (name.into_bytes(), value.map(String::into_bytes)))
-        .collect()
-}
-
-/// The largest batch that the topic accepts.
-struct SizeLimit {
-    topic: String,
-    batch_bytes: usize,
-    codec: Codec,
-}
-
-impl SizeLimit {
-    /// Reads `max.message.bytes`. If the user isn't allowed to, the broker checks the size later.
-    async fn of_topic(cluster: &Cluster, options: &ProduceOptions) -> Self {
-        let configs = cluster.topic_config(&options.topic).await;
-        let configs = configs.unwrap_or_default();
-        let found = configs
-            .iter()
-            .find(|config| config.0 == "max.message.bytes");
-        Self {
-            topic: options.topic.clone(),
-            batch_bytes: found
-                .and_then(|(_, value, _)| value.parse().ok())
-                .unwrap_or(LINE_BYTES_MAX),
-            codec: codec(options.codec),
-        }
-    }
-
-    /// The size of the longest piece of input that may fit.
-    fn input_bytes(&self) -> usize {
-        match self.codec {
-            Codec::None => self.batch_bytes.min(LINE_BYTES_MAX),
-            _ => LINE_BYTES_MAX,
-        }
-    }
-
-    /// Fails if the record is too large for the topic even in its own batch.
-    fn check(&self, record: &InputRecord, headers: HeaderSlices<'_>) -> Result<(), Failure> {
-        let length = |bytes: &Option<Vec<u8>>| bytes.as_ref().map_or(0, Vec::len);
-        let headers_length: usize = headers
-            .iter()
-            .map(|(name, value)| name.len() + value.map_or(0, <[u8]>::len))
-            .sum();
-        let least = length(&record.key) + length(&record.value) + headers_length;
-        if least < self.batch_bytes / 2 {
-            return Ok(()); // batch headers are small
-        }
-        let mut batch = BatchBuilder::new(BatchOptions::default());
-        batch.options_mut().codec = self.codec;
-        batch.append(0, record.key.as_deref(), record.value.as_deref(), headers);
-        let mut size = batch.size_estimate();
-        if size > self.batch_bytes && self.codec != Codec::None {
-            size = batch.build().map_or(size, |bytes| bytes.len());
-        }
-        if size > self.batch_bytes {
-            return Err(self.too_large(record.line, Some(size)));
-        }
-        Ok(())
-    }
-
-    /// `size` is `None` if the line wasn't read to its end.
-    fn too_large(&self, line: u64, size: Option<usize>) -> Failure {
-        let number = |bytes: usize| thousands(i64::try_from(bytes).unwrap_or(i64::MAX));
-        let topic = &self.topic;
-        let limit = number(self.batch_bytes);
-        let size_text = match size {
-            Some(size) => format!("{} bytes, and the limit is {limit}", number(size)),
-            None => format!("more than {} bytes", number(self.input_bytes())),
-        };
-        let hint = match size {
-            None if self.input_bytes() == LINE_BYTES_MAX => {
-                "no node takes a request of that size; split the line".to_owned()
-            }
-            _ => format!("raise the limit: mainstem topic alter {topic} --set max.message.bytes=N"),
-        };
-        let code = ErrorCode::MessageTooLarge;
-        let message = format!("line {line} is too large for topic {topic}: {size_text} [{code}]");
-        Failure::with_hint(message, hint)
-    }
-}
-
-/// Sends records to one topic.
-struct Sender {
-    topic: Str,
-    partition: Option<i32>,
-    headers: Headers,
-    #[cfg(feature = "products")]
-    encoder: encoder::Encoder,
-    producer: Producer,
-    deliveries: Deliveries,
-    limit: SizeLimit,
-    progress: ProgressBar,
-}
-
-impl Sender {
-    /// Sends the whole input and returns the number of records. If that fails, the error says how many were sent.
-    async fn send_all(
-        mut self,
-        converter: Converter,
-        pieces: mpsc::Receiver<Waiting>,
-    ) -> Result<i64, Failure> {
-        let mut result = self.send_input(converter, pieces).await;
-        // Send the valid records before an invalid line.
-        self.producer.flush();
-        while let Err(error) = self.deliveries.settle().await {
-            result = result.and(Err(self.failure(error.into())));
-        }
-        self.progress.finish_and_clear();
-        let sent = i64::try_from(self.deliveries.stored()).unwrap_or(i64::MAX);
-        let Err(failure) = result else {
-            return Ok(sent);
-        };
-        let in_doubt = i64::try_from(self.deliveries.in_doubt()).unwrap_or(i64::MAX);
-        Err(failure.after(&match sent {
-            _ if in_doubt > 0 => format!(
-                "{} acknowledged, and {} more may be stored; read the topic before you send them again",
-                counted(sent, "record"), thousands(in_doubt)
-            ),
-            0 => "no record was sent".to_owned(),
-            1 => "1 record was sent before that".to_owned(),
-            _ => format!("{} records were sent before that", thousands(sent)),
-        }))
-    }
-
-    async fn send_input(
-        &mut self,
-        mut converter: Converter,
-        mut pieces: mpsc::Receiver<Waiting>,
-    ) -> Result<(), Failure> {
-        let mut out = Output::default();
-        let mut waiting_since = None;
-        loop {
-            let next = tokio::time::timeout(PAUSE, pieces.recv()).await;
-            // After an error, the pieces that wait aren't sent: the user can correct a small CSV file and send all of it again.
-            match next {
-                Ok(Some(Ok((piece, _room)))) => converter.take(piece, &mut out)?,
-                Ok(Some(Err(SplitError::TooLong { line }))) => {
-                    return Err(self.limit.too_large(line, None));
-                }
-                Ok(Some(Err(SplitError::Failed(failure)))) => return Err(failure),
-                Ok(None) => {
-                    converter.settle(true, &mut out)?;
-                    return self.send(&mut out).await;
-                }
-                Err(_) => {}
-            }
-            if converter.is_waiting() {
-                let since = *waiting_since.get_or_insert_with(Instant::now);
-                if since.elapsed() >= SAMPLE_WAIT {
-                    converter.settle(false, &mut out)?;
-                }
-            }
-            self.send(&mut out).await?;
-            let stored = self.deliveries.check();
-            stored.map_err(|error| self.failure(error.into()))?;
-        }
-    }
-
-    async fn send(&mut self, out: &mut Output) -> Result<(), Failure> {
-        while !out.warnings.is_empty() {
-            self.progress.suspend(|| warn(&out.warnings.remove(0)));
-        }
-        let headers: Vec<(&[u8], Option<&[u8]>)> = self
-            .headers
-            .iter()
-            .map(|(name, value)| (name.as_slice(), value.as_deref()))
-            .collect();
-        for record in out.records.drain(..) {
-            #[cfg(feature = "products")]
-            let record = self.encoder.encode(record)?;
-            self.limit.check(&record, &headers)?;
-            let record = NewRecord {
-                partition: self.partition,
-                headers: &headers,
-                ..NewRecord::new(&self.topic, record.key.as_deref(), record.value.as_deref())
-            };
-            let sent = self.producer.send(record).await;
-            let delivery = sent.map_err(|error| self.failure(error.into()))?;
-            self.deliveries.push(delivery);
-            self.progress.inc(1);
-        }
-        Ok(())
-    }
-
-    fn failure(&self, error: ClientError) -> Failure {
-        let topic = &self.topic;
-        match error.code() {
-            // The topic existed when the command started, so it was deleted.
-            Some(ErrorCode::UnknownTopicOrPartition) => Failure::with_hint(
-                format!("topic \"{topic}\" was deleted while records were sent to it"),
-                format!("create it again: mainstem topic create {topic}"),
-            ),
-            _ => Failure::of_request(&error, &Asked::topic(topic)),
-        }
-    }
-}
-
-/// A piece of the input with its share of the memory for pieces, or the reason why the input ended.
-type Waiting = Result<(Piece, OwnedSemaphorePermit), SplitError>;
-
-/// Reads standard input on its own thread, because reading blocks.
-fn read_input(options: ProduceOptions, limit: usize) -> mpsc::Receiver<Waiting> {
-    let (sender, receiver) = mpsc::channel(WAITING_PIECES);
-    let room = Arc::new(Semaphore::new(WAITING_BYTES));
-    let runtime = tokio::runtime::Handle::current();
-    tokio::task::spawn_blocking(move || {
-        let read = split(&options, limit, std::io::stdin(), |piece| {
-            let bytes = u32::try_from(piece.len().min(WAITING_BYTES)).unwrap_or(u32::MAX);
-            let permit = match room.clone().try_acquire_many_owned(bytes) {
-                Ok(permit) => Ok(permit),
-                Err(_) => runtime.block_on(room.clone().acquire_many_owned(bytes)),
-            };
-            permit.is_ok_and(|permit| sender.blocking_send(Ok((piece, permit))).is_ok())
-        });
-        if let Err(error) = read {
-            let _ = sender.blocking_send(Err(error)); // the producer may have failed already
-        }
-    });
-    receiver
-}
-
 fn speed(count: i64, took: Duration) -> String {
     if count <= 1_000 {
         return String::new();
@@ -345,16 +358,4 @@ fn speed(count: i64, took: Duration) -> String {
     )]
     let rate = (count as f64 / took.as_secs_f64().max(0.001)) as i64;
     format!(" ({} a second)", thousands(rate))
-}
-
-/// Shown on a terminal, unless the records are typed there.
-fn progress(global: &Global) -> ProgressBar {
-    let is_typed = std::io::stdin().is_terminal();
-    if global.quiet || global.json || is_typed || !stderr_is_terminal() {
-        return ProgressBar::hidden();
-    }
-    let style = ProgressStyle::with_template("{spinner} records: {human_pos} · {elapsed}");
-    let bar = ProgressBar::new_spinner();
-    bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
-    bar
 }

@@ -1,6 +1,6 @@
 //! Turns the input into text: unpacks gzip and zstd, converts UTF-16, and skips the byte-order mark. Other formats are refused by name.
 //!
-//! Invariant: it waits for no byte after the first line end, so a record that is typed is sent at once.
+//! Invariant: unless the format is unknown, it waits for no byte after the first line end, so a record that is typed is sent at once.
 
 use std::io::{self, Cursor, Read};
 
@@ -12,26 +12,58 @@ use crate::failure::Failure;
 
 pub(super) type Input<'a> = Box<dyn Read + 'a>;
 
+/// An input after gzip or zstd.
+pub(super) struct Opened<'a> {
+    pub(super) start: Vec<u8>,
+    rest: Input<'a>,
+    pub(super) was_packed: bool,
+}
+
+impl<'a> Opened<'a> {
+    pub(super) fn new(input: Input<'a>) -> io::Result<Self> {
+        let opened = Self::peek(input, 1)?;
+        let Some(format @ (Binary::Gzip | Binary::Zstd)) = Binary::of(&opened.start) else {
+            return Ok(opened);
+        };
+        let unpacked: Input<'a> = match format {
+            Binary::Gzip => Box::new(flate2::read::MultiGzDecoder::new(opened.whole())),
+            _ => Box::new(zstd::Decoder::new(opened.whole())?),
+        };
+        let opened = Self::peek(Box::new(Unpacked { unpacked, format }), 1)?;
+        Ok(Self {
+            was_packed: true,
+            ..opened
+        })
+    }
+
+    /// Waits for this many lines, and unpacks nothing.
+    pub(super) fn peek(mut rest: Input<'a>, lines: usize) -> io::Result<Self> {
+        let start = read_start(&mut rest, lines)?;
+        Ok(Self {
+            start,
+            rest,
+            was_packed: false,
+        })
+    }
+
+    pub(super) fn whole(self) -> Input<'a> {
+        Box::new(Cursor::new(self.start).chain(self.rest))
+    }
+}
+
+/// `format` is `None` if the text has yet to show it.
 pub(super) fn text<'a>(
-    format: InputFormat,
-    mut input: Input<'a>,
+    format: Option<InputFormat>,
+    Opened {
+        start, rest: input, ..
+    }: Opened<'a>,
     take: Take<'_>,
 ) -> Result<Input<'a>, SplitError> {
-    let mut start = read_start(&mut input)?;
-    if let Some(format @ (Binary::Gzip | Binary::Zstd)) = Binary::of(&start) {
-        let packed = Cursor::new(start).chain(input);
-        let unpacked: Input<'a> = match format {
-            Binary::Gzip => Box::new(flate2::read::MultiGzDecoder::new(packed)),
-            _ => Box::new(zstd::Decoder::new(packed)?),
-        };
-        input = Box::new(Unpacked { unpacked, format });
-        start = read_start(&mut input)?;
-    }
     let (encoding, rest) = match text::encoding(&start) {
         Ok(found) => found,
         // These are guesses from a few zeros, and a line may hold any bytes.
         Err(EncodingError::UnmarkedUtf16 | EncodingError::Utf32)
-            if format == InputFormat::Lines && !has_mark(&start) =>
+            if format == Some(InputFormat::Lines) && !has_mark(&start) =>
         {
             take(Piece::Warning(
                 "the input looks like UTF-16 or UTF-32 without a byte-order mark, and its bytes are sent as they are: \
@@ -53,9 +85,9 @@ fn has_mark(start: &[u8]) -> bool {
     matches!(start, [0xff, 0xfe, ..] | [0, 0, 0xfe, 0xff, ..])
 }
 
-fn read_start(input: &mut Input<'_>) -> io::Result<Vec<u8>> {
+fn read_start(input: &mut Input<'_>, lines: usize) -> io::Result<Vec<u8>> {
     let (mut start, mut length) = (vec![0; START_BYTES], 0);
-    while length < START_BYTES && !start[..length].contains(&b'\n') {
+    while length < START_BYTES && memchr::memchr_iter(b'\n', &start[..length]).count() < lines {
         let count = input.read(&mut start[length..])?;
         if count == 0 {
             // On a terminal, another read would wait for a second Ctrl-D.
@@ -68,17 +100,17 @@ fn read_start(input: &mut Input<'_>) -> io::Result<Vec<u8>> {
     Ok(start)
 }
 
-fn refusal(error: EncodingError, format: InputFormat) -> Failure {
+fn refusal(error: EncodingError, format: Option<InputFormat>) -> Failure {
     let raw = match format {
-        InputFormat::Lines => "   ·   or send its bytes, cut at each line feed: --raw",
-        InputFormat::Json | InputFormat::Csv => "",
+        Some(InputFormat::Lines) => "   ·   or send its bytes, cut at each line feed: --raw",
+        _ => "",
     };
     let EncodingError::Binary(binary) = error else {
         return Failure::with_hint(error.to_string(), format!("iconv converts it{raw}"));
     };
     let advice = match binary {
         Binary::Gzip | Binary::Zstd | Binary::Archive(_) => "unpack it first",
-        Binary::Table(_) => "export it as CSV or JSON",
+        Binary::Table(_) => "export it as CSV, JSON or Parquet",
         Binary::Document(_) => "send text, JSON or CSV",
     };
     Failure::with_hint(format!("the input is {binary}"), format!("{advice}{raw}"))

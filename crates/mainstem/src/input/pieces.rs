@@ -2,11 +2,18 @@
 
 use std::io;
 
+use crate::cli::InputFormat;
 use crate::failure::Failure;
 
 /// A part of the input, with the number of the line where it starts.
 #[derive(Debug)]
 pub(crate) enum Piece {
+    /// Comes before the first line, value or row.
+    Format {
+        format: InputFormat,
+        /// True if only the first lines suggest it.
+        is_guess: bool,
+    },
     Line {
         line: u64,
         bytes: Vec<u8>,
@@ -25,9 +32,20 @@ pub(crate) enum Piece {
 }
 
 impl Piece {
+    /// A row of a binary file, as JSON. `line` counts the rows.
+    #[cfg(feature = "products")]
+    pub(super) fn element(line: u64, json: Vec<u8>) -> Self {
+        Self::Value {
+            line,
+            text: String::from_utf8(json).expect("JSON is UTF-8"),
+            is_element: true,
+        }
+    }
+
     /// Size in bytes.
     pub(crate) fn len(&self) -> usize {
         match self {
+            Self::Format { .. } => 0,
             Self::Line { bytes, .. } => bytes.len(),
             Self::Value { text, .. } | Self::Warning(text) => text.len(),
             Self::Row { cells, .. } => cells.text.len(),

@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use crate::output::thousands;
 
 /// The delimiters that are found without `--delimiter`. The first wins a tie.
-const DELIMITERS: [u8; 4] = *b",;\t|";
+pub(super) const DELIMITERS: [u8; 4] = *b",;\t|";
 
 #[derive(Clone, Copy)]
 struct Dialect {
@@ -33,14 +33,18 @@ pub(super) struct Rows<'a> {
     limit: usize,
     /// The bytes and cells of the last row. The next one probably needs as much memory.
     last_size: (usize, usize),
+    has_quotes: bool,
+    is_tsv: bool,
 }
 
 impl<'a> Rows<'a> {
-    pub(super) fn new(window: Window<'a>, limit: usize) -> Self {
+    pub(super) fn new(window: Window<'a>, limit: usize, is_tsv: bool) -> Self {
         Self {
             window,
             limit,
             last_size: (0, 0),
+            has_quotes: true,
+            is_tsv,
         }
     }
 
@@ -49,6 +53,7 @@ impl<'a> Rows<'a> {
         options: &ProduceOptions,
         take: Take<'_>,
     ) -> Result<(), SplitError> {
+        self.has_quotes = !options.no_quotes;
         for _ in 0..options.skip_lines.unwrap_or(0) {
             let end = self.end_of_line()?;
             self.window.advance(end);
@@ -131,6 +136,11 @@ impl<'a> Rows<'a> {
                 found.push((delimiter, first));
             }
         }
+        if self.is_tsv
+            && (found.is_empty() || found.iter().any(|(delimiter, _)| *delimiter == b'\t'))
+        {
+            return Ok(b'\t');
+        }
         let mut fitting = Vec::new();
         for (delimiter, first) in found.iter().filter(|_| found.len() > 1) {
             let is_text = |bytes: &[u8]| bytes.iter().position(|byte| !b"\r\n".contains(byte));
@@ -176,7 +186,8 @@ impl<'a> Rows<'a> {
                 at = self.after_spaces(at, limit)?;
                 padded_cells += usize::from(at > start && start > from);
             }
-            if self.window.peek(at)? == Some(b'"')
+            if self.has_quotes
+                && self.window.peek(at)? == Some(b'"')
                 && let Some(end) = self.quoted(at..limit, delimiter, &mut text)?
             {
                 (at, has_quotes) = (end, true);
@@ -286,8 +297,7 @@ impl<'a> Rows<'a> {
     }
 }
 
-const QUOTING: &str =
-    "close the quote at the end of its cell; inside quotes, write a quote twice: \"5\"\" disk\"";
+const QUOTING: &str = "close the quote at the end of its cell; inside quotes, write a quote twice: \"5\"\" disk\"   ·   if no cell is quoted: --no-quotes";
 
 fn padded(delimiter: u8) -> Dialect {
     Dialect {

@@ -1,5 +1,6 @@
 //! Converts text to records.
 
+mod formats;
 mod saved;
 
 use clap::Parser;
@@ -30,7 +31,12 @@ fn outcome(arguments: &str, input: impl Read) -> Outcome {
     let mut out = Output::default();
     let converted = Converter::new(&options).and_then(|mut converter| {
         let mut failure = None;
-        let read = split(&options, LIMIT, input, |piece| {
+        let origin = Origin {
+            path: options.files.first().map(|path| path.as_path()),
+            file: None,
+            on_progress: &|_, _| {},
+        };
+        let read = split(&options, LIMIT, input, origin, |piece| {
             failure = converter.take(piece, &mut out).err();
             failure.is_none()
         });

@@ -238,7 +238,7 @@ fn unclosed(line: u64) -> Failure {
 }
 
 /// Valid JSON without white space between its tokens, so that `consume` prints it as one line.
-fn compact(json: &str) -> String {
+pub(super) fn compact(json: &str) -> String {
     let (mut is_in_string, mut is_escaped) = (false, false);
     let is_kept = |letter: &char| {
         is_in_string ^= *letter == '"' && !is_escaped;

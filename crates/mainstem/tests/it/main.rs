@@ -25,6 +25,7 @@ mod errors;
 mod escapes;
 #[cfg(feature = "products")]
 mod examples;
+mod files;
 #[cfg(feature = "products")]
 mod formats;
 mod help;
@@ -35,6 +36,8 @@ mod http_rights;
 mod http_sql;
 #[cfg(feature = "products")]
 mod idle;
+#[cfg(feature = "products")]
+mod ingest;
 mod invalid_arguments;
 mod jobs;
 mod kill;
@@ -58,6 +61,7 @@ mod pipeline_apply;
 mod promises;
 mod prompts;
 mod providers;
+mod psql;
 mod records;
 mod saved_files;
 #[cfg(feature = "products")]
@@ -77,6 +81,9 @@ mod sql;
 #[cfg(feature = "products")]
 mod sql_dialect;
 mod sql_jobs;
+#[cfg(feature = "products")]
+mod sql_live;
+mod sql_statements;
 mod sql_time;
 #[cfg(feature = "products")]
 mod sql_warnings;

@@ -216,7 +216,7 @@ fn a_line_that_is_too_large_is_reported_with_its_number() {
         let lines: Vec<&str> = refused.err.lines().collect();
         let is_named = lines[0].contains(" is too large for topic t: ");
         assert!(is_named, "{arguments}: {refused:?}");
-        let expected = "  2 records were sent before that   ·   raise the limit: mainstem topic alter t --set max.message.bytes=N";
+        let expected = "  2 records were sent before that; to send only the rest, add --skip-records 2   ·   raise the limit: mainstem topic alter t --set max.message.bytes=N";
         assert_eq!(lines[1], expected, "{arguments}");
     }
     // The line compresses well, so its batch is small.

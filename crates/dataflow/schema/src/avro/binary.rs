@@ -167,6 +167,10 @@ impl<'a> Reader<'a> {
         }
     }
 
+    pub(super) fn rest(&self) -> &'a [u8] {
+        self.rest
+    }
+
     #[inline]
     pub fn finish(self) -> Result<(), BinaryError> {
         match self.rest {

@@ -36,7 +36,7 @@ impl Logical {
     }
 
     /// ISO 8601. `None` for a time outside the day, or a year with more than four digits.
-    pub(crate) fn format_time(self, number: i64) -> Option<String> {
+    pub fn format_time(self, number: i64) -> Option<String> {
         let after_epoch = |duration: SignedDuration| EPOCH.checked_add(duration).ok();
         Some(match self {
             Self::Date => {
@@ -49,9 +49,8 @@ impl Logical {
                 .checked_add(unit.duration(number))
                 .ok()?
                 .to_string(),
-            Self::Timestamp(unit) => Timestamp::from_duration(unit.duration(number))
-                .ok()?
-                .to_string(),
+            // A `Timestamp` ends before 9999-12-31, which databases use for "forever".
+            Self::Timestamp(unit) => format!("{}Z", after_epoch(unit.duration(number))?),
             Self::LocalTimestamp(unit) => after_epoch(unit.duration(number))?.to_string(),
             Self::Decimal { .. } | Self::Uuid => return None,
         })
@@ -67,7 +66,10 @@ impl Logical {
             Self::Time(unit) => unit.count(text.parse::<Time>().ok()?.duration_since(Time::MIN)),
             Self::Timestamp(unit) | Self::LocalTimestamp(unit) => match text.parse::<Timestamp>() {
                 Ok(instant) => unit.count(instant.as_duration()),
-                Err(_) => unit.count(text.parse::<DateTime>().ok()?.duration_since(EPOCH)),
+                Err(_) => {
+                    let time: DateTime = text.strip_suffix('Z').unwrap_or(text).parse().ok()?;
+                    unit.count(time.duration_since(EPOCH))
+                }
             },
             Self::Decimal { .. } | Self::Uuid => None,
         }

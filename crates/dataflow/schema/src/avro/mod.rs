@@ -27,6 +27,7 @@ pub use model::{
 };
 pub use strict::is_valid_name;
 pub(crate) use to_json::cells;
+pub use to_json::name_of_float;
 
 use crate::{Incompatibility, SchemaError, Violation};
 
@@ -101,11 +102,24 @@ impl Schema {
         to_json::convert(self, self.root, payload, out).inspect_err(|_| out.truncate(start))
     }
 
+    /// Converts the first of several values, as in a block of a container file, and removes it from `values`.
+    pub fn next_to_json(&self, values: &mut &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
+        to_json::convert_next(self, values, out)
+    }
+
     /// Also accepts wrapped unions such as `{"string": "a"}`, and numbers for dates and times.
     /// A missing field gets its default, or null if its type allows that.
     pub fn encode_json(&self, json: &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
         let start = out.len();
-        from_json::convert(self, json, out).inspect_err(|_| out.truncate(start))
+        from_json::convert(self, json, from_json::Spelling::Plain, out)
+            .inspect_err(|_| out.truncate(start))
+    }
+
+    /// The same for the JSON encoding of Avro's specification.
+    pub fn encode_avro_json(&self, json: &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
+        let start = out.len();
+        from_json::convert(self, json, from_json::Spelling::Avro, out)
+            .inspect_err(|_| out.truncate(start))
     }
 
     /// The binary encoding of a default. `None` if the default doesn't fit the type.

@@ -36,6 +36,26 @@ pub(super) fn convert(
     Ok(reader.finish()?)
 }
 
+pub(super) fn convert_next(
+    schema: &Schema,
+    values: &mut &[u8],
+    out: &mut Vec<u8>,
+) -> Result<(), Violation> {
+    let (mut reader, start) = (Reader::new(values), out.len());
+    Converter { schema, start, out }.value(schema.root, &mut reader, 0)?;
+    *values = reader.rest();
+    Ok(())
+}
+
+/// The string that stands for a float that JSON has no number for.
+pub fn name_of_float(number: f64) -> Option<&'static str> {
+    match number {
+        f64::INFINITY => Some("Infinity"),
+        f64::NEG_INFINITY => Some("-Infinity"),
+        _ => number.is_nan().then_some("NaN"),
+    }
+}
+
 /// See [`crate::Schema::cells`].
 pub(crate) fn cells<'a>(schema: &'a Schema, payload: &'a [u8], visit: Visit<'_, 'a>) -> Option<()> {
     let Kind::Record(record) = &schema[schema.root].kind else {
@@ -151,11 +171,9 @@ impl Converter<'_> {
     }
 
     fn float(&mut self, number: impl Into<f64> + Serialize + Copy) {
-        match number.into() {
-            f64::INFINITY => self.write("Infinity"),
-            f64::NEG_INFINITY => self.write("-Infinity"),
-            wide if wide.is_nan() => self.write("NaN"),
-            _ => self.write(number),
+        match name_of_float(number.into()) {
+            Some(name) => self.write(name),
+            None => self.write(number),
         }
     }
 

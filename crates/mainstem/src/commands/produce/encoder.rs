@@ -20,7 +20,6 @@ pub(super) struct Encoder {
     key: Option<Target>,
     value: Option<Target>,
     key_field: Option<String>,
-    is_csv: bool,
 }
 
 /// The schema of the keys, or of the values.
@@ -70,19 +69,22 @@ impl Encoder {
             key: find("key", &options.key_schema).await?,
             value: find("value", &options.schema).await?,
             key_field: options.key.clone(),
-            is_csv: options.format == InputFormat::Csv,
         })
     }
 
     /// Null keys and tombstones stay null.
-    pub(super) fn encode(&mut self, mut record: InputRecord) -> Result<InputRecord, Failure> {
+    pub(super) fn encode(
+        &mut self,
+        mut record: InputRecord,
+        format: InputFormat,
+    ) -> Result<InputRecord, Failure> {
         if let (Some(target), Some(key)) = (&mut self.key, &mut record.key) {
             *key = target
                 .key(key, self.key_field.as_deref())
                 .map_err(|violation| target.failure(record.line, &violation))?;
         }
         if let (Some(target), Some(value)) = (&mut self.value, &mut record.value) {
-            let encoded = match self.is_csv {
+            let encoded = match matches!(format, InputFormat::Csv | InputFormat::Tsv) {
                 true => target.row(&serde_json::from_slice(value).expect("a CSV row is an object")),
                 false => target.json(value),
             };

@@ -96,7 +96,7 @@ fn every_format_has_every_encoding() {
 #[test]
 fn what_is_not_text_is_named_in_every_format() {
     for format in ["--format csv", "--format json", ""] {
-        check_refused(format, b"PAR1\x15\x04\n\0\n", "the input is Parquet");
+        check_refused(format, b"ORC\0\0\n", "the input is ORC");
         check_refused(format, gzip(b"PK\x03\x04\n"), "a ZIP archive");
         check_refused(format, b"\xff\xfe\0\0a\0\0\0", "UTF-32");
         check_refused(format, b"\xff\xfe1\0\0\xd8", "damaged UTF-16");

@@ -1,0 +1,205 @@
+//! The inputs of `produce`. Each is read on a thread, because reading blocks.
+
+use std::fs::File;
+use std::io::{self, IsTerminal, Seek};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Once};
+
+use indicatif::{ProgressBar, ProgressStyle};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+
+use crate::cli::{Global, InputFormat, ProduceOptions};
+use crate::failure::Failure;
+use crate::input::{Origin, Piece, SplitError, split};
+use crate::limits::{INPUT_STACK_BYTES, WAITING_BYTES, WAITING_PIECES};
+use crate::output::warn;
+use crate::paste::quoted;
+use crate::streams::stderr_is_terminal;
+
+const THREAD: &str = "input";
+
+/// A piece of the input with its share of the memory for pieces, or the reason why the input ended.
+type Waiting = Result<(Piece, OwnedSemaphorePermit), SplitError>;
+
+#[derive(Clone, Default)]
+pub(super) struct Source {
+    /// `None` for standard input.
+    path: Option<PathBuf>,
+    /// `None` unless it is a regular file.
+    size: Option<u64>,
+}
+
+impl Source {
+    /// Fails if a file is missing. None stays open, because there may be thousands.
+    pub(super) fn all(options: &ProduceOptions) -> Result<Vec<Self>, Failure> {
+        if options.files.is_empty() {
+            let stdin = Self::default();
+            if stdin.is_typed() && Path::new(&options.topic).is_file() {
+                let name = quoted(&options.topic);
+                warn(&format!(
+                    "{name} is taken as the topic; to send that file: mainstem produce TOPIC {name}"
+                ));
+            }
+            return Ok(vec![stdin]);
+        }
+        options.files.iter().map(|path| Self::at(path)).collect()
+    }
+
+    fn at(path: &Path) -> Result<Self, Failure> {
+        if path == Path::new("-") {
+            return Ok(Self::default());
+        }
+        let name = path.to_string_lossy();
+        let found = path.metadata().map_err(|error| {
+            Failure::with_hint(
+                format!("{name}: {error}"),
+                "the words after the topic are files; text goes to standard input",
+            )
+        })?;
+        if found.is_dir() {
+            let hint = format!("name its files: {}/*", quoted(name.trim_end_matches('/')));
+            return Err(Failure::with_hint(format!("{name} is a directory"), hint));
+        }
+        Ok(Self {
+            path: Some(path.to_owned()),
+            size: found.is_file().then_some(found.len()),
+        })
+    }
+
+    /// True if it can be read twice.
+    pub(super) fn is_file(&self) -> bool {
+        self.size.is_some()
+    }
+
+    pub(super) fn is_typed(&self) -> bool {
+        self.path.is_none() && io::stdin().is_terminal()
+    }
+
+    /// Puts the file's name before a message.
+    pub(super) fn about(&self, message: &str) -> String {
+        match &self.path {
+            Some(path) => format!("{}: {message}", path.display()),
+            None => message.to_owned(),
+        }
+    }
+
+    /// Names the file in a failure. Binary files have rows in place of lines.
+    pub(super) fn blame(&self, mut failure: Failure, format: InputFormat) -> Failure {
+        if let Failure::No { message, .. } | Failure::Use { message, .. } = &mut failure {
+            if matches!(format, InputFormat::Parquet | InputFormat::Avro)
+                && message.starts_with("line ")
+            {
+                *message = message.replacen("line", "row", 1);
+            }
+            *message = self.about(message);
+        }
+        failure
+    }
+
+    pub(super) fn read(
+        &self,
+        options: &ProduceOptions,
+        limit: usize,
+        bar: &ProgressBar,
+    ) -> io::Result<mpsc::Receiver<Waiting>> {
+        let (sender, receiver) = mpsc::channel(WAITING_PIECES);
+        let room = Arc::new(Semaphore::new(WAITING_BYTES));
+        let runtime = tokio::runtime::Handle::current();
+        let (source, options, bar) = (self.clone(), options.clone(), bar.clone());
+        let thread = std::thread::Builder::new()
+            .name(THREAD.to_owned())
+            .stack_size(INPUT_STACK_BYTES);
+        thread.spawn(move || {
+            let take = |piece: Piece| {
+                let bytes = u32::try_from(piece.len().min(WAITING_BYTES)).unwrap_or(u32::MAX);
+                let permit = match room.clone().try_acquire_many_owned(bytes) {
+                    Ok(permit) => Ok(permit),
+                    Err(_) => runtime.block_on(room.clone().acquire_many_owned(bytes)),
+                };
+                permit.is_ok_and(|permit| sender.blocking_send(Ok((piece, permit))).is_ok())
+            };
+            if let Err(error) = without_panic(|| source.split(&options, limit, &bar, take)) {
+                let _ = sender.blocking_send(Err(error)); // the producer may have failed already
+            }
+        })?;
+        Ok(receiver)
+    }
+
+    fn split(
+        &self,
+        options: &ProduceOptions,
+        limit: usize,
+        bar: &ProgressBar,
+        take: impl FnMut(Piece) -> bool,
+    ) -> Result<(), SplitError> {
+        let (before, size) = (bar.position(), self.size.unwrap_or(0));
+        let on_progress = |done: u64, all: u64| {
+            bar.set_position(before + (size as f64 * (done as f64 / all as f64).min(1.0)) as u64);
+        };
+        let origin = Origin {
+            path: self.path.as_deref(),
+            file: None,
+            on_progress: &on_progress,
+        };
+        let Some(path) = &self.path else {
+            return split(options, limit, io::stdin(), origin, take);
+        };
+        let mut opened = File::open(path)?;
+        if self.is_file() {
+            opened.rewind()?; // on macOS, /dev/stdin keeps its position
+        }
+        let file = self.is_file().then_some(&opened);
+        split(
+            options,
+            limit,
+            bar.wrap_read(&opened),
+            Origin { file, ..origin },
+            take,
+        )
+    }
+}
+
+/// Parquet's library panics on some damaged pages. Without an error, the input would look complete.
+fn without_panic(read: impl FnOnce() -> Result<(), SplitError>) -> Result<(), SplitError> {
+    static QUIET: Once = Once::new();
+    QUIET.call_once(|| {
+        let print = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            if std::thread::current().name() != Some(THREAD) {
+                print(panic);
+            }
+        }));
+    });
+    catch_unwind(AssertUnwindSafe(read)).unwrap_or_else(|panic| {
+        let cause = panic.downcast_ref::<String>().map(String::as_str);
+        let cause = cause
+            .or(panic.downcast_ref::<&str>().copied())
+            .unwrap_or_default();
+        let hint = "the file is probably damaged: copy or export it again";
+        Err(Failure::with_hint(format!("the reader failed: {cause}"), hint).into())
+    })
+}
+
+/// Shown on a terminal, unless the records are typed there. Its position counts the bytes of the files.
+pub(super) fn progress(global: &Global, sources: &[Source], verb: &'static str) -> ProgressBar {
+    if global.quiet || global.json || !stderr_is_terminal() || sources.iter().any(Source::is_typed)
+    {
+        return ProgressBar::hidden();
+    }
+    let (bar, template) = match sources
+        .iter()
+        .map(|source| source.size)
+        .sum::<Option<u64>>()
+    {
+        Some(bytes) => (
+            ProgressBar::new(bytes),
+            "{prefix:8} {bar:24} {percent:>3}% · {msg} · {eta} left",
+        ),
+        None => (ProgressBar::new_spinner(), "{spinner} {msg} · {elapsed}"),
+    };
+    let style = ProgressStyle::with_template(template).expect("the template is valid");
+    bar.with_style(style)
+        .with_prefix(verb)
+        .with_message("0 records")
+}
