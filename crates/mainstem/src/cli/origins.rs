@@ -24,7 +24,17 @@ pub(crate) fn parsed() -> Result<Cli, clap::Error> {
         words.remove(1);
         words.push("--help".into());
     }
-    parsed_from(words)
+    parsed_from(&words).map_err(|error| {
+        // clap shows the help only if no option is set, not even by a variable.
+        if error.kind() == clap::error::ErrorKind::MissingSubcommand {
+            words.push("-h".into());
+            if let Err(help) = parsed_from(&words) {
+                crate::streams::note(help.render().to_string().trim_end());
+                return clap::Error::raw(error.kind(), "name one of these commands\n");
+            }
+        }
+        error
+    })
 }
 
 pub(crate) fn parsed_from(

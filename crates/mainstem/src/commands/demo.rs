@@ -64,7 +64,7 @@ pub(crate) async fn run(global: &Global, options: &DemoOptions) -> Result<(), Fa
 
 async fn run_shop(global: &Global, options: &DemoOptions) -> Result<(), Failure> {
     let run = Run::begin(global, options).await?;
-    run.introduce();
+    run.introduce(options.seconds);
     let result = Shop::play(&run, options).await;
     let finished = run.finish().await;
     result.and(finished)
@@ -137,7 +137,7 @@ impl Run {
         )
     }
 
-    fn introduce(&self) {
+    fn introduce(&self, seconds: u64) {
         match &self.nodes {
             Some(nodes) => narrate(&format!(
                 "{}: kill -9 {} if you like, nothing is lost",
@@ -152,8 +152,12 @@ impl Run {
                 self.prefix, self.bootstrap
             )),
         }
+        let longer = match seconds {
+            ..600 => "   ·   more time to look: mainstem demo --duration 10m",
+            _ => "",
+        };
         narrate(&format!(
-            "console http://{} until the demo ends   ·   more time to look: mainstem demo --duration 10m",
+            "console http://{} until the demo ends{longer}",
             self.http
         ));
     }

@@ -30,6 +30,17 @@ fn help_works_as_a_command() {
 }
 
 #[test]
+fn a_missing_command_shows_the_help_even_if_a_variable_is_set() {
+    for words in [&[][..], &["topic"]] {
+        let mut command = Command::new(BINARY);
+        command.args(words).env("MAINSTEM_BOOTSTRAP", "a:1");
+        let done = run(command, "");
+        assert_eq!(done.code, Some(2), "{done:?}");
+        assert!(done.err.contains("\nCommands:\n"), "{done:?}");
+    }
+}
+
+#[test]
 fn help_lists_only_the_options_that_a_command_uses() {
     let check = |command: &str, own: &[&str], connection: &[&str], global: &[&str]| {
         let help = said(&format!("{command} -h"));
@@ -71,6 +82,7 @@ fn help_lists_only_the_options_that_a_command_uses() {
         "--connect",
         "--connect-topics",
         "--connect-env",
+        "--psql",
         "--alerts",
         "--webhook",
         "--files",

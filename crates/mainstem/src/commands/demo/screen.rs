@@ -64,7 +64,10 @@ impl Flow {
         );
         let (live, lake) = (sink(self.database, self.live), sink("Iceberg", self.lake));
         let mut lines = vec![
-            format!("{:<31}{:<23}{:<13}ROWS     LAG", "TOPICS", "SQL", "SINKS"),
+            format!(
+                "{:<31}{:<23}{:<10}CHANGES     LAG",
+                "TOPICS", "SQL", "SINKS"
+            ),
             format!("{orders} ─┐{:22}┌ {live}", ""),
             format!("{:29}├ order_payment_status ┤", ""),
             format!("{payments} ─┘ {view:<21}└ {lake}"),
@@ -173,7 +176,7 @@ mod tests {
         };
         let lines = flow.drawn(&before, 1);
         let wanted = "\
-TOPICS                         SQL                    SINKS        ROWS     LAG
+TOPICS                         SQL                    SINKS     CHANGES     LAG
 orders   1,012,450 12,450/s ─┐                      ┌ SQLite  1,008,210  10.2 s
                              ├ order_payment_status ┤
 payments 1,010,310      0/s ─┘ 0/s, lag 10.1 s      └ Iceberg 1,008,120  11.9 s
