@@ -6,7 +6,7 @@ use crate::error::Problem;
 use crate::options::{Config, OptionDef};
 use crate::sink::Sink;
 use crate::source::{Source, SourceOffset};
-use crate::trial::Trial;
+use crate::trial::{Sample, Tried};
 
 /// A class of connector.
 pub struct Connector {
@@ -27,6 +27,14 @@ pub struct Connector {
     /// Without it, a trial covers only the converters and transforms of a sink.
     pub trial: Option<Trial>,
     pub direction: Direction,
+}
+
+/// How a class of connector is tried.
+#[derive(Clone, Copy)]
+pub struct Trial {
+    /// Tells the user what the trial covers, and what it doesn't.
+    pub scope: &'static str,
+    pub run: fn(Context, Sample) -> Pending<'static, Tried>,
 }
 
 /// How to start a task.

@@ -12,7 +12,7 @@ mod source;
 mod stages;
 mod trial;
 
-pub use connector::{Connector, Context, Direction, Guarantee};
+pub use connector::{Connector, Context, Direction, Guarantee, Trial};
 pub use data::{Datum, Field, Kind, Schema, Value, logical};
 pub use error::{BadRecord, Error, Problem};
 pub use mainstem_security::Files;
@@ -21,7 +21,7 @@ pub use record::{Header, Record};
 pub use sink::{Commit, Origin, Partition, Position, Sink};
 pub use source::{Batch, Source, SourceOffset};
 pub use stages::{ConvertError, Converter, Part, Plugin, Predicate, Transform};
-pub use trial::{Finding, Sample, Trial, Tried};
+pub use trial::{Finding, Sample, Tried};
 
 /// The result of an operation that waits. Each task has its own thread, so the future needn't be `Send`.
 pub type Pending<'a, T> = futures::future::LocalBoxFuture<'a, Result<T, Error>>;

@@ -2,15 +2,7 @@
 //!
 //! Invariant: a trial changes nothing in the other system.
 
-use crate::{BadRecord, Context, Origin, Pending, Record};
-
-/// How a class of connector is tried.
-#[derive(Clone, Copy)]
-pub struct Trial {
-    /// Tells the user what the trial covers, and what it doesn't.
-    pub scope: &'static str,
-    pub run: fn(Context, Sample) -> Pending<'static, Tried>,
-}
+use crate::{BadRecord, Origin, Record};
 
 /// A few records for a sink, converted and transformed. It is empty for a source.
 pub type Sample = Vec<(Origin, Record)>;

@@ -17,11 +17,11 @@ use mainstem_sql::SqlError;
 
 use crate::MonitorOptions;
 use crate::connect::{ConnectClient, ConnectError, ConnectorCollector};
-use crate::flow::{AppliedPipeline, PIPELINES};
+use crate::flow::PIPELINES;
 use crate::jobs::JobCollector;
 use crate::lag::time_to_cover;
 use crate::limits::{DISK_WINDOW_MS, PART_TIMEOUT, REQUEST_TIMEOUT};
-use crate::model::{Disk, Job, JobState, Node, NodeState, Part, Quorum, Snapshot};
+use crate::model::{AppliedPipeline, Disk, Job, JobState, Node, NodeState, Part, Quorum, Snapshot};
 use crate::scrape::Scraper;
 use crate::slope::Slope;
 use groups::GroupCollector;

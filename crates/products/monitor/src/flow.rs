@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::model::{Connector, ConnectorKind, Job, JobKind, JobOutput};
-pub use applied::{AppliedPipeline, PIPELINE_KEY, PIPELINES};
+use crate::model::{AppliedPipeline, Connector, ConnectorKind, Job, JobKind, JobOutput};
+pub use applied::{PIPELINE_KEY, PIPELINES};
 pub use edges::edges;
 
 /// The kinds of nodes. Earlier ones make better names for a pipeline, and decide whose an edge is.
@@ -213,7 +213,7 @@ mod tests {
         let split = |members: &[FlowNode]| {
             let applied = AppliedPipeline {
                 name: "shop".to_owned(),
-                members: members.iter().cloned().collect(),
+                claims: members.iter().filter_map(applied::claim).collect(),
             };
             let found = pipelines(edges.to_vec(), &[applied]).into_iter();
             found

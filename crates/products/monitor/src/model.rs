@@ -1,5 +1,6 @@
 //! What the monitor has found in a cluster.
 
+mod applied;
 mod connector;
 mod group;
 mod health;
@@ -9,6 +10,7 @@ mod node;
 mod snapshot;
 mod topic;
 
+pub use applied::{AppliedPipeline, Claim};
 pub use connector::{Connector, ConnectorKind, ConnectorState, ConnectorTask};
 pub use group::{Group, GroupMember, GroupPartition, GroupTopic, Lag};
 pub use health::{

@@ -103,7 +103,8 @@ impl<'a> Shop<'a> {
     }
 
     fn events(&mut self, tick: u64, ticks: u64) -> Vec<Event> {
-        let (now, mut events) = (jiff::Timestamp::now().to_string(), Vec::new());
+        // A TIMESTAMP has microseconds. With more digits, the views would warn.
+        let (now, mut events) = (format!("{:.6}", jiff::Timestamp::now()), Vec::new());
         if let Some(orders) = &mut self.orders {
             while orders.ledger.events < self.options.rate * tick / TICKS {
                 events.extend(orders.next(&now));

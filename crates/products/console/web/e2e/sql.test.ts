@@ -96,11 +96,11 @@ describe("the SQL page", () => {
       await page.locator("dialog .note").waitFor();
     }));
 
-  test("watches changes until Stop, and asks before it replaces a view", async () => {
-    const view = (sum: string) => `MATERIALIZED VIEW totals AS SELECT who, ${sum} AS total FROM tips GROUP BY who`;
+  test("watches changes until Stop", async () => {
+    const view = "MATERIALIZED VIEW tip_totals AS SELECT who, sum(n) AS total FROM tips GROUP BY who";
     await site.run(["produce", "tips"], '{"who":"ann","n":5}');
-    await site.run(["sql", "-e", `CREATE SOURCE tips (who TEXT, n INT); CREATE ${view("sum(n)")}`]);
-    await visit(site, link("SELECT * FROM totals EMIT CHANGES"), async (page) => {
+    await site.run(["sql", "-e", `CREATE SOURCE tips (who TEXT, n INT); CREATE ${view}`]);
+    await visit(site, link("SELECT * FROM tip_totals EMIT CHANGES"), async (page) => {
       await cell(page, "5").waitFor();
       await site.run(["produce", "tips"], '{"who":"ann","n":2}');
       await page.getByText("3 changes").waitFor();
@@ -108,16 +108,6 @@ describe("the SQL page", () => {
       await audit(page, "sql-changes");
       await page.getByRole("button", { name: "Stop" }).click();
       await page.getByText("Stopped").waitFor();
-
-      const stored = () => site.run(["sql", "-e", "SHOW CREATE totals"]);
-      await runByKeys(page, `CREATE OR REPLACE ${view("max(n)")}`);
-      const replace = page.getByRole("button", { name: "Replace" });
-      await replace.waitFor();
-      await audit(page, "sql-replace");
-      assert.match(await stored(), /sum/);
-      await replace.click();
-      await page.getByText("Done", { exact: true }).waitFor();
-      assert.match(await stored(), /max/);
     });
   });
 

@@ -2,8 +2,10 @@
 
 use mainstem_metadata::config::{DIVERT_TOPIC, default_divert_topic};
 
-use super::{Connector, Group, Job, Node, NodeHealth, NodeState, Quorum, Sample, Topic, known};
-use crate::flow::AppliedPipeline;
+use super::{
+    AppliedPipeline, Connector, Group, Job, Node, NodeHealth, NodeState, Quorum, Sample, Topic,
+    known,
+};
 use crate::{Metric, SubjectKind};
 
 /// Topics and groups are sorted by name.

@@ -91,7 +91,7 @@ pub(super) async fn set_role(
         .iter()
         .filter(|acl| !wanted.contains(acl) && !replaced.contains(acl));
     plan.effects
-        .extend(others.map(|acl| format!("This ACL stays: {acl}.")));
+        .extend(others.map(|acl| format!("This ACL stays: {acl}")));
     if let Some(old) = Role::recognize(&who, &held).filter(|old| *old > role) {
         plan.losses.push(format!("The role {old}. {OWNED_JOBS}"));
     }
@@ -126,7 +126,7 @@ pub(super) async fn create_acl(console: &UserConsole, rule: &AclRule) -> Result<
         return Err(ApiError::conflict("This ACL exists already."));
     }
     let mut plan = Plan::default();
-    plan.effects.push(format!("This ACL is added: {acl}."));
+    plan.effects.push(format!("This ACL is added: {acl}"));
     if acl.permission == Permission::Deny {
         plan.lose_right(console, &acl, "even if another ACL allows it");
     }
@@ -140,7 +140,7 @@ pub(super) async fn delete_acl(console: &UserConsole, rule: &AclRule) -> Result<
         return Err(ApiError::not_found("There is no such ACL."));
     }
     let mut plan = Plan::default();
-    plan.effects.push(format!("This ACL is deleted: {acl}."));
+    plan.effects.push(format!("This ACL is deleted: {acl}"));
     match acl.permission {
         Permission::Allow => plan.lose_right(console, &acl, "unless another ACL allows it"),
         Permission::Deny => plan.losses.push(format!(
