@@ -26,19 +26,19 @@ struct Key(EncodingKey);
 
 impl Key {
     fn new() -> Self {
-        let pair = rcgen::KeyPair::generate().unwrap();
+        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap();
         Self(EncodingKey::from_ec_der(&pair.serialize_der()))
     }
 
     fn publish(&self, dir: &Path) {
-        let public = Jwk::from_encoding_key(&self.0, Algorithm::ES256).unwrap();
+        let public = Jwk::from_encoding_key(&self.0, Algorithm::ES384).unwrap();
         std::fs::write(dir.join("keys"), json!({ "keys": [public] }).to_string()).unwrap();
     }
 
     fn login(&self, user: &str, seconds: i64) -> Credentials {
         let expiry = get_current_timestamp().saturating_add_signed(seconds);
         let claims = json!({"iss": "idp", "aud": "kafka", "sub": user, "exp": expiry});
-        let token = jsonwebtoken::encode(&Header::new(Algorithm::ES256), &claims, &self.0);
+        let token = jsonwebtoken::encode(&Header::new(Algorithm::ES384), &claims, &self.0);
         credentials(Mechanism::OAuthBearer, "", &token.unwrap())
     }
 }

@@ -16,18 +16,18 @@ struct Key(&'static str, EncodingKey);
 
 impl Key {
     fn new(id: &'static str) -> Self {
-        let pair = rcgen::KeyPair::generate().unwrap();
+        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap();
         Self(id, EncodingKey::from_ec_der(&pair.serialize_der()))
     }
 
     fn set(&self) -> Value {
-        let public = json!(Jwk::from_encoding_key(&self.1, Algorithm::ES256).unwrap());
+        let public = json!(Jwk::from_encoding_key(&self.1, Algorithm::ES384).unwrap());
         let shared = json!({"kty": "oct", "k": "c2VjcmV0"});
         json!({ "keys": [{"kty": "new"}, shared, changed(public, &json!({ "kid": self.0 }))] })
     }
 
     fn sign(&self, claims: &Value) -> String {
-        let mut header = Header::new(Algorithm::ES256);
+        let mut header = Header::new(Algorithm::ES384);
         header.kid = Some(self.0.to_owned());
         jsonwebtoken::encode(&header, claims, &self.1).unwrap()
     }
