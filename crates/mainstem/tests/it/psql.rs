@@ -102,6 +102,7 @@ impl Client {
 fn each_request_gets_its_responses() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
+    node.must("topic create t --set cleanup.policy=compact");
     let mut client = Client::log_in(&node);
     client.send(
         b"Q",

@@ -93,9 +93,9 @@ const CODES: [(&str, &str); 8] = [
     ("invalid function", "42883"),
     ("by zero", "22012"),
     ("overflow", "22003"),
-    ("cast", "22P02"),
+    ("cannot cast", "22P02"),
     ("exists", "42P07"),
-    ("memory", "53200"),
+    (" memory", "53200"),
 ];
 
 impl PsqlError {
