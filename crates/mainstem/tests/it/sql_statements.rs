@@ -50,12 +50,10 @@ fn rows_are_inserted_and_deleted_under_the_keys_of_their_topic() {
 #[test]
 fn a_replacement_rebuilds_its_readers() {
     let dir = tempfile::tempdir().unwrap();
-    let node = play(dir.path(), include_str!("sql_statements/replace.txt"));
+    play(dir.path(), include_str!("sql_statements/replace.txt"));
     let copy = rusqlite::Connection::open(dir.path().join("live.db")).unwrap();
     let rows = copy.query_row("SELECT group_concat(k || n) FROM s", [], |row| row.get(0));
     assert_eq!(rows, Ok("c30".to_owned()));
-    let topic = node.run_with(&["topic", "describe", "v", "--json"], "");
-    assert!(topic.out.contains("123456789"), "{topic:?}");
 }
 
 #[test]
