@@ -64,7 +64,8 @@ fn limit(mut expr: Expr) -> Result<Transformed<Expr>> {
             (&mut **left, &mut **right, Syntax::Regex)
         }
         Expr::ScalarFunction(call) => {
-            if !call.name().starts_with("regexp_") || call.args.len() < 2 {
+            let has_pattern = call.name().starts_with("regexp_") || call.name() == "count_matches";
+            if !has_pattern || call.args.len() < 2 {
                 let is_limited = work::limit_call(call);
                 return Ok(Transformed::new_transformed(expr, is_limited));
             }
