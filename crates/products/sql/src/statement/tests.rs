@@ -71,7 +71,7 @@ fn errors_point_at_their_place() {
         ),
         (
             "CREATE SOURCE o (id BIGNT)",
-            "1:21+5 type BIGNT isn't supported | types: BOOLEAN, INT, BIGINT, DOUBLE, DECIMAL(p,s), TEXT, TIMESTAMP, DATE",
+            "1:21+5 type BIGNT isn't supported | types: BOOLEAN, INT, BIGINT, DOUBLE, DECIMAL(p,s), TEXT, TIMESTAMP, DATE, ARRAY<type>, ROW<name type, ...>, MAP<TEXT, type>",
         ),
         (
             "CREATE SOURCE o (id INT)\nWITH (topc = 'o')",
