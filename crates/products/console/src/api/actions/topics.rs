@@ -103,10 +103,10 @@ pub(super) async fn empty(console: &UserConsole, name: &str) -> Result<Plan, Api
                 .remedy("Set cleanup.policy to compact,delete first, or delete the topic."));
         }
     }
+    let users = users(console, name).await?;
     let ends = target.offsets(OffsetSpec::Latest).await?;
     plan.losses.extend(target.loss_before(&ends).await?);
-    plan.losses
-        .extend(users(console, name).await?.iter().filter_map(User::unread));
+    plan.losses.extend(users.iter().filter_map(User::unread));
     plan.effects.extend(
         [
             "The topic and its config stay, and its offsets keep counting.",
@@ -131,10 +131,11 @@ pub(super) async fn delete(console: &UserConsole, name: &str) -> Result<Plan, Ap
         false => Operation::Delete,
     };
     let (target, mut plan) = Target::find(console, name, needed).await?;
+    let users = users(console, name).await?;
     let ends = target.offsets(OffsetSpec::Latest).await?;
     plan.losses.extend(target.loss_before(&ends).await?);
     plan.losses.push("The topic's config, the offsets of its readers, and any records that arrive until you confirm.".to_owned());
-    for user in users(console, name).await? {
+    for user in users {
         plan.losses.push(
             user.unread()
                 .unwrap_or_else(|| format!("{}.", user.sentence)),
@@ -298,6 +299,7 @@ impl User {
     }
 }
 
+/// Call it before reading the log ends. Otherwise a lag could exceed the records that are lost.
 async fn users(console: &UserConsole, topic: &str) -> Result<Vec<User>, ApiError> {
     console.refresh().await;
     let (snapshot, topic) = (console.snapshot().await?, FlowKind::Topic.node(topic));

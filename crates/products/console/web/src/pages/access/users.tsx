@@ -114,7 +114,7 @@ function Edit({ name: user, role: held, hasRoles, onDone }: User & Props) {
   const changes = {
     Role: {
       label: "Change role",
-      action: role && role !== held ? { action: "set_role", user, role } : "Choose another role.",
+      action: role && role !== held ? ({ action: "set_role", user, role } as const) : "Choose another role.",
       done: "The role is changed.",
       command: mainstem("acl allow", [`User:${user}`], ["--role", role || "ROLE"]),
     },
