@@ -365,9 +365,11 @@ impl Session {
                 (JobState::Retrying, _) => {
                     Some(format!("{name} is retrying, so its rows may be old"))
                 }
-                _ => report
-                    .doubt
-                    .clone()
+                _ => undeclared::left_out(name, catalog)
+                    .filter(|_| report.dead_letters.values().any(|count| *count > 0))
+                    .into_iter()
+                    .chain(report.doubt.clone())
+                    .reduce(|all, next| format!("{all}; {next}"))
                     .filter(|_| catalog.get(name).map(Definition::run) == Some(report.run)),
             }
         };

@@ -58,14 +58,34 @@ impl Inferred {
 }
 
 impl Session {
-    /// Expands plain views, and adds undeclared topics. It sends no request if all names are declared.
+    /// Expands plain views, and adds undeclared topics. It sends no request if the query has neither.
     pub(super) async fn resolve(
         &mut self,
         mut query: Box<ast::Query>,
-        catalog: Catalog,
+        mut catalog: Catalog,
     ) -> Result<Resolved, SqlError> {
-        let inferred = self.infer(Inputs::Query(&query), &catalog).await?;
-        catalog.expand(&mut query)?;
+        let views = catalog.expand(&mut query)?;
+        let mut inferred = self.infer(Inputs::Query(&query), &catalog).await?;
+        // The columns that were stored for somebody's view must not hide newer records from a query.
+        for name in relations(&query) {
+            if catalog.get(&name.text).is_some_and(|it| it.is_inferred) {
+                let rest = catalog.without(|other| other == name.text);
+                let only = self.infer_names(vec![name], Inputs::Query(&query), &rest);
+                // The stored ones still serve if the topic is empty now.
+                if let Ok(new) = only.await
+                    && !new.sources.is_empty()
+                {
+                    catalog = new.added_to(rest);
+                    inferred.warnings.extend(new.warnings);
+                }
+            }
+        }
+        if !views.is_empty() {
+            let topics = self.readable_topics().await?;
+            let hiding = views.iter().filter(|view| topics.contains(view));
+            let warning = |view| format!("{view} is a VIEW, which hides the topic of that name");
+            inferred.warnings.extend(hiding.map(warning));
+        }
         Ok(Resolved {
             query,
             catalog: inferred.added_to(catalog),
@@ -112,11 +132,20 @@ impl Session {
         inputs: Inputs<'_>,
         catalog: &Catalog,
     ) -> Result<Inferred, SqlError> {
-        let mut names = match inputs {
+        let names = match inputs {
             Inputs::None => Vec::new(),
             Inputs::Name(name) => vec![name.clone()],
             Inputs::Query(query) => relations(query),
         };
+        self.infer_names(names, inputs, catalog).await
+    }
+
+    async fn infer_names(
+        &mut self,
+        mut names: Vec<Name>,
+        inputs: Inputs<'_>,
+        catalog: &Catalog,
+    ) -> Result<Inferred, SqlError> {
         names.retain(|name| catalog.get(&name.text).is_none());
         let mut inferred = Inferred::default();
         if names.is_empty() {
@@ -205,6 +234,17 @@ impl Session {
             _ => None,
         })
     }
+}
+
+/// The warning for a job with dead letters, if nobody has chosen the columns of its input.
+pub(super) fn left_out(name: &str, catalog: &Catalog) -> Option<String> {
+    let job = catalog.get(name)?;
+    let is_inferred = |input: &&String| catalog.get(input).is_some_and(|it| it.is_inferred);
+    let input = identifier(job.reads.iter().find(is_inferred)?);
+    Some(format!(
+        "{name} has left out records, see topic {}; the columns of {input} were guessed, so check SHOW CREATE {input}, and correct them with CREATE OR REPLACE",
+        job.dead_letters
+    ))
 }
 
 /// Fails if an unknown name looks like a file or like a topic.

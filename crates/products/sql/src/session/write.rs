@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::create::create_output;
 use super::sample::Sample;
 use super::undeclared::Inputs;
-use super::{Outcome, Session};
+use super::{Outcome, Session, retention};
 use crate::decode::{Decoder, Part, named};
 use crate::define::{check_target, unknown};
 use crate::encode::Cells;
@@ -84,6 +84,10 @@ impl Session {
                 }
             }
             self.warnings.extend(found.all_warnings());
+        }
+        if !target.rows.is_table() && target.newest.as_ref().is_some_and(|it| it.key.is_some()) {
+            let warning = "the topic's records have keys, but only rows of a TABLE get one";
+            self.warnings.push(warning.to_owned());
         }
         let batch = self.decode(&target.rows, columns, values.fill(&computed))?;
         self.learn_keys(&mut target).await?;
@@ -332,6 +336,12 @@ impl Session {
         let user = Cluster::connect(self.options.with_rights(&self.rights)).await?;
         if user.find_topic(&rows.topic).await?.is_none() {
             create_output(&user, rows).await?;
+        } else if !rows.is_table() && retention::compacts(&user, &rows.topic).await? {
+            let message = format!(
+                "topic {} is compacted, so its records need keys",
+                rows.topic
+            );
+            return Err(SqlError::new(message).hint("declare it as a TABLE with a PRIMARY KEY"));
         }
         let options = ProducerOptions {
             stop_at_failure: true,

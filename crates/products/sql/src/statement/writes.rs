@@ -6,7 +6,7 @@ use super::dialect::Mainstem;
 use super::input::{Input, prepare};
 use super::{Options, Statement};
 use crate::error::SqlError;
-use crate::query::quoted;
+use crate::schema::quoted;
 
 /// Continues after `INSERT`.
 pub(super) fn insert(input: &mut Input<'_>) -> Result<Statement, SqlError> {
