@@ -280,7 +280,7 @@ impl Sender<'_> {
 
     fn show_count(&self) {
         let count = i64::try_from(self.done).unwrap_or(i64::MAX);
-        self.progress.set_message(counted(count, "record"));
+        self.progress.set_message(thousands(count));
     }
 
     fn failure(&self, error: ClientError) -> Failure {

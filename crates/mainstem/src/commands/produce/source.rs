@@ -194,12 +194,13 @@ pub(super) fn progress(global: &Global, sources: &[Source], verb: &'static str) 
     {
         Some(bytes) => (
             ProgressBar::new(bytes),
-            "{prefix:8} {bar:24} {percent:>3}% · {msg} · {eta} left",
+            "{prefix:8} {bar:24} {percent:>3}% · records: {msg} · {eta} left",
         ),
-        None => (ProgressBar::new_spinner(), "{spinner} {msg} · {elapsed}"),
+        None => (
+            ProgressBar::new_spinner(),
+            "{spinner} records: {msg} · {elapsed}",
+        ),
     };
     let style = ProgressStyle::with_template(template).expect("the template is valid");
-    bar.with_style(style)
-        .with_prefix(verb)
-        .with_message("0 records")
+    bar.with_style(style).with_prefix(verb).with_message("0")
 }
