@@ -26,7 +26,7 @@ pub(super) async fn run(global: &Global, id: i32, cancels: bool) -> Result<(), F
     };
     let change = [change(LEAVING.to_owned(), id.to_string())];
     let alter = async |is_trial| {
-        let altered = client.alter_configs(&ConfigTarget::AllBrokers, &change, is_trial);
+        let altered = ask(global, &client, &change, is_trial);
         altered.await.map_err(|error| match error {
             ClientError::Refused { message: why, .. }
                 if !error.is_denied() && !error.is_retriable() =>
@@ -68,6 +68,23 @@ pub(super) async fn run(global: &Global, id: i32, cancels: bool) -> Result<(), F
         ),
     );
     Ok(())
+}
+
+/// A controller that is cut off or replaced drops its requests. To repeat this one changes nothing more.
+async fn ask(
+    global: &Global,
+    client: &Cluster,
+    change: &[ConfigChange],
+    is_trial: bool,
+) -> Result<(), ClientError> {
+    let alter = || client.alter_configs(&ConfigTarget::AllBrokers, change, is_trial);
+    match alter().await {
+        Err(error) if error.is_retriable() => {
+            say(global, &format!("asking once more: {error}"));
+            alter().await
+        }
+        altered => altered,
+    }
 }
 
 enum Stage {
