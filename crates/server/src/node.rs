@@ -7,6 +7,7 @@ use mainstem_broker::{MetricsText, MoreMetrics, NodeConfig, Pages, RunningNode};
 use mainstem_client::ClusterOptions;
 use mainstem_connect::Connect;
 use mainstem_console::{ConsoleOptions, Requests};
+use mainstem_ingest::Origin;
 use mainstem_monitor::alerts::AlertOptions;
 use mainstem_monitor::{Monitor, MonitorOptions};
 use mainstem_sql::{Files, Owners, Reports, Site, TopicWatch, Worker, WorkerOptions};
@@ -14,18 +15,23 @@ use mainstem_stdx::lock;
 
 use crate::contracts::RegistryChecker;
 use crate::error::PrepareError;
+use crate::ingest::Ingest;
 use crate::metrics;
 use crate::monitoring::Monitoring;
+use crate::psql;
 use crate::running::Running;
-use crate::services::{ServiceOptions, Sockets, endpoint};
+use crate::services::{Port, ServiceOptions, Socket, Sockets, endpoint};
 use crate::shared_files::{self, FileOptions};
 
 pub struct NodeOptions {
     pub alerts: AlertOptions,
     pub services: ServiceOptions,
+    pub psql: Port,
     /// True for a node with TLS and logins. Only then may services listen beyond loopback.
     pub is_secured: bool,
     pub files: FileOptions,
+    /// The web sites that may send records.
+    pub origins: Vec<Origin>,
     /// See [`WorkerOptions::state_memory`].
     pub state_memory: Option<u64>,
 }
@@ -35,8 +41,10 @@ pub struct NodeProducts {
     alerts: AlertOptions,
     /// `None` if the node doesn't serve the console.
     requests: Option<Requests>,
+    ingest: Ingest,
     reports: Reports,
     sockets: Sockets,
+    psql: Socket,
     files: Files,
     state_memory: Option<u64>,
     /// What else has metrics, once the node runs.
@@ -48,8 +56,10 @@ impl NodeProducts {
         Ok(Self {
             alerts: options.alerts,
             requests: None,
+            ingest: Ingest::new(options.origins, &options.services),
             reports: Reports::default(),
             sockets: Sockets::bind(options.services, options.is_secured)?,
+            psql: Socket::bind(psql::NAME, options.psql, options.is_secured)?,
             files: shared_files::of_node(&options.files, config)?,
             state_memory: options.state_memory,
             started: Arc::default(),
@@ -62,6 +72,7 @@ impl NodeProducts {
         let has_console = is_local || config.has_logins();
         let (router, requests) = has_console.then(mainstem_console::gateway).unzip();
         self.requests = requests;
+        let router = router.map(|console| self.ingest.in_front_of(console));
         let (reports, started) = (self.reports.clone(), self.started.clone());
         let metrics = move |text: &mut MetricsText| {
             metrics::write_jobs(text, lock(&reports).iter());
@@ -112,7 +123,9 @@ impl NodeProducts {
     pub fn start(mut self, node: &RunningNode) -> std::io::Result<Running> {
         let worker = self.worker(node);
         // Only now, because the user may have given one of their ports to the node.
-        let warnings = self.sockets.bind_defaults(worker.site.is_some());
+        let is_in_cluster = worker.site.is_some();
+        let mut warnings = self.sockets.bind_defaults(is_in_cluster);
+        warnings.extend(self.psql.bind_default(psql::USUAL_PORT, is_in_cluster));
         let http = node.http_address.map(|http| endpoint(Some(node), http));
         let requests = self.requests.filter(|_| http.is_some());
         self.alerts.console_url = requests
@@ -124,7 +137,8 @@ impl NodeProducts {
             .console_url
             .iter()
             .map(|url| ("console", url.clone()));
-        let urls = console.chain(self.sockets.urls(Some(node))).collect();
+        let urls = console.chain(self.sockets.urls(Some(node)));
+        let urls = urls.chain(psql::url(&self.psql, node)).collect();
         let services = self.sockets.start(&worker, Some(node))?;
         node.check_contracts_with(Arc::new(RegistryChecker(services.registry.clone())));
         self.alerts.owners = worker.owners.clone();
@@ -155,6 +169,8 @@ impl NodeProducts {
         Ok(Running {
             urls,
             warnings,
+            _ingest: self.ingest.start(node, &worker.cluster, &services)?,
+            _psql: psql::start(self.psql, &worker, node)?,
             _monitoring: Some(monitoring),
             _worker: Worker::start(worker)?,
             _services: services,

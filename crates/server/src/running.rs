@@ -1,5 +1,6 @@
 //! The order in which products stop.
 
+use mainstem_jobs::ServiceThread;
 use mainstem_sql::Worker;
 
 use crate::monitoring::Monitoring;
@@ -7,10 +8,12 @@ use crate::services::Services;
 
 /// The running products. Dropping this stops them in the order of the fields, and waits for them.
 pub struct Running {
-    /// The name and the URL of each HTTP API.
+    /// The name and the URL of each service.
     pub urls: Vec<(&'static str, String)>,
     /// One for each service that is off because its usual port is taken.
     pub warnings: Vec<String>,
+    pub(crate) _ingest: Option<ServiceThread>,
+    pub(crate) _psql: Option<ServiceThread>,
     pub(crate) _monitoring: Option<Monitoring>,
     pub(crate) _worker: Worker,
     pub(crate) _services: Services,

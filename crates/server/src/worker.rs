@@ -56,6 +56,8 @@ impl WorkerProducts {
         Ok(Running {
             urls: self.urls(),
             warnings: Vec::new(),
+            _ingest: None,
+            _psql: None,
             _monitoring: None,
             _services: self.sockets.start(&self.worker, None)?,
             _worker: Worker::start(self.worker)?,

@@ -11,6 +11,8 @@ pub enum Surface {
     Console,
     Registry,
     Connect,
+    Ingest,
+    Psql,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -10,6 +10,7 @@ pub mod background;
 mod body;
 mod clock;
 mod descriptors;
+mod dry;
 mod group;
 mod host;
 mod inputs;

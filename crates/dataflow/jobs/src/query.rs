@@ -7,11 +7,12 @@ use mainstem_protocol::Str;
 
 use crate::body::Body;
 use crate::clock::{Clock, Read, Settling, Timing};
+use crate::dry::DryLog;
 use crate::intake::Intake;
 use crate::job::{Job, JobError};
 use crate::ledger::Ledger;
 use crate::limits::{OUTPUT_BYTES, RECORD_OUTPUT_BYTES};
-use crate::log::{ClusterLog, DryLog, Log, Topic};
+use crate::log::{ClusterLog, Log, Topic};
 use crate::output::Output;
 use crate::progress::Stored;
 use crate::session::Session;

@@ -20,9 +20,14 @@ pub(crate) struct ServerOptions {
     /// The address for Kafka clients [default: 127.0.0.1:9092]
     #[arg(long, value_name = "HOST:PORT", env = "MAINSTEM_LISTEN")]
     pub(crate) listen: Option<String>,
-    /// The address for /healthz, /readyz and /metrics. On loopback or with logins, it also serves the console and /sql [default: 127.0.0.1:8080]
+    /// The address for /healthz, /readyz and /metrics. On loopback or with logins, it also serves the console, /sql and POST /topics/NAME [default: 127.0.0.1:8080]
     #[arg(long, value_name = "HOST:PORT|off", env = "MAINSTEM_HTTP", value_parser = crate::address::listen)]
     pub(crate) http: Option<Listen>,
+    /// Let the pages of this web site send records, such as https://shop.example, or * for all. Can be repeated.
+    #[cfg(feature = "products")]
+    #[arg(long, value_name = "URL")]
+    #[allow(rustdoc::bare_urls, reason = "this is the help text")]
+    pub(crate) allow_origin: Vec<mainstem_server::Origin>,
     /// Be a node of a cluster. Give every node the same list of the first three or five. The default port is 9093.
     #[arg(long, value_name = "HOST[:PORT],…", env = "MAINSTEM_CLUSTER")]
     pub(crate) cluster: Option<String>,
@@ -53,6 +58,10 @@ pub(crate) struct ServerOptions {
     #[cfg(feature = "products")]
     #[command(flatten)]
     pub(crate) services: ServiceOptions,
+    /// The address for psql and PostgreSQL's drivers. Other machines need a node with TLS and logins [default: 127.0.0.1:9432]
+    #[cfg(feature = "products")]
+    #[arg(long, value_name = "HOST:PORT|off", env = "MAINSTEM_PSQL", value_parser = crate::address::listen)]
+    pub(crate) psql: Option<Listen>,
     #[cfg(feature = "products")]
     #[command(flatten)]
     pub(crate) alerts: AlertSources,

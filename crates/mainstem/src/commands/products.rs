@@ -18,23 +18,28 @@ pub(super) fn of_node(
     let options = NodeOptions {
         alerts: read_alerts(&options.alerts)?,
         services: services(&options.services),
+        psql: port(options.psql),
         is_secured,
         files: FileOptions {
             directories: options.files.clone(),
             properties: options.config.clone(),
             is_private: listeners.iter().all(|it| is_local(&it.host, it.port)),
         },
+        origins: options.allow_origin.clone(),
         state_memory: options.state_memory,
     };
     Ok(NodeProducts::prepare(options, config)?)
 }
 
-pub(super) fn services(options: &cli::ServiceOptions) -> ServiceOptions {
-    let port = |chosen| match chosen {
+fn port(chosen: Option<Listen>) -> Port {
+    match chosen {
         None => Port::Default,
         Some(Listen::At(address)) => Port::At(address),
         Some(Listen::Off) => Port::Off,
-    };
+    }
+}
+
+pub(super) fn services(options: &cli::ServiceOptions) -> ServiceOptions {
     ServiceOptions {
         registry: port(options.registry),
         connect: port(options.connect),

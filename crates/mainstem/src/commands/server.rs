@@ -304,6 +304,7 @@ fn hint(error: &PropertyError) -> String {
         PropertyError::Listeners { name, .. } => format!("read more: mainstem config docs {name}"),
         PropertyError::Provided { name, .. } => format!("read more: mainstem config docs {name}"),
         PropertyError::Sasl { .. } => "read more: docs/security/logins.md".to_owned(),
+        PropertyError::Oidc { .. } => "read more: docs/how-to/single-sign-on.md".to_owned(),
         PropertyError::Unresolved { .. } => "read more: docs/security/secrets.md".to_owned(),
         PropertyError::Value { cause, .. } => allowed(cause),
     }

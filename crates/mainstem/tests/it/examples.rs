@@ -12,17 +12,19 @@ use std::process::{Child, Command};
 
 use rusqlite::types::ValueRef;
 use tokio::net::TcpSocket;
+use tokio_postgres::{NoTls, SimpleQueryMessage};
 
 use crate::node::BINARY;
 use crate::terminal::Terminal;
 use page::Language;
 
 /// Each server of a node: the usual port that the pages show, and the variable that changes it.
-const SERVERS: [(u16, &str); 4] = [
+const SERVERS: [(u16, &str); 5] = [
     (9092, "MAINSTEM_LISTEN"),
     (8080, "MAINSTEM_HTTP"),
     (8081, "MAINSTEM_REGISTRY"),
     (8083, "MAINSTEM_CONNECT"),
+    (9432, "MAINSTEM_PSQL"),
 ];
 /// What the SQL shell prints when it waits for a line.
 const PROMPTS: [&str; 2] = ["sql> ", "  -> "];
@@ -57,8 +59,8 @@ struct Reader {
     dir: tempfile::TempDir,
     node: Option<Busy>,
     /// Where the [`SERVERS`] listen.
-    addresses: [String; 4],
-    _reserved: [TcpSocket; 4],
+    addresses: [String; SERVERS.len()],
+    _reserved: [TcpSocket; SERVERS.len()],
     shell: Option<Busy>,
     /// The statements that create sinks.
     sinks: String,
@@ -103,7 +105,7 @@ impl Reader {
     /// Pastes a command into a new terminal.
     fn paste(&self, command: &str) -> Busy {
         let path = std::env::var("PATH").unwrap();
-        let [kafka, _, registry, connect] = &self.addresses;
+        let [kafka, _, registry, connect, _] = &self.addresses;
         let (mut command, mut sh) = (format!("{}{command}", self.exports), Command::new("sh"));
         for ((port, variable), address) in SERVERS.iter().zip(&self.addresses) {
             command = command.replace(&usual(*port), address);
@@ -181,6 +183,12 @@ impl Reader {
             self.run("mainstem sql --wait sinks.sql");
             return sqlite3(self.dir.path(), arguments.trim());
         }
+        if let Some((before, query)) =
+            command.split_once(&format!("psql postgresql://{} -Atc ", usual(9432)))
+        {
+            let [.., address] = &self.addresses;
+            return self.run(before) + &psql(address, query.trim().trim_matches('"'));
+        }
         let mut done = self.paste(command);
         let shown = done.terminal.rest();
         done.process.wait().unwrap();
@@ -243,6 +251,22 @@ fn sqlite3(dir: &Path, arguments: &str) -> String {
         };
         shown += &(0..count).map(cell).collect::<Vec<_>>().join("|");
         shown.push('\n');
+    }
+    shown
+}
+
+/// `psql URL -Atc "QUERY"`, also where this program isn't installed.
+#[tokio::main(flavor = "current_thread")]
+async fn psql(address: &str, query: &str) -> String {
+    let url = format!("postgresql://reader@{address}");
+    let (client, connection) = tokio_postgres::connect(&url, NoTls).await.unwrap();
+    tokio::spawn(connection);
+    let mut shown = String::new();
+    for message in client.simple_query(query).await.unwrap() {
+        if let SimpleQueryMessage::Row(row) = message {
+            let cells = (0..row.len()).map(|at| row.get(at).unwrap_or_default());
+            shown += &(Vec::from_iter(cells).join("|") + "\n");
+        }
     }
     shown
 }
@@ -387,6 +411,11 @@ fn the_reference_of_sql_works() {
 }
 
 #[test]
+fn the_page_about_http_works() {
+    check("docs/http.md", 0);
+}
+
+#[test]
 fn the_page_about_contracts_works() {
     check("docs/schemas/contracts.md", 0);
 }
@@ -394,6 +423,16 @@ fn the_page_about_contracts_works() {
 #[test]
 fn sql_with_schemas_works() {
     check("docs/sql/schemas.md", 0);
+}
+
+#[test]
+fn sql_with_nested_data() {
+    check("docs/sql/nested.md", 0);
+}
+
+#[test]
+fn the_page_on_undeclared_topics_and_changes() {
+    check("docs/sql/statements.md", 0);
 }
 
 #[test]

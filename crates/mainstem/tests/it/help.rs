@@ -74,6 +74,7 @@ fn help_lists_only_the_options_that_a_command_uses() {
         "--data-dir",
         "--listen",
         "--http",
+        "--allow-origin",
         "--cluster",
         "--cluster-key",
         "--cluster-listen",

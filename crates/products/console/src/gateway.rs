@@ -81,10 +81,7 @@ async fn forward(console: &mpsc::Sender<Exchange>, request: Request) -> Result<R
 
 /// The pages have no data, and one of them is the login. A public request gets no rights, so it can't reach anything else.
 fn is_public(method: &Method, path: &str) -> bool {
-    match method.is_safe() {
-        true => !path.starts_with("/api"),
-        false => path == api::LOGIN,
-    }
+    api::LOGIN_PATHS.contains(&path) || method.is_safe() && !path.starts_with("/api")
 }
 
 fn check_sender(request: &Request) -> Result<(), ApiError> {

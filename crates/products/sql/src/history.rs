@@ -80,7 +80,7 @@ struct Rows {
     batches: Batches,
 }
 
-pub(crate) fn failed(error: impl std::error::Error + Send + Sync + 'static) -> DataFusionError {
+fn failed(error: impl std::error::Error + Send + Sync + 'static) -> DataFusionError {
     DataFusionError::External(Box::new(error))
 }
 

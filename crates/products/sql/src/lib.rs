@@ -21,6 +21,7 @@ mod fuzz;
 mod hash;
 mod history;
 mod index;
+mod indexed_table;
 mod json;
 mod lake;
 mod lake_rows;

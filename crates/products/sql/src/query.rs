@@ -28,22 +28,21 @@ use mainstem_sinks::LakeTable;
 use tokio::sync::mpsc::Sender;
 
 use crate::broken::Broken;
-use crate::changes;
 use crate::error::SqlError;
 use crate::exact;
 use crate::hash;
 use crate::history::History;
-use crate::index::IndexedTable;
+use crate::indexed_table::IndexedTable;
 use crate::json;
 use crate::lake_rows::LakeRows;
 use crate::limits::{BATCH_ROWS, BATCHES_AHEAD};
 use crate::meaning::{self, Edition, digits, refusal};
 use crate::memory::{self, Budget};
 use crate::scanned::Scanned;
+use crate::schema::TopicSchema;
 pub use crate::schema::identifier;
 pub(crate) use crate::schema::quoted;
-use crate::schema::TopicSchema;
-use crate::statement::{Emit, hide_system_columns, names_system_column};
+use crate::statement::{hide_system_columns, names_system_column};
 use crate::time_pattern;
 use crate::window;
 
@@ -101,9 +100,6 @@ pub(crate) async fn start(
     (cluster, rights): (&ClusterOptions, &Rights),
     (lease, has_indexes): (Lease, bool),
 ) -> Result<Rows> {
-    if Emit::of(&query).is_some() {
-        return changes::start(&query, topics, (cluster, rights), lease);
-    }
     let broken = Arc::new(Broken::default());
     let scanned = Arc::new(Scanned::default());
     let with_system_columns = names_system_column(&query);

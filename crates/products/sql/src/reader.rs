@@ -95,6 +95,11 @@ impl Reader {
         }
     }
 
+    /// The next offset of each partition.
+    pub(crate) fn positions(&self) -> &BTreeMap<Place, i64> {
+        self.consumer.positions()
+    }
+
     /// Whether a record existed at that moment.
     pub(crate) fn is_old(&self, record: &Record) -> bool {
         let end = self.ends.get(&(record.topic.clone(), record.partition));

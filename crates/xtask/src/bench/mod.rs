@@ -13,11 +13,13 @@ mod builds;
 mod cluster;
 mod connect;
 mod console;
+mod http;
 mod idle;
 mod instructions;
 pub mod lean;
 mod load;
 mod loads;
+mod lookups;
 mod node;
 mod partitions;
 mod process;
@@ -60,6 +62,8 @@ enum Bench {
     Cluster(Beside),
     /// Measure a node with 20,000 partitions, and a cluster with 51,000 replicas.
     Partitions(Beside),
+    /// Compare records over HTTP with the Kafka port.
+    Http(Beside),
     /// Compare the slowest requests with bare syncs of the disk.
     Stalls(Beside),
     /// Count the instructions of the hot paths, and fail if they have changed. Needs Valgrind.
@@ -68,6 +72,8 @@ enum Bench {
     Sql(sql::Options),
     /// Compare connectors with Apache Kafka Connect and Debezium on the same node.
     Connect(connect::Options),
+    /// Compare look-ups by key with PostgreSQL, through pgbench.
+    Lookups(lookups::Options),
     /// Compare the latency of producers with and without the console in use.
     Console(console::Options),
     /// Measure the start, the memory and the wake-ups of a node that nobody uses.
@@ -189,10 +195,12 @@ pub fn run(options: &Options) -> Result<()> {
         Bench::Security(beside) => run = security::run(beside)?,
         Bench::Cluster(beside) => run = cluster::run(beside)?,
         Bench::Partitions(beside) => run = partitions::run(beside)?,
+        Bench::Http(beside) => run = http::run(beside)?,
         Bench::Stalls(beside) => run = stalls::run(beside)?,
         Bench::Instructions(options) => return instructions::run(options),
         Bench::Builds(options) => run = builds::run(options)?,
         Bench::Connect(options) => return connect::run(options),
+        Bench::Lookups(options) => return lookups::run(options),
         Bench::Console(options) => return console::run(options),
         Bench::Idle(options) => return idle::run(options),
         Bench::Sql(options) => return sql::run(options),

@@ -152,7 +152,7 @@ impl ClusterLog {
     }
 
     /// Without a transactional id, it can only read.
-    pub(super) async fn connect(&mut self, id: Option<&Str>) -> Result<(), LogError> {
+    pub(crate) async fn connect(&mut self, id: Option<&Str>) -> Result<(), LogError> {
         self.claimed = None;
         self.ids.clear();
         let cluster = self.connections.connect().await?;
@@ -184,7 +184,7 @@ impl ClusterLog {
     }
 
     /// Fails if a topic that is read was replaced.
-    pub(super) async fn check_inputs(&self) -> Result<(), LogError> {
+    pub(crate) async fn check_inputs(&self) -> Result<(), LogError> {
         self.claimed
             .as_ref()
             .expect(CLAIMED)

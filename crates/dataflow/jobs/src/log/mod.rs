@@ -1,7 +1,6 @@
 //! What a job needs of a log. The implementations are [`ClusterLog`], one that only reads a cluster, and [`crate::MemoryLog`] for tests.
 
 mod cluster;
-mod dry;
 mod error;
 
 use std::collections::BTreeMap;
@@ -13,7 +12,6 @@ use mainstem_protocol::Str;
 
 use crate::limits::LOOK;
 pub use cluster::{ClusterLog, grow_topic};
-pub(crate) use dry::DryLog;
 pub use error::LogError;
 
 /// A partition of a topic.

@@ -69,8 +69,10 @@ fn describe(event: &AuditEvent) -> (&'static str, &str, Value) {
     data["surface"] = Value::from(match event.surface {
         Surface::Kafka => "kafka",
         Surface::Console => "console",
+        Surface::Psql => "psql",
         Surface::Registry => "registry",
         Surface::Connect => "connect",
+        Surface::Ingest => "ingest",
     });
     (kind, subject, data)
 }

@@ -116,6 +116,7 @@ trait Input {
 }
 
 impl Input for UserConsole {}
+impl Input for axum::http::HeaderMap {}
 impl<T> Input for Extension<T> {}
 
 impl<T: JsonSchema> Input for Path<T> {

@@ -8,7 +8,8 @@ use super::value::Scalar;
 use crate::schema::{Column, ColumnType};
 
 /// The usual delimiters, each as the option spells it.
-pub(crate) const DELIMITERS: [(char, &str); 4] = [(',', ","), (';', ";"), ('\t', "\\t"), ('|', "|")];
+pub(crate) const DELIMITERS: [(char, &str); 4] =
+    [(',', ","), (';', ";"), ('\t', "\\t"), ('|', "|")];
 const LINE_ENDS: [char; 2] = ['\r', '\n'];
 
 /// A field for each column. An empty field is null.

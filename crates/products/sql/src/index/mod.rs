@@ -6,14 +6,13 @@
 
 mod follow;
 mod plain;
-mod table;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use datafusion::arrow::array::ArrayRef;
-use datafusion::common::Result;
+use datafusion::common::{DataFusionError, Result};
 use mainstem_access::{Caller, Rights};
 use mainstem_client::{ClientError, Cluster, ClusterOptions, OffsetSpec};
 use mainstem_jobs::State;
@@ -24,13 +23,11 @@ use tokio::sync::watch;
 
 use crate::broken::Broken;
 use crate::codec::ColumnReader;
-use crate::history::failed;
 use crate::limits::INDEXES_MAX;
 use crate::reader::Place;
 use crate::schema::TopicSchema;
 use crate::topics;
 pub(crate) use plain::PlainLookup;
-pub(crate) use table::IndexedTable;
 
 static INDEXES: Mutex<Vec<Arc<Index>>> = Mutex::new(Vec::new());
 
@@ -162,7 +159,8 @@ impl Index {
                 .copied()
                 .chain(other_columns(schema))
             {
-                rest = readers[at].read(rest).map_err(failed)?;
+                let read = readers[at].read(rest);
+                rest = read.map_err(|it| DataFusionError::External(Box::new(it)))?;
             }
         }
         let columns = readers.iter_mut().map(ColumnReader::finish);

@@ -74,7 +74,12 @@ fn what_isnt_served_is_refused_with_a_remedy() {
         let Statement::Query(parsed) = statement else {
             panic!("{statement:?}");
         };
-        let planned = run_now(super::plan(&parsed, &topics(), super::Edition::PostgreSql));
+        let planned = run_now(super::plan(
+            &parsed,
+            &topics(),
+            super::Edition::PostgreSql,
+            true,
+        ));
         let Err(error) = planned else {
             panic!("{query} was planned");
         };
@@ -89,9 +94,13 @@ fn what_isnt_served_is_refused_with_a_remedy() {
 #[test]
 fn following_the_hint_gives_a_result_its_key() {
     let plan = |sql: &str| match parse(sql).expect(sql).remove(0).statement {
-        Statement::Query(query) => {
-            run_now(super::plan(&query, &topics(), super::Edition::PostgreSql)).map(drop)
-        }
+        Statement::Query(query) => run_now(super::plan(
+            &query,
+            &topics(),
+            super::Edition::PostgreSql,
+            true,
+        ))
+        .map(drop),
         other => panic!("{other:?}"),
     };
     let (_, cases) = include_str!("../../testdata/missing-keys.txt")

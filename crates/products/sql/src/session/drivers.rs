@@ -85,7 +85,7 @@ impl Session {
             mut query, catalog, ..
         } = self.resolve(query, catalog).await?;
         let (topics, planner) = (catalog.topics(), Self::planner()?);
-        let with_system_columns = query::names_system_column(&query);
+        let with_system_columns = crate::statement::names_system_column(&query);
         for name in relations(&query) {
             if let Some(rows) = topics.get(&name.text) {
                 let table = EmptyTable::new(crate::plan::visible(rows, with_system_columns));
@@ -95,7 +95,7 @@ impl Session {
             }
         }
         if with_system_columns {
-            query::hide_system_columns(&mut query);
+            crate::statement::hide_system_columns(&mut query);
         }
         query.settings = None;
         crate::nested::prepare(&mut query)?;

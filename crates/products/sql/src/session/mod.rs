@@ -29,6 +29,7 @@ use mainstem_protocol::Str;
 use mainstem_security::Files;
 use serde_json::Value;
 
+use crate::changes;
 use crate::define::unknown;
 use crate::definitions::{Catalog, Definition, Definitions};
 use crate::error::SqlError;
@@ -38,7 +39,7 @@ use crate::planner_error::explain;
 use crate::query::{self, Rows};
 use crate::report::{JobState, Report};
 use crate::secret::hide_passwords;
-use crate::statement::{Kind, Name, Parsed, Statement, normal};
+use crate::statement::{Emit, Kind, Name, Parsed, Statement, normal};
 use crate::worker::Worker;
 pub use declared::Defined;
 pub use drivers::Relation;
@@ -308,14 +309,11 @@ impl Session {
         topics.retain(|_, rows| allows_topic(&self.rights, Operation::Read, &rows.topic));
         let lakes = lakes::open(&catalog, &query, &self.rights, &self.readable).await?;
         let user = (&self.options, &self.rights);
-        let rows = query::start(
-            query,
-            &topics,
-            lakes,
-            user,
-            (self.lease.clone(), self.has_indexes),
-        )
-        .await;
+        let lease = self.lease.clone();
+        let rows = match Emit::of(&query) {
+            Some(_) => changes::start(&query, &topics, user, lease),
+            None => query::start(query, &topics, lakes, user, (lease, self.has_indexes)).await,
+        };
         let names: Vec<&str> = topics.keys().map(String::as_str).collect();
         let rows = rows.map_err(|error| explain(&error, &names))?;
         Ok(Rows { warnings, ..rows })

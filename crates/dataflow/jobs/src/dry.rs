@@ -6,8 +6,8 @@ use std::time::Duration;
 use mainstem_client::{NewRecord, NewTopic, Record};
 use mainstem_protocol::Str;
 
-use super::{ClusterLog, Log, LogError, Place, Topic};
 use crate::job::Job;
+use crate::log::{ClusterLog, Log, LogError, Place, Topic};
 
 pub(crate) struct DryLog<'a, F> {
     pub(crate) cluster: ClusterLog,

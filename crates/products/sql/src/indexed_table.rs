@@ -12,9 +12,9 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_plan::ExecutionPlan;
 
-use super::Key;
 use crate::codec::RowWriter;
 use crate::history::History;
+use crate::index::Key;
 use crate::limits::LOOKUP_KEYS_MAX;
 use crate::schema::Column;
 
