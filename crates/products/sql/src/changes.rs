@@ -19,11 +19,12 @@ use mainstem_registry::Registry;
 use crate::body::{Tap, Tapped, ViewBody};
 use crate::broken::Broken;
 use crate::error::SqlError;
+use crate::history::Batches;
 use crate::limits::{BATCH_ROWS, ENDLESS_WARNINGS_MAX};
 use crate::meaning::refusal;
 use crate::memory;
 use crate::owners::view_grants;
-use crate::query::{Batches, Lease, Rows, on_own_thread};
+use crate::query::{Lease, Rows, on_own_thread};
 use crate::schema::{Format, TopicSchema};
 
 /// No stored job has this name, because no topic can.

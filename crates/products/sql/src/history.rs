@@ -14,13 +14,13 @@ use datafusion::physical_plan::streaming::PartitionStream;
 use mainstem_access::Rights;
 use mainstem_client::{Cluster, ClusterOptions, Record};
 use mainstem_registry::Registry;
+use tokio::sync::mpsc::Sender;
 
 use crate::broken::{Broken, RecordPlace};
 use crate::decode::{Cause, Decoder};
 use crate::index::{Index, Key, Unindexed};
 use crate::latest::{Latest, record_bytes};
 use crate::limits::{BATCH_ROWS, BATCHES_AHEAD, SLICE_BYTES};
-use crate::query::Batches;
 use crate::reader::Reader;
 use crate::scanned::Scanned;
 use crate::schema::TopicSchema;
@@ -43,6 +43,8 @@ pub(crate) struct History {
     pub(crate) broken: Arc<Broken>,
     pub(crate) scanned: Arc<Scanned>,
 }
+
+pub(crate) type Batches = Sender<Result<RecordBatch>>;
 
 impl PartitionStream for History {
     fn schema(&self) -> &SchemaRef {

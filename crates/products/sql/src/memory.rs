@@ -10,6 +10,7 @@ mod growth;
 mod meter;
 mod optimize;
 mod patterns;
+mod slices;
 mod work;
 
 use std::path::Path;
@@ -32,6 +33,7 @@ pub(crate) use growth::grow;
 pub(crate) use meter::Budget;
 pub(crate) use optimize::optimize;
 pub(crate) use patterns::{is_call_check, is_regex};
+pub(crate) use slices::slice_patterns;
 pub(crate) use work::{cancel_when, check_cancelled, is_search};
 
 use crate::limits::{

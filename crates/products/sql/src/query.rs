@@ -25,13 +25,12 @@ use mainstem_client::ClusterOptions;
 use mainstem_jobs::background;
 use mainstem_registry::Registry;
 use mainstem_sinks::LakeTable;
-use tokio::sync::mpsc::Sender;
 
 use crate::broken::Broken;
 use crate::error::SqlError;
 use crate::exact;
 use crate::hash;
-use crate::history::History;
+use crate::history::{Batches, History};
 use crate::indexed_table::IndexedTable;
 use crate::json;
 use crate::lake_rows::LakeRows;
@@ -58,8 +57,6 @@ pub struct Rows {
     pub is_endless: bool,
     pub(crate) told: usize,
 }
-
-pub(crate) type Batches = Sender<Result<RecordBatch>>;
 
 impl Rows {
     pub(crate) fn new(batches: SendableRecordBatchStream, broken: Arc<Broken>) -> Self {
@@ -229,7 +226,7 @@ async fn execute_noting(
     broken: &Broken,
 ) -> Result<SendableRecordBatchStream> {
     let (state, plan) = frame.into_parts();
-    let plan = memory::optimize(&state, &plan)?;
+    let plan = memory::optimize(&state, &memory::slice_patterns(plan)?)?;
     plan.apply_with_subqueries(|node| {
         if let LogicalPlan::TableScan(scan) = node {
             let all = 0..scan.source.schema().fields().len();
@@ -315,6 +312,29 @@ mod tests {
             let plan = context.state().create_logical_plan(sql).await;
             let refusal = plan.and_then(|plan| frame_of(&context, plan)).unwrap_err();
             assert!(refusal.to_string().contains(wanted), "{sql}: {refusal}");
+        }
+    }
+
+    #[tokio::test]
+    async fn queries_of_a_release_keep_their_results() {
+        for (sql, wanted) in [
+            (
+                "SELECT s.a FROM (SELECT named_struct('a', 1) AS s)",
+                r#"{"s[a]":1}"#,
+            ),
+            (
+                "SELECT count(*) AS n FROM range(99) WHERE regexp_like('a12', 'a' || value)",
+                r#"{"n":2}"#,
+            ),
+        ] {
+            let crate::Statement::Query(query) = crate::parse(sql).unwrap().remove(0).statement
+            else {
+                panic!("not a query");
+            };
+            let frame = frame(&planner(), &query).await.unwrap();
+            let mut rows = execute(frame, &Budget::of_queries()).await.unwrap();
+            let batch = rows.next().await.unwrap().unwrap();
+            assert_eq!(crate::Cells::new(&batch).unwrap().json(0).unwrap(), wanted);
         }
     }
 

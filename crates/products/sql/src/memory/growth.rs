@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{Array, ArrayRef, AsArray};
-use datafusion::arrow::compute::{cast, concat};
+use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, Int64Type};
 use datafusion::common::{Result, exec_err};
 use datafusion::execution::FunctionRegistry;
@@ -13,7 +13,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::prelude::SessionContext;
 
-use super::{extent, work};
+use super::{extent, slices, work};
 use crate::limits::{
     COMPARISONS_MAX, FOLDED_COMPARISONS_MAX, FOLDED_GROWTH_BYTES_MAX, TEXT_GROWTH_BYTES_MAX,
 };
@@ -176,22 +176,7 @@ impl Limited {
     fn measured(&self, call: ScalarFunctionArgs, worst: usize) -> Result<ColumnarValue> {
         let (rows, before) = (call.number_rows, ALLOWANCE.get());
         if worst > before && rows > 1 {
-            let half = |start: usize, number_rows: usize| {
-                let args = call.args.iter().map(|it| match it {
-                    ColumnarValue::Array(all) => {
-                        ColumnarValue::Array(all.slice(start, number_rows))
-                    }
-                    ColumnarValue::Scalar(_) => it.clone(),
-                });
-                let half = ScalarFunctionArgs {
-                    args: args.collect(),
-                    number_rows,
-                    ..call.clone()
-                };
-                self.invoke_with_args(half)?.into_array(number_rows)
-            };
-            let (first, second) = (half(0, rows / 2)?, half(rows / 2, rows - rows / 2)?);
-            return Ok(ColumnarValue::Array(concat(&[&*first, &*second])?));
+            return slices::in_halves(self, &call);
         }
         grow(self.name(), worst)?;
         ALLOWANCE.set(before);

@@ -20,6 +20,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::optimizer::AnalyzerRule;
 
+use super::slices::{is_sliced, pattern_of};
 use super::work::{self, Syntax};
 use crate::limits::{PATTERN_BYTES_MAX, REGEXES_MAX};
 
@@ -53,6 +54,7 @@ pub(crate) fn is_regex(operator: Operator) -> bool {
 }
 
 fn limit(mut expr: Expr) -> Result<Transformed<Expr>> {
+    let is_sliced = is_sliced(&expr);
     let is_in_call = matches!(expr, Expr::ScalarFunction(_));
     let (text, pattern, syntax) = match &mut expr {
         Expr::Like(like) if like.case_insensitive => {
@@ -64,8 +66,7 @@ fn limit(mut expr: Expr) -> Result<Transformed<Expr>> {
             (&mut **left, &mut **right, Syntax::Regex)
         }
         Expr::ScalarFunction(call) => {
-            let has_pattern = call.name().starts_with("regexp_") || call.name() == "count_matches";
-            if !has_pattern || call.args.len() < 2 {
+            if pattern_of(call).is_none() {
                 let is_limited = work::limit_call(call);
                 return Ok(Transformed::new_transformed(expr, is_limited));
             }
@@ -76,7 +77,7 @@ fn limit(mut expr: Expr) -> Result<Transformed<Expr>> {
     };
     work::limit_search(text, pattern, syntax)?;
     let checked = ScalarUDF::new_from_impl(Checked {
-        is_regex: syntax == Syntax::Regex,
+        is_regex: syntax == Syntax::Regex && !is_sliced,
         is_in_call,
         signature: Signature::any(1, Volatility::Immutable),
     });

@@ -22,14 +22,27 @@ struct Preparer {
     tables: BTreeSet<String>,
     /// PostgreSQL knows the column of `jsonb_array_elements(a) AS e` both as `e` and as `value`.
     names_value: bool,
+    /// Such a query names the column of `a.b` as `a[b]`. Programs and stored views of a release rely on that.
+    builds_rows: bool,
 }
 
 pub(crate) fn prepare(query: &mut Query) -> Result<(), SqlError> {
     let mut preparer = Preparer {
         tables: BTreeSet::new(),
+        builds_rows: builds_rows(query),
         names_value: names_column(query, |name| name.value.eq_ignore_ascii_case("value")),
     };
     query.visit(&mut preparer).break_value().map_or(Ok(()), Err)
+}
+
+fn builds_rows(query: &Query) -> bool {
+    let is_builder = |name: String| ["struct", "named_struct", "row"].contains(&name.as_str());
+    let found = visit_expressions(query, |expr| match expr {
+        Expr::Function(call) if is_builder(call.name.to_string().to_lowercase()) => Break(()),
+        Expr::Struct { .. } | Expr::Dictionary(_) => Break(()),
+        _ => Continue(()),
+    });
+    found.is_break()
 }
 
 /// True for a function that gives a row for each element.
@@ -199,6 +212,9 @@ impl Preparer {
 
     /// Names the column `a.b` after its field, unless another column may have that name.
     fn name_fields(&self, items: &mut [SelectItem]) {
+        if self.builds_rows {
+            return;
+        }
         let mut uses: BTreeMap<String, usize> = BTreeMap::new();
         for item in &*items {
             let name = match item {
