@@ -412,7 +412,7 @@ fn the_reference_of_sql_works() {
 
 #[test]
 fn the_page_about_http_works() {
-    check("docs/http.md", 0);
+    check("docs/http.md", 4);
 }
 
 #[test]

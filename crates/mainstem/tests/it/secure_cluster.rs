@@ -54,6 +54,15 @@ fn await_count(node: &Secured, count: u32) {
     });
 }
 
+fn check_idempotency_key(nodes: &[Secured]) {
+    for (node, is_duplicate) in nodes.iter().zip([false, true, true]) {
+        let line = "alice metrics POST /topics/posted {}";
+        let response = request(node, line, "Idempotency-Key: 1");
+        let expected = format!("\"duplicate\":{is_duplicate}");
+        assert!(response.contains(&expected), "{response}");
+    }
+}
+
 #[test]
 fn rights_sessions_the_audit_log_and_owned_work_outlive_each_node() {
     let (cluster, mut nodes) = start_all(&new_key());
@@ -75,12 +84,7 @@ fn rights_sessions_the_audit_log_and_owned_work_outlive_each_node() {
         nodes[1].user("alice", "user password alice --password-stdin"),
         PASSWORD,
     ));
-    for (node, is_duplicate) in nodes.iter().zip([false, true, true]) {
-        let line = "alice metrics POST /topics/posted {}";
-        let response = request(node, line, "Idempotency-Key: 1");
-        let expected = format!("\"duplicate\":{is_duplicate}");
-        assert!(response.contains(&expected), "{response}");
-    }
+    check_idempotency_key(&nodes);
     nodes[0].must("topic create e --partitions 3");
     let view = "CREATE SOURCE e (id INT); CREATE MATERIALIZED VIEW v AS SELECT 'all' AS name, count(*) AS n FROM e;";
     crate::owned_work::sql(&nodes[0], "alice", view);

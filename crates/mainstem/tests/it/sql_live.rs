@@ -117,7 +117,7 @@ impl World {
             format!(r#"{{"id":{id},"n":{n},"name":"é'{kind}","day":"2026-01-0{day}","price":{kind}.50}}"#)
         });
         let rows = Vec::from_iter(rows).join("\n");
-        self.must(&["produce", "t", "--key", "id"], &rows);
+        self.must(&["produce", "t", "--format", "json", "--key", "id"], &rows);
         self.must(&["produce", "events"], &rows);
     }
 

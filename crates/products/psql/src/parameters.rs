@@ -116,7 +116,7 @@ impl VisitorMut for Found {
             Expr::Cast {
                 expr, data_type, ..
             } => self.note(expr, |it| {
-                it.known = it.known.take().or(Some(type_of(data_type)))
+                it.known = it.known.take().or(Some(type_of(data_type)));
             }),
             Expr::BinaryOp {
                 left,
@@ -170,10 +170,10 @@ impl VisitorMut for Binder<'_> {
         if let Some((left, list, negated)) = membership(expr) {
             match list {
                 Expr::Array(array) => {
-                    *expr = in_list(take(left), std::mem::take(&mut array.elem), negated)
+                    *expr = in_list(take(left), std::mem::take(&mut array.elem), negated);
                 }
                 _ if value_of(list) == Some(&ast::Value::Null) => {
-                    *expr = cast(null(), DataType::Boolean)
+                    *expr = cast(null(), DataType::Boolean);
                 }
                 _ => {}
             }

@@ -135,7 +135,7 @@ impl<'a> Cluster<'a> {
                 Ok(node) => drop(self.nodes.insert(host, node)),
                 // A node can't start on a full disk. Its supervisor would try again.
                 Err(_) if found_disk_full(&std::fs::read_to_string(log_file(host))?) => {
-                    self.boot(host)?
+                    self.boot(host)?;
                 }
                 Err(end) => return Err(end),
             }

@@ -120,7 +120,7 @@ fn scalar<'a>(array: &'a dyn Array, leaf: &'a Leaf) -> Result<Writer<'a>, Failur
         DataType::UInt64 => numbers::<UInt64Type>(array, |number, out| out.value(number))?,
         _ if kind.is_integer() => numbers::<Int64Type>(array, |number, out| out.value(number))?,
         _ if kind.is_temporal() => numbers::<Int64Type>(array, move |count, out| {
-            out.time(time(kind, count), count.into())
+            out.time(time(kind, count), count.into());
         })?,
         DataType::Float64 => numbers::<Float64Type>(array, |number, out| out.float(number))?,
         DataType::Float16 | DataType::Float32 => {
@@ -142,7 +142,7 @@ fn scalar<'a>(array: &'a dyn Array, leaf: &'a Leaf) -> Result<Writer<'a>, Failur
             }
             boxed(move |at, out| match (leaf, texts.value(at)) {
                 (Leaf::Json, json) if serde_json::from_str::<IgnoredAny>(json).is_ok() => {
-                    out.raw(&compact(json))
+                    out.raw(&compact(json));
                 }
                 (_, text) => out.value(text),
             })
@@ -254,7 +254,7 @@ impl Json {
                 ));
             }
             (Leaf::Uuid, _) if let Ok(uuid) = uuid::Uuid::from_slice(bytes) => {
-                self.value(uuid.to_string())
+                self.value(uuid.to_string());
             }
             (Leaf::Enum, _) if let Ok(text) = str::from_utf8(bytes) => self.value(text),
             _ => self.value(BASE64_STANDARD.encode(bytes)),

@@ -16,6 +16,10 @@ use crate::console::UserConsole;
 use crate::http::{ApiError, Json, Need, Path, Query, Routes};
 
 pub(super) fn routes(routes: Routes) -> Routes {
+    plugin_routes(connector_routes(routes))
+}
+
+fn connector_routes(routes: Routes) -> Routes {
     routes
         .get(
             "/api/connectors",
@@ -71,6 +75,10 @@ pub(super) fn routes(routes: Routes) -> Routes {
             "Continue after a pause or a stop.",
             resume,
         )
+}
+
+fn plugin_routes(routes: Routes) -> Routes {
+    routes
         .get(
             "/api/connector-plugins",
             Need::Cluster(Describe),
