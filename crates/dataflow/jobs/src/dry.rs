@@ -34,7 +34,8 @@ impl<F: AsyncFnMut()> Log for DryLog<'_, F> {
     }
 
     async fn find(&mut self, topic: &Str) -> Result<Option<Topic>, LogError> {
-        match *topic == self.job.state_topic() {
+        let job = self.job;
+        match [&job.state_topic(), &job.late_topic(), &job.dead_letters].contains(&topic) {
             true => Ok(None),
             false => self.cluster.find(topic).await,
         }
