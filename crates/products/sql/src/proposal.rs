@@ -39,7 +39,7 @@ pub(crate) fn with_schema(name: &str, topic: &str, kind: SchemaType, is_debezium
     statement(kind, name, "", topic, &options)
 }
 
-/// For these values, of which `firsts` begin a partition. If they are neither JSON objects nor CSV, the source shows each as a text.
+/// `firsts` are the values that begin a partition. If the values are neither JSON objects nor CSV, the source shows each as a text.
 pub(crate) fn for_values<V: AsRef<[u8]>>(
     name: &str,
     topic: &str,
