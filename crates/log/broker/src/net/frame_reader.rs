@@ -22,8 +22,6 @@ use crate::memory::{Charge, FrameClass, Memory, OverLimitPermit};
 
 /// The int32 before each frame.
 const LENGTH_BYTES: usize = 4;
-/// How `psql` asks for encryption. Its length counts itself, so both sides would wait forever. No Kafka request is this short.
-const POSTGRES_GREETING: [u8; 7] = [0, 0, 0, 8, 0x04, 0xd2, 0x16];
 
 #[derive(Debug)]
 pub(super) enum Next {
@@ -105,8 +103,8 @@ impl FrameReader {
             return Ok(Next::Needs(Need::Bytes));
         };
         if self.buffer.len() < LENGTH_BYTES + size {
-            if self.buffer.starts_with(&POSTGRES_GREETING) {
-                return Err(InvalidLength { length: 8 });
+            if let Some(length) = postgres_greeting(&self.buffer) {
+                return Err(InvalidLength { length });
             }
             return Ok(Next::Needs(self.need_of_partial_frame(size, now)));
         }
@@ -258,6 +256,16 @@ fn grow_to(buffer: &mut BytesMut, size: usize) {
     let mut grown = BytesMut::with_capacity(size);
     grown.extend_from_slice(buffer);
     *buffer = grown;
+}
+
+/// The length of PostgreSQL's first message, if `bytes` is exactly that. Its length counts itself, so both sides would wait forever.
+fn postgres_greeting(bytes: &[u8]) -> Option<i32> {
+    let (length, rest) = bytes.split_first_chunk()?;
+    let length = i32::from_be_bytes(*length);
+    let asks_for_encryption = matches!(rest, [0x04, 0xd2, 0x16, _]);
+    let logs_in = matches!(rest, [0, 3, 0, _, b'u', b's', b'e', b'r', 0, .., 0, 0]);
+    let is_whole = usize::try_from(length) == Ok(bytes.len());
+    (is_whole && (asks_for_encryption || logs_in)).then_some(length)
 }
 
 #[cfg(test)]

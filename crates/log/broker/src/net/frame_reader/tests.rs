@@ -55,9 +55,13 @@ fn charge(memory: &Arc<Memory>, bytes: u64) -> Charge {
 fn bytes_are_split_into_frames() {
     let invalid = |length| Err(InvalidLength { length });
     let too_long = i32::try_from(FRAME_MAX).unwrap() + 1;
+    // What `psql` sends with `sslmode=disable`.
+    let login = b"\0\0\0\x10\0\x03\0\0user\0a\0\0";
     let cases = [
         (vec![], vec![], Ok(Need::Bytes)),
         (vec![0, 0, 0], vec![], Ok(Need::Bytes)),
+        (login.to_vec(), vec![], invalid(16)),
+        (login[..15].to_vec(), vec![], Ok(Need::Bytes)),
         (part(9, 12), vec![], Ok(Need::Bytes)),
         (frame(9), vec![9], Ok(Need::Bytes)),
         (
