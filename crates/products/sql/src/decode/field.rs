@@ -106,6 +106,13 @@ fn example(topic: &TopicSchema, column: &Column, origin: &Origin, scalar: Scalar
         .any(|marker| marker.eq_ignore_ascii_case(&text))
     {
         format!("{shown}; if that means no value, declare the topic WITH (null = '{text}')")
+    } else if let ColumnType::Decimal(precision, scale) = column.column_type
+        && text.parse().is_ok_and(f64::is_finite)
+    {
+        let whole = precision.saturating_sub(scale.unsigned_abs());
+        format!(
+            "{shown}; the type holds {whole} digits before the point and {scale} after it, so declare another DECIMAL(p,s), or DOUBLE"
+        )
     } else {
         shown
     }

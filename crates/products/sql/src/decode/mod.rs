@@ -488,4 +488,4 @@ fn readable(key: &[u8]) -> Cow<'_, str> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -32,7 +32,7 @@ fn schema(format: Format, columns: &[(&str, ColumnType, bool)]) -> TopicSchema {
     }
 }
 
-fn record(offset: i64, value: &str) -> Record {
+pub(crate) fn record(offset: i64, value: &str) -> Record {
     Record {
         topic: "t".into(),
         partition: 0,

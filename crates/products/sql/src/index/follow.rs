@@ -5,6 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use datafusion::arrow::error::ArrowError;
+use datafusion::execution::memory_pool::MemoryReservation;
 use mainstem_client::{Cluster, ClusterOptions, Record};
 use mainstem_jobs::{State, background};
 use mainstem_registry::Registry;
@@ -35,9 +36,7 @@ pub(super) fn start(
         });
         let Err(cause) =
             catch_unwind(run).unwrap_or_else(|_| Err(Unindexed::failed("it panicked")));
-        let rows = lock(&index.rows).take();
-        drop(rows);
-        index.progress.send_modify(|it| *it = Err(cause.clone()));
+        index.end(cause.clone());
         if let Unindexed::TooLarge = cause {
             // It stays listed for a while. Otherwise every look-up would build it again.
             std::thread::sleep(INDEX_RETRY);
@@ -65,18 +64,29 @@ async fn follow(
         }
         let prepared = decoder.prepare(registry, &records).await;
         prepared.map_err(Unindexed::failed)?;
-        for step in records.chunks(INDEX_STEP_RECORDS) {
-            apply(index, &mut decoder, step).map_err(Unindexed::failed)?;
-            let bytes = lock(&index.rows).as_ref().map_or(0, State::memory);
-            reserved
-                .try_resize(bytes)
-                .map_err(|_| Unindexed::TooLarge)?;
-        }
+        load(index, &mut decoder, &records, &reserved)?;
         index
             .broken
             .set_doubts(&schema.topic, 0, decoder.all_doubts(true));
     }
     Err(Unindexed::Dropped)
+}
+
+/// Stops after the first step that exceeds the memory.
+pub(super) fn load(
+    index: &Index,
+    decoder: &mut Decoder,
+    records: &[Record],
+    reserved: &MemoryReservation,
+) -> Result<(), Unindexed> {
+    for step in records.chunks(INDEX_STEP_RECORDS) {
+        apply(index, decoder, step).map_err(Unindexed::failed)?;
+        let bytes = lock(&index.rows).as_ref().map_or(0, State::memory);
+        reserved
+            .try_resize(bytes)
+            .map_err(|_| Unindexed::TooLarge)?;
+    }
+    Ok(())
 }
 
 fn is_wanted(index: &Arc<Index>) -> bool {

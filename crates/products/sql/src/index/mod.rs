@@ -6,6 +6,8 @@
 
 mod follow;
 mod plain;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -76,6 +78,23 @@ impl Unindexed {
 }
 
 impl Index {
+    fn new(origin: Origin) -> Self {
+        Self {
+            origin,
+            rows: Mutex::new(Some(State::default())),
+            progress: watch::Sender::new(Ok(BTreeMap::new())),
+            used: Mutex::new(Instant::now()),
+            broken: Arc::default(),
+        }
+    }
+
+    /// Frees the rows, and wakes the look-ups that wait.
+    fn end(&self, cause: Unindexed) {
+        let rows = lock(&self.rows).take();
+        drop(rows);
+        self.progress.send_modify(|it| *it = Err(cause));
+    }
+
     /// Returns the index of a table, once it has all records that are committed now. `own` is the process's login.
     pub(crate) async fn current(
         cluster: &Cluster,
@@ -111,13 +130,7 @@ impl Index {
         if all.len() >= INDEXES_MAX {
             return Err(Unindexed::TooMany);
         }
-        let index = Arc::new(Self {
-            origin,
-            rows: Mutex::new(Some(State::default())),
-            progress: watch::Sender::new(Ok(BTreeMap::new())),
-            used: Mutex::new(Instant::now()),
-            broken: Arc::default(),
-        });
+        let index = Arc::new(Self::new(origin));
         let registry = Registry::new(own.clone()).with_rights(rights);
         follow::start(index.clone(), own.clone(), registry).map_err(Unindexed::failed)?;
         all.push(index.clone());

@@ -55,6 +55,16 @@ fn check(declaration: &str, records: &[&str], wanted: &[&str]) {
     assert!(fits, "{records:?}\n{found:#?}\n{wanted:#?}");
 }
 
+#[test]
+fn a_number_that_exceeds_a_bare_decimal_gets_the_reason() {
+    let wanted = r#"! "m" isn't a DECIMAL(38,10): 0.12345678901; the type holds 28 digits before the point and 10 after"#;
+    check(
+        "SOURCE t (m DECIMAL)",
+        &[r#"{"m":0.12345678901}"#],
+        &[wanted],
+    );
+}
+
 fn enveloped(payload: &str) -> String {
     let schema = r#"{"type":"struct","fields":[{"field":"id","type":"int32"},
         {"field":"m","type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}},
